@@ -1,0 +1,1 @@
+//! Backups, and clusters that are restored from them.

@@ -1,0 +1,1 @@
+//! Servers and agents that are started one by one, with options that change or are forgotten.

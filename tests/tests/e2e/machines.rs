@@ -1,0 +1,1 @@
+//! The page for operators, followed on several machines.
