@@ -79,7 +79,7 @@ fn part_form(part: &str) -> Option<&'static str> {
 }
 
 /// Whether lines have the form of those that a document shows.
-fn fits(shown: &[&str], printed: &[&str]) -> bool {
+pub(crate) fn fits(shown: &[&str], printed: &[&str]) -> bool {
     match (shown, printed) {
         ([], _) => printed.is_empty(),
         ([LEFT_OUT, rest @ ..], _) => (0..=printed.len()).any(|skipped| fits(rest, &printed[skipped..])),
@@ -90,10 +90,11 @@ fn fits(shown: &[&str], printed: &[&str]) -> bool {
 
 fn line_fits(shown: &str, printed: &str) -> bool {
     let printed = form(printed);
-    match shown.split_once(LEFT_OUT) {
-        Some((start, end)) => printed.starts_with(&form(start)) && printed.ends_with(&form(end)),
-        None => printed == form(shown),
-    }
+    let parts: Vec<String> = shown.split(LEFT_OUT).map(form).collect();
+    let [start, middle @ .., end] = parts.as_slice() else { return printed == form(shown) };
+    let Some(rest) = printed.strip_prefix(start) else { return false };
+    let rest = middle.iter().try_fold(rest, |rest, part| rest.split_once(part).map(|(_, after)| after));
+    rest.is_some_and(|rest| rest.ends_with(end))
 }
 
 /// The lines of an output in the order in which they are compared. Of two processes that write to one file, either may be
@@ -175,11 +176,11 @@ impl Terminal {
     }
 }
 
-fn repository() -> PathBuf {
+pub(crate) fn repository() -> PathBuf {
     fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).expect("the repository is there")
 }
 
-fn read(document: &str) -> String {
+pub(crate) fn read(document: &str) -> String {
     fs::read_to_string(repository().join(document)).expect("the document is there")
 }
 
@@ -244,6 +245,7 @@ fn only_what_differs_from_run_to_run_may_differ() {
         assert_eq!(form(shown) == form(printed), is_same, "{} and {}", form(shown), form(printed));
     }
     assert!(line_fits("a … c 10", "a b c 12") && !line_fits("a … c", "a b d") && !line_fits("a … c", "b c"));
+    assert!(line_fits("a … c …", "a b c d") && !line_fits("a … c … b …", "a b c d"));
     assert!(fits(&["a", LEFT_OUT, "c"], &["a", "b", "b", "c"]) && fits(&["a", LEFT_OUT], &["a"]));
     assert!(!fits(&["a", LEFT_OUT, "c"], &["a", "b"]) && !fits(&["a"], &["a", "b"]) && !fits(&["a", "b"], &["a"]));
 }

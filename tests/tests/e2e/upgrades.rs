@@ -17,7 +17,7 @@ const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
 /// The released program; `None`, with the reason printed, where there is none.
-fn released() -> Option<PathBuf> {
+pub(crate) fn released() -> Option<PathBuf> {
     let program = std::env::var_os("HOLDFAST_RELEASED").filter(|path| !path.is_empty()).map(PathBuf::from);
     if program.is_none() {
         println!("left out: HOLDFAST_RELEASED does not name the released program, which tests/released.sh builds");
