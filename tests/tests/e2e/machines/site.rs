@@ -181,8 +181,10 @@ impl Site {
     }
 
     fn explain(&self) {
-        let said =
-            self.run(DESK, "holdfast status; holdfast get pods -o wide; holdfast why; holdfast events | tail -n 30");
+        let said = self.run(
+            DESK,
+            "set +e; holdfast status; holdfast get pods -o wide; holdfast why; holdfast events | tail -n 30",
+        );
         println!("{}{}", said.stdout, said.stderr);
         for machine in locked(&self.addresses).keys() {
             let log = fs::read_to_string(self.path("logs").join(machine)).unwrap_or_default();
