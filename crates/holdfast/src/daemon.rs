@@ -1,13 +1,17 @@
 //! The common part of `server` and `agent`: their logs, the flag for their DNS server, and the signals that end them.
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::net::SocketAddr;
 use std::path::Path;
+use std::process::ExitCode;
 
 use clap::ValueEnum;
+use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
 use crate::error::CliError;
+use crate::output::{duration, print};
 
 /// The log filter if `RUST_LOG` is not set.
 const LOG_FILTER: &str = "info";
@@ -21,7 +25,43 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-pub(crate) fn start_log(format: LogFormat) {
+impl LogFormat {
+    /// Writes the error that ends the process, and returns its exit code.
+    pub(crate) fn fail(self, error: &CliError) -> ExitCode {
+        let code = error.failure as u8;
+        match self {
+            Self::Text => print::error(error),
+            Self::Json => {
+                let CliError { message, details, hint, .. } = error;
+                write_error(&json!({"message": message, "details": details, "hint": hint, "exit_code": code}));
+            }
+        }
+        ExitCode::from(code)
+    }
+
+    /// Makes panics appear in this format.
+    pub(crate) fn report_panics(self) {
+        if self == Self::Text {
+            return;
+        }
+        std::panic::set_hook(Box::new(|panic| {
+            let backtrace = Backtrace::capture();
+            let backtrace = (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string());
+            let thread = std::thread::current();
+            write_error(&json!({"message": panic.to_string(), "thread": thread.name(), "backtrace": backtrace}));
+        }));
+    }
+}
+
+/// Writes a line in the form of the JSON log. The log itself may not have started, and `RUST_LOG` must not hide this line.
+fn write_error(fields: &Value) {
+    let timestamp = api::time::format_ms(duration::now_ms());
+    let line = json!({"timestamp": timestamp, "level": "ERROR", "fields": fields, "target": "holdfast"});
+    print::error_data(format!("{line}\n").as_bytes());
+}
+
+/// Starts the log. `options` is the file of `--config`.
+pub(crate) fn start_log(format: LogFormat, options: Option<&Path>) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(LOG_FILTER));
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false);
     // Otherwise a thread that logs would panic when the disk is full.
@@ -29,6 +69,9 @@ pub(crate) fn start_log(format: LogFormat) {
     match format {
         LogFormat::Text => log.init(),
         LogFormat::Json => log.json().init(),
+    }
+    if let Some(file) = options {
+        tracing::info!(file = %file.display(), "options were read from a file");
     }
 }
 
@@ -69,13 +112,33 @@ pub(crate) fn termination_signal() -> Result<impl Future<Output = ()>, CliError>
     let mut terminate = listen(SignalKind::terminate())?;
     let mut interrupt = listen(SignalKind::interrupt())?;
     Ok(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
+        let signal = tokio::select! {
+            _ = terminate.recv() => "SIGTERM",
+            _ = interrupt.recv() => "SIGINT",
+        };
+        tracing::info!(signal, "stopping");
     })
 }
 
 pub(crate) fn listen(kind: SignalKind) -> Result<tokio::signal::unix::Signal, CliError> {
     signal(kind).map_err(|error| CliError::refused(format!("cannot listen for signals: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The hook belongs to the whole process, so the test runs itself again as a child.
+    #[test]
+    fn a_panic_is_one_line_of_json() {
+        const CHILD: &str = "HOLDFAST_TEST_PANICS";
+        if std::env::var_os(CHILD).is_some() {
+            LogFormat::Json.report_panics();
+            panic!("two\nlines");
+        }
+        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+        child.args(["a_panic_is_one_line_of_json", "--nocapture"]).env(CHILD, "1").env("RUST_BACKTRACE", "0");
+        let line: Value = serde_json::from_slice(&child.output().unwrap().stderr).unwrap();
+        assert!(line["fields"]["message"].as_str().unwrap().ends_with("two\nlines"), "{line}");
+    }
 }

@@ -26,10 +26,10 @@ const GROUPS: [(&str, &[&str]); 5] = [
 /// The width of the column with the names of the verbs.
 const NAME_WIDTH: usize = 14;
 
-/// Parses the arguments of this process.
-pub(crate) fn parse() -> Result<Cli, clap::Error> {
+/// Parses a command line.
+pub(crate) fn parse(arguments: Vec<std::ffi::OsString>) -> Result<Cli, clap::Error> {
     let mut command = command();
-    let mut matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    let mut matches = command.try_get_matches_from_mut(arguments)?;
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 

@@ -17,8 +17,10 @@ use container_runtime::open_files::allow_many;
 
 use crate::args::{Cli, Verb};
 use crate::commands::label::MetadataField;
+use crate::daemon::LogFormat;
 use crate::error::CliError;
 use crate::local::hint_if_unreachable;
+use crate::options::Options;
 use crate::output::print;
 
 mod args;
@@ -33,6 +35,7 @@ mod kinds;
 mod kubectl_hints;
 mod local;
 mod manifests;
+mod options;
 mod output;
 #[cfg(test)]
 mod released;
@@ -65,23 +68,24 @@ pub fn main() -> ExitCode {
         return run(arguments.collect());
     }
     allow_many();
-    let cli = match help::parse() {
+    let arguments: Vec<OsString> = std::env::args_os().collect();
+    let options = Options::gather(&arguments, std::env::vars_os());
+    let format = options.log_format();
+    format.report_panics();
+    let cli = match parse(arguments, options) {
         Ok(cli) => cli,
-        Err(error) => {
-            // If the terminal cannot be written to, there is no way to report that.
-            let _ = error.print();
-            if let Some(hint) = kubectl_hints::hint(&error) {
-                print::note(format!("hint: {hint}"));
-            }
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
-        }
+        Err(code) => return code,
+    };
+    let last_line = match cli.verb {
+        Verb::Server(_) => Some("the server has stopped"),
+        Verb::Agent(_) => Some("the agent has stopped"),
+        _ => None,
     };
     let workers = workers_of(&cli.verb);
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            print::error(&CliError::refused(format!("cannot start the async runtime: {error}")));
-            return ExitCode::FAILURE;
+            return format.fail(&CliError::refused(format!("cannot start the async runtime: {error}")));
         }
     };
     let done = runtime.block_on(boxed(run(cli)));
@@ -90,14 +94,43 @@ pub fn main() -> ExitCode {
         None => done,
     };
     match done {
-        Ok(code) => ExitCode::from(code),
+        Ok(code) => {
+            // No task can write to the log after this.
+            drop(runtime);
+            if let Some(line) = last_line {
+                tracing::info!("{line}");
+            }
+            ExitCode::from(code)
+        }
         Err(error) => {
             // A verb may have set a better hint.
             let error = if error.is_not_found() { error.hint("holdfast get all,pvc,pv,nodes -A") } else { error };
-            print::error(&error);
-            ExitCode::from(error.failure as u8)
+            format.fail(&error)
         }
     }
+}
+
+/// Parses the command line with the options from other sources. If there is nothing to run, prints the help or the error, and
+/// returns the exit code.
+fn parse(mut arguments: Vec<OsString>, options: Options) -> Result<Cli, ExitCode> {
+    let format = options.log_format();
+    arguments.extend(options.added_arguments().map_err(|error| format.fail(&error))?);
+    help::parse(arguments).map_err(|error| {
+        let text = error.to_string();
+        let (details, hint) = (options.places_in(&text), kubectl_hints::hint(&error));
+        if format == LogFormat::Json && error.use_stderr() {
+            let summary = text.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
+            let message = summary.split_whitespace().collect::<Vec<_>>().join(" ");
+            return format.fail(&CliError { details, ..CliError::usage(message) });
+        }
+        // If the terminal cannot be written to, there is no way to report that.
+        let _ = error.print();
+        details.iter().for_each(|place| print::note(format!("note: {place}")));
+        if let Some(hint) = hint {
+            print::note(format!("hint: {hint}"));
+        }
+        ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
+    })
 }
 
 /// Keeps `run` from being compiled four times, once for each way in which the runtime can poll a future.

@@ -25,6 +25,8 @@ use crate::up::UpOptions;
 pub const SERVER_VERB: &str = "server";
 /// The verb that runs an agent.
 pub const AGENT_VERB: &str = "agent";
+/// The verbs that take options from variables, with the beginning of the names of these variables.
+pub const OPTION_VARIABLES: [(&str, &str); 2] = [(SERVER_VERB, "HOLDFAST_SERVER_"), (AGENT_VERB, "HOLDFAST_AGENT_")];
 /// The verb that starts a cluster, and launches it itself unless it is detached.
 const UP_VERB: &str = "up";
 /// The hidden verb that watches over a container.
@@ -162,6 +164,12 @@ pub fn spawn(
     command.env_remove(NODE_DIR_VARIABLE).env_remove(NODE_MARK_VARIABLE).env_remove(CONTAINER_DIR_VARIABLE);
     // The user may have a token for another cluster.
     command.env_remove("HOLDFAST_TOKEN").env_remove("HOLDFAST_TOKEN_FILE");
+    // These options are for a server or an agent that the user starts by hand.
+    for (name, _) in std::env::vars_os() {
+        if OPTION_VARIABLES.iter().any(|(_, prefix)| name.as_encoded_bytes().starts_with(prefix.as_bytes())) {
+            command.env_remove(name);
+        }
+    }
     // `.cargo/config.toml` compiles the same setting in, but `cargo install --git` does not read that file.
     command.env("MIMALLOC_DISALLOW_ARENA_ALLOC", "1");
     if has_own_group {

@@ -90,6 +90,10 @@ pub(crate) struct Agent {
     /// Format of the log lines.
     #[arg(long, value_enum, default_value = "text")]
     log_format: LogFormat,
+    /// YAML file with options, by their long names. Variables such as HOLDFAST_AGENT_DATA_DIR override the file, and the
+    /// command line overrides both.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
 }
 
 impl Agent {
@@ -210,7 +214,7 @@ impl From<ServiceProxy> for agent::ServiceProxy {
 
 /// Runs an agent until a signal ends it, or its node is shut down.
 pub(crate) async fn run(args: &Agent) -> Result<(), CliError> {
-    start_log(args.log_format);
+    start_log(args.log_format, args.config.as_deref());
     end_on_panic();
     tracing::info!(name = args.name(), cluster = args.cluster_id, "agent begins");
     let mut shutdown = std::pin::pin!(termination_signal()?);

@@ -105,6 +105,10 @@ pub(crate) struct Server {
     /// Format of the log lines.
     #[arg(long, value_enum, default_value = "text")]
     log_format: LogFormat,
+    /// YAML file with options, by their long names. Variables such as HOLDFAST_SERVER_DATA_DIR override the file, and the
+    /// command line overrides both.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
 }
 
 impl Server {
@@ -162,7 +166,7 @@ impl Server {
 /// Runs a server until a signal ends it.
 pub(crate) async fn run(args: &Server) -> Result<(), CliError> {
     let config = args.config()?;
-    start_log(args.log_format);
+    start_log(args.log_format, args.config.as_deref());
     tracing::info!(name = args.name, cluster = args.cluster_id, "server begins");
     let shutdown = termination_signal()?;
     let served = Box::pin(server::serve(config, shutdown)).await;
