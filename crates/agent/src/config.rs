@@ -14,6 +14,7 @@ use domain::spec::{Labels, Resources, Taint};
 
 use crate::image::CatalogueError;
 use crate::machine;
+use crate::monitor::Monitor;
 use crate::service_proxy::ServiceProxy;
 use crate::session::ServerAddresses;
 use crate::volume::Support;
@@ -88,6 +89,8 @@ pub struct AgentConfig {
     /// The addresses for pods, if the node has a network of its own in which all of them are local. `None`: pods get
     /// loopback addresses, which exist on every machine.
     pub pod_range: Option<AddressRange>,
+    /// Receives the observations of the agent; see [`Monitor::start`].
+    pub monitor: Monitor,
 }
 
 impl AgentConfig {
@@ -117,6 +120,7 @@ impl AgentConfig {
             dns: dns::Listen::Off,
             service_proxy: ServiceProxy::Off,
             pod_range: None,
+            monitor: Monitor::default(),
         }
     }
 
@@ -197,6 +201,9 @@ pub enum AgentError {
         path.display()
     )]
     LedgerContent { path: PathBuf, source: LedgerError },
+    /// The address for metrics cannot be used.
+    #[error("listening for metrics on {address}")]
+    Metrics { address: String, source: io::Error },
     /// The DNS server cannot start.
     #[error("answering names")]
     Dns(#[from] dns::DnsError),

@@ -91,7 +91,7 @@ pub(crate) async fn start(
     waiting: Option<WaitingShim>,
 ) -> Result<Container, Input> {
     let failed = |failure: Failure| {
-        tracing::warn!(pod = %pod.pod, container = %name, message = failure.message, "starting");
+        tracing::warn!(pod = %pod.pod, container = %name, reason = failure.message, "starting");
         Input::StartFailed { uid: pod.uid, container: name.clone(), failure }
     };
     let Some(spec) = pod.template.every_container().find(|c| c.name == *name) else {
@@ -286,7 +286,7 @@ async fn watch_until_exit(
         }
     };
     let message = status.message.unwrap_or_default();
-    tracing::info!(pod = %uid, %container, code = status.code, message, "ended");
+    tracing::info!(pod = %uid, %container, code = status.code, reason = message, "ended");
     let (code, is_out_of_memory) = (status.code, status.is_out_of_memory);
     context.send_input(Input::ContainerExited { uid, container, code, message, is_out_of_memory }).await;
 }

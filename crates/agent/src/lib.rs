@@ -10,6 +10,7 @@ pub mod layout;
 mod local_volume;
 mod machine;
 mod milestones;
+mod monitor;
 mod names;
 mod node;
 mod node_context;
@@ -31,6 +32,7 @@ pub mod workload;
 
 pub use config::{AgentConfig, AgentError, RuntimeChoice, SHUTDOWN_GRACE_MS_DEFAULT};
 pub use joining::{has_token, join};
+pub use monitor::Monitor;
 pub use node::run;
 pub use service_proxy::ServiceProxy;
 pub use simulated::run_simulated;

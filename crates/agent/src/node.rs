@@ -31,6 +31,7 @@ use crate::config::{AgentConfig, AgentError, RuntimeChoice};
 use crate::joining::Renewal;
 use crate::layout;
 use crate::machine;
+use crate::monitor::Monitor;
 use crate::names::{self, Known};
 use crate::node_context::NodeContext;
 use crate::pod_names::PodNames;
@@ -107,6 +108,7 @@ pub async fn run(
         tunnels,
         names_receiver: Some(names_receiver),
         renewal: Renewal::of(&config),
+        monitor: config.monitor.clone(),
     };
     let files = Arc::clone(&context.names);
     let serving_names = tokio::spawn(serve_names(listener, files, known, config.service_proxy));
@@ -162,8 +164,10 @@ pub(crate) async fn serve(
 ) -> Result<(), AgentError> {
     let (closings, closing_inbox) = mpsc::unbounded_channel();
     let (events, event_inbox) = mpsc::channel(SESSION_EVENTS_MAX);
+    let monitor = session_config.monitor.clone();
     let connecting = tokio::spawn(session::run(session_config, closing_inbox, events));
-    let node = Node { core, started: Instant::now(), ledger_file, pods, session: None, closings, is_over: false };
+    let node =
+        Node { core, started: Instant::now(), ledger_file, pods, session: None, closings, monitor, is_over: false };
     let result = node.serve(inbox, event_inbox, ends).await;
     connecting.abort();
     result
@@ -178,6 +182,7 @@ struct Node<R> {
     pods: R,
     session: Option<Session>,
     closings: mpsc::UnboundedSender<Closing>,
+    monitor: Monitor,
     /// Whether the core has returned [`Output::End`].
     is_over: bool,
 }
@@ -236,9 +241,12 @@ impl<R: Runtime> Node<R> {
             self.pods.forget(uid);
         }
         let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.monitor.before_step(&input);
         for output in self.core.step(now_ms, input) {
+            self.monitor.on_output(&output);
             self.execute(output).await?;
         }
+        self.monitor.after_step(self.ledger_file.as_ref().map_or(0, |file| file.saved().pods.len()));
         Ok(())
     }
 

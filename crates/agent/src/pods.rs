@@ -153,7 +153,7 @@ impl Runtime for Pods {
             let (volumes, driver, handle) = (context.volumes.clone(), removal.driver.clone(), removal.handle.clone());
             let result = blocking(move || volumes.delete(driver.as_str(), handle.as_str())).await;
             if let Err(failure) = &result {
-                tracing::warn!(volume = %removal.volume, message = failure.message, "removing a volume");
+                tracing::warn!(volume = %removal.volume, reason = failure.message, "removing a volume");
             }
             context.send_input(Input::VolumeRemoved { volume: removal.volume, result }).await;
         });
@@ -230,7 +230,7 @@ impl PodTask {
         match &result {
             Ok(_) => tracing::info!(pod = %pod.pod, volume = %volume.volume, fence = %volume.fence, "attached"),
             Err(failure) => {
-                tracing::warn!(pod = %pod.pod, volume = %volume.volume, message = failure.message, "attaching");
+                tracing::warn!(pod = %pod.pod, volume = %volume.volume, reason = failure.message, "attaching");
             }
         }
         self.context.send_input(Input::AttachDone { uid: self.uid, volume: volume.volume, result }).await;
@@ -288,7 +288,7 @@ impl PodTask {
         };
         let result = message.map_or(Ok(()), |message| {
             let message = format!("making volume {volume}: {message}");
-            tracing::warn!(pod = %self.uid, message, "placing");
+            tracing::warn!(pod = %self.uid, reason = message, "placing");
             Err(Failure { reason: Name::new("VolumeFailed"), message })
         });
         self.context.send_input(Input::VolumePlaced { uid: self.uid, volume, result }).await;
@@ -368,7 +368,7 @@ impl PodTask {
         loop {
             pod_cleanup::kill_pod(&self.dir).await;
             let Err(Failure { message, .. }) = self.remove().await else { break };
-            tracing::warn!(pod = %self.uid, message, "removing the pod");
+            tracing::warn!(pod = %self.uid, reason = message, "removing the pod");
             if said != message {
                 said.clone_from(&message);
                 let failure = Failure { reason: Name::new(REASON_NOT_CLEANED), message };

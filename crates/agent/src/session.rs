@@ -17,6 +17,7 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::joining::Renewal;
+use crate::monitor::Monitor;
 use crate::names::NamesReceiver;
 use crate::tunnel::Tunnels;
 
@@ -98,6 +99,7 @@ pub(crate) struct SessionConfig {
     /// `None` on a node that does not resolve names.
     pub(crate) names_receiver: Option<NamesReceiver>,
     pub(crate) renewal: Renewal,
+    pub(crate) monitor: Monitor,
 }
 
 /// Keeps a connection to a server, until the receiver of the events is dropped.
@@ -115,6 +117,7 @@ pub(crate) async fn run(
             match run_session(number, address, &mut session_config, &mut closings, &events, &mut search).await {
                 Ok(()) => tracing::info!(server = id, "session ended"),
                 Err(error) => {
+                    session_config.monitor.note_failure(address, &error);
                     // A lasting reason is logged once, and not with each attempt.
                     let reason = DialError::behind(&error).filter(|reason| reason.is_lasting()).cloned();
                     match &reason {
@@ -159,10 +162,12 @@ async fn run_session(
     let on_tunnel = |number, has_ended| {
         if has_ended { tunnels.end(number) } else { tunnels.open(door(address, token_file), number) }
     };
+    let comparing_clocks = session_config.monitor.compare_clocks(channel.clone());
     let receiving_messages = receive_messages(channel, frames, on_tunnel, events, &registered, search);
     let leader = tokio::select! {
         () = receiving_messages => None,
         () = receiving_names => None,
+        () = comparing_clocks => None,
         leader = wait_for_close(number, closings) => leader,
     };
     if let Some(leader) = leader {

@@ -89,6 +89,7 @@ async fn run_one(config: AgentConfig, shutdown: impl Future<Output = ()>) -> Res
         tunnels,
         names_receiver: None,
         renewal: Renewal::of(&config),
+        monitor: config.monitor.clone(),
     };
     let result = node::serve(core, None, pods, session_config, inbox, (shutdown, std::future::pending())).await;
     forwarding.abort();

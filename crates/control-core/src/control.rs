@@ -262,7 +262,7 @@ impl Control {
         }
         for expired in leader.leases.take_expired(self.at.now_ms) {
             let Some(node) = self.state.nodes.get(&expired.node) else { continue };
-            let (incarnation, heard_at_ms) = (node.incarnation, expired.heard_at_ms);
+            let (incarnation, heard_at_ms) = (node.incarnation, leader.stamp_before(self.at, expired.silent_ms));
             let command = Command::NoteSilence { node: expired.node, incarnation, heard_at_ms };
             self.calls.push_back(Call::own(self.config.id, "leases", command));
         }

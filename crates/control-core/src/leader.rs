@@ -150,6 +150,12 @@ impl Leader {
         self.draft.is_some() && self.in_flight.len() < IN_FLIGHT_MAX
     }
 
+    /// The stamp that a batch would get now, minus a time that was measured on the monotonic clock. The difference between the
+    /// two stamps is then true even if a wall clock is wrong.
+    pub(crate) fn stamp_before(&mut self, at: Moment, elapsed_ms: u64) -> u64 {
+        self.time.at_ms(at).saturating_sub(elapsed_ms)
+    }
+
     /// Decides a request.
     pub(crate) fn submit(&mut self, call: Call, at: Moment) -> Submitted {
         let at_ms = self.time.at_ms(at);
@@ -255,5 +261,26 @@ impl Leader {
     /// Ends the leadership. The outcome of the returned batches is not known.
     pub(crate) fn into_in_flight(self) -> VecDeque<InFlight> {
         self.in_flight
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_silence_of_a_node_does_not_depend_on_any_wall_clock() {
+        const HOUR_MS: u64 = 3_600_000;
+        // A former leader was ahead; the own clock is put forward; it is put back.
+        for (log_hours, later_hours) in [(3, 2), (2, 3), (2, 1)] {
+            let start = Moment { now_ms: 0, wall_ms: 2 * HOUR_MS };
+            let mut leader = Leader::new(1, Leases::new(2_500, 0, start), start);
+            leader.time.advance_to(log_hours * HOUR_MS);
+            leader.leases.renew(&NodeName::new("n1"), start);
+            let later = Moment { now_ms: 2_601, wall_ms: later_hours * HOUR_MS };
+            let silent_ms = leader.leases.take_expired(later.now_ms)[0].silent_ms;
+            let heard_at_ms = leader.stamp_before(later, silent_ms);
+            assert_eq!(leader.time.at_ms(later) - heard_at_ms, 2_601);
+        }
     }
 }

@@ -22,17 +22,25 @@ pub(crate) struct Leases {
     reconnect_max_ms: u64,
     /// Silence before this moment does not count, because this server did not receive heartbeats then.
     active_since: Moment,
-    renewed_at: BTreeMap<NodeName, Moment>,
+    renewed_at: BTreeMap<NodeName, Renewal>,
     /// The next time at which each lease must be checked. A heartbeat does not change it, which makes heartbeats cheap.
     due: BTreeSet<(u64, NodeName)>,
+}
+
+/// The start of a lease, in monotonic time.
+#[derive(Clone, Copy, Debug)]
+struct Renewal {
+    now_ms: u64,
+    /// The last heartbeat, or the beginning of the leadership if there was none.
+    silent_since_ms: u64,
 }
 
 /// A node whose lease and grace have expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ExpiredLease {
     pub(crate) node: NodeName,
-    /// The wall-clock time of its last heartbeat.
-    pub(crate) heard_at_ms: u64,
+    /// How long this leader has received no heartbeat from it, on the monotonic clock.
+    pub(crate) silent_ms: u64,
 }
 
 impl Leases {
@@ -44,8 +52,8 @@ impl Leases {
     pub(crate) fn start(&mut self, node: &NodeName) {
         if !self.renewed_at.contains_key(node) {
             // The lease starts once the agent has had time to reconnect.
-            let first_expected =
-                Moment { now_ms: self.active_since.now_ms + self.reconnect_max_ms, ..self.active_since };
+            let silent_since_ms = self.active_since.now_ms;
+            let first_expected = Renewal { now_ms: silent_since_ms + self.reconnect_max_ms, silent_since_ms };
             self.renewed_at.insert(node.clone(), first_expected);
             self.due.insert((first_expected.now_ms + self.silence_max_ms, node.clone()));
         }
@@ -53,7 +61,7 @@ impl Leases {
 
     /// Renews a node's lease.
     pub(crate) fn renew(&mut self, node: &NodeName, at: Moment) {
-        let before = self.renewed_at.insert(node.clone(), at);
+        let before = self.renewed_at.insert(node.clone(), Renewal { now_ms: at.now_ms, silent_since_ms: at.now_ms });
         // Only the first heartbeat makes the lease end earlier: until then, the lease starts in the future.
         if before.is_none_or(|before| at.now_ms < before.now_ms) {
             if let Some(before) = before {
@@ -81,7 +89,7 @@ impl Leases {
                 self.due.insert((over_at_ms, node));
             } else {
                 self.renewed_at.remove(&node);
-                expired.push(ExpiredLease { node, heard_at_ms: renewed_at.wall_ms });
+                expired.push(ExpiredLease { node, silent_ms: now_ms - renewed_at.silent_since_ms });
             }
         }
         expired
@@ -103,7 +111,7 @@ mod tests {
         leases.start(&node);
         leases.renew(&node, at(50));
         assert_eq!(leases.take_expired(149), []);
-        assert_eq!(leases.take_expired(150), [ExpiredLease { node, heard_at_ms: 1_000_050 }]);
+        assert_eq!(leases.take_expired(150), [ExpiredLease { node, silent_ms: 100 }]);
         assert_eq!(leases.take_expired(1_000), []);
     }
 
@@ -114,7 +122,7 @@ mod tests {
         leases.renew(&node, at(10));
         leases.restart(at(5_000));
         assert_eq!(leases.take_expired(5_099), []);
-        assert_eq!(leases.take_expired(5_100), [ExpiredLease { node, heard_at_ms: 1_000_010 }]);
+        assert_eq!(leases.take_expired(5_100), [ExpiredLease { node, silent_ms: 5_090 }]);
     }
 
     #[test]
@@ -123,7 +131,7 @@ mod tests {
         let nodes = ["n1", "n2"].map(NodeName::new);
         nodes.iter().for_each(|node| leases.start(node));
         leases.renew(&nodes[0], at(1_200));
-        assert_eq!(leases.take_expired(1_399), [ExpiredLease { node: nodes[0].clone(), heard_at_ms: 1_001_200 }]);
-        assert_eq!(leases.take_expired(1_400), [ExpiredLease { node: nodes[1].clone(), heard_at_ms: 1_001_000 }]);
+        assert_eq!(leases.take_expired(1_399), [ExpiredLease { node: nodes[0].clone(), silent_ms: 199 }]);
+        assert_eq!(leases.take_expired(1_400), [ExpiredLease { node: nodes[1].clone(), silent_ms: 400 }]);
     }
 }

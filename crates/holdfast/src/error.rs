@@ -14,6 +14,10 @@ pub(crate) enum Failure {
     Usage = 2,
     /// The cluster cannot be reached, or the outcome is unknown.
     Unreachable = 3,
+    /// `status --check`: a server answers, but no leader does.
+    NoLeader = 4,
+    /// `status --check`: pods are held.
+    HeldPods = 5,
     /// A server cannot continue with the data on its disk. To start it again would not help.
     Disk = server::EXIT_DISK as isize,
 }

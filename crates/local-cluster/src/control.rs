@@ -203,6 +203,9 @@ pub struct ProcessStatus {
     pub exit_status: Option<String>,
     /// A server's own address, for clients.
     pub address: Option<SocketAddr>,
+    /// The address of its metrics.
+    #[serde(default)]
+    pub metrics: Option<SocketAddr>,
     /// A node's boot id.
     pub boot_id: Option<String>,
     /// Its log file.

@@ -59,6 +59,8 @@ pub(crate) struct Launcher {
     network: Option<Network>,
     /// The ports of all servers, which belong to them also while they do not run.
     held_ports: BTreeMap<u64, HeldPort>,
+    /// The same for the metrics of the agents.
+    _metrics_ports: Vec<HeldPort>,
     slots: BTreeMap<ProcessName, Slot>,
     /// The processes of version 0.1.0.
     without_token: BTreeSet<ProcessName>,
@@ -96,6 +98,7 @@ impl Launcher {
             *address = port.address();
             held_ports.insert(id, port);
         }
+        let metrics_ports = hold_metrics_ports(&mut parts).context("finding a free port")?;
         let own = Identity::of_self().context("reading the entry of this process in /proc")?;
         parts.file.launcher = Some(own);
         parts.file.write(&parts.layout)?;
@@ -132,6 +135,7 @@ impl Launcher {
             links,
             network,
             held_ports,
+            _metrics_ports: metrics_ports,
             slots,
             without_token: BTreeSet::new(),
             faults,
@@ -174,6 +178,9 @@ impl Launcher {
             }
             ProcessName::Node(_) => (process::agent_arguments(layout, file, name)?, &self.parts.agent_arguments),
         };
+        if let Some(address) = file.nodes.get(&name).and_then(|node| node.metrics).filter(|_| !is_first_release) {
+            arguments.push(format!("--metrics={address}").into());
+        }
         arguments.extend(credentials.into_iter().chain(more.iter().cloned()));
         if is_first_release {
             self.without_token.insert(name);
@@ -687,6 +694,10 @@ impl Launcher {
                 ProcessName::Server(id) => file.servers.get(&id).copied(),
                 ProcessName::Node(_) => None,
             },
+            metrics: match name {
+                ProcessName::Server(id) => file.servers.get(&id).copied(),
+                ProcessName::Node(_) => file.nodes.get(&name).and_then(|node| node.metrics),
+            },
             boot_id: file.nodes.get(&name).map(|node| node.boot_id.clone()),
             log: layout.log(name),
         };
@@ -701,6 +712,22 @@ impl Launcher {
             faults: self.faults.list(),
         }
     }
+}
+
+/// Gives each node an address for its metrics, unless the user passes `--metrics` to the agents.
+fn hold_metrics_ports(parts: &mut Parts) -> io::Result<Vec<HeldPort>> {
+    let is_given = parts.agent_arguments.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"--metrics"));
+    let mut ports = Vec::new();
+    for (&name, node) in &mut parts.file.nodes {
+        let former = node.metrics.take();
+        if !is_given {
+            let port = HeldPort::take(former.unwrap_or(ANY_PORT))?;
+            let host = parts.file.network.map_or(Ipv4Addr::LOCALHOST, |network| network.node(name));
+            node.metrics = Some((host, port.address().port()).into());
+            ports.push(port);
+        }
+    }
+    Ok(ports)
 }
 
 /// Whether this is a server that has lost its data.

@@ -224,6 +224,9 @@ pub struct NodeRecord {
     pub machine_id: String,
     /// The id of the machine's boot. A new one is written only when every process of the former boot has ended.
     pub boot_id: String,
+    /// The address of the metrics of its agent. It stays the same as long as its port is free.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metrics: Option<SocketAddr>,
 }
 
 /// The contents of `cluster.json`.
@@ -395,7 +398,7 @@ impl ClusterFile {
 
     /// Adds a node that does not exist yet.
     pub(crate) fn add_node(&mut self, name: ProcessName) -> io::Result<()> {
-        self.nodes.insert(name, NodeRecord { machine_id: random_hex()?, boot_id: random_hex()? });
+        self.nodes.insert(name, NodeRecord { machine_id: random_hex()?, boot_id: random_hex()?, metrics: None });
         Ok(())
     }
 

@@ -30,6 +30,11 @@ pub(crate) fn has_journal(data_dir: &Path) -> bool {
     DataDir(data_dir).has_journal()
 }
 
+/// The directory of one part of a data directory.
+pub(crate) fn path_of(data_dir: &Path, part: Part) -> PathBuf {
+    DataDir(data_dir).path(part)
+}
+
 struct DataDir<'a>(&'a Path);
 
 impl DataDir<'_> {

@@ -4,6 +4,7 @@
 use crate::addresses::Addresses;
 use crate::core::{Core, CoreAnswer, CoreMessage, Latest};
 use crate::data_dir::{ServerStore, open_store};
+use crate::monitor::Observer;
 use crate::pace::Pace;
 use crate::peers::{Channels, Outboxes};
 use crate::saved_history::{self, SavedHistory};
@@ -49,6 +50,7 @@ pub(crate) struct Engine {
     outboxes: Outboxes,
     tickets: Tickets,
     pace: Pace,
+    observer: Observer,
     /// Answers that are sent once the state with their changes is published.
     answers: Vec<(u64, CoreAnswer)>,
     /// The last published status.
@@ -110,6 +112,7 @@ impl Opened {
             control: self.control,
             log,
             messages,
+            observer: Observer::new(config, core.clone()),
             core,
             snapshots,
             snapshots_thread,
@@ -208,6 +211,7 @@ impl Engine {
                 }
             }
             let (began_at, count) = (Instant::now(), inputs.len());
+            self.observer.before_step(began_at, &inputs);
             let outputs = self.control.step(self.now_ms(), wall_ms(), inputs);
             let decided_in = began_at.elapsed();
             for output in outputs {
@@ -251,6 +255,7 @@ impl Engine {
     }
 
     async fn execute(&mut self, output: Output) -> Result<(), ServerError> {
+        self.observer.on_output(&output);
         match output {
             Output::Send { to, message } => {
                 self.outboxes.send(to, message);

@@ -5,39 +5,45 @@
 
 use crate::access::{Admitted, Basis, Ending, Guard};
 use crate::connections::Origin;
-use crate::core::Core;
 use crate::metrics;
+use crate::monitor::Monitor;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response as AxumResponse};
 use axum::routing::get;
+use monitoring::Format;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::Service;
-use tonic::codegen::http::{HeaderMap, Method, Request, Response, Version, header::CONTENT_TYPE};
+use tonic::codegen::http::header::{CONTENT_TYPE, VARY};
+use tonic::codegen::http::{HeaderMap, Method, Request, Response, Version};
 use tonic::service::Routes;
 
-/// Whether the process answers.
+/// Whether the process works.
 const HEALTH: &str = "/healthz";
 /// Whether the server can take calls.
 const READINESS: &str = "/readyz";
 
 /// Adds the routes for monitoring.
-pub(crate) fn with_monitoring(mut routes: Routes, core: Core) -> Routes {
+pub(crate) fn with_monitoring(mut routes: Routes, monitor: &Arc<Monitor>) -> Routes {
     let router = std::mem::take(routes.axum_router_mut());
-    let ready = core.clone();
+    let [scraped, healthy, ready] = [monitor; 3].map(Arc::clone);
     *routes.axum_router_mut() = router
-        .route(metrics::PATH, get(async move || metrics::answer(core).await))
-        .route(HEALTH, get(async || "ok\n"))
-        .route(READINESS, get(async move || readiness(&ready)));
+        .route(metrics::PATH, get(move |headers: HeaderMap| scrape(scraped, Format::asked_in(&headers))))
+        .route(HEALTH, get(move || async move { verdict(healthy.health()) }))
+        .route(READINESS, get(move || async move { verdict(ready.readiness().await) }));
     routes
 }
 
-/// A server can take calls while it knows the leader. The health service of gRPC says the same.
-fn readiness(core: &Core) -> AxumResponse {
-    match core.topology().borrow().leader {
-        Some(_) => "ok\n".into_response(),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "no leader is known\n").into_response(),
+async fn scrape(monitor: Arc<Monitor>, format: Format) -> AxumResponse {
+    ([(CONTENT_TYPE, format.content_type()), (VARY, "accept")], monitor.scrape(format).await).into_response()
+}
+
+fn verdict(outcome: Result<(), String>) -> AxumResponse {
+    match outcome {
+        Ok(()) => "ok\n".into_response(),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason + "\n").into_response(),
     }
 }
 

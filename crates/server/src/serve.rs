@@ -11,7 +11,7 @@ use crate::gathering::Gathering;
 use crate::http::Guarded;
 use crate::identity::Start;
 use crate::joining::JoiningService;
-use crate::listen::listen;
+use crate::monitor::{Counted, Monitor};
 use crate::own_tokens::OwnTokens;
 use crate::peers::{Channels, KEEPALIVE, PeerService};
 use crate::services::{self, Api};
@@ -25,6 +25,7 @@ use api::internal::peer_server::PeerServer;
 use domain::access::Role;
 use domain::id::ServerId;
 use domain::{AppliedBatch, Names};
+use monitoring::listen;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -161,6 +162,7 @@ async fn answer(
         .max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
     let watchers = Watchers::new(core.clone());
     let handing_out = watchers.clone().run();
+    let monitor = Monitor::new(config, core.clone(), channels.clone());
     let api = Api::new(Arc::clone(config), forward, channels, tunnels, watchers);
     let joining = JoiningServer::new(JoiningService::new(api.clone(), guard.clone()));
     let routes = Routes::new(health_service).add_service(peer).add_service(agents).add_service(joining);
@@ -168,7 +170,7 @@ async fn answer(
     let routes = services::add_all(routes, &api, guard)
         .add_service(reflection_builder().build_v1().expect(reflection))
         .add_service(reflection_builder().build_v1alpha().expect(reflection));
-    let routes = Guarded::new(http::with_monitoring(routes, core.clone()).prepare(), guard.clone());
+    let routes = Guarded::new(http::with_monitoring(routes, &monitor).prepare(), guard.clone());
     let (accepted, incoming) = mpsc::channel(ACCEPTED_MAX);
     let authorities = guard.clone();
     let certificates = Certificates::new(transport::names_of(config), move || authorities.authorities());
@@ -183,7 +185,7 @@ async fn answer(
         .accept_http1(true)
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
-        .serve_with_incoming(routes, incoming);
+        .serve_with_incoming(Counted::new(routes, Arc::clone(&monitor)), incoming);
     tokio::select! {
         outcome = serving => outcome.map_err(ServerError::Transport),
         () = accepting => Ok(()),
@@ -192,6 +194,7 @@ async fn answer(
         () = naming => Ok(()),
         () = keeping_authority => Ok(()),
         () = handing_out => Ok(()),
+        () = monitor.run() => Ok(()),
     }
 }
 

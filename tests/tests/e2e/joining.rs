@@ -107,7 +107,7 @@ impl Process {
         self.child = Some(command.spawn().expect("the binary starts"));
     }
 
-    fn said(&self) -> String {
+    pub(crate) fn said(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 

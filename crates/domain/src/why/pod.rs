@@ -194,7 +194,7 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
     let boot = state.nodes.get(node).map(|n| n.boot_id.to_string()).unwrap_or_default();
     let mut evidence = vec![
         format!(
-            "the leader had received nothing from node {node} for {} when it declared the node unreachable",
+            "the leader had heard nothing of node {node} for {} when it declared the node unreachable",
             seconds(hold.at_ms.saturating_sub(hold.heard_at_ms))
         ),
         format!("revision {} recorded the hold; there is no evidence that boot {boot} has ended", hold.since),

@@ -87,6 +87,9 @@ pub(crate) struct Agent {
     /// Serve the addresses of services: as the only agent of the machine (node), as one of several (shared), or not (off).
     #[arg(long, value_enum, default_value = "node")]
     service_proxy: ServiceProxy,
+    /// Address for /metrics, /healthz and /readyz, which ask for no token [default: off].
+    #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port, conflicts_with = "simulated")]
+    metrics: Option<String>,
     /// Format of the log lines.
     #[arg(long, value_enum, default_value = "text")]
     log_format: LogFormat,
@@ -221,8 +224,11 @@ pub(crate) async fn run(args: &Agent) -> Result<(), CliError> {
     let ran = match args.simulated {
         Some(count) => Box::pin(agent::run_simulated(args.config(), count, shutdown)).await,
         None => {
+            let mut config = args.with_token(args.config())?;
+            let _monitoring =
+                agent::Monitor::start(&mut config, args.metrics.as_deref()).await.map_err(anyhow::Error::new)?;
             let joined = tokio::select! {
-                joined = agent::join(args.with_token(args.config())?) => joined,
+                joined = agent::join(config) => joined,
                 () = &mut shutdown => return Ok(()),
             };
             match joined {
@@ -250,6 +256,11 @@ fn power_failure_signal() -> Result<impl Future<Output = ()>, CliError> {
     Ok(async move {
         power.recv().await;
     })
+}
+
+fn host_and_port(text: &str) -> Result<String, String> {
+    let is_valid = text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
+    if is_valid { Ok(text.to_owned()) } else { Err("expected HOST:PORT".to_owned()) }
 }
 
 fn label(text: &str) -> Result<(String, String), String> {

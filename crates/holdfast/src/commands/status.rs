@@ -4,10 +4,10 @@ use api::manifest::{self, Object};
 use api::v1;
 use clap::Args;
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, Resource, objects};
-use local_cluster::Control;
+use local_cluster::{Control, ProcessStatus};
 
 use crate::commands::{member, why};
-use crate::error::CliError;
+use crate::error::{CliError, Failure};
 use crate::output::Output;
 use crate::output::columns;
 use crate::output::duration;
@@ -22,6 +22,9 @@ pub(crate) struct Status {
     /// Output format.
     #[arg(short, long, value_enum)]
     output: Option<Output>,
+    /// End with exit code 4 if there is no leader, and with 5 if pods are held. If no server answers, the code is always 3.
+    #[arg(long)]
+    check: bool,
 }
 
 /// Prints members, leader, revision, nodes, holds and faults.
@@ -33,40 +36,61 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Status) -> Result<(), C
         Err(_) => (objects::digested_status(&client, true, ANSWER_MS_MAX).await?, true),
     };
     match args.output {
-        Some(Output::Json) => {
-            print::data(manifest::to_json(&reply)?.as_bytes());
-            return Ok(());
+        Some(Output::Json) => print::data(manifest::to_json(&reply)?.as_bytes()),
+        Some(Output::Yaml) => print::data(manifest::to_yaml(&reply)?.as_bytes()),
+        Some(Output::Name | Output::Wide) | None => {
+            show_cluster(&client, &reply, is_stale).await?;
+            show_local(address, args.output == Some(Output::Wide)).await;
         }
-        Some(Output::Yaml) => {
-            print::data(manifest::to_yaml(&reply)?.as_bytes());
-            return Ok(());
-        }
-        Some(Output::Name | Output::Wide) | None => {}
     }
+    if args.check { check(&reply, is_stale) } else { Ok(()) }
+}
+
+/// Without a leader, the number of held pods may be out of date, so the missing leader goes first.
+fn check(reply: &v1::StatusReply, is_stale: bool) -> Result<(), CliError> {
+    let (failure, message, hint) = match reply.pods_held {
+        _ if is_stale => (Failure::NoLeader, "no leader answers".to_owned(), "the logs of the servers say why"),
+        0 => return Ok(()),
+        1 => (Failure::HeldPods, "1 pod is held".to_owned(), "holdfast why"),
+        count => (Failure::HeldPods, format!("{count} pods are held"), "holdfast why"),
+    };
+    Err(CliError { failure, ..CliError::refused(message) }.hint(hint))
+}
+
+async fn show_cluster(client: &Client, reply: &v1::StatusReply, is_stale: bool) -> Result<(), CliError> {
     if is_stale {
         print::note(format!(
             "warning: no leader answers; {} shows its own state, which may be out of date",
             reply.answered_by
         ));
     }
-    show_status(&reply);
+    reply.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+    show_status(reply);
     if !is_stale {
-        if let Some(outdated) = outdated_servers(&reply) {
+        if let Some(outdated) = outdated_servers(reply) {
             print::line("");
             print::line(outdated);
         }
-        show_nodes_and_holds(&client).await?;
+        show_nodes_and_holds(client).await?;
     }
-    if let ClusterAddress::Directory(dir) = address
-        && let Ok(mut control) = Control::connect(dir).await
-        && let Ok(local) = control.status().await
-        && !local.faults.is_empty()
-    {
+    Ok(())
+}
+
+/// Shows the faults of a local cluster whose launcher runs, and if asked the addresses of its metrics.
+async fn show_local(address: &ClusterAddress, is_wide: bool) {
+    let ClusterAddress::Directory(dir) = address else { return };
+    let Ok(mut control) = Control::connect(dir).await else { return };
+    let Ok(local) = control.status().await else { return };
+    if is_wide {
+        let line = |process: &ProcessStatus| Some(format!("{}: http://{}/metrics", process.name, process.metrics?));
+        print::line("");
+        print::section("metrics:", local.processes.iter().filter_map(line));
+    }
+    if !local.faults.is_empty() {
         print::line("");
         print::line("faults:");
         local.faults.iter().for_each(|fault| print::line(format!("  {}: {}", fault.id, fault.kind)));
     }
-    Ok(())
 }
 
 fn show_status(reply: &v1::StatusReply) {

@@ -114,7 +114,7 @@ pub(crate) fn show_why(reply: &v1::WhyReply) {
     if reply.since_ms != 0 {
         let revision =
             if reply.since_revision == 0 { String::new() } else { format!(", revision {}", reply.since_revision) };
-        let ago = duration::format_ms(duration::now_ms().saturating_sub(reply.since_ms));
+        let ago = duration::age_at(reply.since_ms, duration::now_ms());
         print::line(format!("since:      {} ({ago} ago{revision})", api::time::format_ms(reply.since_ms)));
     }
     section("evidence:", reply.evidence.iter().map(String::clone));

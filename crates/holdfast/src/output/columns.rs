@@ -364,7 +364,7 @@ pub(crate) fn events_table(events: &[v1::Event], is_wide: bool) -> Table {
         let name = namespace::qualified(&event.namespace, &event.name);
         let mut cells = vec![
             event.revision.to_string(),
-            duration::format_ms(now_ms.saturating_sub(event.at_ms)),
+            duration::age_at(event.at_ms, now_ms),
             event.r#type.clone(),
             if word == "cluster" { word.to_owned() } else { format!("{word}/{name}") },
             event.message.clone(),

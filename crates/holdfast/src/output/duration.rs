@@ -1,6 +1,12 @@
 //! Lengths of time on the command line and in tables, in kubectl's form: `3m12s`.
 
+use std::sync::Once;
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use crate::output::print;
+
+/// A time may be this far in the future and still count as now.
+const AHEAD_MS_MAX: u64 = 5_000;
 
 /// Milliseconds since 1970.
 pub(crate) fn now_ms() -> u64 {
@@ -16,9 +22,20 @@ pub(crate) fn unix_ms(time: SystemTime) -> u64 {
 /// The time since a timestamp of an object.
 pub(crate) fn age(timestamp: &str) -> String {
     match api::time::parse_ms(timestamp) {
-        Ok(at_ms) => format_ms(now_ms().saturating_sub(at_ms)),
+        Ok(at_ms) => age_at(at_ms, now_ms()),
         Err(_) => "<unknown>".to_owned(),
     }
+}
+
+/// The age of a stamp of the cluster. One in the future is `<invalid>`, as in kubectl, and a warning says why.
+pub(crate) fn age_at(at_ms: u64, now_ms: u64) -> String {
+    static WARNING: Once = Once::new();
+    if at_ms <= now_ms + AHEAD_MS_MAX {
+        return format_ms(now_ms.saturating_sub(at_ms));
+    }
+    let ahead = format_ms(at_ms - now_ms);
+    WARNING.call_once(|| print::note(format!("warning: the cluster's time is {ahead} ahead of this machine's clock")));
+    "<invalid>".to_owned()
 }
 
 /// A length of time in two units at most, as kubectl writes it: 3m12s.
@@ -79,6 +96,11 @@ fn parse(text: &str, units: &[(&str, u64)], examples: &str) -> Result<u64, Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_in_the_future_has_no_age() {
+        assert_eq!([1_000, 4_000, 3_603_000].map(|at_ms| age_at(at_ms, 3_000)), ["2s", "0s", "<invalid>"]);
+    }
 
     #[test]
     fn durations_are_written_as_kubectl_writes_them() {

@@ -41,7 +41,7 @@ impl PodNetwork {
     }
 
     /// The address of a node.
-    pub(super) fn node(self, node: ProcessName) -> Ipv4Addr {
+    pub(crate) fn node(self, node: ProcessName) -> Ipv4Addr {
         self.at(number(node))
     }
 

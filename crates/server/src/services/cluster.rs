@@ -110,6 +110,7 @@ impl Api {
             nodes_ready: count(state.nodes.values().filter(|node| node.unreachable.is_none()).count()),
             pods: count(state.pods.len()),
             pods_ready: count(state.pods.values().filter(|pod| pod.is_ready()).count()),
+            warnings: self.forward.core().metrics().observed().warnings.clone(),
             pods_held: count(state.held().count()),
             version: VERSION.to_owned(),
             nodes_connected: count(own.agents),

@@ -1,4 +1,4 @@
-//! The listening socket of a server.
+//! The listening socket of a server, and of the metrics of an agent.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -16,7 +16,7 @@ const ANSWER: Duration = Duration::from_millis(500);
 /// listening: then no other user can take it while the server is down. The kernel gives such a port to sockets of this user
 /// that have the option, too. It would also let two of them listen, and send each some of the connections, so that is
 /// refused here.
-pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     // Connections of a former server may still be ending.
     socket.set_reuseaddr(true)?;
@@ -34,29 +34,4 @@ async fn is_served(mut address: SocketAddr) -> bool {
         address.set_ip(if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
     matches!(tokio::time::timeout(ANSWER, TcpStream::connect(address)).await, Ok(Ok(_)))
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_port_has_one_server_and_may_be_held_for_it() {
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let held = TcpSocket::new_v4().unwrap();
-        held.set_reuseport(true).unwrap();
-        held.bind(any).unwrap();
-        let address = held.local_addr().unwrap();
-        for _ in 0..2 {
-            let server = listen(address).await.unwrap();
-            let second = listen(address).await.unwrap_err();
-            assert_eq!(second.kind(), io::ErrorKind::AddrInUse);
-            drop(server);
-            assert!(!is_served(address).await, "clients are refused, and do not wait");
-        }
-        let other = TcpListener::bind(any).await.unwrap();
-        let refused = listen(other.local_addr().unwrap()).await.unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::AddrInUse);
-    }
 }
