@@ -40,6 +40,7 @@ fn web(uid: u64, fence: u64) -> AssignedPod {
         fence: Fence(fence),
         capacity_bytes: 1 << 24,
         is_growing: false,
+        stored_fence: Fence(0),
     };
     AssignedPod {
         pod: Key::new("default", "web-0"),

@@ -365,6 +365,9 @@ async fn find_volume_drivers(context: &NodeContext) -> Result<Vec<Support>, Agen
 async fn reconcile_volumes(context: &NodeContext, assigned: Vec<AssignedVolume>) {
     let volumes = context.volumes.clone();
     let reconcile = move || {
+        if let Err(error) = volumes.note_storage() {
+            tracing::warn!(%error, "the agent cannot note which storage it has");
+        }
         let released = volumes.detach_forgotten();
         let expand = |v: &AssignedVolume| volumes.expand(v.driver.as_str(), v.handle.as_str(), v.capacity_bytes);
         for failed in assigned.iter().map(expand).chain([released]).filter_map(Result::err) {

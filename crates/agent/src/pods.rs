@@ -14,7 +14,7 @@ use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::runtime::WaitingShim;
 use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
-use domain::driver::{REASON_NOT_CLEANED, REASON_NOT_MADE};
+use domain::driver::{REASON_NOT_CLEANED, REASON_NOT_MADE, REASON_STORAGE_MISSING};
 use domain::id::{Name, Uid};
 use domain::spec::{Hook, Probe};
 use tokio::sync::mpsc;
@@ -415,6 +415,8 @@ fn use_of(pod: &AssignedPod, volume: &AssignedVolume) -> Use {
         driver: volume.driver.to_string(),
         handle: volume.handle.to_string(),
         fence: volume.fence.0,
+        volume: volume.volume.to_string(),
+        stored_fence: volume.stored_fence.0,
         capacity_bytes: volume.capacity_bytes,
     }
 }
@@ -445,6 +447,9 @@ async fn blocking<T: Send + 'static>(
         Ok(Ok(done)) => Ok(done),
         Ok(Err(error @ VolumeError::StaleFence { .. })) => {
             Err(Failure { reason: Name::new("StaleFence"), message: error.to_string() })
+        }
+        Ok(Err(error @ (VolumeError::Missing { .. } | VolumeError::OtherStorage { .. }))) => {
+            Err(Failure { reason: Name::new(REASON_STORAGE_MISSING), message: error.to_string() })
         }
         Ok(Err(error @ VolumeError::NoDriver { .. })) => {
             Err(Failure { reason: Name::new("DriverNotFound"), message: error.to_string() })

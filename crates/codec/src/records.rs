@@ -98,6 +98,7 @@ variants! {
         77: VolumeUpdated { 1: volume, 2: labels, 3: annotations, 4: spec },
         78: VolumeGrowthBegan { 1: volume, 2: from_bytes },
         79: VolumeGrown { 1: volume },
+        85: VolumeStorageKept { 1: volume, 2: fence } since 1,
 
         90: ClassApplied { 1: class, 2: spec, 3: labels, 4: annotations },
         91: ClassRemoved { 1: class },
@@ -309,9 +310,9 @@ record! {
     LeftBehind { 1: node, 2: at_ms }
     Unplaced { 1: node_count, 2: reasons }
     Claim { 1: meta, 2: spec, 3: volume, 4: is_lost, 5: deleting_at_ms, 6: finalizers }
-    Volume { 1: meta, 2: spec, 3: claim, 4: phase, 5: fence, 6: attachments, 7: growth }
+    Volume { 1: meta, 2: spec, 3: claim, 4: phase, 5: fence, 6: attachments, 7: growth, 13: stored_fence since 1 }
     Growth { 1: from_bytes, 2: at_ms }
-    Attachment { 1: incarnation, 2: fence, 3: is_attached, 4: at_ms }
+    Attachment { 1: incarnation, 2: fence, 3: is_attached, 4: at_ms, 10: stored_fence since 1 }
     Class { 1: meta, 2: spec }
     Service { 1: meta, 2: spec, 3: address }
     Budget { 1: meta, 2: spec }
@@ -351,7 +352,9 @@ record! {
         1: pod, 2: uid, 3: uid_text, 4: ordinal, 5: set, 6: address, 7: service_name, 8: labels, 9: template,
         10: volumes, 11: stop_within_ms, 12: annotations,
     }
-    AssignedVolume { 1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing }
+    AssignedVolume {
+        1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,
+    }
     VolumeRemoval { 1: volume, 2: driver, 3: handle }
     NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more }
     NamedService { 1: address, 2: ports, 3: pods }

@@ -189,6 +189,8 @@ pub struct AssignedVolume {
     pub capacity_bytes: u64,
     /// The control plane waits to hear that it has that size.
     pub is_growing: bool,
+    /// The storage must exist, and have seen this fence or a higher one. 0: the node makes it if it is missing.
+    pub stored_fence: Fence,
 }
 
 /// A volume whose storage is to be removed.

@@ -3,6 +3,7 @@
 
 mod access;
 mod cluster;
+mod stored_fence;
 
 use crate::event::{Batch, Event, RemovalCause};
 use crate::id::{Fence, Incarnation, Key, Name, NodeName, Ordinal, RequestId, RevisionName, Uid, VolumeName};
@@ -62,7 +63,10 @@ impl State {
         self.revision = self.revision.next();
         match event {
             Event::ClusterFormed { cluster } => self.cluster = cluster.clone(),
-            Event::EventLevelRaised { level, .. } => self.event_level = *level,
+            Event::EventLevelRaised { level, .. } => {
+                self.derive_stored_fences();
+                self.event_level = *level;
+            }
             Event::SetCreated { .. }
             | Event::SetUpdated { .. }
             | Event::SetScaled { .. }
@@ -101,6 +105,7 @@ impl State {
             | Event::VolumeRemoved { .. }
             | Event::AttachmentRequested { .. }
             | Event::VolumeAttached { .. }
+            | Event::VolumeStorageKept { .. }
             | Event::AttachmentReleased { .. } => self.apply_volume(event),
             Event::ClassApplied { .. }
             | Event::ClassRemoved { .. }
@@ -453,11 +458,8 @@ impl State {
                 self.index.free_volumes.remove(volume);
             }
             Event::AttachmentRequested { volume, node, fence } => self.attach(volume, node, *fence),
-            Event::VolumeAttached { volume, node, fence } => self.volume_mut(volume, |v, _| {
-                if let Some(attachment) = v.attachments.get_mut(node).filter(|a| a.fence == *fence) {
-                    attachment.is_attached = true;
-                }
-            }),
+            Event::VolumeAttached { volume, node, fence } => self.note_attached(volume, node, *fence),
+            Event::VolumeStorageKept { volume, fence } => self.volume_mut(volume, |v, _| v.stored_fence = *fence),
             Event::AttachmentReleased { volume, node, fence, .. } => self.volume_mut(volume, |v, _| {
                 if v.attachments.get(node).is_some_and(|a| a.fence == *fence) {
                     v.attachments.remove(node);
@@ -471,7 +473,10 @@ impl State {
         let (node, incarnation) = self.node_and_incarnation(node);
         self.volume_mut(volume, |v, at_ms| {
             v.fence = v.fence.max(fence);
-            v.attachments.insert(node, Attachment { incarnation, fence, is_attached: false, at_ms });
+            v.attachments.insert(
+                node,
+                Attachment { incarnation, fence, is_attached: false, stored_fence: v.stored_fence, at_ms },
+            );
         });
     }
 

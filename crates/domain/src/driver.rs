@@ -1,8 +1,8 @@
 //! The properties of volume drivers, by their names: how nodes announce them, and their guarantees. Only agents call
 //! drivers.
 
-use crate::id::Name;
-use crate::object::Node;
+use crate::id::{Fence, Name};
+use crate::object::{Attachment, Node, Volume};
 use crate::spec::AccessModes;
 
 /// The driver of volumes that are directories under a root that all nodes share. It cannot refuse a writer that was
@@ -21,6 +21,12 @@ pub const REASON_NOT_MADE: &str = "ProvisioningFailed";
 /// The reason that an agent reports for a pod that has ended if something of it cannot be removed from the node, such as a
 /// volume that is still in use.
 pub const REASON_NOT_CLEANED: &str = "CleanupFailed";
+/// The reason that an agent reports for a pod if its node lacks the storage of one of its volumes, or has an older copy.
+pub const REASON_STORAGE_MISSING: &str = "StorageMissing";
+
+/// The annotation of a volume with which a person accepts that its storage is lost or older. Its value is the stored fence,
+/// so it does not count for a later loss.
+pub const ACCEPT_LOSS: &str = "holdfast.dev/accept-loss";
 
 /// The end of our own drivers' names.
 const OWN_SUFFIX: &str = ".holdfast.dev";
@@ -54,6 +60,13 @@ pub fn refusal(node: &Node, driver: &Name) -> Option<String> {
 #[must_use]
 pub fn not_made(handle: &str, why: &str) -> String {
     format!("volume {handle} cannot be made: {why}")
+}
+
+/// The fence that the storage of a volume must have seen before a node may use it; 0 if the node may make the storage.
+pub(crate) fn required_fence(volume: &Volume, attachment: &Attachment) -> Fence {
+    let accepted = volume.meta.annotations.iter().find(|(key, _)| key.as_str() == ACCEPT_LOSS);
+    let is_accepted = accepted.is_some_and(|(_, fence)| fence.as_str().parse() == Ok(attachment.stored_fence.0));
+    if is_accepted { Fence::default() } else { attachment.stored_fence }
 }
 
 /// Whether a volume's file system has to be made larger on a node before the volume is. Nothing enforces the size of a

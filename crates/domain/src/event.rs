@@ -145,6 +145,8 @@ pub enum Event {
     VolumeGrowthBegan { volume: VolumeName, from_bytes: u64 },
     /// A node says that its file system is as large as it should be.
     VolumeGrown { volume: VolumeName },
+    /// A volume that was made anew for another claim has the storage of the former one, which has seen this fence.
+    VolumeStorageKept { volume: VolumeName, fence: Fence },
 
     /// A class was made or changed.
     ClassApplied { class: ClassName, spec: ClassSpec, labels: Labels, annotations: Labels },
@@ -341,6 +343,7 @@ impl Event {
             | Self::VolumeUpdated { volume, .. }
             | Self::VolumeGrowthBegan { volume, .. }
             | Self::VolumeGrown { volume }
+            | Self::VolumeStorageKept { volume, .. }
             | Self::VolumeReleased { volume }
             | Self::VolumeDeletionRequested { volume }
             | Self::VolumeRemoved { volume }

@@ -329,6 +329,8 @@ pub struct Volume {
     pub attachments: SmallMap<NodeName, Attachment>,
     /// Set while its file system is smaller than it should be.
     pub growth: Option<Arc<Growth>>,
+    /// The highest fence under which a node has reported that it has the storage; 0 if the storage may not exist yet.
+    pub stored_fence: Fence,
 }
 
 /// That a volume's file system is to be made larger.
@@ -371,6 +373,8 @@ pub struct Attachment {
     pub fence: Fence,
     /// Whether the agent has said that it holds it.
     pub is_attached: bool,
+    /// [`Volume::stored_fence`] at the time of the request. With this copy, the node's report does not change its assignment.
+    pub stored_fence: Fence,
     /// Since when.
     pub at_ms: u64,
 }

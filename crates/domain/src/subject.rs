@@ -51,6 +51,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::VolumeRemoved { volume }
         | Event::AttachmentRequested { volume, .. }
         | Event::VolumeAttached { volume, .. }
+        | Event::VolumeStorageKept { volume, .. }
         | Event::AttachmentReleased { volume, .. }
         | Event::VolumeGrowthBegan { volume, .. }
         | Event::VolumeGrown { volume } => state.volumes.get(volume).map(|volume| volume.meta.uid),

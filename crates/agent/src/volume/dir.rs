@@ -40,6 +40,10 @@ impl VolumeDriver for DirDriver {
         DRIVER_DIR
     }
 
+    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError> {
+        self.shelf.fence_beside(handle, DATA_DIR)
+    }
+
     fn create(&self, handle: &str, _capacity_bytes: u64) -> Result<(), VolumeError> {
         // No sync is needed here: the volume is used only after its fence was written to the same directory, which
         // syncs both.

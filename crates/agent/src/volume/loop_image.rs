@@ -177,6 +177,10 @@ impl VolumeDriver for LoopDriver {
         DRIVER_LOOP
     }
 
+    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError> {
+        self.shelf.fence_beside(handle, IMAGE_FILE)
+    }
+
     fn create(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError> {
         let image = self.image(handle)?;
         let _lock = self.shelf.lock(handle)?;

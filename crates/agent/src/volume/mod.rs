@@ -13,6 +13,7 @@ pub(crate) mod memory;
 mod node_volumes;
 mod ownership;
 mod programs;
+mod root_mark;
 mod shelf;
 mod users;
 
@@ -23,7 +24,7 @@ use std::path::{Path, PathBuf};
 
 use api::quantity::format_bytes;
 use container_runtime::files;
-use domain::driver::not_made;
+use domain::driver::{ACCEPT_LOSS, not_made};
 use thiserror::Error;
 
 pub use dir::DirDriver;
@@ -38,6 +39,13 @@ pub(crate) use ownership::give_to_group;
 pub enum VolumeError {
     #[error("volume {handle} has been attached under fence {highest_seen}; fence {offered} is stale")]
     StaleFence { handle: String, offered: u64, highest_seen: u64 },
+    #[error("{}", missing(volume, root, *found, *stored_fence))]
+    Missing { volume: String, root: PathBuf, found: Option<u64>, stored_fence: u64 },
+    #[error(
+        "{} is not the storage that this node had before: mount that one. If it was replaced on purpose, delete {} on the node",
+        root.display(), note.display()
+    )]
+    OtherStorage { root: PathBuf, note: PathBuf },
     #[error("{handle:?} is not a volume handle")]
     BadHandle { handle: String },
     #[error("volume {handle} is not attached")]
@@ -68,6 +76,15 @@ pub enum VolumeError {
     RemovePod { dir: PathBuf, source: io::Error },
     #[error("{doing} volume {handle}")]
     Io { handle: String, doing: &'static str, source: io::Error },
+}
+
+fn missing(volume: &str, root: &Path, found: Option<u64>, stored_fence: u64) -> String {
+    let lack = if found.is_some() { "has only an older copy of" } else { "does not have" };
+    format!(
+        "{} {lack} volume {volume}, which was in use before: mount the storage that has it. To go on without its data, delete \
+         the pod after: holdfast annotate pv {volume} {ACCEPT_LOSS}={stored_fence} --overwrite",
+        root.display()
+    )
 }
 
 fn too_small(handle: &str, bytes: u64, bytes_min: u64) -> String {
@@ -105,6 +122,9 @@ pub struct VolumeStats {
 pub trait VolumeDriver: fmt::Debug + Send + Sync {
     /// The name of the driver in classes and volumes.
     fn name(&self) -> &'static str;
+
+    /// Controller: the highest fence that the storage has seen, or `None` if it does not exist. Changes nothing.
+    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError>;
 
     /// Controller: creates empty storage, unless it exists.
     fn create(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError>;

@@ -15,6 +15,7 @@ use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
 use domain::id::Uid;
 use serde::{Deserialize, Serialize};
 
+use super::root_mark::RootMark;
 use super::shelf::check_handle;
 use super::{DirDriver, LoopDriver, VolumeDriver, VolumeError, VolumeStats, loop_device, memory};
 use crate::layout;
@@ -25,6 +26,9 @@ const STAGING_ROOT: &str = "/run/holdfast/volumes";
 /// The directory above it.
 pub(crate) const RUN_ROOT: &str = "/run/holdfast";
 
+/// Stands among the records of the uses of a volume once this node has had its storage, and contains the fence.
+const STORED_FILE: &str = "stored";
+
 /// A pod's use of a volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Use {
@@ -34,6 +38,10 @@ pub struct Use {
     pub driver: String,
     pub handle: String,
     pub fence: u64,
+    /// The name of the volume in the cluster.
+    pub volume: String,
+    /// The storage must exist, and have seen this fence. 0: it is made if it is missing.
+    pub stored_fence: u64,
     pub capacity_bytes: u64,
 }
 
@@ -136,7 +144,7 @@ impl NodeVolumes {
         staging_of(&self.data_dir)
     }
 
-    /// Attaches a volume to a pod in all steps: creates it, publishes it to the node, stages it, enlarges it to the
+    /// Attaches a volume to a pod in all steps: creates it if it is new, publishes it to the node, stages it, enlarges it to the
     /// requested size, and publishes it to the pod.
     pub fn attach(&self, wanted: &Use) -> Result<Attached, VolumeError> {
         let Use { handle, fence, capacity_bytes, .. } = wanted;
@@ -155,8 +163,10 @@ impl NodeVolumes {
             };
             note().map_err(VolumeError::io(handle, "noting the use of"))?;
             let staging = self.staging(&wanted.driver, handle);
-            driver.create(handle, *capacity_bytes)?;
+            self.find_or_create(driver.as_ref(), wanted, &uses)?;
             driver.controller_publish(handle, *fence)?;
+            let stored = files::write_json_of_boot(&uses.join(STORED_FILE), fence);
+            stored.and_then(|()| self.root_mark().note()).map_err(VolumeError::io(handle, "noting the storage of"))?;
             let is_used = self.published(wanted.pod, &wanted.name, handle).is_ok();
             let may_grow = has_grown(driver.controller_expand(handle, *capacity_bytes), is_used)?;
             driver.node_stage(handle, *fence, &staging)?;
@@ -166,6 +176,38 @@ impl NodeVolumes {
         })?;
         let size_bytes = if is_grown { *capacity_bytes } else { 0 };
         Ok(Attached { content: self.published(wanted.pod, &wanted.name, handle)?, size_bytes })
+    }
+
+    /// Makes the storage of a new volume. That of any other must be there: an empty one would look like lost data.
+    fn find_or_create(&self, driver: &dyn VolumeDriver, wanted: &Use, uses: &Path) -> Result<(), VolumeError> {
+        let handle = &wanted.handle;
+        // The assignment only knows about earlier attachments, and not about this one.
+        let own = files::read_json_if_whole::<u64>(&uses.join(STORED_FILE));
+        let own = own.map_err(VolumeError::io(handle, "checking the storage of"))?;
+        let stored_fence = own.filter(|own| *own == wanted.fence).unwrap_or(wanted.stored_fence);
+        if stored_fence == 0 {
+            self.root_mark().check(handle)?;
+            return driver.create(handle, wanted.capacity_bytes);
+        }
+        let found = driver.stored_fence(handle)?;
+        if found.is_some_and(|found| stored_fence <= found) {
+            return Ok(());
+        }
+        Err(VolumeError::Missing {
+            volume: wanted.volume.clone(),
+            root: self.storage_root.clone(),
+            found,
+            stored_fence,
+        })
+    }
+
+    /// Remembers the storage root if any node has used it, so that this node notices when it is gone.
+    pub(crate) fn note_storage(&self) -> io::Result<()> {
+        self.root_mark().note_existing().map(drop)
+    }
+
+    fn root_mark(&self) -> RootMark {
+        RootMark::new(&self.storage_root, &self.data_dir)
     }
 
     /// The path of the content of a published volume.
@@ -203,6 +245,7 @@ impl NodeVolumes {
 
     /// Removes a volume's storage.
     pub fn delete(&self, driver: &str, handle: &str) -> Result<(), VolumeError> {
+        self.root_mark().check(handle)?;
         self.in_turn(&self.uses_dir(driver, handle), || self.driver(driver)?.delete(handle))
     }
 

@@ -71,16 +71,22 @@ impl Shelf {
 
     /// How `fence` compares with the highest seen; a lower one is refused. The lock must be held.
     pub(super) fn compare(&self, handle: &str, fence: u64) -> Result<Ordering, VolumeError> {
-        let path = self.volume_dir(handle)?.join(FENCE_FILE);
-        let highest_seen = files::read_json(&path).map_err(VolumeError::io(handle, "reading the fence of"))?;
-        match fence.cmp(&highest_seen.unwrap_or(0)) {
-            Ordering::Less => Err(VolumeError::StaleFence {
-                handle: handle.to_owned(),
-                offered: fence,
-                highest_seen: highest_seen.unwrap_or(0),
-            }),
+        let highest_seen = self.fence(handle)?;
+        match fence.cmp(&highest_seen) {
+            Ordering::Less => Err(VolumeError::StaleFence { handle: handle.to_owned(), offered: fence, highest_seen }),
             compared @ (Ordering::Equal | Ordering::Greater) => Ok(compared),
         }
+    }
+
+    /// The highest fence seen, if the directory of the volume has the entry with its content.
+    pub(super) fn fence_beside(&self, handle: &str, content: &str) -> Result<Option<u64>, VolumeError> {
+        let exists = self.volume_dir(handle)?.join(content).try_exists().map_err(VolumeError::io(handle, "finding"))?;
+        exists.then(|| self.fence(handle)).transpose()
+    }
+
+    fn fence(&self, handle: &str) -> Result<u64, VolumeError> {
+        let path = self.volume_dir(handle)?.join(FENCE_FILE);
+        Ok(files::read_json(&path).map_err(VolumeError::io(handle, "reading the fence of"))?.unwrap_or(0))
     }
 
     /// Deletes a volume and its content.

@@ -224,6 +224,7 @@ fn web() -> AssignedPod {
         fence: Fence(1),
         capacity_bytes: 1 << 24,
         is_growing: false,
+        stored_fence: Fence(0),
     };
     AssignedPod {
         pod: Key::new("default", "web-0"),

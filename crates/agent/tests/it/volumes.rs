@@ -47,6 +47,9 @@ impl VolumeDriver for Dying {
     fn name(&self) -> &'static str {
         self.inner.name()
     }
+    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError> {
+        self.step(handle, |inner| inner.stored_fence(handle))
+    }
     fn create(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.create(handle, capacity_bytes))
     }
@@ -131,6 +134,8 @@ impl Place {
             name: "www".to_owned(),
             driver,
             handle: "pv-1".to_owned(),
+            volume: "pv-1".to_owned(),
+            stored_fence: 0,
             fence,
             capacity_bytes: 16 * MIB,
         }
@@ -446,4 +451,47 @@ fn a_node_that_was_relieved_of_a_volume_can_have_it_again() {
     assert_eq!(fs::read_to_string(content.join("file")).unwrap(), "writable");
     place.clean("n1", 3);
     place.assert_detached("n1");
+}
+
+#[test]
+fn a_volume_that_was_in_use_is_not_made_again_and_an_older_copy_is_refused() {
+    for place in Place::all() {
+        let (storage, away) = (place.dir.path().join("storage"), place.dir.path().join("away"));
+        place.node("n1").attach(&place.wanted(1, 5)).unwrap();
+        place.clean("n1", 1);
+        let attach = |stored_fence| place.node("n2").attach(&Use { stored_fence, ..place.wanted(2, 9) });
+
+        fs::rename(&storage, &away).unwrap();
+        assert!(matches!(attach(5), Err(VolumeError::Missing { found: None, .. })));
+        assert!(!storage.exists(), "nothing is made in the place of the mount");
+        fs::rename(&away, &storage).unwrap();
+        assert!(matches!(attach(7), Err(VolumeError::Missing { found: Some(5), .. })));
+        attach(5).unwrap();
+        place.clean("n2", 2);
+    }
+}
+
+#[test]
+fn a_new_volume_that_vanishes_under_its_first_pod_is_not_made_again() {
+    let place = Place::with_dir();
+    let content = place.node("n1").attach(&place.wanted(1, 5)).unwrap().content;
+    fs::remove_dir(content).unwrap();
+    for pod in [1, 2] {
+        let refused = place.node("n1").attach(&place.wanted(pod, 5));
+        assert!(matches!(refused, Err(VolumeError::Missing { stored_fence: 5, .. })), "{refused:?}");
+    }
+}
+
+#[test]
+fn a_node_neither_makes_nor_deletes_volumes_in_another_storage_until_a_person_accepts_it() {
+    let place = Place::with_dir();
+    let node = place.node("n1");
+    node.attach(&place.wanted(1, 5)).unwrap();
+    place.clean("n1", 1);
+    fs::rename(place.dir.path().join("storage"), place.dir.path().join("away")).unwrap();
+    let new = Use { handle: "pv-2".to_owned(), ..place.wanted(2, 6) };
+    assert!(matches!(node.delete(&new.driver, "pv-1"), Err(VolumeError::OtherStorage { .. })));
+    let Err(VolumeError::OtherStorage { note, .. }) = node.attach(&new) else { panic!("the volume was made") };
+    fs::remove_file(note).unwrap();
+    node.attach(&new).unwrap();
 }

@@ -125,6 +125,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::VolumeUpdated { .. }
         | Event::VolumeGrowthBegan { .. }
         | Event::VolumeGrown { .. }
+        | Event::VolumeStorageKept { .. }
         | Event::VolumeReleased { .. }
         | Event::VolumeDeletionRequested { .. }
         | Event::VolumeRemoved { .. }
@@ -224,6 +225,7 @@ fn storage_sentence(name: &str, event: &Event) -> String {
         Event::VolumeGrowthBegan { from_bytes, .. } => {
             format!("the file system of volume {name} starts to grow from {}", format_bytes(*from_bytes))
         }
+        Event::VolumeStorageKept { .. } => format!("volume {name} keeps its storage for the next claim"),
         Event::VolumeGrown { .. } => format!("the file system of volume {name} has grown"),
         Event::VolumeReleased { .. } => format!("volume {name} is released: its claim was deleted"),
         Event::VolumeDeletionRequested { .. } => format!("the storage of volume {name} will be removed"),
@@ -354,6 +356,7 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::VolumeUpdated { .. }
         | Event::VolumeGrowthBegan { .. }
         | Event::VolumeGrown { .. }
+        | Event::VolumeStorageKept { .. }
         | Event::VolumeReleased { .. }
         | Event::VolumeDeletionRequested { .. }
         | Event::VolumeRemoved { .. }

@@ -535,6 +535,7 @@ pub(crate) fn access_events() -> Vec<Event> {
         Event::TokenUsed { token: "n8".into() },
         Event::TokenForgotten { token: "n8".into() },
         Event::TokensRequired,
+        Event::VolumeStorageKept { volume: "pv-1".into(), fence: Fence(7) },
     ]
 }
 
@@ -702,6 +703,7 @@ fn assignment() -> Assignment {
         fence: Fence(7),
         capacity_bytes: 1 << 30,
         is_growing: true,
+        stored_fence: Fence(3),
     };
     let assigned = AssignedPod {
         pod: pod(),

@@ -101,7 +101,9 @@ pub(super) fn apply_volume(
         let growth = known.growth.as_ref().map(|growth| growth.from_bytes);
         let made = Event::VolumeCreated { volume: volume.clone(), labels, spec, annotations };
         let grows = growth.map(|from_bytes| Event::VolumeGrowthBegan { volume: volume.clone(), from_bytes });
-        return Ok([Event::VolumeRemoved { volume }, made].into_iter().chain(grows).collect());
+        let stored = Some(known.stored_fence).filter(|fence| fence.0 != 0);
+        let kept = stored.map(|fence| Event::VolumeStorageKept { volume: volume.clone(), fence });
+        return Ok([Event::VolumeRemoved { volume }, made].into_iter().chain(kept).chain(grows).collect());
     }
     if known.spec == spec && known.meta.labels == labels && known.meta.annotations == annotations {
         return Ok(Vec::new());

@@ -150,15 +150,16 @@ fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> AssignedPod
         .filter_map(|pod_claim| {
             let name = state.claims.get(&pod_claim.claim)?.volume.as_ref()?;
             let volume = state.volumes.get(name)?;
-            let fence = volume.attachments.get(node)?.fence;
+            let attachment = volume.attachments.get(node)?;
             Some(AssignedVolume {
                 name: pod_claim.volume.clone(),
                 volume: name.clone(),
                 driver: volume.spec.driver.clone(),
                 handle: volume.spec.handle.clone(),
-                fence,
+                fence: attachment.fence,
                 capacity_bytes: volume.spec.capacity_bytes,
                 is_growing: volume.growth.is_some(),
+                stored_fence: driver::required_fence(volume, attachment),
             })
         })
         .collect();

@@ -147,6 +147,7 @@ impl Touched {
             | Event::VolumeCreated { .. }
             | Event::VolumeReleased { .. }
             | Event::VolumeAttached { .. }
+            | Event::VolumeStorageKept { .. }
             | Event::ClassApplied { .. }
             | Event::ClassRemoved { .. }
             | Event::ServiceApplied { .. }

@@ -112,6 +112,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::PodUnplaced { .. }
         | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
+            | Event::VolumeStorageKept { .. }
         // The claim of such a volume does not exist any more, so nothing waits for the volume.
         | Event::VolumeReleased { .. }
         | Event::VolumeDeletionRequested { .. }

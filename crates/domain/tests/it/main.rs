@@ -16,6 +16,7 @@ mod rollout;
 mod set;
 mod shutdown;
 mod storage;
+mod stored_fence;
 mod story;
 mod stuck;
 mod update;
