@@ -1,4 +1,4 @@
-# The storage classes of a local cluster. Volumes are below the storage root that all nodes share, so they follow their
+# The storage classes of a new cluster. Volumes are below the storage root that all nodes share, so they follow their
 # pods from node to node.
 #
 # dir.holdfast.dev: a volume is a directory. It works for everybody; sizes are noted, and nothing enforces them.

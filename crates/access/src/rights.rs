@@ -154,7 +154,10 @@ const CALLS: [(&str, &[(&str, Right)]); 16] = [
             ("GetAuthority", Anybody),
         ],
     ),
-    ("holdfast.internal.v1.Agents", &[("Connect", Node), ("Tunnel", Node), ("Names", Node), ("RenewToken", Node)]),
+    (
+        "holdfast.internal.v1.Agents",
+        &[("Connect", Node), ("Tunnel", Node), ("Names", Node), ("RenewToken", Node), ("Servers", Node)],
+    ),
     ("holdfast.internal.v1.Joining", &[("JoinServer", Join), ("JoinNode", Join)]),
     (
         "holdfast.internal.v1.Peer",
@@ -163,7 +166,7 @@ const CALLS: [(&str, &[(&str, Right)]); 16] = [
 ];
 
 /// The calls that may go on for long. They end when their caller may not make them any more.
-const STREAMS: [&str; 13] = [
+const STREAMS: &[&str] = &[
     "Attach",
     "Commit",
     "CommitMany",
@@ -174,6 +177,7 @@ const STREAMS: [&str; 13] = [
     "Names",
     "PortForward",
     "Raft",
+    "Servers",
     "Snapshot",
     "Tunnel",
     "Watch",

@@ -14,8 +14,8 @@ use domain::spec::{Labels, Resources, Taint};
 
 use crate::image::CatalogueError;
 use crate::machine;
+use crate::server_addresses::ServerAddresses;
 use crate::service_proxy::ServiceProxy;
-use crate::session::ServerAddresses;
 use crate::volume::Support;
 
 /// The default number of pods that a node takes.
@@ -45,6 +45,10 @@ pub struct AgentConfig {
     pub data_dir: PathBuf,
     /// The addresses of the servers (`127.0.0.1:7001`) by id; a redirect names the id of the leader.
     pub servers: BTreeMap<u64, String>,
+    /// Addresses of servers whose ids are not given.
+    pub unnumbered_servers: Vec<String>,
+    /// The servers that the data directory remembers; the agent reads them at its start.
+    pub known_servers: BTreeMap<u64, String>,
     /// The cluster that the node belongs to. If empty, the agent accepts any cluster at these addresses.
     pub cluster: String,
     /// The file with the token of the node, which the agent sends to the servers. It is read again for each connection.
@@ -97,6 +101,8 @@ impl AgentConfig {
             node: node.to_owned(),
             data_dir,
             servers,
+            unnumbered_servers: Vec::new(),
+            known_servers: BTreeMap::new(),
             cluster: String::new(),
             token_file: None,
             given_token: None,
@@ -122,7 +128,10 @@ impl AgentConfig {
 
     /// The addresses of the servers.
     pub(crate) fn server_addresses(&self) -> ServerAddresses {
-        ServerAddresses { configured: self.servers.clone(), routes: self.routes.clone() }
+        let mut addresses =
+            ServerAddresses::new(self.servers.clone(), self.unnumbered_servers.clone(), self.routes.clone());
+        addresses.members.clone_from(&self.known_servers);
+        addresses
     }
 
     /// The data with which the agent registers its node.
@@ -165,8 +174,20 @@ impl AgentConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
     /// The configuration has no server.
-    #[error("no server is given")]
+    #[error("no server is given: name one with --server HOST:PORT")]
     NoServer,
+    /// The data directory belongs to a cluster with another id.
+    #[error(
+        "{} belongs to cluster {owner}, and not to {given}: leave out --cluster-id, or choose an empty directory",
+        path.display()
+    )]
+    OtherCluster { path: PathBuf, owner: String, given: String },
+    /// The data directory has the pods of a node with another name.
+    #[error(
+        "{} has pods of node {owner}: start the agent with --name {owner}. It can get another name after: holdfast drain {owner}",
+        path.display()
+    )]
+    OtherNode { path: PathBuf, owner: String },
     /// Another agent runs with the same name.
     #[error("an agent of node {node} of cluster {cluster} runs on this machine already: each needs a name of its own")]
     NodeRuns { node: String, cluster: String },

@@ -14,6 +14,7 @@ use tonic::{Code, Status};
 
 use crate::config::{AgentConfig, AgentError};
 use crate::machine;
+use crate::membership::Saved;
 use crate::session::endpoint;
 
 /// The file with the token of the node, in the data directory.
@@ -50,6 +51,7 @@ pub async fn join(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
         }
         return Ok(config);
     };
+    Saved::load(&mut config)?;
     match take(&config, &given, saved.as_ref()).await {
         Ok(Some(token)) => {
             save(&path, &token)?;
@@ -93,7 +95,7 @@ async fn exchange(config: &AgentConfig, given: &str, has_other: bool) -> Result<
     let mut is_logged = false;
     loop {
         let mut last = "no server is known".to_owned();
-        for address in config.server_addresses().current().values() {
+        for address in config.server_addresses().all().values() {
             match ask(&dialer, address, &request_id).await {
                 Ok(token) => return Ok(token),
                 Err(status) => match final_reason(&status) {

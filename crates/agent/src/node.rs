@@ -31,6 +31,7 @@ use crate::config::{AgentConfig, AgentError, RuntimeChoice};
 use crate::joining::Renewal;
 use crate::layout;
 use crate::machine;
+use crate::membership::{Membership, Saved};
 use crate::names::{self, Known};
 use crate::node_context::NodeContext;
 use crate::pod_names::PodNames;
@@ -52,17 +53,21 @@ const LEDGER_SEGMENT_BYTES: u64 = 256 << 10;
 /// `shut_down` completes, the machine is shutting down: the agent then ends its pods within their grace, reports that
 /// to the control plane, and returns.
 pub async fn run(
-    config: AgentConfig,
+    mut config: AgentConfig,
     leave: impl Future<Output = ()>,
     shut_down: impl Future<Output = ()>,
 ) -> Result<(), AgentError> {
-    if config.server_addresses().current().is_empty() {
+    let saved = Saved::load(&mut config)?;
+    if config.server_addresses().all().is_empty() {
         return Err(AgentError::NoServer);
     }
     let data_dir = create_dir(&config.data_dir)?;
     let _lock = lock_node(&config)?;
     create_dir(&layout::pods_dir(&data_dir))?;
-    let ledger_file = open_ledger(&data_dir)?;
+    let mut ledger_file = open_ledger(&data_dir)?;
+    if let Some(ledger) = saved.after_renaming(&config, ledger_file.saved())? {
+        ledger_file.save(Arc::new(ledger)).map_err(|source| AgentError::Ledger { source })?;
+    }
     // Deletes directories that a former agent had no time to delete. Failures are ignored: the next start tries again.
     let _ = files::remove_tree(&layout::removed_pods_dir(&data_dir));
     let ledger = Ledger::clone(ledger_file.saved());
@@ -101,8 +106,7 @@ pub async fn run(
     let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
     let core = AgentCore::recover(core_config, ledger, live);
     let session_config = SessionConfig {
-        cluster: config.cluster.clone(),
-        addresses: config.server_addresses(),
+        membership: Membership::new(&config, Some(saved)),
         token_file: config.token_file.clone(),
         tunnels,
         names_receiver: Some(names_receiver),

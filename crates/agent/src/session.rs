@@ -1,7 +1,6 @@
 //! The connection to the leader, which is opened again whenever it ends. `agent_core::LeaderSearch` chooses the servers
 //! to try.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -17,6 +16,7 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::joining::Renewal;
+use crate::membership::Membership;
 use crate::names::NamesReceiver;
 use crate::tunnel::Tunnels;
 
@@ -25,29 +25,6 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of a message: it must have room for an assignment in which every pod has several large config maps.
 const FRAME_BYTES_MAX: usize = 1 << 30;
-
-/// The addresses of the servers.
-#[derive(Clone, Debug)]
-pub(crate) struct ServerAddresses {
-    /// The addresses in the configuration.
-    pub(crate) configured: BTreeMap<u64, String>,
-    /// A file with more addresses, which have precedence.
-    pub(crate) routes: Option<PathBuf>,
-}
-
-impl ServerAddresses {
-    /// The current addresses; reads the file again.
-    pub(crate) fn current(&self) -> BTreeMap<u64, String> {
-        let mut addresses = self.configured.clone();
-        let Some(path) = &self.routes else { return addresses };
-        let read = std::fs::read_to_string(path).map_err(|error| error.to_string());
-        match read.and_then(|text| api::routes::from_text(&text)) {
-            Ok(routes) => addresses.extend(routes),
-            Err(error) => tracing::warn!(path = %path.display(), %error, "the routes cannot be read"),
-        }
-        addresses
-    }
-}
 
 /// An event of the connection.
 #[derive(Debug)]
@@ -90,8 +67,7 @@ impl Session {
 /// The servers to connect to, and the services that use the same connection.
 #[derive(Debug)]
 pub(crate) struct SessionConfig {
-    pub(crate) cluster: String,
-    pub(crate) addresses: ServerAddresses,
+    pub(crate) membership: Membership,
     /// The file with the token of the node. `None` for a node that keeps none.
     pub(crate) token_file: Option<PathBuf>,
     pub(crate) tunnels: Tunnels,
@@ -109,19 +85,20 @@ pub(crate) async fn run(
     let (mut search, mut number, mut refusal) = (LeaderSearch::default(), 0, None);
     while !events.is_closed() {
         number += 1;
-        let servers = session_config.addresses.current();
+        let servers = session_config.membership.servers();
         let chosen = search.next(&servers.keys().copied().collect::<Vec<_>>());
-        if let Some((id, address)) = chosen.and_then(|id| servers.get_key_value(&id)) {
+        if let Some(address) = chosen.and_then(|id| servers.get(&id)) {
+            session_config.membership.begin_attempt(address);
             match run_session(number, address, &mut session_config, &mut closings, &events, &mut search).await {
-                Ok(()) => tracing::info!(server = id, "session ended"),
+                Ok(()) => tracing::info!(server = address, "session ended"),
                 Err(error) => {
                     // A lasting reason is logged once, and not with each attempt.
                     let reason = DialError::behind(&error).filter(|reason| reason.is_lasting()).cloned();
                     match &reason {
                         Some(reason) if refusal.as_ref() != Some(reason) => {
-                            tracing::warn!(server = id, %reason, "the agent cannot call a server");
+                            tracing::warn!(server = address, %reason, "the agent cannot call a server");
                         }
-                        _ => tracing::debug!(server = id, %error, "connecting"),
+                        _ => tracing::debug!(server = address, %error, "connecting"),
                     }
                     refusal = reason.or(refusal);
                 }
@@ -153,13 +130,27 @@ async fn run_session(
     let registered = Notify::new();
     let (names_receiver, renewal) = (session_config.names_receiver.as_ref(), session_config.renewal.clone());
     let receiving_names = receive_names(names_receiver, renewal, channel.clone(), &registered);
-    let frames = api::cluster::call(&session_config.cluster, UnboundedReceiverStream::new(frames));
+    let membership = &session_config.membership;
+    let frames = membership.call(UnboundedReceiverStream::new(frames));
     let (tunnels, token_file) = (&mut session_config.tunnels, session_config.token_file.as_deref());
     tunnels.begin_session();
     let on_tunnel = |number, has_ended| {
         if has_ended { tunnels.end(number) } else { tunnels.open(door(address, token_file), number) }
     };
-    let receiving_messages = receive_messages(channel, frames, on_tunnel, events, &registered, search);
+    let on_registered = || {
+        membership.note_registration();
+        registered.notify_one();
+    };
+    let receiving_messages = async {
+        match membership.ask(channel.clone(), address).await {
+            Ok(receiving_servers) => tokio::select! {
+                biased;
+                status = receiving_servers => log_status("the session broke", &status),
+                () = receive_messages(channel, frames, on_tunnel, events, on_registered, search) => {}
+            },
+            Err(status) => log_status("opening a session", &status),
+        }
+    };
     let leader = tokio::select! {
         () = receiving_messages => None,
         () = receiving_names => None,
@@ -196,7 +187,7 @@ async fn receive_messages(
     frames: Request<UnboundedReceiverStream<AgentFrame>>,
     mut on_tunnel: impl FnMut(u64, bool),
     events: &mpsc::Sender<SessionEvent>,
-    registered: &Notify,
+    on_registered: impl Fn(),
     search: &mut LeaderSearch,
 ) {
     let mut client = AgentsClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
@@ -224,7 +215,7 @@ async fn receive_messages(
             Ok(message) => {
                 search.on_message(&message);
                 if let ToAgent::Registered { .. } = message {
-                    registered.notify_one();
+                    on_registered();
                 }
                 if events.send(SessionEvent::Received(Box::new(message))).await.is_err() {
                     return;

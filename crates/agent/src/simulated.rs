@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use crate::config::{AgentConfig, AgentError};
 use crate::joining::Renewal;
 use crate::machine;
+use crate::membership::Membership;
 use crate::node::{self, INPUTS_MAX};
 use crate::pods::{PodAction, Runtime};
 use crate::session::SessionConfig;
@@ -44,6 +45,7 @@ pub async fn run_simulated(
         let name = format!("{}-{number}", config.node);
         let mut own = AgentConfig::new(&name, PathBuf::new(), config.servers.clone(), PathBuf::new());
         own.routes.clone_from(&config.routes);
+        own.unnumbered_servers.clone_from(&config.unnumbered_servers);
         own.boot_id = Some(boot_id.clone());
         own.machine_id = Some(format!("simulated-{name}"));
         own.capacity = Some(config.capacity.unwrap_or(CAPACITY));
@@ -83,8 +85,7 @@ async fn run_one(config: AgentConfig, shutdown: impl Future<Output = ()>) -> Res
     });
     let (pods, tunnels) = (NullRuntime::new(replies), Tunnels::new(None));
     let session_config = SessionConfig {
-        cluster: config.cluster.clone(),
-        addresses: config.server_addresses(),
+        membership: Membership::new(&config, None),
         token_file: config.token_file.clone(),
         tunnels,
         names_receiver: None,

@@ -1,4 +1,4 @@
-//! The name of the cluster in each call between servers and agents. Addresses are reused, so a process may reach
+//! The name and the identity of the cluster in each call between servers and agents. Addresses are reused, so a process may reach
 //! another cluster at an old address. Such a call must be refused before it has any effect.
 
 use tonic::Request;
@@ -7,19 +7,56 @@ use tonic::metadata::MetadataValue;
 /// The metadata that names the caller's cluster.
 const METADATA: &str = "holdfast-cluster-bin";
 
+/// Further metadata of such a call. Version 0.1.0 sends none of it, and ignores it.
+#[derive(Clone, Copy, Debug)]
+pub enum Detail {
+    /// The random identity of the caller's cluster.
+    Identity,
+    /// The number and the address of the server that calls: `ID=HOST:PORT`.
+    Sender,
+    /// The number of the server that the caller wants to reach.
+    Receiver,
+}
+
+impl Detail {
+    const fn key(self) -> &'static str {
+        match self {
+            Self::Identity => "holdfast-identity-bin",
+            Self::Sender => "holdfast-sender-bin",
+            Self::Receiver => "holdfast-receiver-bin",
+        }
+    }
+
+    /// Adds it to a call, unless the text is empty.
+    pub fn add<T>(self, text: &str, request: Request<T>) -> Request<T> {
+        with(self.key(), text, request)
+    }
+
+    /// Its text in a call.
+    pub fn of<T>(self, request: &Request<T>) -> Option<String> {
+        text_of(self.key(), request)
+    }
+}
+
 /// A call from within a cluster. An empty name says nothing, and is believed everywhere.
 pub fn call<T>(cluster: &str, message: T) -> Request<T> {
-    let mut request = Request::new(message);
-    if !cluster.is_empty() {
-        request.metadata_mut().insert_bin(METADATA, MetadataValue::from_bytes(cluster.as_bytes()));
-    }
-    request
+    with(METADATA, cluster, Request::new(message))
 }
 
 /// The caller's cluster, if it names another one than `cluster`.
 pub fn other<T>(cluster: &str, request: &Request<T>) -> Option<String> {
-    let named = request.metadata().get_bin(METADATA)?.to_bytes().ok()?;
-    (named != cluster.as_bytes()).then(|| String::from_utf8_lossy(&named).into_owned())
+    text_of(METADATA, request).filter(|named| named != cluster)
+}
+
+fn with<T>(key: &'static str, text: &str, mut request: Request<T>) -> Request<T> {
+    if !text.is_empty() {
+        request.metadata_mut().insert_bin(key, MetadataValue::from_bytes(text.as_bytes()));
+    }
+    request
+}
+
+fn text_of<T>(key: &'static str, request: &Request<T>) -> Option<String> {
+    Some(String::from_utf8_lossy(&request.metadata().get_bin(key)?.to_bytes().ok()?).into_owned())
 }
 
 #[cfg(test)]

@@ -21,6 +21,21 @@ pub fn one_from_text(text: &str) -> Result<(u64, String), String> {
     parts.ok_or_else(|| format!("invalid route {text:?}: expected ID=HOST:PORT"))
 }
 
+/// Checks the form of an address, whose host may be a name.
+///
+/// # Errors
+/// If it is not `HOST:PORT`; the error is a sentence for users.
+pub fn check_address(text: &str) -> Result<(), String> {
+    /// The longest name in DNS.
+    const HOST_BYTES_MAX: usize = 253;
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:[]%".contains(&byte);
+    let is_host = |host: &str| (1..=HOST_BYTES_MAX).contains(&host.len()) && host.bytes().all(is_plain);
+    match text.rsplit_once(':') {
+        Some((host, port)) if is_host(host) && port.parse::<u16>().is_ok() => Ok(()),
+        _ => Err(format!("invalid address {text:?}: expected HOST:PORT")),
+    }
+}
+
 /// The text of routes.
 #[must_use]
 pub fn to_text<A: std::fmt::Display>(routes: &BTreeMap<u64, A>) -> String {

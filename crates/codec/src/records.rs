@@ -126,6 +126,8 @@ variants! {
         122: ServerPromoted { 1: server },
         123: ServerAddressed { 1: server, 2: address },
         124: ServerRemoved { 1: server },
+        140: ServerNamed { 1: server, 2: name } since 1,
+        141: ClusterIdentified { 1: identity } since 1,
     }
 
     RemovalCause {
@@ -185,6 +187,9 @@ variants! {
         83: RevokeToken { 1: token } since 1,
         84: UseToken { 1: token, 2: number } since 1,
         85: RequireTokens since 1,
+
+        100: NameServer { 1: server, 2: name } since 1,
+        101: IdentifyCluster { 1: identity } since 1,
     }
 
     FromAgent {
@@ -316,7 +321,7 @@ record! {
     Class { 1: meta, 2: spec }
     Service { 1: meta, 2: spec, 3: address }
     Budget { 1: meta, 2: spec }
-    Server { 1: address, 2: is_voter }
+    Server { 1: address, 2: is_voter, 3: name since 1 }
     Config { 1: meta, 2: spec }
     ConfigSpec { 1: data, 2: binary_data, 3: type_name, 4: is_immutable }
     Node {

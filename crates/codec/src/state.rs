@@ -28,6 +28,9 @@ const LEVEL: u32 = 19;
 /// and after it the first version of the program that knows the level.
 const VERSION: u32 = 20;
 
+/// The field number of the identity of the cluster. There is none before event level 1.
+const IDENTITY: u32 = 28;
+
 /// The field number of the pods that only a user called dead. There are none before event level 1.
 const LEFT_BEHIND: u32 = 21;
 
@@ -75,6 +78,7 @@ fn encode<E>(
     state.revision.write_field(1, out);
     state.at_ms.write_field(2, out);
     state.cluster.write_field(3, out);
+    state.identity.write_field(IDENTITY, out);
     encode_map(&state.sets, 4, out, &mut written)?;
     encode_map(&state.pods, PODS, out, &mut written)?;
     encode_map(&state.claims, 6, out, &mut written)?;
@@ -197,7 +201,7 @@ fn pods(mut input: Decoder<'_>) -> Result<(OrdMap<Key, Arc<Pod>>, PodIndex), Cod
 }
 
 fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
-    let (mut revision, mut at_ms, mut cluster) = (None, None, None);
+    let (mut revision, mut at_ms, mut cluster, mut identity) = (None, None, None, None);
     let (mut sets, mut claims, mut volumes) = (None, None::<Vec<_>>, None::<Vec<_>>);
     let (mut classes, mut services, mut budgets, mut nodes) = (None, None, None, None);
     let (mut servers, mut founders, mut last_server) = (None, None, None);
@@ -210,6 +214,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             1 => Field::read_field(&mut revision, wire, &mut input)?,
             2 => Field::read_field(&mut at_ms, wire, &mut input)?,
             3 => Field::read_field(&mut cluster, wire, &mut input)?,
+            IDENTITY => Field::read_field(&mut identity, wire, &mut input)?,
             4 => Field::read_field(&mut sets, wire, &mut input)?,
             6 => Field::read_field(&mut claims, wire, &mut input)?,
             7 => Field::read_field(&mut volumes, wire, &mut input)?,
@@ -235,6 +240,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.revision = Field::finish(revision)?;
     state.at_ms = Field::finish(at_ms)?;
     state.cluster = Field::finish(cluster)?;
+    state.identity = Field::finish(identity)?;
     state.sets = Field::finish(sets)?;
     state.claims = domain::packed(claims.unwrap_or_default());
     state.volumes = domain::packed(volumes.unwrap_or_default());

@@ -2,7 +2,7 @@
 //! fails while it runs: a request that cannot be executed is reported as dropped.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bytes::Bytes;
@@ -44,6 +44,8 @@ pub struct Replica {
     /// The last term for which [`Output::Diverged`] was returned.
     diverged_term: u64,
     leaving: Leaving,
+    /// The members that have answered a message of this leader since [`Replica::take_answered`].
+    answered: BTreeSet<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +108,7 @@ impl Replica {
             durable_commit,
             diverged_term: 0,
             leaving: Leaving::default(),
+            answered: BTreeSet::new(),
         };
         replica.pin_election_timeout();
         Ok(replica)
@@ -232,14 +235,21 @@ impl Replica {
         progress.is_some_and(|progress| progress.recent_active && holds_enough(progress))
     }
 
-    /// The other voter that holds most of the log, and among equals the one with the lowest number. `None` if this
-    /// replica does not lead.
+    /// The other voter that holds most of the log, and among equals the one with the lowest number. Reachable voters come
+    /// first. `None` if this replica does not lead.
     #[must_use]
-    pub fn best_successor(&self) -> Option<u64> {
+    pub fn best_successor(&self, is_reachable: impl Fn(u64) -> bool) -> Option<u64> {
         let own_id = self.node.raft.id;
         let matched = self.matched();
         let others = self.members().voters.iter().filter(|voter| **voter != own_id);
-        others.filter_map(|voter| Some((matched.get(voter)?, Reverse(*voter)))).max().map(|(_, Reverse(voter))| voter)
+        let ranked = others.filter_map(|voter| Some((is_reachable(*voter), matched.get(voter)?, Reverse(*voter))));
+        ranked.max().map(|(.., Reverse(voter))| voter)
+    }
+
+    /// The members that have answered a message of this leader since the last call, and whose connections have not broken
+    /// afterwards. Only an answer shows that messages travel both ways.
+    pub fn take_answered(&mut self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.answered)
     }
 
     /// Whether a removed member may leave: another leader must have committed everything that is applied here, so that
@@ -276,6 +286,9 @@ impl Replica {
     }
 
     fn on_input(&mut self, input: Input, out: &mut Vec<Output>) {
+        if let Input::Unreachable(peer) | Input::Disconnected(peer) = &input {
+            self.answered.remove(peer);
+        }
         match input {
             Input::Tick => {
                 let expired = self.reads.expire_on_tick();
@@ -326,6 +339,11 @@ impl Replica {
                     out.push(Output::Diverged { index, is_certain });
                 }
                 return;
+            }
+            let is_answer =
+                matches!(message.get_msg_type(), MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse);
+            if is_answer && is_current && self.members().contains(message.from) {
+                self.answered.insert(message.from);
             }
             let notice = CommitNotice::of(&message);
             let taken = match message.get_msg_type() {

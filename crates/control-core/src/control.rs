@@ -18,7 +18,7 @@ use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// A peer that has sent nothing for this long is shown as unreachable.
+/// A peer that has not answered for this long is shown as unreachable.
 const PEER_SILENCE_MS: u64 = 2_000;
 
 /// The control logic of one server.
@@ -48,6 +48,10 @@ pub struct Control {
     compacted: Option<u64>,
     transfers: members::Transfers,
     peer_message_at_ms: BTreeMap<u64, u64>,
+    /// When each peer last answered a message of this leader, until its connection breaks.
+    peer_answer_at_ms: BTreeMap<u64, u64>,
+    /// When this server last became the leader.
+    elected_at_ms: u64,
     /// The event level that each peer said with its latest message, until its connection ends.
     peer_levels: BTreeMap<u64, EventLevel>,
     at: Moment,
@@ -87,7 +91,7 @@ pub struct Status {
     pub revision: Revision,
     /// The last log entry that each server is known to hold; empty on a server that does not lead.
     pub matched: BTreeMap<u64, u64>,
-    /// The other servers that sent a message lately.
+    /// On the leader, the other servers that have answered it lately; elsewhere, those that have sent any message.
     pub reachable: Vec<u64>,
     /// The voting members of the group.
     pub voters: Vec<u64>,
@@ -143,6 +147,8 @@ impl Control {
             compacted: None,
             transfers: members::Transfers::default(),
             peer_message_at_ms: BTreeMap::new(),
+            peer_answer_at_ms: BTreeMap::new(),
+            elected_at_ms: 0,
             peer_levels: BTreeMap::new(),
             at: Moment::default(),
             raft_inputs: Vec::new(),
@@ -214,8 +220,12 @@ impl Control {
                 let input = |message| ReplicaInput::Message { from, message };
                 self.raft_inputs.extend(messages.into_iter().map(input));
             }
-            Input::PeerUnreachable { peer } => self.raft_inputs.push(ReplicaInput::Unreachable(peer)),
+            Input::PeerUnreachable { peer } => {
+                self.peer_answer_at_ms.remove(&peer);
+                self.raft_inputs.push(ReplicaInput::Unreachable(peer));
+            }
             Input::PeerDisconnected { peer } => {
+                self.peer_answer_at_ms.remove(&peer);
                 self.forget_event_level(peer);
                 self.raft_inputs.push(ReplicaInput::Disconnected(peer));
             }
@@ -318,6 +328,7 @@ impl Control {
                 return;
             }
             let outputs = self.replica.step_all(std::mem::take(&mut self.raft_inputs));
+            self.note_answers();
             for output in outputs {
                 self.on_replica(output);
             }
@@ -368,7 +379,7 @@ impl Control {
     /// The next call to decide, if another one can be decided now.
     fn next_call(&mut self) -> Option<Call> {
         self.leader.as_ref().filter(|leader| leader.may_decide())?;
-        self.level_to_raise().or_else(|| self.calls.pop_front())
+        self.level_to_raise().or_else(|| self.identity_to_give()).or_else(|| self.calls.pop_front())
     }
 
     /// Answers once a quorum confirms that this server still led when it decided.
@@ -440,6 +451,7 @@ impl Control {
             self.finish_transfers();
         }
         if is_leader {
+            self.elected_at_ms = self.at.now_ms;
             let leases = if is_on(Mutant::ImpatientLeader) {
                 Leases::new(0, 0, self.at)
             } else {
@@ -532,6 +544,11 @@ impl Control {
     fn on_term_begun(&mut self, term: u64) {
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.term == term) else { return };
         leader.begin(&self.state);
+        if self.state.revision == Revision(0) {
+            for command in self.config.first_commands.iter().rev() {
+                self.calls.push_front(Call::own(self.config.id, "server", command.clone()));
+            }
+        }
         if self.state.servers.is_empty() {
             let servers = self.config.founders.iter().copied().map(ServerId).collect();
             self.calls.push_front(Call::own(self.config.id, "server", Command::FoundServers { servers }));

@@ -29,6 +29,8 @@ pub enum Answer {
     Empty,
     /// It has data.
     HasData(Holder),
+    /// Its group has other founders, so the two would count different majorities.
+    OtherFounders,
 }
 
 impl Answer {
@@ -102,6 +104,11 @@ pub enum Decision {
 pub enum Refusal {
     /// It was removed from the cluster.
     Removed,
+    /// Another founder belongs to a group with other founders.
+    OtherFounders {
+        /// That founder.
+        founder: u64,
+    },
     /// It has lost its disk, and the cluster can go on without it.
     DiskLost,
     /// So many founders have no data that the others are no majority.
@@ -117,10 +124,13 @@ pub enum Refusal {
 /// silent, and for a leader.
 #[must_use]
 pub fn decide(others: &BTreeMap<u64, Answer>, is_patience_over: bool) -> Decision {
+    if let Some((founder, _)) = others.iter().find(|(_, answer)| **answer == Answer::OtherFounders) {
+        return Decision::Refuse(Refusal::OtherFounders { founder: *founder });
+    }
     let holders = || {
         others.iter().filter_map(|(founder, answer)| match answer {
             Answer::HasData(holder) => Some((*founder, holder)),
-            Answer::Empty | Answer::Silent { .. } => None,
+            Answer::Empty | Answer::Silent { .. } | Answer::OtherFounders => None,
         })
     };
     let Some((holder, &Holder { revision, .. })) = holders().max_by_key(|(_, holder)| holder.revision) else {

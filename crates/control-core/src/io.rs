@@ -26,6 +26,10 @@ pub struct Config {
     pub founders: Vec<u64>,
     /// The name of the cluster, given when the cluster is formed.
     pub cluster: Name,
+    /// A random text, which becomes the identity of the cluster if this server leads one that has none. Empty: it gives none.
+    pub drawn_identity: Name,
+    /// The commands with which a new cluster begins, such as those for its storage classes.
+    pub first_commands: Vec<domain::Command>,
     /// Ticks without a leader before an election; the actual timeout is between this and twice this.
     pub election_ticks: usize,
     /// Ticks between the heartbeats that the leader sends to its peers.
@@ -59,6 +63,8 @@ impl Config {
             id,
             founders,
             cluster,
+            drawn_identity: Name::default(),
+            first_commands: Vec::new(),
             election_ticks: consensus::ELECTION_TICKS,
             peer_heartbeat_ticks: consensus::HEARTBEAT_TICKS,
             heartbeat_ms: domain::agent::HEARTBEAT_MS,

@@ -63,6 +63,7 @@ impl State {
         self.revision = self.revision.next();
         match event {
             Event::ClusterFormed { cluster } => self.cluster = cluster.clone(),
+            Event::ClusterIdentified { identity } => self.identity = identity.clone(),
             Event::EventLevelRaised { level, .. } => {
                 self.derive_stored_fences();
                 self.event_level = *level;
@@ -130,6 +131,7 @@ impl State {
             | Event::ServerAdded { .. }
             | Event::ServerPromoted { .. }
             | Event::ServerAddressed { .. }
+            | Event::ServerNamed { .. }
             | Event::ServerRemoved { .. } => self.apply_server(event),
             Event::AuthorityAdded { .. }
             | Event::AuthorityRemoved { .. }

@@ -107,6 +107,10 @@ pub enum Command {
     PromoteServer { server: ServerId },
     /// A server is reached elsewhere.
     AddressServer { server: ServerId, address: Name },
+    /// Records the name that a server was started with.
+    NameServer { server: ServerId, name: Name },
+    /// Gives the cluster its identity, unless it has one.
+    IdentifyCluster { identity: Name },
     /// A server is to go, for good.
     RemoveServer { server: ServerId },
     /// Write events of this level from now on: every server knows them.

@@ -39,6 +39,8 @@ impl State {
         let services: Vec<Key> = self.services.keys().cloned().collect();
         let (at_ms, mut draft) = (self.at_ms, Draft::new(self));
         draft.record(Event::ClusterFormed { cluster });
+        // The first leader draws another one.
+        draft.record(Event::ClusterIdentified { identity: Name::default() });
         for (node, former_boot) in nodes {
             // Without ids, the next agent of this name is accepted. Without capacity, the node gets no pods before that.
             let registration = Registration { former_boot, ..Registration::default() };

@@ -200,7 +200,11 @@ pub(crate) fn class_of<'a>(
 ) -> Option<(&'a ClassName, &'a crate::object::Class)> {
     match class {
         Some(name) => state.classes.get_key_value(name).map(|(name, class)| (name, &**class)),
-        None => state.classes.iter().find(|(_, class)| class.spec.is_default).map(|(name, class)| (name, &**class)),
+        // As in Kubernetes, the newest of several default classes counts, so a user's own one replaces the built-in one.
+        None => {
+            let defaults = state.classes.iter().filter(|(_, class)| class.spec.is_default);
+            defaults.max_by_key(|(_, class)| class.meta.uid).map(|(name, class)| (name, &**class))
+        }
     }
 }
 

@@ -61,6 +61,8 @@ impl Batch {
 pub enum Event {
     /// The cluster began.
     ClusterFormed { cluster: Name },
+    /// The cluster got its random identity, which tells it from other clusters of the same name.
+    ClusterIdentified { identity: Name },
     /// Every server knows the events of this level, so they may be written. `version` is the first one of the program that
     /// knows them, for the message of a server that does not.
     EventLevelRaised { level: EventLevel, version: Name },
@@ -197,6 +199,8 @@ pub enum Event {
     ServerPromoted { server: ServerId },
     /// It is reached elsewhere.
     ServerAddressed { server: ServerId, address: Name },
+    /// A server was started with this name.
+    ServerNamed { server: ServerId, name: Name },
     /// It does not belong to the control plane any more.
     ServerRemoved { server: ServerId },
 
@@ -305,6 +309,7 @@ impl Event {
             Self::EventLevelRaised { .. }
             | Self::AuthorityAdded { .. }
             | Self::AuthorityRemoved { .. }
+            | Self::ClusterIdentified { .. }
             | Self::TokensRequired => (Kind::Cluster, Key::default()),
             Self::TokenCreated { token, .. }
             | Self::TokenRevoked { token }
@@ -375,6 +380,7 @@ impl Event {
             Self::ServerAdded { server, .. }
             | Self::ServerPromoted { server }
             | Self::ServerAddressed { server, .. }
+            | Self::ServerNamed { server, .. }
             | Self::ServerRemoved { server } => (Kind::Server, Key::cluster_wide(&server.name())),
         }
     }

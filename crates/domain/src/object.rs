@@ -415,6 +415,8 @@ pub struct Server {
     pub address: Name,
     /// Whether it votes; until it does, it learns.
     pub is_voter: bool,
+    /// The name that it was started with; empty if it has only its number.
+    pub name: Name,
 }
 
 /// A machine that runs an agent.

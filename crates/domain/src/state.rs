@@ -17,8 +17,10 @@ pub struct State {
     pub revision: Revision,
     /// The latest time stamp of any batch.
     pub at_ms: u64,
-    /// The random name of the cluster.
+    /// The name of the cluster: random, unless a person chose it.
     pub cluster: Name,
+    /// The random identity of the cluster; empty before event level 1.
+    pub identity: Name,
     /// Sets.
     pub sets: OrdMap<Key, Arc<Set>>,
     /// Pods.

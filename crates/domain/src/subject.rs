@@ -85,6 +85,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::ServerAdded { .. }
         | Event::ServerPromoted { .. }
         | Event::ServerAddressed { .. }
+        | Event::ServerNamed { .. }
+        | Event::ClusterIdentified { .. }
         | Event::ServerRemoved { .. }
         | Event::AuthorityAdded { .. }
         | Event::AuthorityRemoved { .. }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::error::CliError;
 
-/// The storage classes of a new local cluster.
+/// The storage classes of a new cluster.
 pub(crate) const STORAGE_CLASSES: &str = include_str!("../../../cluster-config/storage-classes.yaml");
 
 /// The largest file that is read. It takes about ten times its size in memory.
@@ -77,6 +77,17 @@ pub(crate) fn read_classes(text: &str) -> Vec<Manifest> {
     let file = "storage-classes.yaml";
     let documents = manifest::parse(file, text).expect("invariant: what is built in is well-formed");
     documents.into_iter().map(|document| Manifest { file: file.to_owned(), document }).collect()
+}
+
+/// The commands that make the built-in storage classes.
+pub(crate) fn class_commands() -> Vec<domain::Command> {
+    let command = |given: &Manifest| {
+        let manifest::Object::StorageClass(object) = given.object() else { return None };
+        let (class, labels, annotations, spec) = api::convert::class_from_wire(object).ok()?;
+        Some(domain::Command::ApplyClass { class, spec, labels, annotations })
+    };
+    let commands: Option<_> = read_classes(STORAGE_CLASSES).iter().map(command).collect();
+    commands.expect("invariant: the built-in classes are valid")
 }
 
 /// Adds the file, line and column to a server's error, which begins with the path of a field.

@@ -169,7 +169,9 @@ impl Launcher {
         let (mut arguments, more) = match name {
             ProcessName::Server(id) => {
                 let listen = *file.servers.get(&id).with_context(|| format!("there is no server {name}"))?;
-                let arguments = process::server_arguments(layout, file, id, listen, &self.routes(name));
+                let mut arguments = process::server_arguments(layout, file, id, listen, &self.routes(name));
+                // `up` makes the classes once it knows the drivers of the nodes.
+                arguments.extend((!is_first_release).then(|| "--no-storage-classes".into()));
                 (arguments, &self.parts.server_arguments)
             }
             ProcessName::Node(_) => (process::agent_arguments(layout, file, name)?, &self.parts.agent_arguments),

@@ -88,6 +88,8 @@ mutants! {
     AnyNodeRegistered = "any-node-registered",
     /// A majority of empty servers begins a new group beside a server that has data.
     EmptyMajorityBegins = "empty-majority-begins",
+    /// A server that starts again counts its majorities among the servers that its options name.
+    OptionsOverruleData = "options-overrule-data",
 
     // The refusal (`domain::decide`).
     /// The pods of a silent node are released, and made anew elsewhere.

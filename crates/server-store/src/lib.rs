@@ -4,10 +4,12 @@
 //! [`ServerStore::open`] recovers the data in the directory, and returns an error if durable data is missing. The
 //! server uses it with files, the simulator with disks that lose data and fail.
 
+mod founders;
 mod log;
 mod owner;
 
 use control_core::{Recovered, SnapshotBytes};
+pub use founders::{FOUNDERS_FILE, Founders, founders};
 use journal::{Disk, FileError, HistoryStore, Journal, Ledger, Options, SnapshotStore, TornTail};
 pub use log::{LogError, ServerLog};
 pub use owner::{OWNER_FILE, Owner, OwnerFile};
@@ -74,6 +76,9 @@ pub enum StoreError {
     /// The journal cannot be read.
     #[error(transparent)]
     Log(#[from] LogError),
+    /// The log cannot be searched for the founders.
+    #[error(transparent)]
+    Recover(#[from] control_core::RecoverError),
 }
 
 /// The open directory of a server. No other process can open it while this value exists.

@@ -7,6 +7,9 @@ use std::fmt;
 /// The name of the file.
 pub const OWNER_FILE: &str = "owner";
 
+/// Follows the owner in the file of a removed server.
+const REMOVED: &str = ", removed";
+
 /// The server to which a directory belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
@@ -14,6 +17,18 @@ pub struct Owner {
     pub server: u64,
     /// The name of its cluster.
     pub cluster: String,
+}
+
+impl Owner {
+    /// The owner that the text of the file names.
+    #[must_use]
+    pub fn from_text(text: &str) -> Option<Self> {
+        let (server, cluster) = text.strip_prefix("server ")?.split_once(" of cluster ")?;
+        Some(Self {
+            server: server.parse().ok()?,
+            cluster: cluster.strip_suffix(REMOVED).unwrap_or(cluster).to_owned(),
+        })
+    }
 }
 
 /// The text in messages and in the file.
@@ -59,6 +74,6 @@ impl<D: Disk> OwnerFile<D> {
     }
 
     fn removed_text(&self) -> String {
-        format!("{}, removed", self.owner)
+        format!("{}{REMOVED}", self.owner)
     }
 }

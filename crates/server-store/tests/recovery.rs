@@ -168,3 +168,25 @@ fn a_removed_server_does_not_start_again() {
     drop(store);
     assert!(matches!(disks.crashed(0).open_as(1), Err(StoreError::Removed)));
 }
+
+fn founders(disks: &Disks, given: &[u64]) -> Vec<u64> {
+    let owner = Owner { server: 1, cluster: "test".to_owned() };
+    let given = given.iter().map(|id| (*id, format!("host-{id}:7000"))).collect();
+    server_store::founders(disks, &owner, Options { segment_bytes_max: 4 << 10 }, given).unwrap().into_keys().collect()
+}
+
+#[test]
+fn the_founders_of_the_options_count_until_the_server_has_run() {
+    let disks = Disks::default();
+    assert_eq!(founders(&disks, &[1, 2]), [1, 2]);
+    assert_eq!(founders(&disks, &[1, 2, 3]), [1, 2, 3]);
+    disks.open_as(1).unwrap();
+    assert_eq!(founders(&disks.crashed(1), &[1]), [1, 2, 3]);
+}
+
+#[test]
+fn a_directory_without_the_file_has_the_founders_of_its_log() {
+    let disks = Disks::default();
+    run(&disks);
+    assert_eq!(founders(&disks, &[1, 2, 3]), [1]);
+}

@@ -4,13 +4,15 @@ use crate::access::{Arrival, Guard, caller, of_other_name};
 use crate::addresses::Addresses;
 use crate::core::Core;
 use crate::joining::renew_token;
+use crate::membership;
 use crate::names;
 use crate::status;
 use crate::tunnels::{TunnelOrder, Tunnels};
 use ::access::Caller;
 use api::internal::agents_server::Agents;
 use api::internal::{
-    AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, TunnelFrame,
+    AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, ServersFrame,
+    ServersRequest, TunnelFrame,
 };
 use api::name::{INVALID_NODE_NAME, check_subdomain};
 use control_core::{AgentCaller, Input};
@@ -71,6 +73,7 @@ impl AgentService {
 impl Agents for AgentService {
     type ConnectStream = Pin<Box<dyn Stream<Item = Result<ServerFrame, Status>> + Send>>;
     type NamesStream = ReceiverStream<Result<NamesFrame, Status>>;
+    type ServersStream = Pin<Box<dyn Stream<Item = Result<ServersFrame, Status>> + Send>>;
     type TunnelStream = Pin<Box<dyn Stream<Item = Result<TunnelFrame, Status>> + Send>>;
 
     async fn connect(&self, request: Request<Streaming<AgentFrame>>) -> Result<Response<Self::ConnectStream>, Status> {
@@ -105,6 +108,11 @@ impl Agents for AgentService {
         let (sender, frames) = mpsc::channel(names::FRAMES_MAX);
         tokio::spawn(names::tell(self.names.clone(), sender));
         Ok(Response::new(ReceiverStream::new(frames)))
+    }
+
+    async fn servers(&self, request: Request<ServersRequest>) -> Result<Response<Self::ServersStream>, Status> {
+        self.addresses.check_cluster(&request)?;
+        Ok(Response::new(Box::pin(membership::frames(&self.core, self.addresses.clone()).map(Ok))))
     }
 
     async fn renew_token(&self, request: Request<RenewTokenRequest>) -> Result<Response<RenewTokenReply>, Status> {

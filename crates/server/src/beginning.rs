@@ -3,12 +3,12 @@
 
 use crate::data_dir::open_dir;
 use crate::forward::draw_request_id;
-use crate::identity::{JOINING, check_empty, load, refused};
+use crate::identity::{JOINING, check_empty, load, refused, take_owner};
 use crate::{ServerConfig, ServerError};
 use access::{Authority, Grant, Role, authority, private_file};
 use domain::access::ADMINISTRATOR;
 use journal::Ledger;
-use server_store::OWNER_FILE;
+use server_store::Owner;
 use std::path::Path;
 
 /// The file with the id of the cluster that this server has begun. It is written last: without it, the next start begins anew.
@@ -27,11 +27,12 @@ pub(crate) fn has_begun(data_dir: &Path) -> Result<bool, ServerError> {
 /// Completes the configuration of such a server. An empty directory becomes that of a new cluster.
 pub(crate) fn settle(mut config: ServerConfig) -> Result<ServerConfig, ServerError> {
     let data_dir = config.data_dir.clone();
-    config.cluster_id = match load(&data_dir, BEGUN)? {
+    let cluster = match load(&data_dir, BEGUN)? {
         Some(cluster) => cluster,
         None => begin(&config)?,
     };
-    (config.id, config.founders) = (FIRST, vec![FIRST]);
+    take_owner(&mut config, Owner { server: FIRST, cluster })?;
+    config.founders = vec![FIRST];
     config.peers.insert(FIRST, config.own_address());
     config.join.clear();
     config.access.requires_tokens = true;
@@ -41,9 +42,6 @@ pub(crate) fn settle(mut config: ServerConfig) -> Result<ServerConfig, ServerErr
 /// Makes everything that a new cluster needs, and returns its id.
 fn begin(config: &ServerConfig) -> Result<String, ServerError> {
     let data_dir = &config.data_dir;
-    if let Some(owner) = load(data_dir, OWNER_FILE)? {
-        return Err(ServerError::Unnamed { path: data_dir.clone(), owner });
-    }
     if load(data_dir, JOINING)?.is_some() {
         let why = "it has asked a cluster, and has no answer yet: start it with --join again".to_owned();
         return Err(ServerError::NotAdded { why });
@@ -126,14 +124,5 @@ mod tests {
             let config = settle(unnamed(directory.path())).unwrap();
             assert_eq!(settle(unnamed(directory.path())).unwrap().cluster_id, config.cluster_id, "{written:?}");
         }
-    }
-
-    #[test]
-    fn a_directory_of_a_server_with_a_number_needs_that_number() {
-        let directory = tempfile::tempdir().unwrap();
-        let owner = "server 2 of cluster c";
-        Ledger::open(open_dir(directory.path()).unwrap(), OWNER_FILE).unwrap().save(owner.as_bytes()).unwrap();
-        let error = settle(unnamed(directory.path())).unwrap_err();
-        assert!(error.to_string().contains(owner) && error.to_string().contains("--cluster-id"), "{error}");
     }
 }

@@ -15,10 +15,16 @@ pub struct ServerConfig {
     pub listen: SocketAddr,
     /// Its own directory: journal and snapshots.
     pub data_dir: PathBuf,
-    /// The numbers of the first servers of the group. They are the same on all servers, and never change.
+    /// The numbers of the first servers of the group. They count at the first start; then the directory has them.
     pub founders: Vec<u64>,
     /// Addresses (`host:port`) of other servers, if this server reaches them elsewhere than they advertise.
     pub peers: BTreeMap<u64, String>,
+    /// The addresses of other servers at the first start, from the directory. They count while the state has none.
+    pub first_addresses: BTreeMap<u64, String>,
+    /// The name by which people know this server, beside its number.
+    pub name: Option<String>,
+    /// The commands with which a new cluster begins.
+    pub first_commands: Vec<domain::Command>,
     /// A file with more of these addresses, one `ID=HOST:PORT` a line. They have precedence over `peers`, and are read
     /// again whenever the servers change.
     pub routes: Option<PathBuf>,
@@ -87,6 +93,9 @@ impl ServerConfig {
             data_dir,
             founders: peers.keys().copied().collect(),
             peers,
+            first_addresses: BTreeMap::new(),
+            name: None,
+            first_commands: Vec::new(),
             routes: None,
             advertised: None,
             join: Vec::new(),
@@ -118,7 +127,7 @@ impl ServerConfig {
     /// Refuses a configuration that cannot work.
     pub(crate) fn check(&self) -> Result<(), ServerError> {
         let refuse = |rule: &str| Err(ServerError::Config { rule: rule.to_owned() });
-        if self.join.is_empty() && !self.is_unnamed() {
+        if self.join.is_empty() && !self.is_unnamed() && !crate::has_number(&self.data_dir) {
             if self.id == 0 {
                 return refuse("the server's number must not be 0");
             }
@@ -160,6 +169,7 @@ impl ServerConfig {
             snapshot_bytes: self.snapshot_bytes,
             keep_entries: self.keep_entries,
             event_level: self.event_level,
+            first_commands: self.first_commands.clone(),
             ..control_core::Config::new(self.id, self.founders.clone(), self.cluster_id.as_str().into(), seed)
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::{ServerConfig, ServerError};
 use journal::{DirDisk, Options, TornTail};
-use server_store::{Directory, LogError, Owner, Part, StoreError};
+use server_store::{Directory, Founders, LogError, Owner, Part, StoreError};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +13,14 @@ pub(crate) type ServerStore = server_store::ServerStore<DirDisk>;
 pub(crate) fn open_store(config: &ServerConfig) -> Result<(ServerStore, control_core::Recovered), ServerError> {
     let options = Options { segment_bytes_max: config.segment_bytes_max };
     ServerStore::open(&DataDir(&config.data_dir), owner_of(config), options).map_err(|error| refusal(config, error))
+}
+
+/// The first servers of the group according to the data directory. At the first start, it gets those of the configuration.
+pub(crate) fn founders(config: &ServerConfig) -> Result<Founders, ServerError> {
+    let options = Options { segment_bytes_max: config.segment_bytes_max };
+    let given = config.founders.iter().map(|id| (*id, config.peers.get(id).cloned().unwrap_or_default())).collect();
+    let founders = server_store::founders(&DataDir(&config.data_dir), &owner_of(config), options, given);
+    founders.map_err(|error| refusal(config, error))
 }
 
 /// The server that the data directory must belong to.
@@ -75,6 +83,7 @@ fn refusal(config: &ServerConfig, error: StoreError) -> ServerError {
         StoreError::JournalGone => ServerError::JournalGone { path: directory.path(Part::Journal) },
         StoreError::File(error) => error.into(),
         StoreError::Log(error) => error.into(),
+        StoreError::Recover(error) => error.into(),
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::addresses::Addresses;
 use crate::core::{Core, CoreAnswer, CoreMessage, Latest};
-use crate::data_dir::{ServerStore, open_store};
+use crate::data_dir::{ServerStore, founders, open_store};
 use crate::pace::Pace;
 use crate::peers::{Channels, Outboxes};
 use crate::saved_history::{self, SavedHistory};
@@ -75,8 +75,11 @@ impl Opened {
     /// Recovers everything from the disk. A server without data begins in `first_term`. Also returns the latest batches up to
     /// the state in the snapshot.
     pub(crate) fn open(config: &ServerConfig, first_term: u64) -> Result<(Self, Vec<Arc<AppliedBatch>>), ServerError> {
+        let founders = founders(config)?.into_keys().collect();
         let (store, recovered) = open_store(config)?;
-        let core_config = control_core::Config { first_term, ..config.for_core(draw_seed()?) };
+        let drawn_identity = format!("{:016x}{:016x}", draw_seed()?, draw_seed()?).into();
+        let core_config =
+            control_core::Config { founders, drawn_identity, first_term, ..config.for_core(draw_seed()?) };
         let control = Control::recover(core_config, recovered)?;
         let batches = saved_history::read(&store.history, control.state().revision);
         Ok((Self { control, store }, batches))
@@ -207,6 +210,7 @@ impl Engine {
                     other => inputs.push(self.register(other)),
                 }
             }
+            self.outboxes.follow_announcements();
             let (began_at, count) = (Instant::now(), inputs.len());
             let outputs = self.control.step(self.now_ms(), wall_ms(), inputs);
             let decided_in = began_at.elapsed();
@@ -291,6 +295,7 @@ impl Engine {
             Output::ServersChanged { servers } => {
                 tracing::info!(?servers, "servers");
                 self.core.publish_servers(servers.clone());
+                self.addresses.forget_removed(|id| control_core::check_sender(self.control.state(), None, id).is_err());
                 self.addresses.set_servers(servers);
                 self.outboxes.update_peers();
             }

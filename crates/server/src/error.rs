@@ -16,7 +16,9 @@ pub enum ServerError {
         rule: String,
     },
     /// The directory belongs to another server or cluster.
-    #[error("{path} belongs to {owner}, and this is {own}: choose the right directory")]
+    #[error(
+        "{path} belongs to {owner}, and this is {own}: choose the right directory, or leave out --id and --cluster-id"
+    )]
     OtherOwner {
         /// The directory.
         path: PathBuf,
@@ -142,12 +144,25 @@ pub enum ServerError {
         path: PathBuf,
     },
     /// The directory belongs to a server that was started with a number.
-    #[error("{path} belongs to {owner}: start it with the same --id and --cluster-id as before")]
+    #[error(
+        "{path} belongs to {owner}: it has never had a leader, so start it with the same --id, --cluster-id and --peer as before"
+    )]
     Unnamed {
         /// The directory.
         path: PathBuf,
         /// Its owner.
         owner: String,
+    },
+    /// Another one of the first servers counts other first servers.
+    #[error(
+        "server {other} has other first servers than {own}, which the options of this server name. If its cluster has begun, add \
+         this server to it with --join. Otherwise give all first servers the same --bootstrap-names, or a --peer for each other"
+    )]
+    OtherFounders {
+        /// That server.
+        other: String,
+        /// The first servers of this one.
+        own: String,
     },
     /// The cluster did not take the new server.
     #[error("the cluster did not add this server: {why}")]
@@ -203,6 +218,7 @@ impl ServerError {
             | Self::Record(_)
             | Self::CoreStopped => EXIT_DISK,
             Self::OtherOwner { .. }
+            | Self::OtherFounders { .. }
             | Self::Unnamed { .. }
             | Self::Listen { .. }
             | Self::Removed { .. }

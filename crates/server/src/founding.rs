@@ -7,6 +7,7 @@ use crate::core::CoreMessage;
 use crate::engine::millis;
 use crate::peers::Channels;
 use crate::{ServerConfig, ServerError};
+use api::cluster::Detail;
 use api::internal::FoundingRequest;
 use api::internal::peer_client::PeerClient;
 use api::v1::cluster_client::ClusterClient;
@@ -82,6 +83,10 @@ fn error_of(refusal: Refusal, config: &ServerConfig) -> ServerError {
     let path = config.data_dir.clone();
     match refusal {
         Refusal::Removed => ServerError::Removed { id: config.id },
+        Refusal::OtherFounders { founder } => {
+            let own: Vec<String> = config.founders.iter().map(|id| ServerId(*id).name()).collect();
+            ServerError::OtherFounders { other: ServerId(founder).name(), own: own.join(", ") }
+        }
         Refusal::DiskLost => ServerError::DiskLost { path, name: ServerId(config.id).name() },
         Refusal::MajorityLost { holder, revision } => {
             ServerError::MajorityLost { path, holder: ServerId(holder).name(), revision }
@@ -93,7 +98,7 @@ fn error_of(refusal: Refusal, config: &ServerConfig) -> ServerError {
 pub(crate) async fn ask_all(config: &ServerConfig, channels: &Channels) -> Vec<(u64, Result<Answer, Status>)> {
     let mut asked = JoinSet::new();
     for founder in config.founders.iter().copied().filter(|founder| *founder != config.id) {
-        let question = ask(founder, config.id, config.cluster_id.clone(), channels.clone());
+        let question = ask(founder, config.id, channels.clone());
         asked.spawn(async move {
             let answer = timeout(Duration::from_millis(ANSWER_MS_MAX), question).await;
             (founder, answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time"))))
@@ -102,20 +107,28 @@ pub(crate) async fn ask_all(config: &ServerConfig, channels: &Channels) -> Vec<(
     asked.join_all().await
 }
 
-async fn ask(founder: u64, own_id: u64, cluster: String, channels: Channels) -> Result<Answer, Status> {
-    let channel = channels.get(founder).ok_or_else(|| Status::unavailable("its address is not known"))?;
-    let is_released = match PeerClient::new(channel.clone()).founding(channels.call(FoundingRequest {})).await {
-        Ok(reply) if !reply.get_ref().has_data => return Ok(Answer::Empty),
-        Ok(_) => false,
+async fn ask(founder: u64, own_id: u64, channels: Channels) -> Result<Answer, Status> {
+    let channel =
+        channels.get(founder).ok_or_else(|| Status::unavailable("its address is not known: --peer names it"))?;
+    let request = Detail::Receiver.add(&founder.to_string(), channels.call(FoundingRequest {}));
+    let reply = match PeerClient::new(channel.clone()).founding(request).await {
+        Ok(reply) => Some(reply.into_inner()),
         // The released program does not know this call.
-        Err(status) if status.code() == Code::Unimplemented => true,
+        Err(status) if status.code() == Code::Unimplemented => None,
         Err(status) => return Err(status),
     };
+    let differs = reply.as_ref().is_some_and(|reply| reply.founders != channels.addresses().founders());
+    if reply.as_ref().is_some_and(|reply| !reply.has_data) {
+        return Ok(if differs { Answer::OtherFounders } else { Answer::Empty });
+    }
     let members = ClusterClient::new(channel).list_members(ListMembersRequest { stale: true }).await?.into_inner();
-    if is_released && members.cluster != cluster {
+    if reply.is_none() && members.cluster != channels.addresses().cluster() {
         return Err(Status::unimplemented("its version does not say whether it has data"));
     }
-    Ok(Answer::HasData(holder(&members, own_id)))
+    let holder = holder(&members, own_id);
+    let is_member = members.members.iter().any(|member| member.id == own_id);
+    let is_foreign = holder.asker == Asker::New && (differs || !is_member && members.last_id != 0);
+    Ok(if is_foreign { Answer::OtherFounders } else { Answer::HasData(holder) })
 }
 
 /// What a founder with data says of itself and of this server.

@@ -5,7 +5,7 @@
 use crate::access::own_authority;
 use crate::addresses::Addresses;
 use crate::beginning::{self, ADMIN_TOKEN, BEGUN};
-use crate::data_dir::{has_journal, open_dir, owner_of};
+use crate::data_dir::{founders, has_journal, open_dir, owner_of};
 use crate::forward::{Backoff, draw_request_id, is_retryable};
 use crate::founding;
 use crate::own_tokens::OwnTokens;
@@ -21,7 +21,7 @@ use api::v1::{AddMemberReply, AddMemberRequest};
 use control_core::founding::{Answer, Asker, Holder};
 use domain::id::ServerId;
 use journal::{DirDisk, Ledger};
-use server_store::{OWNER_FILE, Owner};
+use server_store::{FOUNDERS_FILE, OWNER_FILE, Owner};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -29,8 +29,8 @@ use tokio::time::Instant;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
-/// How long a new server tries to be added.
-const JOIN_PATIENCE: Duration = Duration::from_secs(60);
+/// A new server tries to be added until its cluster answers, because machines start in any order. It warns this often.
+const JOIN_PATIENCE: Duration = Duration::from_secs(10);
 /// How long one server may take to add another.
 const ATTEMPT: Duration = Duration::from_secs(10);
 /// How long connecting to a server may take.
@@ -71,17 +71,20 @@ pub(crate) async fn settle(config: ServerConfig) -> Result<(ServerConfig, Start)
     Ok((config, start))
 }
 
-async fn find_number(config: ServerConfig) -> Result<(ServerConfig, Start), ServerError> {
-    let config = if config.is_unnamed() && beginning::has_begun(&config.data_dir)? {
-        beginning::settle(config)?
-    } else if !config.join.is_empty() || (config.is_unnamed() && load(&config.data_dir, JOINED)?.is_some()) {
+/// The directory decides. The options count only if it has no number yet.
+async fn find_number(mut config: ServerConfig) -> Result<(ServerConfig, Start), ServerError> {
+    let owner = load(&config.data_dir, OWNER_FILE)?;
+    if beginning::has_begun(&config.data_dir)? {
+        config = beginning::settle(config)?;
+    } else if load(&config.data_dir, JOINED)?.is_some() || (owner.is_none() && !config.join.is_empty()) {
         return Ok((settle_joined(config).await?, Start::AsMember));
-    } else if config.is_unnamed() {
-        beginning::settle(config)?
-    } else {
-        config
-    };
-    if load(&config.data_dir, OWNER_FILE)?.is_some() {
+    } else if owner.is_none() && config.is_unnamed() {
+        config = beginning::settle(config)?;
+    }
+    if let Some(text) = owner {
+        let owner = Owner::from_text(&text).ok_or_else(|| ServerError::Record(format!("{OWNER_FILE}: {text:?}")))?;
+        take_owner(&mut config, owner)?;
+        take_founders(&mut config)?;
         return Ok((config, Start::AsMember));
     }
     if has_journal(&config.data_dir) {
@@ -89,6 +92,33 @@ async fn find_number(config: ServerConfig) -> Result<(ServerConfig, Start), Serv
         return Ok((config, Start::AsMember));
     }
     Ok((config, Start::AsFounder))
+}
+
+/// Takes the number and the cluster from the directory, and refuses options that contradict them.
+pub(crate) fn take_owner(config: &mut ServerConfig, owner: Owner) -> Result<(), ServerError> {
+    if config.id == 0 {
+        config.id = owner.server;
+        // Without its own number, a list from the options is incomplete.
+        config.founders.clear();
+    }
+    if config.cluster_id.is_empty() {
+        config.cluster_id.clone_from(&owner.cluster);
+    }
+    let own = owner_of(config);
+    if own == owner {
+        return Ok(());
+    }
+    Err(ServerError::OtherOwner { path: config.data_dir.clone(), owner: owner.to_string(), own: own.to_string() })
+}
+
+/// Takes the first servers and their addresses from the directory.
+fn take_founders(config: &mut ServerConfig) -> Result<(), ServerError> {
+    config.first_addresses = founders(config)?;
+    config.founders = config.first_addresses.keys().copied().collect();
+    if config.founders.is_empty() {
+        return Err(ServerError::Unnamed { path: config.data_dir.clone(), owner: owner_of(config).to_string() });
+    }
+    Ok(())
 }
 
 /// Refuses a directory with a journal but no owner if another of the first servers knows that this one has run: the
@@ -120,20 +150,10 @@ async fn settle_joined(mut config: ServerConfig) -> Result<ServerConfig, ServerE
             joined
         }
     };
-    let is_other = (config.id != 0 && config.id != joined.id)
-        || (!config.cluster_id.is_empty() && config.cluster_id != joined.cluster);
-    if is_other {
-        let (owner, own) = (Owner { server: joined.id, cluster: joined.cluster }, owner_of(&config));
-        return Err(ServerError::OtherOwner { path: config.data_dir, owner: owner.to_string(), own: own.to_string() });
-    }
-    config.id = joined.id;
-    config.cluster_id = joined.cluster;
+    take_owner(&mut config, Owner { server: joined.id, cluster: joined.cluster })?;
     config.founders = joined.founders;
     config.access.requires_tokens |= joined.is_closed;
-    // Addresses from the command line have precedence over those that the servers advertise.
-    for (id, address) in joined.servers {
-        config.peers.entry(id).or_insert(address);
-    }
+    config.first_addresses = joined.servers;
     Ok(config)
 }
 
@@ -215,7 +235,8 @@ async fn ask_to_join(config: &ServerConfig) -> Result<Joined, ServerError> {
             }
         }
         if !backoff.wait().await {
-            return Err(ServerError::NotAdded { why: last });
+            tracing::warn!(reason = last, "no server has added this one yet");
+            backoff = Backoff::new(Instant::now() + JOIN_PATIENCE);
         }
     }
 }
@@ -306,8 +327,8 @@ pub(crate) fn load(data_dir: &Path, name: &str) -> Result<Option<String>, Server
 pub(crate) fn check_empty(data_dir: &Path) -> Result<(), ServerError> {
     // Files of an interrupted first start, and those of a new file system, belong to no server.
     let is_interrupted = |name: &str| {
-        [authority::FILE, ADMIN_TOKEN].contains(&name)
-            || name.strip_suffix(".new").is_some_and(|name| [JOINING, BEGUN].contains(&name))
+        [authority::FILE, ADMIN_TOKEN, FOUNDERS_FILE].contains(&name)
+            || name.strip_suffix(".new").is_some_and(|name| [JOINING, BEGUN, FOUNDERS_FILE].contains(&name))
     };
     let is_nobodys = |name: &str| name.starts_with('.') || name == "lost+found" || is_interrupted(name);
     let is_visible = |entry: &std::fs::DirEntry| !is_nobodys(&entry.file_name().to_string_lossy());

@@ -21,6 +21,7 @@ mod identity;
 mod joining;
 mod listen;
 mod long_work;
+mod membership;
 mod metrics;
 mod names;
 mod own_tokens;

@@ -3,7 +3,7 @@
 
 use crate::ServerError;
 use crate::access::{Connected, caller, of_other_name};
-use crate::addresses::Addresses;
+use crate::addresses::{Addresses, Announcement};
 use crate::core::{Core, CoreMessage};
 use crate::forward::{Forward, deadline, encode_reply};
 use crate::own_tokens::OwnTokens;
@@ -12,6 +12,7 @@ use crate::status;
 use crate::tunnels::{PassedOn, Tunnels};
 use ::access::dial::{DialError, Door};
 use ::access::{Caller, Channel, Dialer};
+use api::cluster::Detail;
 use api::internal::peer_client::PeerClient;
 use api::internal::peer_server::Peer;
 use api::internal::{
@@ -106,7 +107,7 @@ impl Channels {
 
     /// A request over one of these connections.
     pub(crate) fn call<T>(&self, message: T) -> Request<T> {
-        api::cluster::call(self.addresses.cluster(), message)
+        self.addresses.call(message)
     }
 
     fn find(&self, id: u64) -> Option<PeerConnection> {
@@ -137,8 +138,7 @@ pub(crate) struct Outboxes {
     own_id: u64,
     /// The highest event level that this server knows, which it says to its peers.
     event_level: EventLevel,
-    addresses: Addresses,
-    tokens: OwnTokens,
+    channels: Channels,
     core: Core,
     snapshots: Snapshots,
     by_peer: BTreeMap<u64, Outbox>,
@@ -159,17 +159,16 @@ impl Outboxes {
         core: Core,
         snapshots: Snapshots,
     ) -> Self {
-        let Channels { addresses, tokens, .. } = channels.clone();
-        Self { own_id, event_level, addresses, tokens, core, snapshots, by_peer: BTreeMap::new() }
+        Self { own_id, event_level, channels: channels.clone(), core, snapshots, by_peer: BTreeMap::new() }
     }
 
     /// Connects to peers that are new or have a new address, and disconnects from removed ones. Must be called within
     /// the runtime that sends the messages.
     pub(crate) fn update_peers(&mut self) {
-        let peers = self.addresses.servers();
+        let peers = self.channels.addresses.servers();
         self.by_peer.retain(|peer, _| peers.contains(peer));
         for peer in peers.into_iter().filter(|peer| *peer != self.own_id) {
-            let Some(address) = self.addresses.of(peer) else { continue };
+            let Some(address) = self.channels.addresses.of(peer) else { continue };
             if self.by_peer.get(&peer).is_some_and(|outbox| outbox.address == address) {
                 continue;
             }
@@ -180,21 +179,27 @@ impl Outboxes {
         }
     }
 
+    /// The same, if a peer has announced its address since the last call.
+    pub(crate) fn follow_announcements(&mut self) {
+        if self.channels.addresses.take_news() {
+            self.update_peers();
+        }
+    }
+
     /// Opens separate connections for one peer, so that no other traffic delays Raft.
     fn open(&self, peer: u64, address: String) -> Result<Outbox, tonic::transport::Error> {
         let link = Link {
             from: self.own_id,
             event_level: self.event_level,
             peer,
-            addresses: self.addresses.clone(),
-            tokens: self.tokens.clone(),
-            connection: PeerConnection::new(address.clone(), self.tokens.dialer())?,
+            channels: self.channels.clone(),
+            connection: PeerConnection::new(address.clone(), self.channels.tokens.dialer())?,
             core: self.core.clone(),
             snapshots: self.snapshots.clone(),
         };
         let (messages, waiting) = mpsc::channel(OUTBOX_MAX);
         let (snapshots, requested) = mpsc::channel(1);
-        let own = PeerConnection::new(address.clone(), self.tokens.dialer())?;
+        let own = PeerConnection::new(address.clone(), self.channels.tokens.dialer())?;
         tokio::spawn(Link { connection: own, ..link.clone() }.send_messages(waiting));
         tokio::spawn(link.send_snapshots(requested));
         Ok(Outbox { address, messages, snapshots })
@@ -221,8 +226,7 @@ struct Link {
     from: u64,
     event_level: EventLevel,
     peer: u64,
-    addresses: Addresses,
-    tokens: OwnTokens,
+    channels: Channels,
     connection: PeerConnection,
     core: Core,
     snapshots: Snapshots,
@@ -239,18 +243,25 @@ impl Link {
         self.connection.channel.clone()
     }
 
+    /// Drops the connections to the peer after a failure. They may lead to another process, and a new one resolves the name again.
+    fn disconnect(&mut self) {
+        self.connection.channel = self.connection.door.connect_lazy();
+        self.channels.by_id.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.peer);
+    }
+
     async fn send_messages(mut self, mut waiting: mpsc::Receiver<Bytes>) {
         let (mut is_reported, mut is_in_clear) = (false, false);
         while !waiting.is_closed() {
             let began_at = Instant::now();
-            let channel = self.channel(if is_in_clear { Arc::default() } else { self.tokens.dialer_of_streams() });
+            let channel =
+                self.channel(if is_in_clear { Arc::default() } else { self.channels.tokens.dialer_of_streams() });
             let Err(ended) = self.send_over_stream(channel, is_in_clear, &mut waiting).await else {
                 is_in_clear = false;
                 continue;
             };
             // A server of an open cluster that was down, or that is new, has no certificate yet.
             let is_distrusted = DialError::behind(&ended).is_some_and(DialError::is_lasting);
-            is_in_clear = !is_in_clear && is_distrusted && self.tokens.is_open();
+            is_in_clear = !is_in_clear && is_distrusted && self.channels.tokens.is_open();
             let was_open = OPEN_AFTER < began_at.elapsed();
             if was_open || !is_reported {
                 tracing::info!(peer = self.peer, reason = ended.message(), "the way to a peer is broken");
@@ -261,6 +272,7 @@ impl Link {
                 return;
             }
             is_reported = true;
+            self.disconnect();
             // The queued messages are outdated by the time of the next connection.
             while waiting.try_recv().is_ok() {}
             if self.core.send(Input::PeerUnreachable { peer: self.peer }).await.is_err() {
@@ -279,7 +291,7 @@ impl Link {
     ) -> Result<(), Status> {
         let (batches, stream) = mpsc::channel(BATCHES_MAX);
         let mut client = PeerClient::new(channel);
-        let call = client.raft(api::cluster::call(self.addresses.cluster(), ReceiverStream::new(stream)));
+        let call = client.raft(self.channels.addresses.stream_to(self.peer, ReceiverStream::new(stream)));
         tokio::pin!(call);
         tokio::select! {
             outcome = &mut call => {
@@ -301,7 +313,7 @@ impl Link {
         if is_in_clear {
             tokio::time::sleep(IN_CLEAR_MAX).await;
         } else {
-            self.tokens.changed(&self.connection.dialer).await;
+            self.channels.tokens.changed(&self.connection.dialer).await;
         }
     }
 
@@ -327,11 +339,14 @@ impl Link {
 
     async fn send_snapshots(mut self, mut requested: mpsc::Receiver<(Bytes, u64)>) {
         while let Some((message, index)) = requested.recv().await {
-            let channel = self.channel(self.tokens.dialer());
+            let channel = self.channel(self.channels.tokens.dialer());
             let outcome = self.transfer_snapshot(channel, message, index).await;
             match &outcome {
                 Ok(()) => tracing::info!(peer = self.peer, index, "snapshot sent"),
                 Err(status) => tracing::warn!(peer = self.peer, index, reason = status.message(), "snapshot not sent"),
+            }
+            if outcome.is_err() {
+                self.disconnect();
             }
             let input = Input::SnapshotSent { to: self.peer, ok: outcome.is_ok() };
             if self.core.send(input).await.is_err() {
@@ -350,7 +365,7 @@ impl Link {
             data: data.slice(offset..data.len().min(offset + CHUNK_BYTES)),
             size_bytes: if offset == 0 { size_bytes } else { 0 },
         });
-        let chunks = api::cluster::call(self.addresses.cluster(), tokio_stream::iter(chunks));
+        let chunks = self.channels.addresses.stream_to(self.peer, tokio_stream::iter(chunks));
         let reply = PeerClient::new(channel).snapshot(chunks).await?.into_inner();
         if reply.received_bytes == size_bytes { Ok(()) } else { Err(Status::data_loss("it did not arrive whole")) }
     }
@@ -380,6 +395,29 @@ impl PeerService {
         })
     }
 
+    /// Takes the address that a server sends with its stream, if it may speak with its number.
+    fn take_address<T>(&self, caller: &Caller, request: &Request<T>) -> Option<Announcement> {
+        let (from, address) = api::routes::one_from_text(&Detail::Sender.of(request)?).ok()?;
+        api::routes::check_address(&address).ok()?;
+        self.check_sender(caller, from).ok()?;
+        self.check_known(from, Detail::Identity.of(request).is_some()).ok()?;
+        Some(self.addresses.announce(from, address))
+    }
+
+    /// Refuses a server that is no member and has no identity, although this cluster has one. A new member speaks only to the
+    /// leader, which knows it; so this is a server of a new cluster with the same name.
+    fn check_known(&self, from: u64, has_identity: bool) -> Result<(), Status> {
+        if has_identity {
+            return Ok(());
+        }
+        let own = self.addresses.identity().borrow().clone();
+        let is_member = self.forward.core().state().servers.contains_key(&ServerId(from));
+        if own.is_empty() || is_member || self.addresses.founders().contains(&from) {
+            return Ok(());
+        }
+        Err(status::other_identity(self.addresses.cluster(), &own, "none"))
+    }
+
     async fn send_input(&self, input: Input) -> Result<(), Status> {
         self.forward.core().send(input).await.map_err(|_| status::stopping())
     }
@@ -399,12 +437,16 @@ impl Peer for PeerService {
     async fn raft(&self, request: Request<Streaming<RaftBatch>>) -> Result<Response<RaftReply>, Status> {
         self.addresses.check_cluster(&request)?;
         let (arrival, caller) = (self.connected.arrival(&request), caller(&request));
+        let (_address, has_identity) = (self.take_address(&caller, &request), Detail::Identity.of(&request).is_some());
         let mut batches = request.into_inner();
         let mut peer = None;
         let ended = loop {
             match batches.message().await {
                 Ok(Some(RaftBatch { messages, from, event_level })) => {
                     self.check_sender(&caller, from)?;
+                    if peer.is_none() {
+                        self.check_known(from, has_identity)?;
+                    }
                     peer.get_or_insert_with(|| (from, arrival.of_server(ServerId(from))));
                     let event_level = EventLevel(event_level);
                     self.send_input(Input::PeerMessages { from, event_level, messages }).await?;
@@ -471,6 +513,7 @@ impl Peer for PeerService {
 
     async fn founding(&self, request: Request<FoundingRequest>) -> Result<Response<FoundingReply>, Status> {
         self.addresses.check_cluster(&request)?;
-        Ok(Response::new(FoundingReply { has_data: self.forward.core().status().has_data }))
+        let (has_data, founders) = (self.forward.core().status().has_data, self.addresses.founders().to_vec());
+        Ok(Response::new(FoundingReply { has_data, founders }))
     }
 }

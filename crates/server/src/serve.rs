@@ -18,30 +18,21 @@ use crate::services::{self, Api};
 use crate::transport::Certificates;
 use crate::tunnels::{TUNNELS_MAX, Tunnels};
 use crate::watchers::Watchers;
-use crate::{ServerConfig, ServerError, agents, founding, http, identity, names, peers, transport};
+use crate::{ServerConfig, ServerError, agents, founding, http, identity, membership, names, peers, transport};
 use api::internal::agents_server::AgentsServer;
 use api::internal::joining_server::JoiningServer;
 use api::internal::peer_server::PeerServer;
-use domain::access::Role;
-use domain::id::ServerId;
 use domain::{AppliedBatch, Names};
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::Instant;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
-
-/// The timeout of one attempt to announce the address of this server.
-const ADDRESS_PATIENCE: Duration = Duration::from_secs(5);
-/// The pause after a failed attempt.
-const ADDRESS_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs a server until `shutdown` is ready or the disk fails. Connections that are open then end with the runtime: the
 /// process should exit.
@@ -50,7 +41,11 @@ const ADDRESS_PAUSE: Duration = Duration::from_millis(500);
 /// If the server cannot start or continue; [`ServerError::exit_code`] is the exit status for the process.
 pub async fn serve(config: ServerConfig, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
     config.check()?;
-    let (config, start) = identity::settle(config).await?;
+    let mut shutdown = std::pin::pin!(shutdown);
+    let (config, start) = tokio::select! {
+        () = &mut shutdown => return Ok(()),
+        settled = identity::settle(config) => settled?,
+    };
     let authority = own_authority(&config.access)?;
     let config = Arc::new(config);
     let (opened, batches) = match start {
@@ -70,6 +65,7 @@ pub async fn serve(config: ServerConfig, shutdown: impl Future<Output = ()>) -> 
     let guard = Guard::new(&config, authority, core.clone());
     let tokens = OwnTokens::new(config.id, core.clone(), guard.clone());
     let channels = Channels::new(Addresses::new(&config), tokens);
+    membership::load_identity(&config, channels.addresses())?;
     let running = run_core(Arc::clone(&config), opened, channels.clone(), core.clone(), waiting);
     let mut core_end = tokio::spawn(running);
 
@@ -146,7 +142,7 @@ async fn answer(
     let announcing = announce_health(core.clone(), health);
     let names = names::keep(core);
     let answering = answer_names(config, core, names.clone()).await?;
-    let naming = announce_address(config.id, config.own_address(), forward.clone());
+    let naming = membership::keep(config, addresses.clone(), forward.clone());
     let keeping_authority = guard.clone().keep_authority(forward.clone());
     let files = OpenFiles::of_process(TUNNELS_MAX);
     let tunnels = Tunnels::new(config.id, core.clone(), channels.clone(), files.tunnels);
@@ -224,32 +220,6 @@ async fn announce_health(core: Core, health: HealthReporter) {
             was_healthy = Some(is_healthy);
             let status = if is_healthy { ServingStatus::Serving } else { ServingStatus::NotServing };
             health.set_service_status("", status).await;
-        }
-        if topology.changed().await.is_err() {
-            return;
-        }
-    }
-}
-
-/// Records the address of this server whenever the state has a different one.
-async fn announce_address(id: u64, address: String, forward: Forward) {
-    let own = ServerId(id);
-    let mut topology = forward.core().topology();
-    loop {
-        let is_wrong = {
-            let seen = topology.borrow_and_update();
-            seen.leader.is_some() && seen.servers.get(&id).is_some_and(|named| *named != address)
-        };
-        if is_wrong {
-            let command = domain::Command::AddressServer { server: own, address: address.as_str().into() };
-            let actor = Role::Server.key(&own.name());
-            let caller = actor.clone();
-            let request = Box::new(domain::Request { actor, caller, id: None, expected: None, command });
-            if let Err(status) = forward.change(request, Instant::now() + ADDRESS_PATIENCE).await {
-                tracing::warn!(reason = status.message(), "this server's address is not known to the others yet");
-                tokio::time::sleep(ADDRESS_PAUSE).await;
-                continue;
-            }
         }
         if topology.changed().await.is_err() {
             return;

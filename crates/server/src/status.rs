@@ -124,6 +124,20 @@ pub(crate) fn other_cluster(own: &str, other: &str) -> Status {
     status(Code::PermissionDenied, OTHER_CLUSTER, text, &[("cluster", own.to_owned())])
 }
 
+/// The caller belongs to another cluster, which may have the same name.
+pub(crate) fn other_identity(cluster: &str, own: &str, other: &str) -> Status {
+    let text = format!(
+        "this server belongs to cluster {cluster} with the identity {own}, and the caller to another cluster (identity: \
+         {other}): check the addresses"
+    );
+    status(Code::PermissionDenied, OTHER_CLUSTER, text, &[("cluster", cluster.to_owned())])
+}
+
+/// The caller wants another server, which had this address before.
+pub(crate) fn other_server(own: u64, wanted: &str) -> Status {
+    Status::unavailable(format!("server s{own} has this address, and not s{wanted}"))
+}
+
 /// The server is stopping.
 pub(crate) fn stopping() -> Status {
     status(Code::Unavailable, "Stopping", "this server is stopping", &[])

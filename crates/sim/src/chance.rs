@@ -58,6 +58,8 @@ pub enum Stream {
     Returns,
     /// When rollouts are paused.
     Rollouts,
+    /// Which servers get wrong options.
+    Options,
 }
 
 /// One stream.

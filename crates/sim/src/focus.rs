@@ -96,6 +96,21 @@ pub fn quiet(seed: u64) -> Scenario {
     focus.done()
 }
 
+/// All servers lose their power before they have a snapshot, and some start again with wrong options.
+#[must_use]
+pub fn wrong_options(seed: u64) -> Scenario {
+    let setup = Setup { faults_ms: 20_000, snapshot_entries: 10_000, ..Setup::plain(seed) };
+    let mut focus = Focus::new(setup, Stream::Crashes);
+    focus.steps.extend(generate::options::wrong_options(seed, &focus.setup));
+    for server in 1..=focus.setup.servers {
+        let target = Process::Server(server);
+        focus.put(8_000, Deed::PowerLoss { target });
+        focus.put(9_000, Deed::Restart { target, new_boot: false });
+        focus.stir(10_000 + 1_000 * server);
+    }
+    focus.done()
+}
+
 /// One server is cut off again and again, each time long enough to want an election when it comes back.
 #[must_use]
 pub fn returns(seed: u64) -> Scenario {

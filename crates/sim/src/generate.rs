@@ -2,6 +2,7 @@
 //! seed leaves out some kinds of faults, because a fault may hide the bug that another one would show.
 
 pub(crate) mod late;
+pub(crate) mod options;
 pub(crate) mod strangers;
 pub(crate) mod tokens;
 
@@ -75,6 +76,7 @@ pub fn scenario(seed: u64) -> Scenario {
     steps.extend(upgrades(seed, &setup));
     steps.extend(probe_failures(seed, &setup));
     steps.extend(strangers::strangers(seed, &setup));
+    steps.extend(options::wrong_options(seed, &setup));
     if late::has_late_changes(seed) {
         steps.extend(late::late_changes(seed, &setup));
     }

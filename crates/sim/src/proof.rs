@@ -58,6 +58,7 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         Mutant::LossUnnoticed => judged(&focus::copies(seed), |_| {}).ended,
         Mutant::FailedProbeIsStuck | Mutant::FailingAllAtOnce => judged(&focus::probes(seed), |_| {}).ended,
         Mutant::LateClassOverlooked => judged(&focus::late_changes(seed), |_| {}).ended,
+        Mutant::OptionsOverruleData => judged(&focus::wrong_options(seed), |_| {}).ended,
         Mutant::TokenUsedTwice => judged(&focus::tokens(seed), |_| {}).ended,
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,

@@ -231,6 +231,8 @@ pub enum Deed {
     /// A program sends a server everything that agents and servers send, in the name of others. `pick` selects whose token it
     /// has, and in whose name it speaks.
     Impersonate { server: u64, pick: u64 },
+    /// From its next start on, the options of a server name these peers.
+    ChangeOptions { server: u64, peers: Vec<u64> },
     /// A client is to make a change, or to look.
     Operate { client: u64, operation: Operation },
 }
@@ -263,6 +265,7 @@ impl Deed {
             Self::CrashPod { .. } => "pod crash",
             Self::FailProbes => "failing probes",
             Self::Impersonate { .. } => "stranger",
+            Self::ChangeOptions { .. } => "wrong options",
             Self::MendProbes
             | Self::Heal { .. }
             | Self::EndPartition { .. }

@@ -21,7 +21,7 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::at(Ipv4Addr::LOCALHOST)
     }
 
@@ -31,7 +31,7 @@ impl Place {
         Self { dir, address, _turn: turn }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
@@ -64,6 +64,13 @@ impl Place {
         let data_dir = self.path(name);
         arguments.extend(["--data-dir".to_owned(), data_dir.display().to_string()]);
         Process { arguments, port, data_dir, log: self.path(&format!("{name}.log")), child: None }
+    }
+}
+
+/// Pods outlive their agents.
+impl Drop for Place {
+    fn drop(&mut self) {
+        eventually(PATIENCE, || crate::procs::kill_all_of(self.dir.path()));
     }
 }
 
@@ -107,7 +114,7 @@ impl Process {
         self.child = Some(command.spawn().expect("the binary starts"));
     }
 
-    fn said(&self) -> String {
+    pub(crate) fn said(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
@@ -116,9 +123,22 @@ impl Process {
         assert!(eventually(PATIENCE, condition), "not within {PATIENCE:?}: {what}\n{}", self.said());
     }
 
+    /// Gives a flag another value from the next start on.
+    pub(crate) fn set_flag(&mut self, flag: &str, value: &str) {
+        let at = self.arguments.iter().position(|argument| argument == flag).expect("it has this flag");
+        value.clone_into(&mut self.arguments[at + 1]);
+    }
+
+    /// Gives a server another port from its next start on. Returns the former one, which no other process may take meanwhile.
+    pub(crate) fn change_port(&mut self) -> Port {
+        let former = std::mem::replace(&mut self.port, Port::hold(Ipv4Addr::LOCALHOST));
+        self.set_flag("--listen", &self.port.address.to_string());
+        former
+    }
+
     /// Waits until it ends by itself, and returns what it said.
     #[track_caller]
-    fn end(&mut self) -> String {
+    pub(crate) fn end(&mut self) -> String {
         let mut child = self.child.take().expect("it was started");
         let has_ended = eventually(PATIENCE, || child.try_wait().expect("a child can be waited for").is_some());
         let _ = child.kill();

@@ -11,7 +11,8 @@ use std::time::Duration;
 use agent::{AgentConfig, AgentError};
 use api::internal::agents_server::{Agents, AgentsServer};
 use api::internal::{
-    AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, TunnelFrame,
+    AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, ServersFrame,
+    ServersRequest, TunnelFrame,
 };
 use container_runtime::marks::kill_under;
 use container_runtime::processes::Identity;
@@ -44,6 +45,7 @@ struct Server {
 impl Agents for Server {
     type ConnectStream = Pin<Box<dyn Stream<Item = Result<ServerFrame, Status>> + Send>>;
     type NamesStream = Streaming<NamesFrame>;
+    type ServersStream = Streaming<ServersFrame>;
     type TunnelStream = Streaming<TunnelFrame>;
 
     async fn connect(&self, request: Request<Streaming<AgentFrame>>) -> Result<Response<Self::ConnectStream>, Status> {
@@ -65,6 +67,10 @@ impl Agents for Server {
 
     async fn tunnel(&self, _: Request<Streaming<TunnelFrame>>) -> Result<Response<Self::TunnelStream>, Status> {
         Err(Status::unimplemented("nobody asks for a tunnel here"))
+    }
+
+    async fn servers(&self, _: Request<ServersRequest>) -> Result<Response<Self::ServersStream>, Status> {
+        Err(Status::unimplemented("as version 0.1.0"))
     }
 
     async fn renew_token(&self, _: Request<RenewTokenRequest>) -> Result<Response<RenewTokenReply>, Status> {

@@ -82,6 +82,8 @@ pub fn sentence(event: &Event) -> String {
         | Event::ServerAdded { .. }
         | Event::ServerPromoted { .. }
         | Event::ServerAddressed { .. }
+        | Event::ServerNamed { .. }
+        | Event::ClusterIdentified { .. }
         | Event::ServerRemoved { .. } => server_sentence(&name, event),
         Event::AuthorityAdded { .. }
         | Event::AuthorityRemoved { .. }
@@ -340,6 +342,8 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::ServerAdded { .. }
         | Event::ServerPromoted { .. }
         | Event::ServerAddressed { .. }
+        | Event::ServerNamed { .. }
+        | Event::ClusterIdentified { .. }
         | Event::ServerRemoved { .. } => server_details(event),
         Event::AuthorityAdded { .. } | Event::AuthorityRemoved { .. } | Event::TokenCreated { .. } => {
             access_details(event)
@@ -451,6 +455,8 @@ fn server_sentence(name: &str, event: &Event) -> String {
         Event::ServerAdded { address, .. } => format!("server {name} at {address} begins to learn"),
         Event::ServerPromoted { .. } => format!("server {name} has caught up and votes"),
         Event::ServerAddressed { address, .. } => format!("server {name} is at {address}"),
+        Event::ServerNamed { name: given, .. } => format!("server {name} has the name {given}"),
+        Event::ClusterIdentified { identity } => format!("the cluster has the identity {identity}"),
         Event::ServerRemoved { .. } => format!("server {name} does not belong to the control plane any more"),
         _ => unreachable!("sentence sends only events of servers here"),
     }
@@ -461,6 +467,8 @@ fn server_details(event: &Event) -> Vec<(&'static str, String)> {
         Event::EventLevelRaised { level, version } => {
             vec![("level", level.0.to_string()), ("version", version.to_string())]
         }
+        Event::ServerNamed { name, .. } => vec![("name", name.to_string())],
+        Event::ClusterIdentified { identity } => vec![("identity", identity.to_string())],
         Event::ServerAdded { address, .. } | Event::ServerAddressed { address, .. } => {
             vec![("address", address.to_string())]
         }

@@ -535,6 +535,8 @@ pub(crate) fn access_events() -> Vec<Event> {
         Event::TokenUsed { token: "n8".into() },
         Event::TokenForgotten { token: "n8".into() },
         Event::TokensRequired,
+        Event::ServerNamed { server: ServerId(1), name: "alpha".into() },
+        Event::ClusterIdentified { identity: "6f1c".into() },
         Event::VolumeStorageKept { volume: "pv-1".into(), fence: Fence(7) },
     ]
 }
@@ -546,6 +548,8 @@ fn access_commands() -> Vec<Command> {
         Command::RevokeToken { token: "node/n7".into() },
         Command::UseToken { token: "n8".into(), number: Revision(7) },
         Command::RequireTokens,
+        Command::NameServer { server: ServerId(1), name: "alpha".into() },
+        Command::IdentifyCluster { identity: "6f1c".into() },
     ];
     let create = |role: Role| Command::CreateToken { token: role.key("n7"), role, expires_at_ms: 1_700_000_000_000 };
     commands.extend(Role::ALL.map(create));

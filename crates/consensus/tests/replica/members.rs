@@ -136,7 +136,7 @@ fn a_leader_hands_over_before_it_is_removed() {
     let mut network = Network::new(6, 100);
     let old = network.elect();
     network.converge();
-    let successor = network.replica(old).best_successor().unwrap();
+    let successor = network.replica(old).best_successor(|_| true).unwrap();
     network.input(old, Input::TransferLeader(successor));
     let refused = network.replica(old).check_change(MemberChange::AddLearner(4));
     assert_eq!(refused, Err(ChangeRefused::Transferring));

@@ -5,6 +5,9 @@ use crate::leader::Call;
 use domain::{Command, EventLevel};
 use mutants::{Mutant, is_on};
 
+/// Older servers do not know the identity of a cluster.
+const IDENTITY_SINCE: EventLevel = EventLevel(1);
+
 impl Control {
     pub(super) fn note_event_level(&mut self, peer: u64, level: EventLevel) {
         self.peer_levels.insert(peer, level);
@@ -27,6 +30,14 @@ impl Control {
         }
     }
 
+    /// The request that gives the cluster its identity, as soon as the level allows it.
+    pub(super) fn identity_to_give(&self) -> Option<Call> {
+        let (draft, identity) = (self.leader.as_ref()?.draft()?, &self.config.drawn_identity);
+        let is_due =
+            draft.identity.as_str().is_empty() && IDENTITY_SINCE <= draft.event_level && !identity.as_str().is_empty();
+        is_due.then(|| Call::own(self.config.id, "server", Command::IdentifyCluster { identity: identity.clone() }))
+    }
+
     /// The request to raise the level, as soon as every server knows a higher one. It precedes all waiting calls: the nodes of a
     /// new cluster would register at the lower level first, and then once more. A server that is down has not said what it
     /// knows, so it keeps the level as it is: it may come back with an old program.
@@ -35,7 +46,7 @@ impl Control {
         // Learners count, too: they apply the same events.
         let others = draft.servers.keys().map(|server| server.0).filter(|server| *server != self.config.id);
         let silent = if is_on(Mutant::SilentServerIgnored) { self.config.event_level } else { EventLevel::default() };
-        let said = |server| self.peer_levels.get(&server).copied().filter(|_| self.is_peer_reachable(server));
+        let said = |server| self.peer_levels.get(&server).copied().filter(|_| self.has_sent_lately(server));
         let level = others.map(|server| said(server).unwrap_or(silent)).fold(self.config.event_level, EventLevel::min);
         let is_due = !draft.servers.is_empty() && draft.event_level < level;
         is_due.then(|| Call::own(self.config.id, "server", Command::RaiseEventLevel { level }))

@@ -58,10 +58,30 @@ impl Control {
         !servers.is_empty() && !servers.contains_key(&own) && own <= *last_server
     }
 
+    /// On the leader only answers count: a server that nobody reaches still sends its requests for votes.
     pub(super) fn is_peer_reachable(&self, peer: u64) -> bool {
-        self.peer_message_at_ms
-            .get(&peer)
-            .is_some_and(|received_at_ms| self.at.now_ms < received_at_ms + PEER_SILENCE_MS)
+        match self.leader {
+            Some(_) => self.peer_answer_at_ms.get(&peer).is_some_and(|at_ms| self.is_recent(*at_ms)),
+            None => self.has_sent_lately(peer),
+        }
+    }
+
+    pub(super) fn has_sent_lately(&self, peer: u64) -> bool {
+        self.peer_message_at_ms.get(&peer).is_some_and(|at_ms| self.is_recent(*at_ms))
+    }
+
+    pub(super) fn note_answers(&mut self) {
+        for peer in self.replica.take_answered() {
+            self.peer_answer_at_ms.insert(peer, self.at.now_ms);
+        }
+    }
+
+    const fn is_recent(&self, at_ms: u64) -> bool {
+        self.at.now_ms < at_ms + PEER_SILENCE_MS
+    }
+
+    fn best_successor(&self) -> Option<u64> {
+        self.replica.best_successor(|voter| self.is_peer_reachable(voter))
     }
 
     pub(super) fn lagging(&self) -> Vec<u64> {
@@ -79,7 +99,17 @@ impl Control {
         let draft = leader.draft().expect("invariant: asked only when it may decide");
         let is_repeat = call.request.id.as_ref().is_some_and(|id| draft.requests.contains(id));
         let change = change_of(&call.request.command, draft);
-        match self.replica.check_change(change) {
+        let checked = self.replica.check_change(change);
+        if matches!(checked, Ok(()) | Err(ChangeRefused::IsLeader))
+            && let Err(rejection) = self.check_quorum_without(change)
+        {
+            // The first answers to a new leader may still be on their way, so the caller has to try again.
+            if self.is_recent(self.elected_at_ms) {
+                return self.give_up(call.waiter);
+            }
+            return self.answer_confirmed(call.waiter, Err(rejection));
+        }
+        match checked {
             Err(ChangeRefused::Pending) if !is_repeat => {
                 return self.answer_confirmed(call.waiter, Err(Rejection::ServersChanging));
             }
@@ -88,12 +118,7 @@ impl Control {
             Err(ChangeRefused::IsLeader) if !is_repeat => return self.transfer_first(call.waiter),
             // For the other refusals of raft, the decision below finds the same reason in the state, with a clearer
             // message.
-            Err(_) => {}
-            Ok(()) => {
-                if let Err(rejection) = self.check_quorum_without(change) {
-                    return self.answer_confirmed(call.waiter, Err(rejection));
-                }
-            }
+            Err(_) | Ok(()) => {}
         }
         let leader = self.leader.as_mut().expect("invariant: just seen");
         match leader.submit(call, self.at) {
@@ -109,7 +134,7 @@ impl Control {
     /// Starts a transfer, because this leader is to be removed. The caller has to send the call to the new leader, as
     /// after any call to a server that does not lead.
     fn transfer_first(&mut self, waiter: Waiter) {
-        let successor = self.replica.best_successor();
+        let successor = self.best_successor();
         self.raft_inputs.extend(successor.map(ReplicaInput::TransferLeader));
         match waiter {
             Waiter::Call(ticket) => self.out.push(Output::NotLeader { ticket, leader: successor }),
@@ -156,7 +181,7 @@ impl Control {
             self.out.push(Output::NotLeader { ticket, leader: self.leader_id });
             return;
         }
-        let successor = to.or_else(|| self.replica.best_successor());
+        let successor = to.or_else(|| self.best_successor());
         let result = match successor {
             Some(successor) if successor == self.config.id => unchanged,
             // The only voter stays the leader.

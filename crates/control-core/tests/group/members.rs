@@ -218,3 +218,37 @@ fn leadership_is_handed_to_whom_it_is_asked_for() {
     world.run_until("it is given up", |world| world.has_answer(successor, to_nobody));
     assert_eq!(world.answer(successor, to_nobody), Answer::Replied(Err(CallError::NotTakenOver)));
 }
+
+#[test]
+fn a_server_that_only_sends_is_not_reachable_and_is_no_part_of_the_remaining_majority() {
+    let mut world = World::new(3);
+    let leader = world.elect();
+    let moved = world.other_than(leader);
+    let other = 6 - leader - moved;
+    world.unreached = Some(moved);
+    world.run_until("it is missed", |world| world.control(leader).status().reachable == [other]);
+    for round in 0..50 {
+        for server in [other, leader] {
+            let refused = ask(&mut world, leader, &format!("{round}-{server}"), remove(server));
+            let expected = Rejection::WouldLoseQuorum { server: ServerId(server), remaining: 2, alive: 1, needed: 2 };
+            assert_eq!(refused, Answer::Replied(Err(CallError::Rejected(expected))));
+        }
+    }
+    world.transfer(leader, None);
+    world.run_until("the reachable one leads", |world| world.control(other).status().leader == Some(other));
+}
+
+#[test]
+fn the_first_leader_gives_the_cluster_its_identity_and_its_first_objects_once() {
+    let mut world = World::with(3, |config| {
+        config.drawn_identity = format!("of-{}", config.id).into();
+        config.first_commands = vec![apply_set(&format!("of-{}", config.id), 0)];
+    });
+    let first = world.elect();
+    world.stop(first);
+    let second = world.elect_other_than(first);
+    world.steps(20);
+    let state = world.control(second).state();
+    assert_eq!(state.identity.as_str(), format!("of-{first}"));
+    assert_eq!(state.sets.keys().map(|set| set.name.to_string()).collect::<Vec<_>>(), [format!("of-{first}")]);
+}

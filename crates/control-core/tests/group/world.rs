@@ -39,6 +39,8 @@ pub(crate) struct World {
     disks: BTreeMap<u64, Disk>,
     waiting: BTreeMap<u64, Vec<Input>>,
     cut_off: BTreeSet<u64>,
+    /// The server that can send, and receives nothing.
+    pub(crate) unreached: Option<u64>,
     answers: BTreeMap<(u64, u64), Answer>,
     frames: BTreeMap<u64, Vec<ToAgent>>,
     closed: BTreeSet<u64>,
@@ -63,6 +65,7 @@ impl World {
             disks: BTreeMap::new(),
             waiting: BTreeMap::new(),
             cut_off: BTreeSet::new(),
+            unreached: None,
             answers: BTreeMap::new(),
             frames: BTreeMap::new(),
             closed: BTreeSet::new(),
@@ -245,6 +248,7 @@ impl World {
 
     fn deliver(&mut self, from: u64, to: u64, input: Input) -> bool {
         let is_open = !self.cut_off.contains(&from) && !self.cut_off.contains(&to) && self.controls.contains_key(&to);
+        let is_open = is_open && self.unreached != Some(to);
         if is_open {
             self.waiting.entry(to).or_default().push(input);
         }

@@ -124,7 +124,7 @@ impl State {
                     .for_each(|server| self.insert_server(*server, Server { is_voter: true, ..Server::default() }));
             }
             Event::ServerAdded { server, address } => {
-                self.insert_server(*server, Server { address: address.clone(), is_voter: false });
+                self.insert_server(*server, Server { address: address.clone(), ..Server::default() });
             }
             Event::ServerPromoted { server } => {
                 if let Some(record) = self.servers.get_mut(server) {
@@ -134,6 +134,11 @@ impl State {
             Event::ServerAddressed { server, address } => {
                 if let Some(record) = self.servers.get_mut(server) {
                     record.address = address.clone();
+                }
+            }
+            Event::ServerNamed { server, name } => {
+                if let Some(record) = self.servers.get_mut(server) {
+                    record.name = name.clone();
                 }
             }
             Event::ServerRemoved { server } => {

@@ -91,6 +91,8 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
         Command::AddServer { server, address } => server::add(state, *server, address),
         Command::PromoteServer { server } => server::promote(state, *server),
         Command::AddressServer { server, address } => server::readdress(state, *server, address),
+        Command::NameServer { server, name } => server::rename(state, *server, name),
+        Command::IdentifyCluster { identity } => Ok(server::identify(state, identity)),
         Command::RemoveServer { server } => server::remove(state, *server),
         Command::RaiseEventLevel { level } => Ok(server::raise_event_level(state, *level)),
         Command::AddAuthority { .. }
@@ -165,6 +167,8 @@ fn target(state: &State, command: &Command) -> Option<(&'static str, String, Opt
         | Command::AddServer { .. }
         | Command::PromoteServer { .. }
         | Command::AddressServer { .. }
+        | Command::NameServer { .. }
+        | Command::IdentifyCluster { .. }
         | Command::RemoveServer { .. }
         | Command::RaiseEventLevel { .. }
         | Command::AddAuthority { .. }

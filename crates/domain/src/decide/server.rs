@@ -52,6 +52,17 @@ pub(super) fn readdress(state: &State, server: ServerId, address: &Name) -> Deci
     Ok(vec![Event::ServerAddressed { server, address: address.clone() }])
 }
 
+/// Two servers may have one name: a machine may join again before its former server is removed.
+pub(super) fn rename(state: &State, server: ServerId, name: &Name) -> Decision {
+    let record = state.servers.get(&server).ok_or_else(|| not_found("server", server.name()))?;
+    Ok(if record.name == *name { Vec::new() } else { vec![Event::ServerNamed { server, name: name.clone() }] })
+}
+
+pub(super) fn identify(state: &State, identity: &Name) -> Vec<Event> {
+    let is_first = state.identity.as_str().is_empty();
+    if is_first { vec![Event::ClusterIdentified { identity: identity.clone() }] } else { Vec::new() }
+}
+
 pub(super) fn remove(state: &State, server: ServerId) -> Decision {
     let record = state.servers.get(&server).ok_or_else(|| not_found("server", server.name()))?;
     let voter_count = state.servers.values().filter(|other| other.is_voter).count();

@@ -162,6 +162,8 @@ impl Touched {
             | Event::ServerAdded { .. }
             | Event::ServerPromoted { .. }
             | Event::ServerAddressed { .. }
+            | Event::ServerNamed { .. }
+            | Event::ClusterIdentified { .. }
             | Event::ServerRemoved { .. }
             | Event::AuthorityAdded { .. }
             | Event::AuthorityRemoved { .. }

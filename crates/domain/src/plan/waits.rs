@@ -132,6 +132,8 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::ServerAdded { .. }
         | Event::ServerPromoted { .. }
         | Event::ServerAddressed { .. }
+            | Event::ServerNamed { .. }
+            | Event::ClusterIdentified { .. }
         | Event::ServerRemoved { .. }
         | Event::AuthorityAdded { .. }
         | Event::AuthorityRemoved { .. }

@@ -49,6 +49,18 @@ fn class(story: &mut Story, name: &str, spec: ClassSpec) {
 }
 
 #[test]
+fn the_newest_default_class_counts() {
+    let mut story = Story::with_nodes(1);
+    class(
+        &mut story,
+        "very-own",
+        ClassSpec { provisioner: DRIVER_DIR.into(), is_default: true, ..ClassSpec::default() },
+    );
+    story.apply("web", set(1));
+    assert_eq!(story.draft.state().claims[&key("www-web-0")].spec.class, Some("very-own".into()));
+}
+
+#[test]
 fn a_claim_without_a_class_gets_the_default_ones_name() {
     let story = running(1);
     let record = &story.draft.state().claims[&key("www-web-0")];

@@ -28,7 +28,8 @@ pub(crate) struct Agent {
     /// Simulate this many nodes, for measurements. Their pods run nothing and are ready at once. Nothing is written to disk.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["data_dir", "storage_root", "images", "boot_id", "machine_id"])]
     simulated: Option<u32>,
-    /// Id of the cluster. Servers of other clusters refuse the agent. Without an id, the agent accepts any cluster.
+    /// Id of the cluster. Servers of other clusters refuse the agent. Without an id, the agent stays with the first
+    /// cluster that registers it.
     #[arg(long, value_name = "ID")]
     cluster_id: Option<String>,
     /// File with the token of the node, or with a join token, which the agent exchanges for that of its node once. It keeps that
@@ -51,9 +52,10 @@ pub(crate) struct Agent {
     /// Image catalogue [default: built in].
     #[arg(long, value_name = "FILE")]
     images: Option<PathBuf>,
-    /// Id and address of a server; can be repeated.
-    #[arg(long = "server", value_name = "ID=HOST:PORT", value_parser = api::routes::one_from_text)]
-    servers: Vec<(u64, String)>,
+    /// Address of a server; can be repeated. The agent learns the others from it, and remembers them. With the id of the
+    /// server, the agent prefers this address to the advertised one.
+    #[arg(long = "server", value_name = "[ID=]HOST:PORT", value_parser = server)]
+    servers: Vec<(Option<u64>, String)>,
     /// File with more ids and addresses of servers, one per line. The agent reads it again for each connection.
     #[arg(long, value_name = "FILE")]
     routes: Option<PathBuf>,
@@ -98,11 +100,13 @@ impl Agent {
     }
 
     fn config(&self) -> agent::AgentConfig {
-        let servers = self.servers.iter().cloned().collect();
+        let servers = self.servers.iter().filter_map(|(id, address)| Some(((*id)?, address.clone()))).collect();
         let given = |path: &Option<PathBuf>| path.clone().unwrap_or_default();
         let (data_dir, storage_root) = (given(&self.data_dir), given(&self.storage_root));
         let mut config = agent::AgentConfig::new(self.name(), data_dir, servers, storage_root);
         config.cluster = self.cluster_id.clone().unwrap_or_default();
+        let unnumbered = self.servers.iter().filter(|(id, _)| id.is_none());
+        config.unnumbered_servers = unnumbered.map(|(_, address)| address.clone()).collect();
         config.routes.clone_from(&self.routes);
         config.boot_id.clone_from(&self.boot_id);
         config.machine_id.clone_from(&self.machine_id);
@@ -144,6 +148,13 @@ impl Agent {
         }
         Ok(config)
     }
+}
+
+fn server(text: &str) -> Result<(Option<u64>, String), String> {
+    if text.contains('=') {
+        return api::routes::one_from_text(text).map(|(id, address)| (Some(id), address));
+    }
+    api::routes::check_address(text).map(|()| (None, text.to_owned()))
 }
 
 /// How containers are run.

@@ -35,15 +35,15 @@ pub(crate) enum Member {
         #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse_ms)]
         timeout: u64,
     },
-    /// Remove servers permanently; their names are never used again.
+    /// Remove servers permanently; their numbers are never used again.
     Remove {
-        /// The servers, such as s2.
+        /// The servers: by number, such as s2, or by name.
         #[arg(required = true)]
         names: Vec<String>,
     },
     /// Transfer the leadership to another server.
     TransferLeader {
-        /// The new leader, such as s2 [default: the server with the most complete log].
+        /// The new leader: by number, such as s2, or by name [default: the server with the most complete log].
         name: Option<String>,
     },
 }
@@ -64,7 +64,9 @@ pub(crate) async fn run(address: &ClusterAddress, verb: &Member, request_id: Opt
 
 /// The table of servers.
 pub(crate) fn table(members: &[v1::Member]) -> Table {
-    let mut table = Table::new(["SERVER", "ROLE", "ADDRESS", "REACHABLE", "APPLIED", "MATCHED", "LAG", "VERSION"]);
+    let has_names = members.iter().any(|member| !member.given_name.is_empty());
+    let columns = ["SERVER", "ROLE", "ADDRESS", "REACHABLE", "APPLIED", "MATCHED", "LAG", "VERSION"];
+    let mut table = Table::new(columns.into_iter().chain(has_names.then_some("NAME")));
     let last = members.iter().map(|member| member.matched).max().unwrap_or_default();
     let known = |entry: u64| if entry == 0 { String::new() } else { entry.to_string() };
     for member in members {
@@ -73,7 +75,7 @@ pub(crate) fn table(members: &[v1::Member]) -> Table {
             (false, true) => "learner",
             (false, false) => "follower",
         };
-        table.row(vec![
+        let mut row = vec![
             member.name.clone(),
             role.to_owned(),
             if member.address.is_empty() { print::NONE.to_owned() } else { member.address.clone() },
@@ -82,7 +84,9 @@ pub(crate) fn table(members: &[v1::Member]) -> Table {
             known(member.matched),
             if member.matched == 0 { String::new() } else { (last - member.matched).to_string() },
             member.version.clone(),
-        ]);
+        ];
+        row.extend(has_names.then(|| member.given_name.clone()));
+        table.row(row);
     }
     table
 }
@@ -173,19 +177,39 @@ async fn remove(address: &ClusterAddress, names: &[String], request_id: Option<&
     if request_id.is_some() && names.len() != 1 {
         return Err(CliError::usage("--request-id repeats one change: expected one server, not several"));
     }
+    let (client, mut servers) = (Client::new(address), Vec::new());
     for name in names {
-        let server = match name.parse::<ProcessName>() {
-            Ok(server @ ProcessName::Server(_)) => server,
-            Ok(ProcessName::Node(_)) => {
+        servers.push(match (find(&client, name).await?, name.parse()) {
+            (Some(server), _) => server,
+            (None, Ok(ProcessName::Node(_))) => {
                 return Err(CliError::usage(format!("expected a server, not the node {name}"))
                     .hint(format!("holdfast delete node {name}")));
             }
-            Err(_) => return Err(CliError::usage(format!("invalid server name {name:?}: expected s1, s2, …"))),
-        };
+            (None, _) => {
+                let text = format!("invalid server name {name:?}: expected s1, s2, … or the name of a member");
+                return Err(CliError::usage(text).hint("holdfast member list"));
+            }
+        });
+    }
+    for server in servers {
         remove_one(address, server, request_id).await.map_err(|error| error.hint("holdfast member list"))?;
         print::line(format!("{server} removed"));
     }
     Ok(())
+}
+
+/// The server with this number, or the member that was started with this name.
+async fn find(client: &Client, name: &str) -> Result<Option<ProcessName>, CliError> {
+    if let Ok(server @ ProcessName::Server(_)) = name.parse() {
+        return Ok(Some(server));
+    }
+    let mut named = members(client, false).await?.members;
+    named.retain(|member| !name.is_empty() && member.given_name == name);
+    if let [one, other, ..] = named.as_slice() {
+        let text = format!("{} and {} both have the name {name}: choose one by its number", one.name, other.name);
+        return Err(CliError::refused(text).hint("holdfast member list"));
+    }
+    Ok(named.first().map(|member| ProcessName::Server(member.id)))
 }
 
 /// Removes a server from the control plane and, in a local cluster, from the launcher.
@@ -219,7 +243,11 @@ pub(crate) async fn remove_one(
 }
 
 async fn transfer_leader(client: &Client, name: Option<&str>) -> Result<(), CliError> {
-    let request = v1::TransferLeaderRequest { to: name.unwrap_or_default().to_owned() };
+    let to = match name {
+        Some(name) => find(client, name).await?.map_or_else(|| name.to_owned(), |server| server.to_string()),
+        None => String::new(),
+    };
+    let request = v1::TransferLeaderRequest { to };
     let ask = |channel| {
         let request = request.clone();
         async move { ClusterClient::new(channel).transfer_leader(request).await }

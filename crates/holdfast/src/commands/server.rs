@@ -1,14 +1,17 @@
 //! `server`: runs one server until a signal ends it. It writes its log to stderr, and prints nothing else.
 
+mod names;
+
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use access::{Role, Token};
 use clap::Args;
-use local_cluster::ProcessName;
 
+use self::names::{FirstServers, Listen};
 use crate::daemon::{DnsFlag, LogFormat, start_log, termination_signal};
 use crate::error::{CliError, Failure};
+use crate::manifests::class_commands;
 use crate::output::duration;
 
 /// The usage that clap makes is too wide for a terminal, and does not show the two ways to start a server.
@@ -31,32 +34,32 @@ Examples:
 #[derive(Debug, Args)]
 #[command(override_usage = USAGE, after_help = EXAMPLES)]
 pub(crate) struct Server {
-    /// Name of the server in its log, such as s1.
+    /// Name of the server, such as that of its machine. `holdfast member` shows and accepts it beside the number.
     #[arg(long)]
     name: Option<String>,
     /// Number of the server in the Raft group [default: chosen by the cluster]. A server with --id and --cluster-id, and without
     /// --join, is one of the first servers of a cluster that is open to everybody until `holdfast token require`.
+    /// Needed at the first start only.
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     id: u64,
-    /// Address to listen on.
+    /// Address to listen on. A host name is resolved at the start.
     #[arg(long, value_name = "HOST:PORT")]
-    listen: SocketAddr,
+    listen: Listen,
     /// Directory for the data of this server.
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Id of the cluster: the same for all its servers, and different from that of any other cluster [default: chosen by the
-    /// first server].
+    /// Id of the cluster: the same for all its servers. Needed at the first start only [default: chosen by the first server].
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     cluster_id: String,
-    /// Names of the first servers of the cluster, in the order of their ids. Never change this list, not even when one of
-    /// them is removed.
+    /// Names of the first servers of the cluster, in the order of their ids. Counts at the first start only.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "join")]
     bootstrap_names: Vec<String>,
-    /// Join the running cluster that has these servers, with a join token. The data directory must be empty. A server that has
-    /// joined starts again without the token.
+    /// Join the running cluster that has these servers, with a join token. The data directory must be empty. Counts at the first
+    /// start only.
     #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
     join: Vec<String>,
     /// Id and address of another server, if this server cannot use the advertised address; can be repeated.
+    /// Without --bootstrap-names, the peers of the first start are the other first servers.
     #[arg(long = "peer", value_name = "ID=HOST:PORT", value_parser = api::routes::one_from_text)]
     peers: Vec<(u64, String)>,
     /// File with more ids and addresses of servers, one per line. The server reads it again when the members change.
@@ -74,6 +77,9 @@ pub(crate) struct Server {
     /// Refuse all other callers without a token.
     #[arg(long)]
     require_tokens: bool,
+    /// Begin a new cluster without the built-in storage classes.
+    #[arg(long)]
+    no_storage_classes: bool,
     /// Length of a Raft tick.
     #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
     tick: Option<u64>,
@@ -108,9 +114,16 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Refuses half of the flags with which the first servers of a cluster are given their numbers.
-    fn check(&self) -> Result<(), CliError> {
-        let (has_id, has_cluster) = (self.id != 0, !self.cluster_id.is_empty());
+    /// Refuses half of the flags with which the first servers of a cluster are given their numbers, or with which one joins.
+    fn check_first_start(&self, id: u64) -> Result<(), CliError> {
+        let (has_id, has_cluster) = (id != 0, !self.cluster_id.is_empty());
+        // The first server needs no token, so the file that a variable names may not exist yet.
+        let token = client::token().ok().flatten().and_then(|text| text.trim().parse::<Token>().ok());
+        if self.join.is_empty() && token.is_some_and(|token| token.grant.role == Role::JoinServer) {
+            return Err(CliError::usage(
+                "--join is missing: this server has a join token, and would begin another cluster",
+            ));
+        }
         let is_first = self.join.is_empty() && (has_id || has_cluster || !self.bootstrap_names.is_empty());
         if is_first && !(has_id && has_cluster) {
             let missing = if has_id { "--cluster-id" } else { "--id" };
@@ -123,23 +136,32 @@ impl Server {
     }
 
     fn config(&self) -> Result<server::ServerConfig, CliError> {
-        self.check()?;
-        let mut peers: BTreeMap<u64, String> = self.peers.iter().cloned().collect();
-        if self.join.is_empty() && self.id != 0 {
-            peers.insert(self.id, self.listen.to_string());
+        let is_new = !server::has_number(&self.data_dir);
+        let first = FirstServers::new(&self.bootstrap_names).map_err(CliError::usage)?;
+        let id = if self.id == 0 && is_new { first.number_of(self.name.as_deref()).unwrap_or(0) } else { self.id };
+        if is_new {
+            self.check_first_start(id)?;
         }
-        let data_dir = self.data_dir.clone();
-        let mut config = server::ServerConfig::new(self.id, self.listen, data_dir, peers, &self.cluster_id);
+        let listen = self.listen.resolve().map_err(CliError::refused)?;
+        let mut peers: BTreeMap<u64, String> = self.peers.iter().cloned().collect();
+        if self.join.is_empty() && id != 0 {
+            peers.insert(id, listen.to_string());
+        }
+        let mut config = server::ServerConfig::new(id, listen, self.data_dir.clone(), peers, &self.cluster_id);
         if !self.bootstrap_names.is_empty() {
-            config.founders = self.bootstrap_names.iter().map(|name| server_number(name)).collect::<Result<_, _>>()?;
+            config.founders = first.numbers();
+        }
+        config.name = self.name.as_deref().and_then(names::recorded);
+        if !self.no_storage_classes {
+            config.first_commands = class_commands();
         }
         config.routes.clone_from(&self.routes);
         config.join.clone_from(&self.join);
         // A server that starts again needs no token, and its file may be gone.
-        if !self.join.is_empty() && !server::has_number(&self.data_dir) {
+        if !self.join.is_empty() && is_new {
             config.join_token = client::token()?;
         }
-        config.advertised.clone_from(&self.advertised);
+        config.advertised = self.advertised.clone().or_else(|| self.listen.with_host_name());
         let set = |field: &mut u64, given: Option<u64>| *field = given.unwrap_or(*field);
         set(&mut config.tick_ms, self.tick);
         set(&mut config.heartbeat_ms, self.heartbeat);
@@ -161,8 +183,8 @@ impl Server {
 
 /// Runs a server until a signal ends it.
 pub(crate) async fn run(args: &Server) -> Result<(), CliError> {
-    let config = args.config()?;
     start_log(args.log_format);
+    let config = args.config()?;
     tracing::info!(name = args.name, cluster = args.cluster_id, "server begins");
     let shutdown = termination_signal()?;
     let served = Box::pin(server::serve(config, shutdown)).await;
@@ -174,13 +196,4 @@ pub(crate) async fn run(args: &Server) -> Result<(), CliError> {
         };
         CliError { failure, ..CliError::refused(format!("{:#}", anyhow::Error::new(error))) }
     })
-}
-
-fn server_number(name: &str) -> Result<u64, CliError> {
-    match name.parse() {
-        Ok(ProcessName::Server(id)) => Ok(id),
-        Ok(ProcessName::Node(_)) | Err(_) => {
-            Err(CliError::usage(format!("invalid server name {name:?}: expected s1, s2, …")))
-        }
-    }
 }

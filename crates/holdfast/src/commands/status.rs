@@ -77,6 +77,9 @@ fn show_status(reply: &v1::StatusReply) {
     print::line(format!("revision  {}, state digest {digest}", reply.revision));
     print::line(format!("nodes     {} of {} ready", reply.nodes_ready, reply.nodes));
     print::line(format!("pods      {} of {} ready, {} held", reply.pods_ready, reply.pods, reply.pods_held));
+    if !reply.identity.is_empty() {
+        print::line(format!("identity  {}", reply.identity));
+    }
     print::line("");
     member::table(&reply.members).print();
 }

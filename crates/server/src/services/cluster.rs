@@ -101,6 +101,7 @@ impl Api {
         StatusReply {
             revision: state.revision.0,
             cluster: state.cluster.to_string(),
+            identity: state.identity.to_string(),
             term: own.term,
             leader: own.leader.map(server_name).unwrap_or_default(),
             answered_by: server_name(config.id),
@@ -132,15 +133,21 @@ impl Api {
             });
         }
         let answers = asked.join_all().await;
-        let views: Vec<StatusReply> = answers.into_iter().flatten().map(tonic::Response::into_inner).collect();
-        take_views(members, &views, self.config.id);
+        let mut views: Vec<StatusReply> = answers.into_iter().flatten().map(tonic::Response::into_inner).collect();
+        // A server of another cluster may have the address by now.
+        let own = self.forward.core().state();
+        let is_own = |said: &str, own: &str| said.is_empty() || said == own;
+        views.retain(|view| {
+            is_own(&view.cluster, own.cluster.as_str()) && is_own(&view.identity, own.identity.as_str())
+        });
+        take_views(members, &views);
         views.into_iter().find(|view| view.leader == view.answered_by)
     }
 }
 
 /// Each server knows best which revision it has applied and which program it runs, and the leader which servers it reaches
 /// and which entries they have.
-fn take_views(members: &mut [Member], views: &[StatusReply], own_id: u64) {
+fn take_views(members: &mut [Member], views: &[StatusReply]) {
     for view in views {
         for seen in &view.members {
             let Some(member) = members.iter_mut().find(|member| member.id == seen.id) else { continue };
@@ -153,7 +160,7 @@ fn take_views(members: &mut [Member], views: &[StatusReply], own_id: u64) {
             if view.leader == view.answered_by {
                 member.matched = seen.matched;
                 member.lagging = seen.lagging;
-                member.reachable = seen.reachable || member.id == own_id;
+                member.reachable = seen.reachable;
             }
         }
     }
@@ -183,8 +190,8 @@ mod tests {
         let mut members = [member(1, true, 0, 7), member(2, false, 0, 0), member(3, true, 0, 0)];
         let leader = view(2, [member(1, false, 8, 0), member(2, true, 9, 9), member(3, false, 4, 0)]);
         let follower = view(3, [member(1, true, 0, 0), member(2, true, 0, 0), member(3, true, 0, 4)]);
-        take_views(&mut members, &[leader, follower], 1);
-        assert_eq!(members.clone().map(|member| member.reachable), [true, true, false]);
+        take_views(&mut members, &[leader, follower]);
+        assert_eq!(members.clone().map(|member| member.reachable), [false, true, false]);
         assert_eq!(members.clone().map(|member| member.matched), [8, 9, 4]);
         assert_eq!(members.clone().map(|member| member.applied), [7, 9, 4]);
         assert_eq!(members.map(|member| member.version), ["", "0.2.0", "0.3.0"]);

@@ -31,6 +31,7 @@ impl Api {
             id,
             name: ServerId(id).name(),
             address: state.servers.get(&ServerId(id)).map(|server| server.address.to_string()).unwrap_or_default(),
+            given_name: state.servers.get(&ServerId(id)).map(|server| server.name.to_string()).unwrap_or_default(),
             leader: own.leader == Some(id),
             reachable: id == self.config.id || own.reachable.contains(&id),
             matched: own.matched.get(&id).copied().unwrap_or_default(),

@@ -62,6 +62,7 @@ impl World<'_> {
             Deed::FailProbes => self.do_probes_fail = true,
             Deed::MendProbes => self.do_probes_fail = false,
             Deed::Impersonate { server, pick } => self.invite_stranger(server, pick),
+            Deed::ChangeOptions { server, peers } => self.change_options(server, peers),
             Deed::Operate { client, operation } => self.operate(client, operation),
         }
     }

@@ -13,6 +13,7 @@ mod founding;
 mod late_changes;
 mod links;
 mod machine;
+mod options;
 mod peers;
 mod pods;
 mod queue;

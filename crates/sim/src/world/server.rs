@@ -72,6 +72,8 @@ pub(super) struct Server {
     /// The highest event level that its program knows.
     pub(super) event_level: EventLevel,
     pub(super) disks: Disks,
+    /// The first servers according to its options, if these are wrong.
+    pub(super) wrong_founders: Option<Vec<u64>>,
     /// Its real disks, while others are in their place.
     pub(super) unmounted: Option<Disks>,
     /// A copy of its disks from an earlier time.
@@ -182,7 +184,7 @@ impl From<StoreError> for Trouble {
             StoreError::Open { .. } => Self::Disk,
             StoreError::File(error) => error.into(),
             StoreError::Log(error) => error.into(),
-            StoreError::OtherOwner { .. } | StoreError::Removed | StoreError::JournalGone => {
+            StoreError::OtherOwner { .. } | StoreError::Removed | StoreError::JournalGone | StoreError::Recover(_) => {
                 Self::Refusal(chain(&error))
             }
         }
@@ -243,13 +245,14 @@ impl Server {
     ) -> Result<Running, Trouble> {
         let owner = Owner { server: number, cluster: CLUSTER.to_owned() };
         let options = Options { segment_bytes_max: setup.segment_bytes };
+        let founders = server_store::founders(&self.disks, &owner, options.clone(), self.given_founders(setup))?;
         let (store, recovered) = ServerStore::open(&self.disks, owner, options)?;
         let config = Config {
             snapshot_entries: setup.snapshot_entries,
             keep_entries: KEEP_ENTRIES,
             event_level: self.event_level,
             first_term,
-            ..Config::new(number, (1..=setup.servers).collect(), CLUSTER.into(), seed)
+            ..Config::new(number, founders.into_keys().collect(), CLUSTER.into(), seed)
         };
         let control = Control::recover(config, recovered).map_err(|error| Trouble::Refusal(chain(&error)))?;
         let shown = Arc::new(control.state().clone());
@@ -300,6 +303,7 @@ impl World<'_> {
             clock,
             event_level: EventLevel::default(),
             disks: Disks::default(),
+            wrong_founders: None,
             unmounted: None,
             copy: None,
             is_outdated: false,
