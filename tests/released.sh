@@ -10,17 +10,32 @@ program=$target/released/$(cut -c 1-7 tests/released/commit)/holdfast
 if [ ! -x "$program" ]; then
     source=$(mktemp -d)
     trap 'rm -rf "$source"' EXIT
-    tests/released/source.sh "$source"
-    # Another name, so that cargo does not put the released program in the place of the present one.
-    sed -i 's/^name = "holdfast"$/name = "holdfast-released"/' "$source/crates/cli/Cargo.toml"
-    # In the same target directory, libraries of others are compiled once for both programs. Cargo names the files of the
-    # project's own crates after the wrapper, too: with one that does nothing, they do not replace those of the present program.
+    mkdir -p "$source/released" "$source/present/released"
+    tests/released/source.sh "$source/released"
+    # Cargo compiles a library again for each set of features, and unites the features of a workspace. So the released program
+    # is built as an example in a copy of the present workspace: it then uses the libraries that the tests have compiled.
+    cp -r .cargo Cargo.toml Cargo.lock crates tests "$source/present"
+    sed -i 's/^members = \[$/&"released",/' "$source/present/Cargo.toml"
+    sed -i 's/^prost = "0.14"$/prost = { version = "0.14", default-features = false }/' "$source/released/Cargo.toml"
+    cat >"$source/present/released/Cargo.toml" <<'MANIFEST'
+[package]
+name = "released"
+edition = "2024"
+
+[[example]]
+name = "holdfast-released"
+path = "../../released/crates/cli/src/main.rs"
+
+[dependencies]
+cli.path = "../../released/crates/cli"
+mimalloc.workspace = true
+MANIFEST
     (
-        cd "$source"
-        CARGO_TARGET_DIR=$target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 RUSTC_WORKSPACE_WRAPPER=/usr/bin/env \
-            cargo build --locked --workspace --bin holdfast-released
+        cd "$source/present"
+        unset RUSTC_WORKSPACE_WRAPPER
+        CARGO_TARGET_DIR=$target CARGO_INCREMENTAL=0 cargo build --workspace --example holdfast-released
     ) >&2
     mkdir -p "$(dirname "$program")"
-    mv "$target/debug/holdfast-released" "$program"
+    mv "$target/debug/examples/holdfast-released" "$program"
 fi
 echo "$program"
