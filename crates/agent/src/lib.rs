@@ -11,6 +11,7 @@ mod local_volume;
 mod machine;
 mod membership;
 mod milestones;
+mod monitor;
 mod names;
 mod node;
 mod node_context;
@@ -33,6 +34,7 @@ pub mod workload;
 
 pub use config::{AgentConfig, AgentError, RuntimeChoice, SHUTDOWN_GRACE_MS_DEFAULT};
 pub use joining::{has_token, join};
+pub use monitor::Monitor;
 pub use node::run;
 pub use service_proxy::ServiceProxy;
 pub use simulated::run_simulated;

@@ -17,6 +17,7 @@ use tonic::{Code, Request, Status, Streaming};
 
 use crate::joining::Renewal;
 use crate::membership::Membership;
+use crate::monitor::Monitor;
 use crate::names::NamesReceiver;
 use crate::tunnel::Tunnels;
 
@@ -74,6 +75,7 @@ pub(crate) struct SessionConfig {
     /// `None` on a node that does not resolve names.
     pub(crate) names_receiver: Option<NamesReceiver>,
     pub(crate) renewal: Renewal,
+    pub(crate) monitor: Monitor,
 }
 
 /// Keeps a connection to a server, until the receiver of the events is dropped.
@@ -92,6 +94,7 @@ pub(crate) async fn run(
             match run_session(number, address, &mut session_config, &mut closings, &events, &mut search).await {
                 Ok(()) => tracing::info!(server = address, "session ended"),
                 Err(error) => {
+                    session_config.monitor.note_failure(address, &error);
                     // A lasting reason is logged once, and not with each attempt.
                     let reason = DialError::behind(&error).filter(|reason| reason.is_lasting()).cloned();
                     match &reason {
@@ -137,6 +140,7 @@ async fn run_session(
     let on_tunnel = |number, has_ended| {
         if has_ended { tunnels.end(number) } else { tunnels.open(door(address, token_file), number) }
     };
+    let comparing_clocks = session_config.monitor.compare_clocks(channel.clone());
     let on_registered = || {
         membership.note_registration();
         registered.notify_one();
@@ -154,6 +158,7 @@ async fn run_session(
     let leader = tokio::select! {
         () = receiving_messages => None,
         () = receiving_names => None,
+        () = comparing_clocks => None,
         leader = wait_for_close(number, closings) => leader,
     };
     if let Some(leader) = leader {

@@ -4,6 +4,7 @@
 use crate::addresses::Addresses;
 use crate::core::{Core, CoreAnswer, CoreMessage, Latest};
 use crate::data_dir::{ServerStore, founders, open_store};
+use crate::monitor::Observer;
 use crate::pace::Pace;
 use crate::peers::{Channels, Outboxes};
 use crate::saved_history::{self, SavedHistory};
@@ -49,6 +50,7 @@ pub(crate) struct Engine {
     outboxes: Outboxes,
     tickets: Tickets,
     pace: Pace,
+    observer: Observer,
     /// Answers that are sent once the state with their changes is published.
     answers: Vec<(u64, CoreAnswer)>,
     /// The last published status.
@@ -113,6 +115,7 @@ impl Opened {
             control: self.control,
             log,
             messages,
+            observer: Observer::new(config, core.clone()),
             core,
             snapshots,
             snapshots_thread,
@@ -210,20 +213,27 @@ impl Engine {
                     other => inputs.push(self.register(other)),
                 }
             }
-            self.outboxes.follow_announcements();
-            let (began_at, count) = (Instant::now(), inputs.len());
-            let outputs = self.control.step(self.now_ms(), wall_ms(), inputs);
-            let decided_in = began_at.elapsed();
-            for output in outputs {
-                self.execute(output).await?;
-            }
-            self.publish_status();
-            self.send_answers();
-            self.yield_to_connections().await;
-            let took = began_at.elapsed();
-            self.pace.adjust(pods, took);
-            log_slow_step(took, decided_in, count);
+            self.step(inputs, pods).await?;
         }
+    }
+
+    /// Gives the core its inputs, which concern so many pods, and executes its outputs.
+    async fn step(&mut self, inputs: Vec<Input>, pods: usize) -> Result<(), ServerError> {
+        self.outboxes.follow_announcements();
+        let (began_at, count) = (Instant::now(), inputs.len());
+        self.observer.before_step(began_at, &inputs);
+        let outputs = self.control.step(self.now_ms(), wall_ms(), inputs);
+        let decided_in = began_at.elapsed();
+        for output in outputs {
+            self.execute(output).await?;
+        }
+        self.publish_status();
+        self.send_answers();
+        self.yield_to_connections().await;
+        let took = began_at.elapsed();
+        self.pace.adjust(pods, took);
+        log_slow_step(took, decided_in, count);
+        Ok(())
     }
 
     /// Registers the receiver of the answer, and converts a message to an input.
@@ -255,6 +265,7 @@ impl Engine {
     }
 
     async fn execute(&mut self, output: Output) -> Result<(), ServerError> {
+        self.observer.on_output(&output);
         match output {
             Output::Send { to, message } => {
                 self.outboxes.send(to, message);
