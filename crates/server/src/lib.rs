@@ -20,6 +20,7 @@ mod http;
 mod identity;
 mod joining;
 mod long_work;
+mod membership;
 mod metrics;
 mod monitor;
 mod names;
