@@ -16,4 +16,5 @@ pub use caller::Caller;
 pub use dial::{Channel, Credentials, Dialer};
 pub use domain::access::Role;
 pub use rights::Right;
+pub use ring::digest;
 pub use token::{Grant, Token};

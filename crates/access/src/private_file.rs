@@ -1,4 +1,4 @@
-//! Small files with a secret: a token, or the authority of a cluster. Only their owner can read them, and they are never
+//! Files with a secret: a token, a backup, or the authority of a cluster. Only their owner can read them, and they are never
 //! seen half written.
 
 use std::fs::{self, File, OpenOptions};
@@ -27,7 +27,15 @@ pub fn load(path: &Path) -> io::Result<Option<String>> {
 /// # Errors
 /// If the disk refuses it. The file is then as it was.
 pub fn save(path: &Path, text: &str) -> io::Result<()> {
-    finish(path, text, |aside| fs::rename(aside, path))
+    save_with(path, |file| file.write_all(text.as_bytes()))
+}
+
+/// The same for content that `fill` writes piece by piece.
+///
+/// # Errors
+/// If the disk refuses it, or `fill` fails. The file is then as it was.
+pub fn save_with(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
+    finish(path, fill, |aside| fs::rename(aside, path))
 }
 
 /// Writes a file, unless it exists. Returns its content, which may be that of another process that was faster.
@@ -39,26 +47,30 @@ pub fn load_or_create(path: &Path, create: impl FnOnce() -> io::Result<String>) 
         return Ok(text);
     }
     let text = create()?;
-    match finish(path, &text, |aside| fs::hard_link(aside, path)) {
+    match finish(path, |file| file.write_all(text.as_bytes()), |aside| fs::hard_link(aside, path)) {
         Ok(()) => Ok(text),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => fs::read_to_string(path),
         Err(error) => Err(error),
     }
 }
 
-/// Writes the text into another file, and then lets `name` give it its name.
-fn finish(path: &Path, text: &str, name: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+/// Writes the content into another file, and then lets `name` give it its name.
+fn finish(
+    path: &Path,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
+    name: impl FnOnce(&Path) -> io::Result<()>,
+) -> io::Result<()> {
     let (aside, directory) = (aside(path)?, directory_of(path));
-    let written = write(&aside, text).and_then(|()| name(&aside));
+    let written = write(&aside, fill).and_then(|()| name(&aside));
     // After a renaming there is nothing to remove.
     let _ = fs::remove_file(&aside);
     written?;
     File::open(directory)?.sync_all()
 }
 
-fn write(path: &Path, text: &str) -> io::Result<()> {
+fn write(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(MODE).open(path)?;
-    file.write_all(text.as_bytes())?;
+    fill(&mut file)?;
     file.sync_all()
 }
 

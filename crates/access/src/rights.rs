@@ -35,10 +35,11 @@ pub const fn rights_of(role: Role) -> &'static [Right] {
 }
 
 /// The methods of each service.
-const CALLS: [(&str, &[(&str, Right)]); 16] = [
+const CALLS: [(&str, &[(&str, Right)]); 17] = [
     ("grpc.health.v1.Health", &[("Check", Anybody), ("Watch", Anybody)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Anybody)]),
     ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", Anybody)]),
+    ("holdfast.v1.Backups", &[("Save", Admin), ("EndRollCall", Admin)]),
     (
         "holdfast.v1.Cluster",
         &[

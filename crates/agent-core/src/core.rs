@@ -15,6 +15,7 @@ use domain::agent::{
 };
 use domain::config::ConfigKind;
 use domain::id::{BootId, Fence, Incarnation, Key, Name, Revision, Uid, VolumeName};
+use domain::roll_call::{Inventory, Seen};
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,6 +23,9 @@ use std::sync::Arc;
 /// The time after the grace of the pods for which an agent that shuts down waits until the control plane has received
 /// their end.
 pub const SHUTDOWN_REPORT_MS_MAX: u64 = 5_000;
+
+/// The ledger is saved at most so often only because the control plane has a newer state.
+const SEEN_SAVE_MS: u64 = 300_000;
 
 /// The control logic of an agent.
 #[derive(Clone, Debug)]
@@ -38,6 +42,8 @@ pub struct AgentCore {
     registered_pods: BTreeSet<Uid>,
     shutdown: Option<Shutdown>,
     stepped_at_ms: u64,
+    /// The last revision that was saved because of a heartbeat, and the time of that.
+    seen_saved: (Revision, u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,6 +132,7 @@ impl AgentCore {
             registered_pods: BTreeSet::new(),
             shutdown: None,
             stepped_at_ms: 0,
+            seen_saved: (Revision(0), 0),
         }
     }
 
@@ -195,7 +202,8 @@ impl AgentCore {
         }
         match message {
             ToAgent::Registered { incarnation } => self.on_registered(now_ms, incarnation, out),
-            ToAgent::HeartbeatAcked { .. } => {}
+            ToAgent::HeartbeatAcked { seen, .. } => self.on_heartbeat_acked(now_ms, seen, out),
+            ToAgent::RollCall => self.on_roll_call(now_ms, out),
             ToAgent::ReportAcked { number } => self.outbox.on_acked(number),
             ToAgent::Assign(assignment) => self.on_assigned(assignment, out),
             ToAgent::Change(change) => self.on_changed(change, out),
@@ -217,6 +225,37 @@ impl AgentCore {
         }
         self.outbox.on_session();
         self.session = SessionState::Registered { last_message_at_ms: now_ms, heartbeat_at_ms: now_ms, assigned: None };
+    }
+
+    fn on_heartbeat_acked(&mut self, now_ms: u64, seen: Seen, out: &mut Vec<Output>) {
+        // To the servers, a revision after a roll call means that the agent follows an assignment from after it.
+        if !matches!(self.session, SessionState::Registered { assigned: Some(_), .. }) {
+            return;
+        }
+        self.note_seen(seen);
+        let (saved, saved_at_ms) = self.seen_saved;
+        if saved < seen.revision && saved_at_ms + SEEN_SAVE_MS <= now_ms {
+            self.seen_saved = (seen.revision, now_ms);
+            self.save_ledger(out);
+        }
+    }
+
+    fn note_seen(&mut self, seen: Seen) {
+        if self.ledger.seen.revision < seen.revision {
+            Arc::make_mut(&mut self.ledger).seen = seen;
+        }
+    }
+
+    /// The control plane has lost changes, and asks for the pods of this node.
+    fn on_roll_call(&mut self, now_ms: u64, out: &mut Vec<Output>) {
+        if !matches!(self.session, SessionState::Registering { .. }) {
+            return;
+        }
+        for uid in self.ledger.pods.keys() {
+            self.pods.wake(*uid).into_iter().for_each(Pod::forget_report);
+        }
+        let pods = self.pods.iter().filter_map(|(uid, pod)| Some((uid, pod.digest_if_active()?))).collect();
+        self.register(now_ms, Some(Inventory { pods, fences: self.ledger.fences.clone() }), out);
     }
 
     /// The control plane knows this node in another boot. If this agent remembers that boot, its processes are dead, and
@@ -241,7 +280,7 @@ impl AgentCore {
             return;
         }
         self.config.registration.former_boot = boot_id;
-        self.register(now_ms, out);
+        self.register(now_ms, None, out);
     }
 
     /// Handles a complete assignment by computing its difference to the current one.
@@ -267,6 +306,7 @@ impl AgentCore {
             removals: assignment.removals,
             configs: assignment.configs,
             is_shutting_down: assignment.is_shutting_down,
+            seen: assignment.seen,
         };
         self.apply_change(change, out);
     }
@@ -299,6 +339,7 @@ impl AgentCore {
         }
         has_changed |= self.take_configs(change.gone_configs, change.configs);
         Arc::make_mut(&mut self.ledger).revision = change.revision;
+        self.note_seen(change.seen);
         // If only the revision differs, the ledger need not be saved: its content is the same as before.
         if has_changed && !is_on(Mutant::LedgerNotSaved) {
             self.save_ledger(out);
@@ -422,7 +463,7 @@ impl AgentCore {
 
     fn update_session(&mut self, now_ms: u64, out: &mut Vec<Output>) {
         if self.session == SessionState::Open && self.is_former_boot_over() {
-            self.register(now_ms, out);
+            self.register(now_ms, None, out);
         }
         match self.session {
             SessionState::Closed | SessionState::Open => {}
@@ -440,8 +481,8 @@ impl AgentCore {
         }
     }
 
-    fn register(&mut self, now_ms: u64, out: &mut Vec<Output>) {
-        let registration = self.config.registration.clone();
+    fn register(&mut self, now_ms: u64, inventory: Option<Inventory>, out: &mut Vec<Output>) {
+        let mut registration = self.config.registration.clone();
         let is_noted =
             self.ledger.boot_id == registration.boot_id && self.ledger.directory_id == registration.directory_id;
         if !is_noted {
@@ -450,7 +491,10 @@ impl AgentCore {
             ledger.directory_id.clone_from(&registration.directory_id);
             self.save_ledger(out);
         }
-        let running: Vec<Uid> = self.pods.iter().filter(|(_, pod)| pod.is_here()).map(|(uid, _)| uid).collect();
+        // An answer to a roll call includes the pods that wait, because they may start before the next assignment arrives.
+        let listed = self.pods.iter().filter(|(_, pod)| pod.is_here() || inventory.is_some());
+        let running: Vec<Uid> = listed.map(|(uid, _)| uid).collect();
+        registration.memory = Some(Arc::new(self.ledger.memory(inventory)));
         self.registered_pods = running.iter().copied().collect();
         self.session = SessionState::Registering { last_message_at_ms: now_ms };
         let node = self.config.node.clone();

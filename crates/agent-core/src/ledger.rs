@@ -4,6 +4,7 @@
 use crate::value_sources::Configs;
 use domain::agent::{AssignedConfig, AssignedPod, AssignmentChange, LedgerChange};
 use domain::id::{BootId, Fence, Incarnation, Name, Revision, Uid, VolumeName};
+use domain::roll_call::{Inventory, Memory, Seen};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,6 +22,8 @@ pub struct Ledger {
     pub incarnation: Incarnation,
     /// The revision of the assignment.
     pub revision: Revision,
+    /// The newest state of the control plane. Servers that have an older one learn from it that they have lost changes.
+    pub seen: Seen,
     /// The highest known fence of each volume.
     pub fences: BTreeMap<VolumeName, Fence>,
     /// The assigned pods.
@@ -44,6 +47,14 @@ impl Ledger {
             self.former_boots.remove(0);
         }
         self.former_boots.push(self.boot_id.clone());
+    }
+
+    /// The memory for a registration.
+    pub(crate) fn memory(&self, inventory: Option<Inventory>) -> Memory {
+        // Older servers send only the revision of an assignment.
+        let assigned = Seen { revision: self.revision, at_ms: 0, ..self.seen };
+        let seen = if self.seen.revision < self.revision { assigned } else { self.seen };
+        Memory { seen, incarnation: self.incarnation, inventory }
     }
 
     /// The whole ledger, as a change of an empty one.
@@ -72,6 +83,7 @@ impl Ledger {
             assignment: AssignmentChange {
                 base: former.revision,
                 revision: self.revision,
+                seen: self.seen,
                 pods: changed_entries(&former.pods, &self.pods).map(|(_, pod)| pod).collect(),
                 gone_pods: removed_keys(&former.pods, &self.pods),
                 configs: configs.map(config).collect(),
@@ -95,6 +107,7 @@ impl Ledger {
             self.former_boots = former_boots;
         }
         (self.boot_id, self.incarnation, self.revision) = (boot_id, incarnation, assignment.revision);
+        self.seen = assignment.seen;
         update_map(&mut self.fences, &gone_fences, fences);
         update_map(&mut self.pods, &assignment.gone_pods, assignment.pods.into_iter().map(|pod| (pod.uid, pod)));
         let configs = assignment.configs.into_iter().map(|known| ((known.kind, known.config), known.spec));
@@ -138,6 +151,7 @@ mod tests {
             directory_id: format!("d{number}").into(),
             incarnation: Incarnation(number),
             revision: Revision(number),
+            seen: Seen { revision: Revision(number), at_ms: number, joins: number },
             fences: fences.into_iter().map(|(volume, fence)| (format!("v{volume}").into(), Fence(fence))).collect(),
             pods: pods
                 .into_iter()

@@ -129,6 +129,17 @@ impl Pod {
         }
     }
 
+    /// The digest of a pod that has its volumes, and is not being stopped.
+    pub(crate) fn digest_if_active(&self) -> Option<u64> {
+        let pod = self.assigned.as_ref()?;
+        (self.stage == Stage::Active && pod.stop_within_ms.is_none()).then(|| pod.digest())
+    }
+
+    /// Lets the status be reported again, because the control plane has lost reports.
+    pub(crate) fn forget_report(&mut self) {
+        self.reported = None;
+    }
+
     /// Whether the pod must be ended before others are started.
     pub(crate) const fn is_leftover(&self) -> bool {
         self.assigned.is_none()

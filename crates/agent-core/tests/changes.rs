@@ -196,7 +196,7 @@ impl World {
                 Input::FromServer(ToAgent::ReportAcked { number })
             }
             Output::Send(FromAgent::Heartbeat { sent_at_ms, .. }) => {
-                Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms })
+                Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms, seen: Default::default() })
             }
             // The exit comes anyway, some time after the start.
             Output::StopContainer { .. }
@@ -369,6 +369,7 @@ fn difference(told: &Assignment, next: &Assignment) -> AssignmentChange {
             _ => Vec::new(),
         },
         is_shutting_down: next.is_shutting_down,
+        seen: next.seen,
     }
 }
 

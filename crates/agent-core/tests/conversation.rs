@@ -9,6 +9,7 @@ use domain::command::{PodReport, VolumeSize};
 use domain::event::Registration;
 use domain::id::{BootId, Fence, Incarnation, Key, Name, NodeName, Revision, Uid, VolumeName};
 use domain::object::{ContainerStatus, Phase, PodStatus};
+use domain::roll_call::Seen;
 use domain::spec::{Container, Mount, Probe, Template};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -136,9 +137,15 @@ impl Agent {
         out
     }
 
-    /// The outputs, without the records of milestones, which are no part of a conversation.
+    /// The outputs, without the records of milestones, which are no part of a conversation, and without the memory in
+    /// registrations, which has its own test.
     fn step(&mut self, input: Input) -> Vec<Output> {
-        let out = self.core.step(self.now_ms, input);
+        let mut out = self.core.step(self.now_ms, input);
+        for output in &mut out {
+            if let Output::Send(FromAgent::Register { registration, .. }) = output {
+                registration.memory = None;
+            }
+        }
         out.into_iter().filter(|output| !matches!(output, Output::SaveMilestones { .. })).collect()
     }
 
@@ -841,4 +848,28 @@ fn a_volume_that_the_control_plane_waits_for_is_told_when_it_has_its_size() {
     let mut agent = Agent::new("b1", ledger, vec![live(7, RUNNING)]);
     let asked = deeds(agent.step(Input::Tick));
     assert!(asked.iter().any(|output| matches!(output, Output::AttachVolume { .. })), "{asked:?}");
+}
+
+#[test]
+fn a_roll_call_is_answered_with_the_newest_state_and_all_pods_are_reported_again() {
+    let pod = web(7, 3);
+    let mut agent = Agent::new("b1", ledger("b1", 5, std::slice::from_ref(&pod)), vec![live(7, RUNNING)]);
+    agent.register();
+    agent.assign(5, std::slice::from_ref(&pod));
+    agent.hear(ToAgent::ReportAcked { number: 1 });
+    let seen = Seen { revision: Revision(9), at_ms: WALL_MS, joins: 2 };
+    for (now_ms, is_saved) in [(2_000, false), (300_000, true), (900_000, false)] {
+        agent.now_ms = now_ms;
+        let out = agent.hear(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen });
+        assert_eq!(matches!(out.first(), Some(Output::SaveLedger(_))), is_saved, "{now_ms}");
+    }
+
+    agent.step(Input::SessionOpened);
+    let out = agent.core.step(agent.now_ms, Input::FromServer(ToAgent::RollCall));
+    let [Output::Send(FromAgent::Register { registration, .. })] = &out[..] else { panic!("{out:?}") };
+    let memory = registration.memory.as_ref().unwrap();
+    assert_eq!(memory.seen, seen);
+    assert_eq!(memory.inventory.as_ref().unwrap().pods, [(Uid(7), pod.digest())].into());
+    let out = agent.hear(ToAgent::Registered { incarnation: Incarnation(100) });
+    assert!(matches!(out.last(), Some(Output::Send(FromAgent::Report { pods, .. })) if pods.len() == 1), "{out:?}");
 }

@@ -155,6 +155,7 @@ impl AgentConfig {
             info: machine::info(&self.server_addresses().current(), self.pod_range, sandbox, volumes, features),
             leftovers: Vec::new(),
             former_boot: BootId::default(),
+            memory: None,
             pod_range: self.pod_range,
             directory_id: Name::default(),
         })

@@ -396,6 +396,7 @@ fn log_received(message: &ToAgent) {
         // The core explains a refusal when it leaves the session.
         ToAgent::HeartbeatAcked { .. } | ToAgent::ReportAcked { .. } | ToAgent::Refused { .. } => {}
         ToAgent::Redirect { leader } => tracing::debug!(?leader, "redirected"),
+        ToAgent::RollCall => tracing::warn!("the cluster continues from older data, and asks which pods run here"),
         ToAgent::KnownIn { boot_id } => tracing::debug!(%boot_id, "known in a boot that is to be named"),
     }
 }

@@ -625,6 +625,7 @@ fn events_carry_their_revision_actor_and_identity() {
         request: None,
         events,
         planned: 0,
+        begins_term: false,
         caller: "".into(),
     };
     let shown = events_to_wire(&state.cluster, &batch, &domain::subjects(&state, &batch), |_, _, _| true);

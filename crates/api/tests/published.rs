@@ -23,6 +23,7 @@ fn every_service_is_published() {
             "holdfast.internal.v1.Agents: Connect Tunnel Names RenewToken",
             "holdfast.internal.v1.Joining: JoinServer JoinNode",
             "holdfast.internal.v1.Peer: Raft Snapshot Propose Tunnel Founding",
+            "holdfast.v1.Backups: Save EndRollCall",
             "holdfast.v1.Cluster: Status Commit CommitMany ListMembers AddMember RemoveMember TransferLeader",
             "holdfast.v1.Configs: ApplyConfigMap GetConfigMap ListConfigMaps DeleteConfigMap ApplySecret GetSecret \
              ListSecrets DeleteSecret",

@@ -21,6 +21,7 @@ use domain::object::{
     Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, TemplateRevision, Unplaced, Unreachable, Volume,
     VolumePhase,
 };
+use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
 use domain::security::{ContainerSecurity, PodSecurity};
 use domain::spec::{
     AccessModes, Amount, AntiAffinity, BudgetBound, BudgetSpec, ClaimRetention, ClaimSpec, ClaimTemplate, ClassSpec,
@@ -32,16 +33,19 @@ use prost::encoding::WireType;
 
 record! {
     Key { 1: namespace, 2: name }
-    Batch { 1: base, 2: at_ms, 3: actor, 4: request, 5: events, 6: planned, 7: caller since 1 }
+    Batch { 1: base, 2: at_ms, 3: actor, 4: request, 5: events, 6: planned, 7: caller since 1, 8: begins_term since 1 }
     AppliedBatch { 1: batch, 2: revision, 3: cluster, 4: subjects, 5: log_bytes }
     Request { 1: actor, 2: id, 3: expected, 4: command, 5: caller since 1 }
     Registration {
         1: boot_id, 2: machine_id, 3: capacity, 4: pods_max, 5: labels, 6: taints, 7: info, 8: leftovers,
         // Field 9 was a list of the boots that had ended, oldest first. If a list is decoded, its last element is used.
-        9: former_boot, 10: pod_range, 11: directory_id since 1,
+        9: former_boot, 10: pod_range, 11: directory_id since 1, 12: memory since 1,
     }
     PodReport { 1: pod, 2: uid, 3: status, 4: has_volumes, 5: is_gone, 6: grown }
     VolumeSize { 1: volume, 2: size_bytes }
+    Memory { 1: seen, 2: incarnation, 3: inventory }
+    Seen { 1: revision, 2: at_ms, 3: joins }
+    Inventory { 1: pods, 2: fences }
 }
 
 variants! {
@@ -119,6 +123,9 @@ variants! {
         108: NodeMarked { 1: node, 2: labels, 3: annotations },
         109: NodeShutdownBegan { 1: node, 2: grace_ms },
         110: NodeShutdownEnded { 1: node },
+        111: RollCallBegan { 1: since } since 1,
+        112: NodeAnswered { 1: node, 2: joins } since 1,
+        113: RollCallEnded { 1: is_asserted } since 1,
 
         120: ServersFounded { 1: servers },
         121: ServerAdded { 1: server, 2: address },
@@ -170,6 +177,8 @@ variants! {
         62: NoteSilence { 1: node, 2: incarnation, 3: heard_at_ms },
         63: PassTime,
         64: NoteShutdown { 1: node, 2: incarnation, 3: grace_ms },
+        65: BeginRollCall { 1: since } since 1,
+        66: EndRollCall since 1,
 
         70: FoundServers { 1: servers },
         71: AddServer { 1: server, 2: address },
@@ -194,13 +203,14 @@ variants! {
 
     ToAgent {
         1: Registered { 1: incarnation },
-        2: HeartbeatAcked { 1: sent_at_ms },
+        2: HeartbeatAcked { 1: sent_at_ms, 2: seen },
         3: ReportAcked { 1: number },
         4: Assign(1: assignment),
         5: Redirect { 1: leader },
         6: Refused { 1: reason },
         7: KnownIn { 1: boot_id },
         8: Change(1: change),
+        9: RollCall,
     }
 
     UpdateStrategy { 1: RollingUpdate { 1: partition, 2: max_unavailable }, 2: OnDelete }
@@ -328,6 +338,8 @@ record! {
     AddressRange { 1: first, 2: count }
     Unreachable { 1: since, 2: at_ms, 3: heard_at_ms }
     Shutdown { 1: since, 2: at_ms, 3: grace_ms }
+    Past { 1: joins, 2: terms, 3: roll_call }
+    RollCall { 1: since, 2: at_ms, 3: is_open, 4: awaited, 5: joins_known, 6: joins_seen, 7: found }
     Access { 1: is_required, 2: authorities, 3: tokens, 4: latest }
     Authority { 1: fingerprint, 2: pem, 3: since }
     Token {
@@ -337,10 +349,10 @@ record! {
 
 // The assignments of agents, and the ledger that an agent keeps on its disk.
 record! {
-    Assignment { 1: revision, 2: incarnation, 3: pods, 4: removals, 5: configs, 6: is_shutting_down }
+    Assignment { 1: revision, 2: incarnation, 3: pods, 4: removals, 5: configs, 6: is_shutting_down, 7: seen }
     AssignmentChange {
         1: base, 2: revision, 3: pods, 4: gone_pods, 5: removals, 6: gone_removals, 7: configs, 8: gone_configs,
-        9: is_shutting_down,
+        9: is_shutting_down, 10: seen,
     }
     LedgerChange {
         1: is_whole, 2: boot_id, 3: incarnation, 4: fences, 5: gone_fences, 6: assignment, 7: directory_id,
@@ -358,4 +370,4 @@ record! {
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports }
 }
 
-shared! { Access, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedService, Token }
+shared! { Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedService, Token }

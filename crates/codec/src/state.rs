@@ -31,6 +31,9 @@ const VERSION: u32 = 20;
 /// The field number of the pods that only a user called dead. There are none before event level 1.
 const LEFT_BEHIND: u32 = 21;
 
+/// The field number of the data for roll calls. There is none before event level 1.
+const PAST: u32 = 23;
+
 /// The field number of the tokens and the authorities. There are none before event level 1.
 const ACCESS: u32 = 22;
 
@@ -90,6 +93,7 @@ fn encode<E>(
     state.servers.write_field(16, out);
     state.founders.write_field(17, out);
     state.last_server.write_field(18, out);
+    state.past.write_field(PAST, out);
     state.left_behind.write_field(LEFT_BEHIND, out);
     state.access.write_field(ACCESS, out);
     encode_map(&state.configs, 14, out, &mut written)?;
@@ -201,7 +205,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut sets, mut claims, mut volumes) = (None, None::<Vec<_>>, None::<Vec<_>>);
     let (mut classes, mut services, mut budgets, mut nodes) = (None, None, None, None);
     let (mut servers, mut founders, mut last_server) = (None, None, None);
-    let (mut node_incarnations, mut requests, mut configs) = (None, None, None);
+    let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
     let (mut event_level, mut left_behind, mut access) = (None, None, None);
     while let Some((number, wire)) = input.key()? {
         match number {
@@ -226,6 +230,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             LEVEL => Field::read_field(&mut event_level, wire, &mut input)?,
             // Only a program that does not know the level needs it.
             VERSION => input.skip(number, wire)?,
+            PAST => Field::read_field(&mut past, wire, &mut input)?,
             LEFT_BEHIND => Field::read_field(&mut left_behind, wire, &mut input)?,
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
             _ => input.unknown("State", number, wire)?,
@@ -248,6 +253,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.servers = Field::finish(servers)?;
     state.founders = Field::finish(founders)?;
     state.last_server = Field::finish(last_server)?;
+    state.past = Field::finish(past)?;
     state.configs = Field::finish(configs)?;
     state.event_level = Field::finish(event_level)?;
     state.left_behind = Field::finish(left_behind)?;

@@ -96,6 +96,7 @@ fn every_value_comes_back() {
         request: None,
         events: samples::events(),
         planned: 3,
+        begins_term: true,
         caller: "token/anna".into(),
     });
     assert_comes_back(&Batch::default());

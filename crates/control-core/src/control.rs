@@ -3,6 +3,7 @@
 mod agents;
 mod levels;
 mod members;
+mod roll_call;
 
 use crate::io::{CallError, Config, Input, Output, RecoverError, Recovered, SnapshotBytes};
 use crate::leader::{Answer, CALLS_MAX, Call, InFlight, Leader, Submitted, Waiter};
@@ -368,7 +369,12 @@ impl Control {
     /// The next call to decide, if another one can be decided now.
     fn next_call(&mut self) -> Option<Call> {
         self.leader.as_ref().filter(|leader| leader.may_decide())?;
-        self.level_to_raise().or_else(|| self.calls.pop_front())
+        loop {
+            let call = self.level_to_raise().or_else(|| self.calls.pop_front())?;
+            if let Some(call) = self.unless_data_is_old(call) {
+                return Some(call);
+            }
+        }
     }
 
     /// Answers once a quorum confirms that this server still led when it decided.
@@ -523,7 +529,7 @@ impl Control {
     }
 
     fn apply_own(&mut self, own: InFlight, log_bytes: usize) {
-        let revision = Revision(own.batch.base.0 + own.batch.events.len() as u64);
+        let revision = own.batch.revision();
         assert!(self.apply(own.batch, log_bytes), "a leader's own batch follows the state it was decided on");
         self.answer(own.waiter, Ok(crate::Reply { revision, changed: true }));
         own.answers.into_iter().for_each(|(waiter, answer)| self.answer(waiter, answer));
@@ -617,6 +623,9 @@ impl Control {
             (Waiter::Register { session, .. }, Err(Rejection::FollowsOtherBoot { actual, .. })) => {
                 self.send_to_agent(session, ToAgent::KnownIn { boot_id: actual });
             }
+            (Waiter::Register { session, .. }, Err(Rejection::RollCallUnanswered { .. })) => {
+                self.send_to_agent(session, ToAgent::RollCall);
+            }
             (Waiter::Register { session, .. }, Err(rejection)) => {
                 self.send_to_agent(session, ToAgent::Refused { reason: rejection.to_string() });
                 self.close(session);
@@ -628,7 +637,7 @@ impl Control {
             ) => self.redirect(session),
             (Waiter::Report { session, number }, _) => self.send_to_agent(session, ToAgent::ReportAcked { number }),
             (Waiter::Heartbeat { session, sent_at_ms }, _) => {
-                self.send_to_agent(session, ToAgent::HeartbeatAcked { sent_at_ms });
+                self.send_to_agent(session, ToAgent::HeartbeatAcked { sent_at_ms, seen: self.state.seen() });
             }
             (Waiter::Nobody, _) => {}
         }

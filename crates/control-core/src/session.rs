@@ -1,7 +1,7 @@
 //! The connections of agents to this leader, and the assignment that was sent over each. Decides nothing about nodes.
 
 use crate::callers::AgentCaller;
-use domain::agent::{Assignment, ToAgent};
+use domain::agent::{Assignment, AssignmentChange, ToAgent};
 use domain::id::{Incarnation, Name, NodeName};
 use domain::object::Node;
 use domain::{Assignments, State, Touch, Touched};
@@ -125,13 +125,16 @@ impl Sessions {
         if state.nodes.get(node).filter(is_current).is_none() {
             return Some(AgentUpdate::RegisterAgain { session });
         }
-        let frame = match &mut record.sent {
+        let mut frame = match &mut record.sent {
             Some(sent) => {
                 let change = assignments.change(node, sent, touch)?;
                 if record.takes_changes { ToAgent::Change(change) } else { ToAgent::Assign(sent.clone()) }
             }
             None => ToAgent::Assign(record.sent.insert(assignments.whole(node)?).clone()),
         };
+        if let ToAgent::Assign(Assignment { seen, .. }) | ToAgent::Change(AssignmentChange { seen, .. }) = &mut frame {
+            *seen = state.seen();
+        }
         Some(AgentUpdate::Send { session, frame })
     }
 

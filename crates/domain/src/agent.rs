@@ -5,6 +5,7 @@ use crate::command::PodReport;
 use crate::config::{ConfigKind, ConfigSpec};
 use crate::event::Registration;
 use crate::id::{BootId, Fence, Incarnation, Key, Name, NodeName, Ordinal, Revision, Uid, VolumeName};
+use crate::roll_call::Seen;
 use crate::spec::Template;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -53,7 +54,7 @@ pub enum ToAgent {
     /// The session stands.
     Registered { incarnation: Incarnation },
     /// Heard; committed members agree that this server leads.
-    HeartbeatAcked { sent_at_ms: u64 },
+    HeartbeatAcked { sent_at_ms: u64, seen: Seen },
     /// A report is committed, or refused for good.
     ReportAcked { number: u64 },
     /// Everything that should be here, at a revision. The first word about that in a session.
@@ -67,6 +68,8 @@ pub enum ToAgent {
     /// The control plane knows the node with this boot id. The agent must register again, and name it as the boot that
     /// the new one follows.
     KnownIn { boot_id: BootId },
+    /// The agent must register again, with its inventory. Sent only to agents whose registration has a memory.
+    RollCall,
 }
 
 /// Everything that should be on a node.
@@ -84,6 +87,8 @@ pub struct Assignment {
     pub configs: Vec<AssignedConfig>,
     /// The control plane knows that the node is being shut down, and assigns no more pods to it.
     pub is_shutting_down: bool,
+    /// The state from which it was sent, for the agent's memory.
+    pub seen: Seen,
 }
 
 /// The difference between an assignment and the one before it. Removals are applied first, because a new pod may have
@@ -108,6 +113,8 @@ pub struct AssignmentChange {
     pub gone_configs: Vec<(ConfigKind, Key)>,
     /// As in the assignment.
     pub is_shutting_down: bool,
+    /// The state from which it was sent, for the agent's memory.
+    pub seen: Seen,
 }
 
 /// A change of the ledger, the data that the next agent of the node needs. The agent writes these changes to its disk

@@ -3,6 +3,7 @@
 
 mod access;
 mod cluster;
+mod roll_call;
 
 use crate::event::{Batch, Event, RemovalCause};
 use crate::id::{Fence, Incarnation, Key, Name, NodeName, Ordinal, RequestId, RevisionName, Uid, VolumeName};
@@ -45,6 +46,9 @@ impl State {
         for event in &batch.events {
             self.apply(event);
         }
+        if batch.begins_term {
+            self.note_term(batch.base, batch.at_ms);
+        }
         if let Some(request) = &batch.request {
             self.remember(request);
         }
@@ -59,7 +63,7 @@ impl State {
     /// Applies one event.
     #[allow(clippy::too_many_lines, reason = "a table")]
     pub fn apply(&mut self, event: &Event) {
-        self.revision = self.revision.next();
+        self.revision = event.revision_after(self.revision);
         match event {
             Event::ClusterFormed { cluster } => self.cluster = cluster.clone(),
             Event::EventLevelRaised { level, .. } => self.event_level = *level,
@@ -121,6 +125,9 @@ impl State {
             | Event::NodeShutdownEnded { .. }
             | Event::NodeMarked { .. }
             | Event::NodeRemoved { .. } => self.apply_node(event),
+            Event::RollCallBegan { .. } | Event::NodeAnswered { .. } | Event::RollCallEnded { .. } => {
+                self.apply_roll_call(event);
+            }
             Event::ServersFounded { .. }
             | Event::ServerAdded { .. }
             | Event::ServerPromoted { .. }

@@ -98,6 +98,10 @@ pub enum Command {
     NoteShutdown { node: NodeName, incarnation: Incarnation, grace_ms: Option<u64> },
     /// Time passed.
     PassTime,
+    /// The data went back in time: ask every node which pods it has, and go on with this revision.
+    BeginRollCall { since: Revision },
+    /// A person asserts that the nodes which have not answered run no unknown pods.
+    EndRollCall,
 
     /// Note the servers that the control plane began with.
     FoundServers { servers: Vec<ServerId> },
@@ -225,6 +229,9 @@ pub enum Rejection {
         "node \"{node}\" was last registered with boot id {actual}, and its new boot id {offered} is not known to follow that one"
     )]
     FollowsOtherBoot { node: NodeName, offered: BootId, actual: BootId },
+    /// The agent has to register again, with its inventory.
+    #[error("node \"{node}\" has to say which pods it runs, because the cluster continues from older data")]
+    RollCallUnanswered { node: NodeName },
     /// Two sets would share claims, and so their data.
     #[error("statefulset \"{name}\": its claims would have the same names as those of statefulset \"{other}\"")]
     ClaimsCollide { name: String, other: String },

@@ -1,10 +1,12 @@
-//! Lets a state go on with one server: after most servers have lost their data, or in a copy of the data.
+//! Lets a state go on with one server: after most servers have lost their data, from a backup, or in a copy of the data.
 
 use crate::command::{Command, Rejection, Request};
 use crate::decide::readdress_service;
 use crate::draft::Draft;
 use crate::event::{Event, Registration, USER};
 use crate::id::{Incarnation, Key, Name, NodeName, Revision, ServerId};
+use crate::level::EventLevel;
+use crate::roll_call::Memory;
 use crate::state::State;
 
 /// Changes that are lost may have used the next revisions and incarnations. Agents and volumes remember them: a new claim
@@ -12,9 +14,39 @@ use crate::state::State;
 /// enough for ten thousand lost changes in each second of a day.
 const SKIPPED_NUMBERS: u64 = 1_000_000_000;
 
+/// Lost changes may have added servers, too. Numbers go on at a multiple of this, at least half of it further.
+const SERVERS_STEP: u64 = 100;
+
+/// The numbers to skip if the changes of so long a time may be lost. So two restores of one backup use different numbers.
+pub(crate) const fn skipped_numbers(unknown_ms: u64) -> u64 {
+    const CHANGES_PER_MS: u64 = 10;
+    SKIPPED_NUMBERS + CHANGES_PER_MS * unknown_ms
+}
+
 impl State {
-    /// Makes a server the only one of the control plane. `nodes` are those that exist, because the state may lack the
-    /// newest of them.
+    /// The state with which a server goes on alone while pods may run: it begins with a roll call. Without a `survivor`, the
+    /// server is a new one. All other servers count as removed, also those that lost changes have added.
+    ///
+    /// # Errors
+    /// If a command of the roll call is refused.
+    pub fn restored(mut self, survivor: Option<ServerId>, now_ms: u64) -> Result<(ServerId, Self), Rejection> {
+        let last = self.last_server.max(survivor.unwrap_or_default());
+        self.last_server = ServerId((last.0 + SERVERS_STEP / 2).next_multiple_of(SERVERS_STEP));
+        let server = survivor.unwrap_or(self.last_server.next());
+        self.keep_only(server);
+        let roll_call = self.roll_call_commands(&Memory { seen: self.seen(), ..Memory::default() }, now_ms);
+        let mut draft = Draft::new(self);
+        for command in std::iter::once(Command::RaiseEventLevel { level: EventLevel::NEWEST }).chain(roll_call) {
+            draft.submit(
+                &Request { actor: USER.into(), caller: "".into(), id: None, expected: None, command },
+                now_ms,
+            )?;
+        }
+        Ok((server, draft.state().clone()))
+    }
+
+    /// Makes a server the only one of a cluster in which no pod runs. `nodes` are those that exist, because the state may
+    /// lack the newest of them.
     pub fn continue_with(&mut self, server: ServerId, nodes: impl IntoIterator<Item = NodeName>) {
         self.revision = Revision(self.revision.0 + SKIPPED_NUMBERS);
         let known: Vec<NodeName> = self.node_incarnations.keys().cloned().chain(nodes).collect();
@@ -22,6 +54,10 @@ impl State {
             let last = self.node_incarnations.get(&node).copied().unwrap_or_default();
             self.node_incarnations.insert(node, Incarnation(last.0 + SKIPPED_NUMBERS));
         }
+        self.keep_only(server);
+    }
+
+    fn keep_only(&mut self, server: ServerId) {
         let others: Vec<ServerId> = self.servers.keys().copied().filter(|other| *other != server).collect();
         self.apply(&Event::ServersFounded { servers: vec![server] });
         for other in others {

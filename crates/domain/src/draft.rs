@@ -8,6 +8,7 @@ use crate::id::{ClassName, Key, Name, Revision, VolumeName};
 use crate::plan::placement::Memo;
 use crate::plan::turn::{EVENT_WORK, Planner, Turn};
 use crate::plan::{self, Awaited, Dirty};
+use crate::roll_call::ROLL_CALLS_SINCE;
 use crate::state::State;
 use mutants::{Mutant, is_on};
 
@@ -29,6 +30,8 @@ pub struct Draft {
     /// Whether every pod without a node is about to be planned. Then further events need not wake all of them again, which may
     /// be many.
     are_unplaced_awake: bool,
+    /// Whether the next batch is the first one of a leader.
+    begins_term: bool,
     turns: [Turn; 4],
     /// The turn of the object that is being planned.
     turn: usize,
@@ -59,7 +62,7 @@ impl Draft {
     pub fn resumed(state: State) -> Self {
         let mut inherited = Dirty::all(&state);
         inherited.sets.extend(state.sets_with_failing_pods());
-        Self { state, inherited, ..Self::default() }
+        Self { state, inherited, begins_term: true, ..Self::default() }
     }
 
     /// Whether objects wait to be planned: the next [`PassTime`](crate::Command::PassTime) continues with them.
@@ -92,6 +95,7 @@ impl Draft {
             return Ok(Outcome::Repeat(revision));
         }
         let base = self.state.revision;
+        let begins_term = self.begins_term && ROLL_CALLS_SINCE <= self.state.event_level;
         let events = decide(&self.state, request, at_ms)?;
         self.state.at_ms = self.state.at_ms.max(at_ms);
         for event in events {
@@ -105,8 +109,16 @@ impl Draft {
             self.dirty.append(&mut self.inherited);
         }
         self.settle();
+        if self.state.open_roll_call().is_some() && self.state.roll_call_obstacles().next().is_none() {
+            self.record(Event::RollCallEnded { is_asserted: false });
+            self.settle();
+        }
         if self.events.is_empty() {
             return Ok(Outcome::Unchanged(base));
+        }
+        if begins_term {
+            self.begins_term = false;
+            self.state.note_term(base, at_ms);
         }
         if let Some(id) = &request.id {
             self.state.remember(id);
@@ -120,6 +132,7 @@ impl Draft {
             events: self.events.drain(..).collect(),
             planned,
             caller: request.caller.clone(),
+            begins_term,
         }))
     }
 

@@ -11,6 +11,7 @@ use crate::id::{
 use crate::level::EventLevel;
 use crate::object::{PodClaim, PodStatus, Unplaced};
 use crate::object_kind::ObjectKind;
+use crate::roll_call::Memory;
 use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, VolumeSpec};
 use std::sync::Arc;
 
@@ -34,9 +35,17 @@ pub struct Batch {
     pub planned: u32,
     /// The caller of the server that asked for the first events: `user/1000`, `token/anna`, `node/n7`. Empty if it is not known.
     pub caller: Name,
+    /// Whether it is the first batch of a leader.
+    pub begins_term: bool,
 }
 
 impl Batch {
+    /// The revision after it.
+    #[must_use]
+    pub fn revision(&self) -> Revision {
+        self.events.iter().fold(self.base, |before, event| event.revision_after(before))
+    }
+
     /// The actor of the event at `index`: that of the request, or the planner.
     #[must_use]
     pub fn decided_by(&self, index: usize) -> &str {
@@ -187,6 +196,14 @@ pub enum Event {
     /// It is not a member any more, by a person's word.
     NodeRemoved { node: NodeName },
 
+    /// The data went back in time, and every node has to say which pods it has. `since` is the revision of this event, and the
+    /// new incarnation of all nodes: the numbers before it are skipped, because lost changes may have used them.
+    RollCallBegan { since: Revision },
+    /// A node has said which pods it has, and how many joins of nodes it remembers.
+    NodeAnswered { node: NodeName, joins: u64 },
+    /// Pods get nodes again: every node has answered, or a person asserts that no unknown pod runs.
+    RollCallEnded { is_asserted: bool },
+
     /// The control plane's first servers, all of them voters.
     ServersFounded { servers: Vec<ServerId> },
     /// A new server learns.
@@ -236,6 +253,8 @@ pub struct Registration {
     /// The boot that the control plane had its node in, as far as its agent knows; empty when it knows of none. A new boot
     /// counts only if it names the one that it follows: a word that was on its way for long names one that was followed since.
     pub former_boot: BootId,
+    /// The agent's memory of the control plane. `None` in events, and for agents of older versions.
+    pub memory: Option<Arc<Memory>>,
     /// The addresses that its pods get, where they are its own.
     pub pod_range: Option<AddressRange>,
     /// The random id of the agent's data directory, which one agent at a time can use. Empty for agents of older versions, and
@@ -276,10 +295,18 @@ impl RemovalCause {
 
 /// The revision and name of everything that an event is about, for indexes of events.
 pub fn revisions_of(batch: &Batch) -> impl Iterator<Item = (Revision, &Event)> {
-    batch.events.iter().enumerate().map(|(i, event)| (Revision(batch.base.0 + 1 + i as u64), event))
+    batch.events.iter().scan(batch.base, |revision, event| {
+        *revision = event.revision_after(*revision);
+        Some((*revision, event))
+    })
 }
 
 impl Event {
+    /// Its revision, if it is applied at this one.
+    pub(crate) fn revision_after(&self, before: Revision) -> Revision {
+        if let Self::RollCallBegan { since } = self { before.next().max(*since) } else { before.next() }
+    }
+
     /// Whether it is about the servers of the control plane.
     #[must_use]
     pub const fn is_of_servers(&self) -> bool {
@@ -303,6 +330,8 @@ impl Event {
             Self::EventLevelRaised { .. }
             | Self::AuthorityAdded { .. }
             | Self::AuthorityRemoved { .. }
+            | Self::RollCallBegan { .. }
+            | Self::RollCallEnded { .. }
             | Self::TokensRequired => (Kind::Cluster, Key::default()),
             Self::TokenCreated { token, .. }
             | Self::TokenRevoked { token }
@@ -359,6 +388,7 @@ impl Event {
             }
             Self::NodeRegistered { node, .. }
             | Self::NodeMarked { node, .. }
+            | Self::NodeAnswered { node, .. }
             | Self::NodeUpdated { node, .. }
             | Self::NodeUnreachable { node, .. }
             | Self::NodeReturned { node, .. }

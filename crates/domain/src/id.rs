@@ -201,7 +201,7 @@ impl RequestId {
 }
 
 /// FNV-1a: small, and fixed for ever. Never against an adversary.
-fn fnv1a(text: &str) -> u64 {
+pub(crate) fn fnv1a(text: &str) -> u64 {
     text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3))
 }
 

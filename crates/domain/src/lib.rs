@@ -22,6 +22,7 @@ pub mod object;
 mod object_kind;
 mod plan;
 mod requests;
+pub mod roll_call;
 pub mod security;
 mod server;
 pub mod small_map;

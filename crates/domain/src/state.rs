@@ -7,6 +7,7 @@ use crate::id::{ClassName, Incarnation, Key, Name, NodeName, Revision, RevisionN
 use crate::level::EventLevel;
 use crate::object::{Budget, Claim, Class, LeftBehind, Node, Pod, Server, Service, Set, Volume, VolumePhase};
 use crate::requests::Requests;
+use crate::roll_call::Past;
 use imbl::{OrdMap, OrdSet};
 use std::sync::Arc;
 
@@ -49,6 +50,8 @@ pub struct State {
     pub event_level: EventLevel,
     /// The ids of the latest applied requests.
     pub requests: Requests,
+    /// The data by which a loss of changes is noticed, and the roll call after it.
+    pub past: Arc<Past>,
     /// The pods that only a user called dead, until their nodes report more.
     pub left_behind: OrdMap<(Key, Uid), LeftBehind>,
     /// The tokens of callers, and the authorities that sign them.

@@ -76,6 +76,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::NodeShutdownBegan { node, .. }
         | Event::NodeShutdownEnded { node }
         | Event::NodeMarked { node, .. }
+        | Event::NodeAnswered { node, .. }
         | Event::NodeRemoved { node } => state.nodes.get(node).map(|node| node.meta.uid),
         // Clusters, servers and tokens have no identity.
         Event::ClusterFormed { .. }
@@ -85,6 +86,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::ServerPromoted { .. }
         | Event::ServerAddressed { .. }
         | Event::ServerRemoved { .. }
+        | Event::RollCallBegan { .. }
+        | Event::RollCallEnded { .. }
         | Event::AuthorityAdded { .. }
         | Event::AuthorityRemoved { .. }
         | Event::TokenCreated { .. }

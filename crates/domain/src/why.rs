@@ -6,6 +6,7 @@ mod node;
 mod pod;
 mod problems;
 mod reason;
+mod roll_call;
 mod set;
 mod volume;
 
@@ -57,6 +58,8 @@ pub enum Exit {
     ResumeRollout(Key),
     /// Remove the finalizers of an object of this kind: a person asserts that their tasks are done.
     RemoveFinalizers(&'static str, Key),
+    /// A person answers for it that the nodes which have not answered the roll call run no unknown pods.
+    EndRollCall,
 }
 
 impl Exit {
@@ -71,6 +74,7 @@ impl Exit {
             Self::RemoveNode(node) => Some(format!("holdfast delete node {node}")),
             Self::ForceDelete(key) => Some(format!("{} --force --grace-period=0", pod("delete pod", key))),
             Self::DeletePod(key) => Some(pod("delete pod", key)),
+            Self::EndRollCall => Some("holdfast backup resume".to_owned()),
             Self::Uncordon(node) => Some(format!("holdfast uncordon {node}")),
             Self::ReadLogs(key, None) => Some(pod("logs", key)),
             Self::ReadLogs(key, Some(container)) => Some(format!("{} -c {container}", pod("logs", key))),
@@ -105,6 +109,9 @@ impl Exit {
                     "heal the link to {node}: its agent ends the former copy before it starts anything (in a local cluster: \
                      holdfast fault heal {node})"
                 )
+            }
+            Self::EndRollCall => {
+                "you assert that no machine runs a pod that the cluster does not show there".to_owned()
             }
             Self::RemoveFinalizers(..) => "you assert that their work is done".to_owned(),
             Self::DeletePod(_) | Self::Uncordon(_) | Self::ReadLogs(..) | Self::ResumeRollout(_) => String::new(),

@@ -9,6 +9,7 @@ use crate::bench::Bench;
 use crate::commands::agent::Agent;
 use crate::commands::apply::Apply;
 use crate::commands::attach::Attach;
+use crate::commands::backup::Backup;
 use crate::commands::clusters::Clusters;
 use crate::commands::complete::Complete;
 use crate::commands::completion::Completion;
@@ -91,9 +92,14 @@ pub(crate) enum Verb {
     Down(Down),
     /// Continue a cluster that lost the data of most servers.
     ///
-    /// The cluster must be stopped. It continues from the server with the most complete data, and changes that only the lost
+    /// A local cluster must be stopped. It continues from the server with the most complete data, and changes that only the lost
     /// servers had are gone. Whenever a majority of the servers has its data, `up` alone is enough.
+    ///
+    /// With --data-dir, one stopped server of a cluster on several machines becomes the only one. Its agents and pods may run on.
     Recover(Recover),
+    /// Save a backup of the cluster, or restore one.
+    #[command(subcommand)]
+    Backup(Backup),
     /// List the local clusters that run.
     Clusters(Clusters),
     /// Show the servers, the nodes, the held pods and the faults.

@@ -9,7 +9,10 @@ use crate::args::{Cli, GLOBAL};
 const GROUPS: [(&str, &[&str]); 5] = [
     (
         "Cluster",
-        &["up", "down", "recover", "clusters", "status", "fault", "member", "token", "cordon", "uncordon", "drain"],
+        &[
+            "up", "down", "recover", "backup", "clusters", "status", "fault", "member", "token", "cordon", "uncordon",
+            "drain",
+        ],
     ),
     (
         "Objects",

@@ -127,6 +127,7 @@ fn address_for(verb: &Verb, given: Option<&str>) -> Result<ClusterAddress, CliEr
         Verb::Up(_)
         | Verb::Down(_)
         | Verb::Recover(_)
+        | Verb::Backup(commands::backup::Backup::Restore { .. })
         | Verb::Launcher(_)
         | Verb::Server(_)
         | Verb::Agent(_)
@@ -161,6 +162,7 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
         Verb::Clusters(args) => commands::clusters::run(&args),
         Verb::Status(args) => commands::status::run(&address, &args).await,
         Verb::Member(verb) => commands::member::run(&address, &verb, id).await,
+        Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
         Verb::Token(verb) => commands::token::run(&Client::new(&address), &verb, id).await,
         Verb::Fault(fault) => commands::fault::run(&address, &fault).await,
         Verb::Apply(args) => commands::apply::run(&Client::new(&address), &args, given_namespace, id).await,

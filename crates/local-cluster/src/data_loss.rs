@@ -147,7 +147,7 @@ impl Survey {
     pub(crate) fn refuse_total_loss(&self, layout: &Layout) -> Refused {
         let data_dir = shell_word(layout.root());
         Refused::new(format!("all servers have lost their data: {}", self.faults(layout))).hint(format!(
-            "put the directories back, or begin an empty cluster: holdfast up --new-cluster --data-dir {data_dir}"
+            "put the directories back, use `holdfast backup restore`, or begin an empty cluster: holdfast up --new-cluster --data-dir {data_dir}"
         ))
     }
 

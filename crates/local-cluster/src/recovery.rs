@@ -4,11 +4,12 @@
 use std::path::Path;
 
 use anyhow::Context as _;
+use domain::State;
 use domain::id::{NodeName, ServerId};
 use journal::DirLock;
 
 use crate::data_loss::{Survey, Survivor};
-use crate::layout::{ClusterFile, Layout, ProcessName};
+use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
 use crate::up::check_directory;
 use crate::{Refused, shell_word, stop};
 
@@ -24,19 +25,7 @@ pub struct Recovery {
 impl Recovery {
     /// Finds the server with the most complete log. Refuses a cluster that runs, or that can start without a recovery.
     pub fn plan(data_dir: &Path) -> anyhow::Result<Self> {
-        check_directory(data_dir, false)?;
-        let none = || Refused::new(format!("no cluster found in {}", data_dir.display()));
-        let layout = Layout::open(data_dir).map_err(|_| none())?;
-        let file = ClusterFile::read(&layout)?.ok_or_else(none)?;
-        let runs = || {
-            Refused::new(format!("the cluster in {} is running", data_dir.display()))
-                .hint(format!("holdfast down --data-dir {}", shell_word(data_dir)))
-        };
-        let lock = layout.try_lock()?.ok_or_else(runs)?;
-        // The servers of a launcher that was killed run on.
-        if !stop::running(&layout, &file)?.is_empty() {
-            return Err(runs().into());
-        }
+        let (layout, file, lock) = lock_stopped(data_dir)?;
         let can_start = |reason: &str| {
             Refused::new(format!("the cluster in {} needs no recovery: {reason}", data_dir.display()))
                 .hint(format!("holdfast up --data-dir {}", shell_word(data_dir)))
@@ -51,6 +40,41 @@ impl Recovery {
             return Err(can_start("a majority of its servers still has data").into());
         }
         Ok(Self { layout, _lock: lock, file, survivor })
+    }
+
+    /// Gives a cluster whose servers have all lost their data a new one with the state of a backup, and returns it. The next
+    /// start adds the others. Nothing counts before the description is replaced, so an interrupted attempt can be repeated.
+    pub fn restore(mut saved: State, data_dir: &Path) -> anyhow::Result<ServerId> {
+        let (layout, mut file, _lock) = lock_stopped(data_dir)?;
+        if saved.cluster.as_str() != file.cluster_id {
+            let (theirs, place, own) = (&saved.cluster, data_dir.display(), &file.cluster_id);
+            return Err(
+                Refused::new(format!("the backup is of cluster {theirs}, and {place} has cluster {own}")).into()
+            );
+        }
+        if let Some(Survivor { id, server, .. }) = Survey::of(&layout, &file).survivor {
+            let (name, revision) = (ProcessName::Server(id), server.end().state.revision);
+            let hint =
+                format!("to go back to the backup, move the directories of all servers out of {}", data_dir.display());
+            return Err(Refused::new(format!("{name} still has data, up to revision {revision}")).hint(hint).into());
+        }
+        stop::end_cluster(&layout, &mut file)?;
+        saved.last_server = saved.last_server.max(ServerId(file.highest_server()));
+        if let Some(signer) = saved.access.authorities.first() {
+            access::private_file::save(&layout.authority(), signer.pem.as_str()).context("saving the authority")?;
+        }
+        let now_ms = u64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_millis())?;
+        let (server, state) = saved.restored(None, now_ms)?;
+        let directory = layout.process_dir(ProcessName::Server(server.0));
+        let making = || format!("making {}", directory.display());
+        container_runtime::files::remove_entry(&directory).with_context(making)?;
+        server::create_server(&directory, server.0, &file.cluster_id, &state).with_context(making)?;
+        file.missing_servers = file.server_count().saturating_sub(1);
+        file.servers.clone().into_keys().for_each(|id| file.remove_server(id));
+        file.founders.clear();
+        file.servers.insert(server.0, ANY_PORT);
+        file.write(&layout)?;
+        Ok(server)
     }
 
     /// The server from which the cluster continues.
@@ -91,13 +115,30 @@ impl Recovery {
     }
 }
 
+/// Keeps a stopped cluster from starting. Refuses one that runs.
+fn lock_stopped(data_dir: &Path) -> anyhow::Result<(Layout, ClusterFile, DirLock)> {
+    check_directory(data_dir, false)?;
+    let none = || Refused::new(format!("no cluster found in {}", data_dir.display()));
+    let layout = Layout::open(data_dir).map_err(|_| none())?;
+    let file = ClusterFile::read(&layout)?.ok_or_else(none)?;
+    let runs = || {
+        Refused::new(format!("the cluster in {} is running", data_dir.display()))
+            .hint(format!("holdfast down --data-dir {}", shell_word(data_dir)))
+    };
+    let lock = layout.try_lock()?.ok_or_else(runs)?;
+    // The servers of a launcher that was killed run on.
+    if !stop::running(&layout, &file)?.is_empty() {
+        return Err(runs().into());
+    }
+    Ok((layout, file, lock))
+}
+
 #[cfg(test)]
 mod tests {
+    use domain::Event;
     use domain::id::ClassName;
-    use domain::{Event, State};
 
     use super::*;
-    use crate::layout::ANY_PORT;
 
     const CLASS: &str = "kept";
 

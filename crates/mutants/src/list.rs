@@ -172,6 +172,12 @@ mutants! {
     LateClassOverlooked = "late-class-overlooked",
     /// A token for joining can be used again.
     TokenUsedTwice = "token-used-twice",
+    /// Pods get nodes before all nodes have answered the roll call.
+    PlacedDuringRollCall = "placed-during-roll-call",
+    /// After a restore, a pod that its node does not have any more is started there again.
+    EndedPodResumed = "ended-pod-resumed",
+    /// Servers with old directories ignore that an agent remembers more.
+    OldDataUnnoticed = "old-data-unnoticed",
 
     // Agents (`agent-core`).
     /// An agent forgets what it was told before it does it: after a crash it does not know its own pods.

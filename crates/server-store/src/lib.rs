@@ -121,4 +121,20 @@ impl<D: Disk> ServerStore<D> {
         let records = found.records.into_iter().map(|(_, record)| record).collect();
         Ok((Self { owner, log, snapshots, history }, Recovered { records, snapshot }))
     }
+
+    /// Lets a new directory begin in a term with the snapshot of a state in which this server is the only one.
+    ///
+    /// # Errors
+    /// If the disk refuses it.
+    pub fn begin_with<E: From<FileError> + From<LogError>>(
+        &mut self,
+        server: u64,
+        term: u64,
+        state: &[u8],
+    ) -> Result<(), E> {
+        let meta = consensus::SnapshotMeta { index: 1, term, members: consensus::Members::of_voters(vec![server]) };
+        self.snapshots.save(meta.index, term, state)?;
+        self.log.append(&consensus::first_record(&meta))?;
+        Ok(self.log.sync().map_err(LogError::from)?)
+    }
 }

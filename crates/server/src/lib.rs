@@ -6,6 +6,7 @@
 mod access;
 mod addresses;
 mod agents;
+pub mod backup;
 mod beginning;
 mod config;
 mod connections;

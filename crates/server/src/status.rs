@@ -164,6 +164,7 @@ pub(crate) fn rejected(rejection: &Rejection) -> Status {
         Rejection::NameBelongsToOtherMachine { .. } => (Code::FailedPrecondition, "NameBelongsToOtherMachine"),
         Rejection::NameIsInUse { .. } => (Code::FailedPrecondition, "NameIsInUse"),
         Rejection::FollowsOtherBoot { .. } => (Code::FailedPrecondition, "FollowsOtherBoot"),
+        Rejection::RollCallUnanswered { .. } => (Code::FailedPrecondition, "RollCallUnanswered"),
         Rejection::RevisionUnknown { .. } => (Code::NotFound, "RevisionUnknown"),
         Rejection::NothingToUndo { .. } => (Code::FailedPrecondition, "NothingToUndo"),
         Rejection::RolloutIsPaused { .. } => (Code::FailedPrecondition, "RolloutIsPaused"),

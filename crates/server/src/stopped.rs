@@ -2,9 +2,8 @@
 //! without the others.
 
 use crate::data_dir::{ServerStore, has_journal, open_store};
-use crate::identity::JOINING;
+use crate::identity::{JOINING, load};
 use crate::{ServerConfig, ServerError};
-use consensus::{Members, SnapshotMeta};
 use control_core::{LogEnd, SnapshotBytes};
 use domain::State;
 use domain::id::ServerId;
@@ -13,7 +12,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-/// The position of the snapshot with which a new server begins.
+/// The term of the snapshot with which a new server begins.
 const FIRST: u64 = 1;
 
 /// The content of a server's data directory, as far as its files show it.
@@ -61,6 +60,18 @@ impl StoppedServer {
         Ok(Self { store, end: LogEnd::read(recovered)? })
     }
 
+    /// The same for the server that the directory names as its owner.
+    ///
+    /// # Errors
+    /// As for a server that starts with this directory.
+    pub fn in_directory(data_dir: &Path) -> Result<(ServerId, Self), ServerError> {
+        let text = load(data_dir, OWNER_FILE)?.unwrap_or_default();
+        let owner = text.strip_prefix("server ").and_then(|rest| rest.split_once(" of cluster "));
+        let owner = owner.and_then(|(id, cluster)| Some((id.parse().ok()?, cluster.trim_end_matches(", removed"))));
+        let (id, cluster) = owner.ok_or_else(|| ServerError::Record(format!("{OWNER_FILE}: {text:?}")))?;
+        Ok((ServerId(id), Self::open(data_dir, id, cluster)?))
+    }
+
     /// The end of its log.
     #[must_use]
     pub const fn end(&self) -> &LogEnd {
@@ -83,11 +94,22 @@ impl StoppedServer {
 /// # Errors
 /// If the directory belongs to another server, or the disk refuses it.
 pub fn create_server(data_dir: &Path, id: u64, cluster_id: &str, state: &State) -> Result<(), ServerError> {
+    create_in_term(data_dir, id, cluster_id, FIRST, state)
+}
+
+pub(crate) fn create_in_term(
+    data_dir: &Path,
+    id: u64,
+    cluster_id: &str,
+    term: u64,
+    state: &State,
+) -> Result<(), ServerError> {
     let (mut store, _) = open_store(&config_of(data_dir, id, cluster_id))?;
-    store.snapshots.save(FIRST, FIRST, &codec::encode(state))?;
-    let meta = SnapshotMeta { index: FIRST, term: FIRST, members: Members::of_voters(vec![id]) };
-    store.log.append(&consensus::first_record(&meta))?;
-    Ok(store.log.sync()?)
+    store.begin_with(id, term, &codec::encode(state))
+}
+
+pub(crate) fn now_ms() -> u64 {
+    u64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default()
 }
 
 fn config_of(data_dir: &Path, id: u64, cluster_id: &str) -> ServerConfig {

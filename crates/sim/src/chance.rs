@@ -58,6 +58,8 @@ pub enum Stream {
     Returns,
     /// When rollouts are paused.
     Rollouts,
+    /// When backups are saved and restored.
+    Backups,
 }
 
 /// One stream.

@@ -52,6 +52,7 @@ impl Digest {
             What::ServerStarted { server, state } => self.note_state(1, *server, state),
             What::Restored { server, state } => self.note_state(2, *server, state),
             What::Shown { server, state } => self.note_state(3, *server, state),
+            What::WentBack { state } => self.note_state(7, 0, state),
             What::Applied { server, batch, .. } => self.note_batch(4, *server, batch),
             What::Watched { watcher, batch, .. } => self.note_batch(5, *watcher, batch),
             What::Answered { client, answer: Answer::State(state), .. } => self.note_state(6, *client, state),

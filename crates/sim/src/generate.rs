@@ -1,6 +1,7 @@
 //! Makes a scenario from a seed: a cluster of some size, several kinds of faults, and the requests of clients. Each
 //! seed leaves out some kinds of faults, because a fault may hide the bug that another one would show.
 
+mod backups;
 pub(crate) mod late;
 pub(crate) mod strangers;
 pub(crate) mod tokens;
@@ -68,7 +69,7 @@ pub fn scenario(seed: u64) -> Scenario {
         7 => return focus::assertions(seed),
         _ => {}
     }
-    let setup = setup(seed);
+    let mut setup = setup(seed);
     let mut steps = workload(seed, &setup);
     steps.extend(faults(seed, &setup));
     steps.extend(shutdowns(seed, &setup));
@@ -81,6 +82,7 @@ pub fn scenario(seed: u64) -> Scenario {
     if tokens::has_tokens(seed) {
         steps.extend(tokens::tokens(seed, &setup));
     }
+    backups::add(&mut setup, &mut steps);
     // The sort is stable, so steps with the same time keep their order.
     steps.sort_by_key(|step| step.at_ms);
     Scenario { setup, steps }

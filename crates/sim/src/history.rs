@@ -53,6 +53,11 @@ pub enum What {
         /// The state.
         state: Arc<State>,
     },
+    /// All servers have ended, and the next ones go on from older data: the log after it is lost.
+    WentBack {
+        /// The state with which the log begins anew.
+        state: Arc<State>,
+    },
     /// A server shows this state to all readers.
     Shown {
         /// Its number.

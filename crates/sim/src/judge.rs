@@ -3,7 +3,7 @@
 //! The log has a check of its own, `one-history`, on which all others rely: the first server that applies a batch at a
 //! revision decides which batch belongs there, and no other server may apply a different one.
 
-use crate::checker::{Checker, Committed, Violation};
+use crate::checker::{Checker, Committed, Violation, after_loss};
 use crate::history::{Fact, What};
 use crate::log::Logged;
 use crate::scene::Scene;
@@ -21,6 +21,8 @@ pub struct Judge {
     scene: Scene,
     /// Applications that were compared with the log.
     compared_count: u64,
+    /// All checkers, with the counts of their instances that have ended.
+    former_counts: Vec<(&'static str, u64)>,
 }
 
 impl fmt::Debug for Judge {
@@ -39,7 +41,8 @@ impl Judge {
     /// Judges a history whose log begins with a state. Earlier events are not known.
     #[must_use]
     pub fn since(state: State, checkers: Vec<Box<dyn Checker>>) -> Self {
-        Self { checkers, scene: Scene::new(state), compared_count: 0 }
+        let former_counts = checkers.iter().map(|checker| (checker.name(), 0)).collect();
+        Self { checkers, scene: Scene::new(state), compared_count: 0, former_counts }
     }
 
     /// The current scene.
@@ -52,7 +55,17 @@ impl Judge {
     #[must_use]
     pub fn counts(&self) -> Vec<(&'static str, u64)> {
         let own = std::iter::once((ONE_HISTORY, self.compared_count));
-        own.chain(self.checkers.iter().map(|checker| (checker.name(), checker.judged_count()))).collect()
+        own.chain(self.former_counts.iter().map(|(name, former)| (*name, former + self.count_of(name)))).collect()
+    }
+
+    fn count_of(&self, name: &str) -> u64 {
+        self.checkers.iter().find(|checker| checker.name() == name).map_or(0, |checker| checker.judged_count())
+    }
+
+    fn replace_checkers(&mut self) {
+        let totals = self.counts().into_iter().skip(1);
+        self.checkers = after_loss(std::mem::take(&mut self.checkers));
+        self.former_counts = totals.map(|(name, total)| (name, total - self.count_of(name))).collect();
     }
 
     /// Something happened.
@@ -64,6 +77,9 @@ impl Judge {
     }
 
     fn judge(&mut self, fact: &Fact) -> Result<(), Violation> {
+        if let What::WentBack { .. } = &fact.what {
+            self.replace_checkers();
+        }
         if let What::Applied { server, batch, revision } = &fact.what {
             self.on_applied(fact.at_ms, *server, batch, *revision)?;
         }

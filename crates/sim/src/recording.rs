@@ -171,10 +171,9 @@ impl Recording {
     }
 
     fn facts(&self, server: u64) -> impl Iterator<Item = Fact> {
-        let mut revision = self.start.revision;
         let started = What::ServerStarted { server, state: Arc::clone(&self.start) };
         let applied = self.batches.iter().map(move |batch| {
-            revision = Revision(revision.0 + batch.events.len() as u64);
+            let revision = batch.revision();
             Fact { at_ms: batch.at_ms, what: What::Applied { server, batch: Arc::clone(batch), revision } }
         });
         let shown = What::Shown { server, state: Arc::clone(&self.end) };

@@ -220,6 +220,12 @@ pub enum Deed {
     CopyDirectory { server: u64 },
     /// The server ends, and the copy takes the place of its directory, if all other servers run and have everything.
     RestoreDirectory { server: u64 },
+    /// A person saves a backup, and copies the directories of all servers.
+    SaveBackup,
+    /// All servers are lost, and a new one begins with the last backup.
+    RestoreBackup,
+    /// All servers end, and start again with the last copies of their directories.
+    PutAllDirectoriesBack,
     /// The clock that people read jumps.
     SetClock { target: Process, ahead_ms: i64 },
     /// A process of some pod ends by itself.
@@ -259,6 +265,8 @@ impl Deed {
             Self::LoseDisk { .. } => "lost disk",
             Self::Unmount { .. } => "unmounted directory",
             Self::RestoreDirectory { .. } => "outdated directory",
+            Self::RestoreBackup => "restored backup",
+            Self::PutAllDirectoriesBack => "old directories",
             Self::SetClock { .. } => "clock jump",
             Self::CrashPod { .. } => "pod crash",
             Self::FailProbes => "failing probes",
@@ -271,6 +279,7 @@ impl Deed {
             | Self::Resume { .. }
             | Self::MendDisk { .. }
             | Self::Mount { .. }
+            | Self::SaveBackup
             | Self::CopyDirectory { .. }
             | Self::Operate { .. } => return None,
         })
@@ -333,6 +342,8 @@ pub enum Operation {
     RemoveServer { pick: u64 },
     /// One server less: this one.
     RemoveNamedServer { server: u64 },
+    /// No node that has not answered the roll call runs an unknown pod, a person says.
+    EndRollCall,
     /// Look at the state.
     Read { stale: bool },
     /// Change something that other objects may wait for.

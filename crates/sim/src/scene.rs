@@ -135,6 +135,7 @@ impl Scene {
                 self.machines.entry(node.clone()).or_default().cut_since_ms.get_or_insert(fact.at_ms);
             }
             What::Reconnected { node } => self.machines.entry(node.clone()).or_default().cut_since_ms = None,
+            What::WentBack { state } => (self.log, self.servers) = (Log::new(State::clone(state)), BTreeMap::new()),
             What::Calm => self.calm_since_ms = Some(fact.at_ms),
             What::Attached { .. } | What::Cleaned { .. } | What::ProcessStarted { .. } | What::ProcessEnded { .. } => {
                 self.note_pod(&fact.what)

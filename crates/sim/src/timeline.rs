@@ -65,6 +65,7 @@ fn words(what: &What) -> Option<String> {
         What::CutOff { node } => format!("{node} is cut off"),
         What::Reconnected { node } => format!("{node} is connected again"),
         What::DiskLost { owner } => format!("the disk of {owner} is lost"),
+        What::WentBack { state } => format!("the servers go on from older data, at revision {}", state.revision),
         What::Calm => "nothing is broken any more".to_owned(),
         What::Rest => "the time to come to rest is over".to_owned(),
         What::Impersonated { server, caller, message, effects } if !effects.is_empty() => {

@@ -51,3 +51,13 @@ fn a_majority_of_new_servers_begins_without_a_silent_one_which_joins_later() {
     assert!(led_at_ms.is_some_and(|at_ms| (PATIENCE_MS..STARTED_AT_MS).contains(&at_ms)), "{led_at_ms:?}");
     assert!(joined_at_ms.is_some_and(|at_ms| STARTED_AT_MS < at_ms), "{joined_at_ms:?}");
 }
+
+#[test]
+fn ordinary_seeds_restore_backups_and_put_all_directories_back() {
+    for (seed, what) in [(9, "backup restored"), (11, "all directories put back")] {
+        let judged = judged_twice(&sim::generate::scenario(seed));
+        assert_eq!(judged.ended.violation, None, "seed {seed}");
+        assert!(judged.ended.tallies.contains_key(what), "seed {seed}");
+        assert!(judged.counts.iter().any(|(name, count)| *name == "roll-call" && 0 < *count), "seed {seed}");
+    }
+}

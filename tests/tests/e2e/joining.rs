@@ -31,7 +31,7 @@ impl Place {
         Self { dir, address, _turn: turn }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 

@@ -134,6 +134,16 @@ pub fn sentence(event: &Event) -> String {
         | Event::ClassApplied { .. }
         | Event::ClassRemoved { .. } => storage_sentence(&name, event),
 
+        Event::RollCallBegan { .. } => {
+            "the cluster continues from older data: no pod is started before the nodes have said which pods run"
+                .to_owned()
+        }
+        Event::NodeAnswered { .. } => format!("node {name} has said which pods it runs"),
+        Event::RollCallEnded { is_asserted: false } => "the roll call is complete: pods are started again".to_owned(),
+        Event::RollCallEnded { is_asserted: true } => {
+            "a user ended the roll call, and asserts that no unknown pod runs".to_owned()
+        }
+
         Event::ServiceApplied { .. } => format!("service {name} was made or changed"),
         Event::ServiceRemoved { .. } => format!("service {name} is gone"),
         Event::BudgetApplied { .. } => format!("disruption budget {name} was made or changed"),
@@ -324,6 +334,9 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::PodMarked { .. }
         | Event::PodFinalizersChanged { .. }
         | Event::PodEnded { .. } => pod_details(event),
+        Event::RollCallEnded { is_asserted } => {
+            vec![("by", if *is_asserted { ASSERTION } else { "evidence" }.to_owned())]
+        }
         Event::ClaimBound { .. }
         | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
@@ -365,6 +378,8 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::BudgetRemoved { .. }
         | Event::ConfigApplied { .. }
         | Event::ConfigRemoved { .. }
+        | Event::RollCallBegan { .. }
+        | Event::NodeAnswered { .. }
         | Event::NodeMarked { .. }
         | Event::NodeUpdated { .. }
         | Event::NodeCordoned { .. }

@@ -51,6 +51,7 @@ pub(super) fn exit_to_wire(exit: &Exit) -> v1::Exit {
         Exit::ForceDelete(_) => "PodForceDeleted",
         Exit::RestartNode(_) => "NodeRestarted",
         Exit::Heal(_) | Exit::EndFormerCopies(_) => "NodeReturned",
+        Exit::EndRollCall => "RollCallEnded",
         Exit::DeletePod(_)
         | Exit::Uncordon(_)
         | Exit::ReadLogs(..)

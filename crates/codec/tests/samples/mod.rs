@@ -11,6 +11,7 @@ use domain::config::{Blob, ConfigKind, ConfigRef, ConfigSpec};
 use domain::event::{Event, Registration, RemovalCause};
 use domain::id::{Fence, Incarnation, Key, Ordinal, Revision, ServerId, Uid};
 use domain::object::{ContainerStatus, Phase, PodClaim, PodStatus, Unplaced};
+use domain::roll_call::{Inventory, Memory, Seen};
 use domain::security::{ContainerSecurity, PodSecurity};
 use domain::spec::{
     AccessModes, Amount, AntiAffinity, BudgetBound, BudgetSpec, ClaimRetention, ClaimSpec, ClaimTemplate, ClassSpec,
@@ -249,6 +250,21 @@ fn service_spec_with_address() -> ServiceSpec {
     }
 }
 
+const SEEN: Seen = Seen { revision: Revision(42), at_ms: 1_700_000_000_000, joins: 3 };
+
+fn memory() -> Memory {
+    let inventory = Inventory { pods: [(Uid(1), u64::MAX)].into(), fences: [("pv-1".into(), Fence(4))].into() };
+    Memory { seen: SEEN, incarnation: Incarnation(2), inventory: Some(inventory) }
+}
+
+pub(crate) fn roll_call_events() -> Vec<Event> {
+    vec![
+        Event::RollCallBegan { since: Revision(1_000_000_042) },
+        Event::NodeAnswered { node: "n9".into(), joins: 3 },
+        Event::RollCallEnded { is_asserted: true },
+    ]
+}
+
 fn registration() -> Registration {
     Registration {
         boot_id: "boot-1".into(),
@@ -260,6 +276,7 @@ fn registration() -> Registration {
         info: labels(&[("runtime", "process")]),
         leftovers: vec![Uid(3), Uid(0)],
         former_boot: "boot-0".into(),
+        memory: None,
         pod_range: Some(AddressRange { first: 0x0a01_0200, count: 0x100 }),
         directory_id: "".into(),
     }
@@ -326,6 +343,7 @@ pub(crate) fn events() -> Vec<Event> {
         node_events(),
         server_events(),
         access_events(),
+        roll_call_events(),
     ]
     .concat()
 }
@@ -608,6 +626,8 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::NoteShutdown { node: node.clone(), incarnation: Incarnation(2), grace_ms: Some(0) },
         Command::NoteShutdown { node, incarnation: Incarnation(2), grace_ms: None },
         Command::PassTime,
+        Command::BeginRollCall { since: Revision(1_000_000_042) },
+        Command::EndRollCall,
         Command::FoundServers { servers: vec![ServerId(1), ServerId(2)] },
         Command::AddServer { server: Some(ServerId(0)), address: "10.0.0.4:7000".into() },
         Command::PromoteServer { server: ServerId(4) },
@@ -662,7 +682,7 @@ pub(crate) fn from_agents() -> Vec<FromAgent> {
     vec![
         FromAgent::Register {
             node: "n1".into(),
-            registration: registration(),
+            registration: Registration { memory: Some(memory().into()), ..registration() },
             running: vec![Uid(1), Uid(2)],
             takes_changes: true,
         },
@@ -682,7 +702,8 @@ pub(crate) fn from_agents() -> Vec<FromAgent> {
 pub(crate) fn to_agents() -> Vec<ToAgent> {
     vec![
         ToAgent::Registered { incarnation: Incarnation(2) },
-        ToAgent::HeartbeatAcked { sent_at_ms: 9 },
+        ToAgent::HeartbeatAcked { sent_at_ms: 9, seen: SEEN },
+        ToAgent::RollCall,
         ToAgent::ReportAcked { number: 3 },
         ToAgent::Assign(assignment()),
         ToAgent::Change(change()),
@@ -726,6 +747,7 @@ fn assignment() -> Assignment {
         removals: vec![removal],
         configs: vec![config],
         is_shutting_down: true,
+        seen: SEEN,
     }
 }
 
@@ -755,6 +777,7 @@ fn change() -> AssignmentChange {
         configs,
         gone_configs: vec![(ConfigKind::ConfigMap, set())],
         is_shutting_down,
+        seen: SEEN,
     }
 }
 
@@ -806,6 +829,7 @@ pub(crate) fn state() -> State {
             Event::PodUnplaced { pod: Key::new("default", "web-3"), why: Unplaced::default() },
         ],
         planned: 0,
+        begins_term: false,
         caller: "".into(),
     };
     assert!(state.apply_batch(&batch));

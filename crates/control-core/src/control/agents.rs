@@ -99,7 +99,9 @@ impl Control {
         if !self.sessions.is_open(session) {
             return;
         }
-        let Some(incarnation) = self.state.nodes.get(node).map(|n| n.incarnation) else {
+        // A roll call may have begun since the registration was decided.
+        let Some(incarnation) = self.state.nodes.get(node).filter(|_| !self.state.awaits(node)).map(|n| n.incarnation)
+        else {
             self.redirect(session);
             return;
         };

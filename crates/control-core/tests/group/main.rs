@@ -146,7 +146,7 @@ fn a_silent_node_becomes_unreachable_and_its_pod_is_held() {
         world.say(leader, session, heartbeat(round, None));
         world.steps(2);
     }
-    assert!(world.frames(session).contains(&ToAgent::HeartbeatAcked { sent_at_ms: 7 }));
+    assert!(world.frames(session).iter().any(|frame| matches!(frame, ToAgent::HeartbeatAcked { sent_at_ms: 7, .. })));
     assert!(
         world.control(leader).state().nodes[&NodeName::new("n1")].unreachable.is_none(),
         "heartbeats renew the lease"

@@ -71,6 +71,7 @@ impl State {
     pub(super) fn apply_node(&mut self, event: &Event) {
         match event {
             Event::NodeRegistered { node, incarnation, registration } => {
+                self.count_join(node);
                 self.register(node, *incarnation, registration);
                 self.forget_left_behind(node, |uid| !registration.leftovers.contains(&uid));
             }
@@ -110,6 +111,7 @@ impl State {
                     self.index.move_node(node, Some(load(&removed)), None);
                 }
                 self.forget_left_behind(node, |_| true);
+                self.stop_awaiting(node);
             }
             _ => unreachable!("apply sends only events of nodes here"),
         }

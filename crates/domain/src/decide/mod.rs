@@ -6,6 +6,7 @@ mod agent_texts;
 mod config;
 mod node;
 mod pod;
+mod roll_call;
 mod server;
 mod set;
 mod set_size;
@@ -77,7 +78,11 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
         Command::ConfirmRestart { node, ended_boot, new_boot } => {
             node::confirm_restart(state, node, ended_boot, new_boot)
         }
-        Command::RegisterNode { node, registration, running } => node::register(state, node, registration, running),
+        Command::RegisterNode { node, registration, running } => {
+            roll_call::register(state, node, registration, running)
+        }
+        Command::BeginRollCall { since } => Ok(roll_call::begin(state, *since)),
+        Command::EndRollCall => Ok(roll_call::end(state)),
         Command::Report { node, incarnation, reports, ended, removed_volumes } => {
             node::report(state, node, *incarnation, reports, ended, removed_volumes)
         }
@@ -161,6 +166,8 @@ fn target(state: &State, command: &Command) -> Option<(&'static str, String, Opt
         | Command::NoteSilence { .. }
         | Command::NoteShutdown { .. }
         | Command::PassTime
+        | Command::BeginRollCall { .. }
+        | Command::EndRollCall
         | Command::FoundServers { .. }
         | Command::AddServer { .. }
         | Command::PromoteServer { .. }

@@ -66,7 +66,6 @@ fn remove_all_pods(state: &State, name: &NodeName, cause: &RemovalCause) -> Vec<
 /// Handles an agent that starts a session. If the boot is the same, its pods continue. A new boot is the third exit: it
 /// proves that all processes of the old boot have ended.
 pub(super) fn register(state: &State, name: &NodeName, registration: &Registration, running: &[Uid]) -> Decision {
-    agent_texts::check(name, registration, running)?;
     let Some(node) = state.nodes.get(name) else {
         return Ok(vec![registered(state, name, registration, running.to_vec())]);
     };
@@ -144,7 +143,8 @@ pub(super) fn confirm_restart(state: &State, name: &NodeName, ended: &BootId, ne
 }
 
 fn registered(state: &State, name: &NodeName, registration: &Registration, leftovers: Vec<Uid>) -> Event {
-    let incarnation = state.node_incarnations.get(name).copied().unwrap_or_default().next();
+    let last = state.node_incarnations.get(name).copied().unwrap_or_default();
+    let incarnation = last.max(Incarnation(state.lost_below())).next();
     let registration = Registration { leftovers, ..registration.clone() };
     Event::NodeRegistered { node: name.clone(), incarnation, registration }
 }

@@ -46,6 +46,7 @@ impl<'a> Assignments<'a> {
             removals: self.removals(node).to_vec(),
             configs: wanted.iter().filter_map(|config| self.config(config)).collect(),
             is_shutting_down: record.shutdown.is_some(),
+            ..Assignment::default()
         })
     }
 
@@ -143,7 +144,7 @@ fn is_bound_here(pod: &Pod, node: &NodeName, incarnation: Incarnation) -> bool {
     pod.binding.as_ref().is_some_and(|binding| binding.node == *node && binding.incarnation == incarnation)
 }
 
-fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> AssignedPod {
+pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> AssignedPod {
     let volumes = pod
         .claims
         .iter()
@@ -187,6 +188,10 @@ fn uid_text(state: &State, pod: &Pod) -> String {
 fn removals(state: &State) -> BTreeMap<&NodeName, Vec<VolumeRemoval>> {
     let mut able: BTreeMap<&Name, Vec<&NodeName>> = BTreeMap::new();
     let mut by_node: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    if state.open_roll_call().is_some() {
+        // A pod that the state does not have may use the storage.
+        return by_node;
+    }
     for (name, volume) in state.removals().filter_map(|name| state.volumes.get_key_value(name)) {
         let driver = &volume.spec.driver;
         let able = able.entry(driver).or_insert_with(|| {

@@ -14,6 +14,7 @@ mod touched;
 pub(crate) mod turn;
 mod waits;
 
+pub(crate) use assignment::assigned;
 pub use assignment::{Assignments, assignment};
 pub(crate) use set_claim::{claim_deletions, claims_after_scale_down, claims_of_leaving};
 pub use touched::{Touch, Touched};
@@ -31,6 +32,7 @@ impl Event {
             Self::AttachmentRequested { .. } | Self::VolumeAttached { .. } | Self::AttachmentReleased { .. } => {
                 "attachdetach-controller"
             }
+            Self::RollCallEnded { .. } => "node-controller",
             // Sets create the claims of their pods.
             Self::ClaimCreated { .. } => "statefulset-controller",
             _ => match self.object().0 {

@@ -110,7 +110,9 @@ impl Memo {
 /// The best node, or the reasons why there is none.
 pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Result<NodeName, Unplaced> {
     let node_count = u32::try_from(state.nodes.len()).unwrap_or(u32::MAX);
-    if let Some(reason) = claim_refusal(state, key, pod) {
+    let roll_call = state.open_roll_call().filter(|_| !is_on(Mutant::PlacedDuringRollCall));
+    let waits = roll_call.map(|_| "node(s) wait for the end of the roll call".to_owned());
+    if let Some(reason) = waits.or_else(|| claim_refusal(state, key, pod)) {
         return Err(Unplaced { node_count, reasons: BTreeMap::from([(reason.into(), node_count)]) });
     }
     let search = Search::new(state, key, pod);

@@ -107,6 +107,12 @@ impl Touched {
                 self.note_node(node);
                 self.have_removals_changed |= state.removals().next().is_some();
             }
+            Event::RollCallBegan { .. } => {
+                for node in state.nodes.keys() {
+                    self.note_node(node);
+                }
+            }
+            Event::RollCallEnded { .. } => self.have_removals_changed = true,
             // Its drivers may have changed.
             Event::NodeUpdated { .. } => self.have_removals_changed |= state.removals().next().is_some(),
             Event::VolumeDeletionRequested { .. } | Event::VolumeRemoved { .. } => self.have_removals_changed = true,
@@ -157,6 +163,7 @@ impl Touched {
             | Event::NodeCordoned { .. }
             | Event::NodeUncordoned { .. }
             | Event::NodeMarked { .. }
+            | Event::NodeAnswered { .. }
             | Event::ServersFounded { .. }
             | Event::ServerAdded { .. }
             | Event::ServerPromoted { .. }

@@ -106,6 +106,8 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::NodeShutdownBegan { .. }
         | Event::NodeShutdownEnded { .. }
         | Event::NodeMarked { .. }
+        | Event::RollCallBegan { .. }
+        | Event::RollCallEnded { .. }
         | Event::NodeRemoved { .. } => changes.push(Awaited::Nodes),
         // A pod that gets a node, and a volume that gets a claim or a node, only take something away from others.
         Event::PodBound { .. }
@@ -127,6 +129,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::BudgetRemoved { .. }
         | Event::ConfigApplied { .. }
         | Event::ConfigRemoved { .. }
+        | Event::NodeAnswered { .. }
         | Event::ServersFounded { .. }
         | Event::ServerAdded { .. }
         | Event::ServerPromoted { .. }

@@ -1,6 +1,6 @@
 //! Why a pod is as it is.
 
-use super::{Exit, Explanation, Reason, claim, listed, seconds, volume};
+use super::{Exit, Explanation, Reason, claim, listed, roll_call, seconds, volume};
 use crate::draft::display_name;
 use crate::driver::{REASON_NOT_CLEANED, stale_writer_word};
 use crate::id::{Key, NodeName};
@@ -40,7 +40,9 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
             ..Explanation::default()
         };
     }
-    let Some(binding) = &pod.binding else { return explain_unplaced(state, key, pod) };
+    let Some(binding) = &pod.binding else {
+        return roll_call::explain_pod(state, key).unwrap_or_else(|| explain_unplaced(state, key, pod));
+    };
     let node = &binding.node;
     let logs = read_logs(key, pod);
     if is_over(pod) {
@@ -199,6 +201,10 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
         ),
         format!("revision {} recorded the hold; there is no evidence that boot {boot} has ended", hold.since),
     ];
+    if state.awaits(node) {
+        // No leader has measured a silence.
+        evidence[0] = roll_call::silence(node);
+    }
     for (volume, record) in state.volumes_of(pod) {
         if let Some(attachment) = record.attachments.get(node) {
             evidence.push(format!(

@@ -60,6 +60,7 @@ fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String
     Some(match explanation.reason {
         Reason::AsWanted | Reason::NodeCordoned | Reason::RolloutPartitioned | Reason::RolloutByHand => return None,
         Reason::Held => format!("held: node {} is unreachable", blocking?.name),
+        Reason::RollCall => "waits for the roll call: the cluster continues from older data".to_owned(),
         Reason::Stopping => "stopping".to_owned(),
         Reason::NoNodeFits => format!("pending: {}", pod::placement_obstacle(state.pods.get(key)?)),
         Reason::NotReady => pod::readiness_obstacle(state.pods.get(key)?),

@@ -41,6 +41,8 @@ reasons! {
     Ended,
     /// Nothing of it is left, and its finalizers keep its object.
     PodFinalizing,
+    /// The cluster continues from older data, and asks its nodes which pods run. Nodes that have not answered have it, too.
+    RollCall,
 
     // Sets.
     /// One of the pods that it wants is not available.

@@ -12,6 +12,7 @@ mod limits;
 mod names;
 mod precondition;
 mod refusal;
+mod roll_call;
 mod rollout;
 mod set;
 mod shutdown;

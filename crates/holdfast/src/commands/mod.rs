@@ -3,6 +3,7 @@
 pub(crate) mod agent;
 pub(crate) mod apply;
 pub(crate) mod attach;
+pub(crate) mod backup;
 pub(crate) mod clusters;
 pub(crate) mod complete;
 pub(crate) mod completion;

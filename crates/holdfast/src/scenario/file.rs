@@ -193,6 +193,7 @@ impl FileStep {
             Verb::Up(_)
             | Verb::Down(_)
             | Verb::Recover(_)
+            | Verb::Backup(crate::commands::backup::Backup::Restore { .. })
             | Verb::Launcher(_)
             | Verb::Server(_)
             | Verb::Agent(_)

@@ -1,5 +1,6 @@
 //! The public services. Each request is converted, passed on, and answered from the state. The rules are in the domain.
 
+mod backups;
 mod change;
 mod cluster;
 mod commit;
@@ -116,6 +117,7 @@ pub(crate) fn add_all(routes: Routes, api: &Api, guard: &Guard) -> Routes {
         .add_service(v1::nodes_server::NodesServer::new(nodes::Nodes(api())))
         .add_service(v1::cluster_server::ClusterServer::new(cluster::Cluster(api())))
         .add_service(v1::history_server::HistoryServer::new(history::History(api())))
+        .add_service(v1::backups_server::BackupsServer::new(backups::Backups::new(api(), guard.clone())))
         .add_service(v1::tokens_server::TokensServer::new(tokens::Tokens::new(api(), guard)));
     let router = std::mem::take(routes.axum_router_mut());
     *routes.axum_router_mut() = router.layer(axum::middleware::map_response(too_large::explain));

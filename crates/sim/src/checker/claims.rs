@@ -17,6 +17,8 @@ pub struct Claims {
     judged_count: u64,
     /// Volumes whose storage was to be removed at some time.
     given_up: BTreeSet<VolumeName>,
+    /// Those of a log that is lost. An agent may still carry out its order.
+    given_up_before_loss: BTreeSet<VolumeName>,
 }
 
 impl Checker for Claims {
@@ -29,9 +31,13 @@ impl Checker for Claims {
     }
 
     fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
+        if let What::WentBack { .. } = &fact.what {
+            self.given_up_before_loss.clone_from(&self.given_up);
+        }
         let What::StorageRemoved { volume } = &fact.what else { return Ok(()) };
         self.judged_count += 1;
         match scene.log.state().volumes.get(volume) {
+            _ if self.given_up_before_loss.contains(volume) => Ok(()),
             Some(record) if record.phase != VolumePhase::Deleting => {
                 Err(format!("the storage of volume {volume} was removed, and it is {:?}", record.phase))
             }

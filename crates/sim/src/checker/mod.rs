@@ -26,6 +26,7 @@ mod registers;
 mod replacement_needs_evidence;
 mod request_once;
 mod revisions;
+mod roll_call;
 mod rollout;
 mod single_writer;
 mod stale_agents_obey;
@@ -62,6 +63,7 @@ pub use registers::Registers;
 pub use replacement_needs_evidence::ReplacementNeedsEvidence;
 pub use request_once::RequestOnce;
 pub use revisions::{Revisions, RolloutEnds};
+pub use roll_call::{RollCall, ShownPodsRun};
 pub use rollout::{OnDeleteSilence, UpdateBudget, UpdateVictim};
 pub use single_writer::SingleWriter;
 pub use stale_agents_obey::StaleAgentsObey;
@@ -123,10 +125,33 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<Watches>::default(),
         Box::<Linearizable>::default(),
         Box::<Registers>::default(),
+        Box::<RollCall>::default(),
+        Box::<ShownPodsRun>::default(),
         Box::<Liveness>::default(),
         Box::<NothingLeaks>::default(),
         Box::<Explained>::default(),
     ]
+}
+
+/// The checkers that go on when the servers have gone back in time. Most begin anew, because they remember a lost log.
+pub(crate) fn after_loss(before: Vec<Box<dyn Checker>>) -> Vec<Box<dyn Checker>> {
+    const REMEMBER: [&str; 3] = ["claims", "roll-call", "shown-pods-run"];
+    /// These compare processes and storage with the log, and would object to everything that the lost log had ordered.
+    const END: [&str; 7] = [
+        "one-live-pod",
+        "single-writer",
+        "partition-alone-changes-nothing",
+        "data-continuity",
+        "attachments",
+        "grace",
+        "stale-agents-obey",
+    ];
+    let next = |checker: Box<dyn Checker>| match checker.name() {
+        name if REMEMBER.contains(&name) => Some(checker),
+        name if END.contains(&name) => None,
+        name => all().into_iter().find(|fresh| fresh.name() == name),
+    };
+    before.into_iter().filter_map(next).collect()
 }
 
 /// A promise that was broken.

@@ -137,7 +137,12 @@ impl Checker for GaplessRevisions {
                 batch.base
             ));
         }
-        if *revision != Revision(batch.base.0 + batch.events.len() as u64) {
+        // Only the beginning of a roll call skips revisions.
+        let next = |before: Revision, event: &domain::Event| match event {
+            domain::Event::RollCallBegan { since } => *since,
+            _ => before.next(),
+        };
+        if *revision != batch.events.iter().fold(batch.base, next) {
             return Err(format!(
                 "server {server} is at revision {revision} after {} events from {} on",
                 batch.events.len(),

@@ -262,7 +262,7 @@ impl Story {
     pub(crate) fn commits_request(&mut self, id: &str, events: Vec<Event>) {
         let (base, at_ms) = (self.state().revision, self.at_ms);
         let request = Some(RequestId::new(id));
-        self.applied(Batch { base, at_ms, actor: "user".into(), request, events, planned: 0, caller: "".into() });
+        self.applied(Batch { base, at_ms, actor: "user".into(), request, events, ..Batch::default() });
     }
 
     pub(crate) fn applied(&mut self, batch: Batch) {

@@ -77,7 +77,8 @@ fn judge_pod(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
     if said.is_none_or(|said| said.node_count as usize != state.nodes.len()) {
         return Err(format!("pod {key} waits for one of {} nodes, and its reason is {said:?}", state.nodes.len()));
     }
-    if pod.claims.iter().any(|claim| is_claim_in_the_way(state, key, &claim.claim)) {
+    if state.open_roll_call().is_some() || pod.claims.iter().any(|claim| is_claim_in_the_way(state, key, &claim.claim))
+    {
         return Ok(());
     }
     match state.nodes.iter().find(|(name, node)| takes(state, name, node, key, pod)) {

@@ -92,6 +92,7 @@ impl World<'_> {
         self.end_removed_servers();
         let state = self.newest_state().unwrap_or_default();
         self.remove_nodes_without_memory(&state);
+        self.help_roll_call(&state);
         let is_everywhere = self
             .servers
             .values()

@@ -84,6 +84,13 @@ impl World<'_> {
         self.clients.values_mut().for_each(|client| client.waiting.clear());
     }
 
+    /// Every client gives up its current operation.
+    pub(super) fn give_up_operations(&mut self) {
+        for number in self.clients.keys().copied().collect::<Vec<_>>() {
+            self.finish_operation(number, Answer::Unknown);
+        }
+    }
+
     pub(super) fn operate(&mut self, number: u64, operation: Operation) {
         let Some(client) = self.clients.get_mut(&number) else { return };
         client.waiting.push_back(operation);

@@ -127,10 +127,13 @@ impl World<'_> {
     }
 
     pub(super) fn say_to_server(&mut self, connection: u64, message: FromAgent) {
-        self.send(connection, Packet::Up(Box::new(message)));
+        if !self.backups.holds_back(&message) {
+            self.send(connection, Packet::Up(Box::new(message)));
+        }
     }
 
     pub(super) fn say_to_agent(&mut self, connection: u64, message: ToAgent) {
+        self.backups.note(&message);
         if let ToAgent::ReportAcked { number } = &message {
             self.note_report(connection, *number);
         }

@@ -100,7 +100,7 @@ impl World<'_> {
 
 impl Disks {
     /// A copy of everything that a program can read, which is durable.
-    fn copied(&self) -> Self {
+    pub(super) fn copied(&self) -> Self {
         let copy = |disk: &MemDisk| {
             let copy = disk.fork();
             // Everything that was written survives.

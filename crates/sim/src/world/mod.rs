@@ -3,6 +3,7 @@
 
 mod agent;
 mod answers;
+mod backups;
 mod calm;
 mod client;
 mod clock;
@@ -124,6 +125,7 @@ pub struct World<'w> {
     connections: BTreeMap<u64, Connection>,
     last_number: u64,
     storage: Storage,
+    backups: backups::Backups,
     clients: BTreeMap<u64, Client>,
     /// The servers whose removal was requested, and for which no answer arrived.
     removals_given_up: BTreeSet<ServerId>,
@@ -180,6 +182,7 @@ impl<'w> World<'w> {
             connections: BTreeMap::new(),
             last_number: 0,
             storage: Storage::default(),
+            backups: backups::Backups::default(),
             clients: BTreeMap::new(),
             removals_given_up: BTreeSet::new(),
             watchers: BTreeMap::new(),

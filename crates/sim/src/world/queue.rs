@@ -27,6 +27,10 @@ impl<E> Queue<E> {
         self.next_sequence += 1;
     }
 
+    pub(crate) fn retain(&mut self, stays: impl Fn(&E) -> bool) {
+        self.heap.retain(|entry| stays(&entry.event));
+    }
+
     pub(crate) fn take(&mut self) -> Option<(u64, E)> {
         self.heap.pop().map(|entry| (entry.at_ms, entry.event))
     }

@@ -23,7 +23,7 @@ use std::io;
 use std::sync::Arc;
 
 const KEEP_ENTRIES: u64 = 64;
-const CLUSTER: &str = "simulated";
+pub(super) const CLUSTER: &str = "simulated";
 /// The shortest and the longest ordinary sync.
 const SYNC_MS: (u64, u64) = (1, 4);
 /// The pause before the supervisor restarts a process that has ended by itself.

@@ -64,8 +64,8 @@ pub(super) enum WatcherEvent {
 impl World<'_> {
     pub(super) fn add_watcher(&mut self, number: u64) {
         let server = number % self.setup.servers + 1;
-        self.watchers.insert(number, Watcher { server, ..Watcher::default() });
-        self.queue.put(0, Event::Watcher(number, WatcherEvent::Connect));
+        self.watchers.insert(number, Watcher { server, cursor: self.newest_ever.revision, ..Watcher::default() });
+        self.after(0, Event::Watcher(number, WatcherEvent::Connect));
     }
 
     pub(super) fn on_watcher(&mut self, number: u64, event: WatcherEvent) {

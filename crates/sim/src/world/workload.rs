@@ -74,6 +74,7 @@ fn command(operation: &Operation, state: &State, truth: &Truth) -> Option<Comman
         Operation::DeleteClaim { pick } => Command::DeleteClaim { claim: nth(state.claims.keys(), *pick)? },
         Operation::DeleteNamedClaim { claim } => Command::DeleteClaim { claim: Key::new(NAMESPACE, claim) },
         Operation::Cordon { node } => Command::CordonNode { node: node_name(*node) },
+        Operation::EndRollCall => Command::EndRollCall,
         Operation::Uncordon { node } => {
             let is_cordoned = state.nodes.get(&node_name(*node)).is_some_and(|node| node.is_cordoned);
             if !is_cordoned {
