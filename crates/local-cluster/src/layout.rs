@@ -382,6 +382,14 @@ impl ClusterFile {
         self.processes.remove(&ProcessName::Server(id));
     }
 
+    /// Replaces all servers by one, which founds the control plane anew. The others count as missing.
+    pub(crate) fn replace_servers(&mut self, id: u64) {
+        self.missing_servers = self.server_count().saturating_sub(1);
+        self.servers.clone().into_keys().for_each(|former| self.remove_server(former));
+        self.founders.clear();
+        self.servers.insert(id, ANY_PORT);
+    }
+
     /// The highest number that any server ever had.
     pub(crate) fn highest_server(&self) -> u64 {
         let known = self.servers.keys().chain(&self.founders).copied().max().unwrap_or_default();

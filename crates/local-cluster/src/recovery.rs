@@ -9,7 +9,7 @@ use domain::id::{NodeName, ServerId};
 use journal::DirLock;
 
 use crate::data_loss::{Survey, Survivor};
-use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
+use crate::layout::{ClusterFile, Layout, ProcessName};
 use crate::up::check_directory;
 use crate::{Refused, shell_word, stop};
 
@@ -69,10 +69,7 @@ impl Recovery {
         let making = || format!("making {}", directory.display());
         container_runtime::files::remove_entry(&directory).with_context(making)?;
         server::create_server(&directory, server.0, &file.cluster_id, &state).with_context(making)?;
-        file.missing_servers = file.server_count().saturating_sub(1);
-        file.servers.clone().into_keys().for_each(|id| file.remove_server(id));
-        file.founders.clear();
-        file.servers.insert(server.0, ANY_PORT);
+        file.replace_servers(server.0);
         file.write(&layout)?;
         Ok(server)
     }
@@ -139,6 +136,7 @@ mod tests {
     use domain::id::ClassName;
 
     use super::*;
+    use crate::layout::ANY_PORT;
 
     const CLASS: &str = "kept";
 
