@@ -31,6 +31,8 @@ use crate::config::{AgentConfig, AgentError, RuntimeChoice};
 use crate::joining::Renewal;
 use crate::layout;
 use crate::machine;
+use crate::membership::{Membership, Saved};
+use crate::monitor::Monitor;
 use crate::names::{self, Known};
 use crate::node_context::NodeContext;
 use crate::pod_names::PodNames;
@@ -52,17 +54,21 @@ const LEDGER_SEGMENT_BYTES: u64 = 256 << 10;
 /// `shut_down` completes, the machine is shutting down: the agent then ends its pods within their grace, reports that
 /// to the control plane, and returns.
 pub async fn run(
-    config: AgentConfig,
+    mut config: AgentConfig,
     leave: impl Future<Output = ()>,
     shut_down: impl Future<Output = ()>,
 ) -> Result<(), AgentError> {
-    if config.server_addresses().current().is_empty() {
+    let saved = Saved::load(&mut config)?;
+    if config.server_addresses().all().is_empty() {
         return Err(AgentError::NoServer);
     }
     let data_dir = create_dir(&config.data_dir)?;
     let _lock = lock_node(&config)?;
     create_dir(&layout::pods_dir(&data_dir))?;
-    let ledger_file = open_ledger(&data_dir)?;
+    let mut ledger_file = open_ledger(&data_dir)?;
+    if let Some(ledger) = saved.after_renaming(&config, ledger_file.saved())? {
+        ledger_file.save(Arc::new(ledger)).map_err(|source| AgentError::Ledger { source })?;
+    }
     // Deletes directories that a former agent had no time to delete. Failures are ignored: the next start tries again.
     let _ = files::remove_tree(&layout::removed_pods_dir(&data_dir));
     let ledger = Ledger::clone(ledger_file.saved());
@@ -101,12 +107,12 @@ pub async fn run(
     let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
     let core = AgentCore::recover(core_config, ledger, live);
     let session_config = SessionConfig {
-        cluster: config.cluster.clone(),
-        addresses: config.server_addresses(),
+        membership: Membership::new(&config, Some(saved)),
         token_file: config.token_file.clone(),
         tunnels,
         names_receiver: Some(names_receiver),
         renewal: Renewal::of(&config),
+        monitor: config.monitor.clone(),
     };
     let files = Arc::clone(&context.names);
     let serving_names = tokio::spawn(serve_names(listener, files, known, config.service_proxy));
@@ -162,8 +168,10 @@ pub(crate) async fn serve(
 ) -> Result<(), AgentError> {
     let (closings, closing_inbox) = mpsc::unbounded_channel();
     let (events, event_inbox) = mpsc::channel(SESSION_EVENTS_MAX);
+    let monitor = session_config.monitor.clone();
     let connecting = tokio::spawn(session::run(session_config, closing_inbox, events));
-    let node = Node { core, started: Instant::now(), ledger_file, pods, session: None, closings, is_over: false };
+    let node =
+        Node { core, started: Instant::now(), ledger_file, pods, session: None, closings, monitor, is_over: false };
     let result = node.serve(inbox, event_inbox, ends).await;
     connecting.abort();
     result
@@ -178,6 +186,7 @@ struct Node<R> {
     pods: R,
     session: Option<Session>,
     closings: mpsc::UnboundedSender<Closing>,
+    monitor: Monitor,
     /// Whether the core has returned [`Output::End`].
     is_over: bool,
 }
@@ -236,9 +245,12 @@ impl<R: Runtime> Node<R> {
             self.pods.forget(uid);
         }
         let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.monitor.before_step(&input);
         for output in self.core.step(now_ms, input) {
+            self.monitor.on_output(&output);
             self.execute(output).await?;
         }
+        self.monitor.after_step(self.ledger_file.as_ref().map_or(0, |file| file.saved().pods.len()));
         Ok(())
     }
 
@@ -365,6 +377,9 @@ async fn find_volume_drivers(context: &NodeContext) -> Result<Vec<Support>, Agen
 async fn reconcile_volumes(context: &NodeContext, assigned: Vec<AssignedVolume>) {
     let volumes = context.volumes.clone();
     let reconcile = move || {
+        if let Err(error) = volumes.note_storage() {
+            tracing::warn!(%error, "the agent cannot note which storage it has");
+        }
         let released = volumes.detach_forgotten();
         let expand = |v: &AssignedVolume| volumes.expand(v.driver.as_str(), v.handle.as_str(), v.capacity_bytes);
         for failed in assigned.iter().map(expand).chain([released]).filter_map(Result::err) {

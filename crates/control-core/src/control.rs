@@ -19,7 +19,7 @@ use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// A peer that has sent nothing for this long is shown as unreachable.
+/// A peer that has not answered for this long is shown as unreachable.
 const PEER_SILENCE_MS: u64 = 2_000;
 
 /// The control logic of one server.
@@ -49,6 +49,10 @@ pub struct Control {
     compacted: Option<u64>,
     transfers: members::Transfers,
     peer_message_at_ms: BTreeMap<u64, u64>,
+    /// When each peer last answered a message of this leader, until its connection breaks.
+    peer_answer_at_ms: BTreeMap<u64, u64>,
+    /// When this server last became the leader.
+    elected_at_ms: u64,
     /// The event level that each peer said with its latest message, until its connection ends.
     peer_levels: BTreeMap<u64, EventLevel>,
     at: Moment,
@@ -88,7 +92,7 @@ pub struct Status {
     pub revision: Revision,
     /// The last log entry that each server is known to hold; empty on a server that does not lead.
     pub matched: BTreeMap<u64, u64>,
-    /// The other servers that sent a message lately.
+    /// On the leader, the other servers that have answered it lately; elsewhere, those that have sent any message.
     pub reachable: Vec<u64>,
     /// The voting members of the group.
     pub voters: Vec<u64>,
@@ -144,6 +148,8 @@ impl Control {
             compacted: None,
             transfers: members::Transfers::default(),
             peer_message_at_ms: BTreeMap::new(),
+            peer_answer_at_ms: BTreeMap::new(),
+            elected_at_ms: 0,
             peer_levels: BTreeMap::new(),
             at: Moment::default(),
             raft_inputs: Vec::new(),
@@ -215,8 +221,12 @@ impl Control {
                 let input = |message| ReplicaInput::Message { from, message };
                 self.raft_inputs.extend(messages.into_iter().map(input));
             }
-            Input::PeerUnreachable { peer } => self.raft_inputs.push(ReplicaInput::Unreachable(peer)),
+            Input::PeerUnreachable { peer } => {
+                self.peer_answer_at_ms.remove(&peer);
+                self.raft_inputs.push(ReplicaInput::Unreachable(peer));
+            }
             Input::PeerDisconnected { peer } => {
+                self.peer_answer_at_ms.remove(&peer);
                 self.forget_event_level(peer);
                 self.raft_inputs.push(ReplicaInput::Disconnected(peer));
             }
@@ -263,7 +273,7 @@ impl Control {
         }
         for expired in leader.leases.take_expired(self.at.now_ms) {
             let Some(node) = self.state.nodes.get(&expired.node) else { continue };
-            let (incarnation, heard_at_ms) = (node.incarnation, expired.heard_at_ms);
+            let (incarnation, heard_at_ms) = (node.incarnation, leader.stamp_before(self.at, expired.silent_ms));
             let command = Command::NoteSilence { node: expired.node, incarnation, heard_at_ms };
             self.calls.push_back(Call::own(self.config.id, "leases", command));
         }
@@ -319,6 +329,7 @@ impl Control {
                 return;
             }
             let outputs = self.replica.step_all(std::mem::take(&mut self.raft_inputs));
+            self.note_answers();
             for output in outputs {
                 self.on_replica(output);
             }
@@ -370,7 +381,7 @@ impl Control {
     fn next_call(&mut self) -> Option<Call> {
         self.leader.as_ref().filter(|leader| leader.may_decide())?;
         loop {
-            let call = self.level_to_raise().or_else(|| self.calls.pop_front())?;
+            let call = self.level_to_raise().or_else(|| self.identity_to_give()).or_else(|| self.calls.pop_front())?;
             if let Some(call) = self.unless_data_is_old(call) {
                 return Some(call);
             }
@@ -446,6 +457,7 @@ impl Control {
             self.finish_transfers();
         }
         if is_leader {
+            self.elected_at_ms = self.at.now_ms;
             let leases = if is_on(Mutant::ImpatientLeader) {
                 Leases::new(0, 0, self.at)
             } else {
@@ -538,6 +550,11 @@ impl Control {
     fn on_term_begun(&mut self, term: u64) {
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.term == term) else { return };
         leader.begin(&self.state);
+        if self.state.revision == Revision(0) {
+            for command in self.config.first_commands.iter().rev() {
+                self.calls.push_front(Call::own(self.config.id, "server", command.clone()));
+            }
+        }
         if self.state.servers.is_empty() {
             let servers = self.config.founders.iter().copied().map(ServerId).collect();
             self.calls.push_front(Call::own(self.config.id, "server", Command::FoundServers { servers }));

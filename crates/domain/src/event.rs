@@ -70,6 +70,8 @@ impl Batch {
 pub enum Event {
     /// The cluster began.
     ClusterFormed { cluster: Name },
+    /// The cluster got its random identity, which tells it from other clusters of the same name.
+    ClusterIdentified { identity: Name },
     /// Every server knows the events of this level, so they may be written. `version` is the first one of the program that
     /// knows them, for the message of a server that does not.
     EventLevelRaised { level: EventLevel, version: Name },
@@ -154,6 +156,8 @@ pub enum Event {
     VolumeGrowthBegan { volume: VolumeName, from_bytes: u64 },
     /// A node says that its file system is as large as it should be.
     VolumeGrown { volume: VolumeName },
+    /// A volume that was made anew for another claim has the storage of the former one, which has seen this fence.
+    VolumeStorageKept { volume: VolumeName, fence: Fence },
 
     /// A class was made or changed.
     ClassApplied { class: ClassName, spec: ClassSpec, labels: Labels, annotations: Labels },
@@ -212,6 +216,8 @@ pub enum Event {
     ServerPromoted { server: ServerId },
     /// It is reached elsewhere.
     ServerAddressed { server: ServerId, address: Name },
+    /// A server was started with this name.
+    ServerNamed { server: ServerId, name: Name },
     /// It does not belong to the control plane any more.
     ServerRemoved { server: ServerId },
 
@@ -332,6 +338,7 @@ impl Event {
             | Self::AuthorityRemoved { .. }
             | Self::RollCallBegan { .. }
             | Self::RollCallEnded { .. }
+            | Self::ClusterIdentified { .. }
             | Self::TokensRequired => (Kind::Cluster, Key::default()),
             Self::TokenCreated { token, .. }
             | Self::TokenRevoked { token }
@@ -370,6 +377,7 @@ impl Event {
             | Self::VolumeUpdated { volume, .. }
             | Self::VolumeGrowthBegan { volume, .. }
             | Self::VolumeGrown { volume }
+            | Self::VolumeStorageKept { volume, .. }
             | Self::VolumeReleased { volume }
             | Self::VolumeDeletionRequested { volume }
             | Self::VolumeRemoved { volume }
@@ -402,6 +410,7 @@ impl Event {
             Self::ServerAdded { server, .. }
             | Self::ServerPromoted { server }
             | Self::ServerAddressed { server, .. }
+            | Self::ServerNamed { server, .. }
             | Self::ServerRemoved { server } => (Kind::Server, Key::cluster_wide(&server.name())),
         }
     }

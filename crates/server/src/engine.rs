@@ -3,7 +3,8 @@
 
 use crate::addresses::Addresses;
 use crate::core::{Core, CoreAnswer, CoreMessage, Latest};
-use crate::data_dir::{ServerStore, open_store};
+use crate::data_dir::{ServerStore, founders, open_store};
+use crate::monitor::Observer;
 use crate::pace::Pace;
 use crate::peers::{Channels, Outboxes};
 use crate::saved_history::{self, SavedHistory};
@@ -49,6 +50,7 @@ pub(crate) struct Engine {
     outboxes: Outboxes,
     tickets: Tickets,
     pace: Pace,
+    observer: Observer,
     /// Answers that are sent once the state with their changes is published.
     answers: Vec<(u64, CoreAnswer)>,
     /// The last published status.
@@ -75,8 +77,11 @@ impl Opened {
     /// Recovers everything from the disk. A server without data begins in `first_term`. Also returns the latest batches up to
     /// the state in the snapshot.
     pub(crate) fn open(config: &ServerConfig, first_term: u64) -> Result<(Self, Vec<Arc<AppliedBatch>>), ServerError> {
+        let founders = founders(config)?.into_keys().collect();
         let (store, recovered) = open_store(config)?;
-        let core_config = control_core::Config { first_term, ..config.for_core(draw_seed()?) };
+        let drawn_identity = format!("{:016x}{:016x}", draw_seed()?, draw_seed()?).into();
+        let core_config =
+            control_core::Config { founders, drawn_identity, first_term, ..config.for_core(draw_seed()?) };
         let control = Control::recover(core_config, recovered)?;
         let batches = saved_history::read(&store.history, control.state().revision);
         Ok((Self { control, store }, batches))
@@ -110,6 +115,7 @@ impl Opened {
             control: self.control,
             log,
             messages,
+            observer: Observer::new(config, core.clone()),
             core,
             snapshots,
             snapshots_thread,
@@ -207,19 +213,27 @@ impl Engine {
                     other => inputs.push(self.register(other)),
                 }
             }
-            let (began_at, count) = (Instant::now(), inputs.len());
-            let outputs = self.control.step(self.now_ms(), wall_ms(), inputs);
-            let decided_in = began_at.elapsed();
-            for output in outputs {
-                self.execute(output).await?;
-            }
-            self.publish_status();
-            self.send_answers();
-            self.yield_to_connections().await;
-            let took = began_at.elapsed();
-            self.pace.adjust(pods, took);
-            log_slow_step(took, decided_in, count);
+            self.step(inputs, pods).await?;
         }
+    }
+
+    /// Gives the core its inputs, which concern so many pods, and executes its outputs.
+    async fn step(&mut self, inputs: Vec<Input>, pods: usize) -> Result<(), ServerError> {
+        self.outboxes.follow_announcements();
+        let (began_at, count) = (Instant::now(), inputs.len());
+        self.observer.before_step(began_at, &inputs);
+        let outputs = self.control.step(self.now_ms(), wall_ms(), inputs);
+        let decided_in = began_at.elapsed();
+        for output in outputs {
+            self.execute(output).await?;
+        }
+        self.publish_status();
+        self.send_answers();
+        self.yield_to_connections().await;
+        let took = began_at.elapsed();
+        self.pace.adjust(pods, took);
+        log_slow_step(took, decided_in, count);
+        Ok(())
     }
 
     /// Registers the receiver of the answer, and converts a message to an input.
@@ -251,6 +265,7 @@ impl Engine {
     }
 
     async fn execute(&mut self, output: Output) -> Result<(), ServerError> {
+        self.observer.on_output(&output);
         match output {
             Output::Send { to, message } => {
                 self.outboxes.send(to, message);
@@ -291,6 +306,7 @@ impl Engine {
             Output::ServersChanged { servers } => {
                 tracing::info!(?servers, "servers");
                 self.core.publish_servers(servers.clone());
+                self.addresses.forget_removed(|id| control_core::check_sender(self.control.state(), None, id).is_err());
                 self.addresses.set_servers(servers);
                 self.outboxes.update_peers();
             }

@@ -7,7 +7,7 @@ use crate::{ServerConfig, ServerError};
 use control_core::{LogEnd, SnapshotBytes};
 use domain::State;
 use domain::id::ServerId;
-use server_store::OWNER_FILE;
+use server_store::{OWNER_FILE, Owner};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -66,10 +66,8 @@ impl StoppedServer {
     /// As for a server that starts with this directory.
     pub fn in_directory(data_dir: &Path) -> Result<(ServerId, Self), ServerError> {
         let text = load(data_dir, OWNER_FILE)?.unwrap_or_default();
-        let owner = text.strip_prefix("server ").and_then(|rest| rest.split_once(" of cluster "));
-        let owner = owner.and_then(|(id, cluster)| Some((id.parse().ok()?, cluster.trim_end_matches(", removed"))));
-        let (id, cluster) = owner.ok_or_else(|| ServerError::Record(format!("{OWNER_FILE}: {text:?}")))?;
-        Ok((ServerId(id), Self::open(data_dir, id, cluster)?))
+        let owner = Owner::from_text(&text).ok_or_else(|| ServerError::Record(format!("{OWNER_FILE}: {text:?}")))?;
+        Ok((ServerId(owner.server), Self::open(data_dir, owner.server, &owner.cluster)?))
     }
 
     /// The end of its log.

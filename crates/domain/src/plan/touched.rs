@@ -153,6 +153,7 @@ impl Touched {
             | Event::VolumeCreated { .. }
             | Event::VolumeReleased { .. }
             | Event::VolumeAttached { .. }
+            | Event::VolumeStorageKept { .. }
             | Event::ClassApplied { .. }
             | Event::ClassRemoved { .. }
             | Event::ServiceApplied { .. }
@@ -168,6 +169,8 @@ impl Touched {
             | Event::ServerAdded { .. }
             | Event::ServerPromoted { .. }
             | Event::ServerAddressed { .. }
+            | Event::ServerNamed { .. }
+            | Event::ClusterIdentified { .. }
             | Event::ServerRemoved { .. }
             | Event::AuthorityAdded { .. }
             | Event::AuthorityRemoved { .. }
