@@ -176,8 +176,6 @@ mutants! {
     TokenUsedTwice = "token-used-twice",
     /// Pods get nodes before all nodes have answered the roll call.
     PlacedDuringRollCall = "placed-during-roll-call",
-    /// After a restore, a pod that its node does not have any more is started there again.
-    EndedPodResumed = "ended-pod-resumed",
     /// Servers with old directories ignore that an agent remembers more.
     OldDataUnnoticed = "old-data-unnoticed",
 

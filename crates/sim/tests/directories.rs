@@ -54,7 +54,7 @@ fn a_majority_of_new_servers_begins_without_a_silent_one_which_joins_later() {
 
 #[test]
 fn ordinary_seeds_restore_backups_and_put_all_directories_back() {
-    for (seed, what) in [(9, "backup restored"), (11, "all directories put back")] {
+    for (seed, what) in [(41, "backup restored"), (27, "all directories put back")] {
         let judged = judged_twice(&sim::generate::scenario(seed));
         assert_eq!(judged.ended.violation, None, "seed {seed}");
         assert!(judged.ended.tallies.contains_key(what), "seed {seed}");

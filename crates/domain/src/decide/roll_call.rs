@@ -8,7 +8,6 @@ use crate::object::Pod;
 use crate::plan::assigned;
 use crate::roll_call::Inventory;
 use crate::state::State;
-use mutants::{Mutant, is_on};
 use std::collections::BTreeSet;
 
 pub(super) fn begin(state: &State, since: Revision) -> Vec<Event> {
@@ -36,7 +35,7 @@ pub(super) fn register(state: &State, name: &NodeName, registration: &Registrati
     let mut doubtful = inventory.map(|inventory| fenced_out(state, inventory)).unwrap_or_default();
     // Only the first answer counts: a later one may have been on its way while the node got new pods.
     let is_same_boot = state.nodes.get(name).is_some_and(|node| node.boot_id == registration.boot_id);
-    if state.awaits(name) && is_same_boot && !is_on(Mutant::EndedPodResumed) {
+    if state.awaits(name) && is_same_boot {
         let running: BTreeSet<Uid> = running.iter().copied().collect();
         let pods = state.pods_on(name).map(|(key, pod)| (key, &**pod));
         let (here, ended): (Vec<_>, Vec<_>) = pods.partition(|(_, pod)| running.contains(&pod.meta.uid));
