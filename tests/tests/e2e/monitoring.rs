@@ -117,7 +117,7 @@ fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     let wait_for_line = |line: &str| cluster.wait(line, || logs().contains(line));
     cluster.ok(&["fault", "partition", "n1"]);
     ["is the new leader", "NodeUnreachable", "pod zebra-0 is held"].into_iter().for_each(wait_for_line);
-    assert_eq!(cluster.run(&["status", "--check", "-o", "json"]).code, Some(5));
+    cluster.wait("the check finds the hold", || cluster.run(&["status", "--check", "-o", "json"]).code == Some(5));
     assert!(0.0 < total("holdfast_missed_heartbeats_total"));
 
     cluster.ok(&["fault", "kill", "s2"]);
