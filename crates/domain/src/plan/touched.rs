@@ -147,6 +147,7 @@ impl Touched {
             | Event::VolumeCreated { .. }
             | Event::VolumeReleased { .. }
             | Event::VolumeAttached { .. }
+            | Event::VolumeStorageKept { .. }
             | Event::ClassApplied { .. }
             | Event::ClassRemoved { .. }
             | Event::ServiceApplied { .. }
@@ -161,6 +162,8 @@ impl Touched {
             | Event::ServerAdded { .. }
             | Event::ServerPromoted { .. }
             | Event::ServerAddressed { .. }
+            | Event::ServerNamed { .. }
+            | Event::ClusterIdentified { .. }
             | Event::ServerRemoved { .. }
             | Event::AuthorityAdded { .. }
             | Event::AuthorityRemoved { .. }

@@ -112,6 +112,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::PodUnplaced { .. }
         | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
+            | Event::VolumeStorageKept { .. }
         // The claim of such a volume does not exist any more, so nothing waits for the volume.
         | Event::VolumeReleased { .. }
         | Event::VolumeDeletionRequested { .. }
@@ -131,6 +132,8 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::ServerAdded { .. }
         | Event::ServerPromoted { .. }
         | Event::ServerAddressed { .. }
+            | Event::ServerNamed { .. }
+            | Event::ClusterIdentified { .. }
         | Event::ServerRemoved { .. }
         | Event::AuthorityAdded { .. }
         | Event::AuthorityRemoved { .. }
