@@ -60,6 +60,8 @@ pub enum Stream {
     Rollouts,
     /// Which servers get wrong options.
     Options,
+    /// When backups are saved and restored.
+    Backups,
 }
 
 /// One stream.
