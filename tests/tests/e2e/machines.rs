@@ -270,7 +270,9 @@ fn the_released_program_is_upgraded_under_load() {
         site.ok(DESK, "holdfast member transfer-leader s1");
         site.follow("The end of an upgrade", &[]);
         wait_whole(site, 3);
-        leaders + 1 + servers("released", &["cp2", "cp1"])
+        // Each server has had the new program then, but never all at once.
+        let leaders = leaders + 1 + servers("released", &["cp2"]) + servers("present", &["cp3"]);
+        leaders + servers("released", &["cp3", "cp1"])
     });
     writes.during(site, "an upgrade", || {
         let leaders = servers("present", &SERVERS);

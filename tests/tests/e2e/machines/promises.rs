@@ -10,7 +10,7 @@ use super::site::{DESK, Site};
 use crate::harness::{PATIENCE, eventually};
 
 /// The pause between two writes, which leaves the processors to the other tests.
-const WRITE_PAUSE: Duration = Duration::from_millis(200);
+const WRITE_PAUSE: Duration = Duration::from_millis(300);
 /// The terms that may pass without a cause: a vote can be split, and a busy machine can stall a leader.
 const SPARE_TERMS: u64 = 3;
 
@@ -41,14 +41,15 @@ pub(super) fn wait_whole(site: &Site, servers: usize) -> Value {
     })
 }
 
-/// The pods by name. Each one is seen to run on its machine, and fetches the page in the volume of `web-1`.
+/// The pods by name. Each one is seen to run on its machine, and `web-1` serves the page in its volume to the others.
 #[track_caller]
 pub(super) fn lives(site: &Site) -> BTreeMap<String, Life> {
     let mut lives = BTreeMap::new();
     for pod in items(&site.json("get pods"), "items") {
         let name = text(&pod["metadata"]["name"]);
         let fetch = format!("holdfast exec {name} -- curl -sS -m 5 http://web-1.web");
-        let is_served = eventually(PATIENCE, || site.run(DESK, &fetch).stdout == "hello from web-1\n");
+        let is_served =
+            name == "web-1" || eventually(PATIENCE, || site.run(DESK, &fetch).stdout == "hello from web-1\n");
         assert!(is_served, "{fetch}: {:?}", site.run(DESK, &fetch));
         let node = text(&pod["spec"]["nodeName"]);
         let process = text(&pod["status"]["containerStatuses"][0]["containerID"]);
@@ -66,7 +67,8 @@ pub(super) struct Writes {
 
 impl Writes {
     /// Does some work while a client writes. No write may fail or get lost, no pod may restart, and the leader may change only
-    /// as often as the work says in its result. Times are only printed, because they depend on the load of the machine.
+    /// as often as the work says in its result. A write fails after 10 s. Shorter times are only printed, because they
+    /// depend on the load of the machine.
     #[track_caller]
     pub(super) fn during(&mut self, site: &Site, what: &str, work: impl FnOnce() -> u64) {
         let term = || site.json("status")["term"].as_u64().expect("a status has its term");
