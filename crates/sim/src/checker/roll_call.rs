@@ -67,7 +67,7 @@ impl Checker for RollCall {
         self.judged_count
     }
 
-    fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
+    fn on_committed(&mut self, scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         for step in committed.steps() {
             match step.event {
                 Event::PodBound { pod, node, .. } => {
@@ -75,6 +75,10 @@ impl Checker for RollCall {
                 }
                 Event::NodeRegistered { node, .. } if !step.before.nodes.contains_key(node) => {
                     self.joins.insert(node.clone(), step.after.past.joins);
+                }
+                // The log of a real cluster shows neither machines nor losses.
+                Event::RollCallBegan { .. } if self.loss_count == 0 && !scene.machines.is_empty() => {
+                    return Err("a roll call began, and no change was lost".to_owned());
                 }
                 Event::NodeAnswered { joins, .. } => self.joins_remembered = self.joins_remembered.max(*joins),
                 Event::NodeRemoved { node } => self.excuse(|other| other == node),
