@@ -259,6 +259,10 @@ impl Link {
                 is_in_clear = false;
                 continue;
             };
+            // The peer was removed or has another address, or this server is stopping.
+            if waiting.is_closed() {
+                return;
+            }
             // A server of an open cluster that was down, or that is new, has no certificate yet.
             let is_distrusted = DialError::behind(&ended).is_some_and(DialError::is_lasting);
             is_in_clear = !is_in_clear && is_distrusted && self.channels.tokens.is_open();
@@ -297,7 +301,7 @@ impl Link {
             outcome = &mut call => {
                 return Err(outcome.err().unwrap_or_else(|| Status::ok("the peer ended the stream")));
             }
-            () = self.send_batches(waiting, batches.clone()) => return Err(Status::ok("this server is stopping")),
+            () = self.send_batches(waiting, batches.clone()) => return Err(Status::ok("the stream is not needed any more")),
             () = self.wait_for_renewal(is_in_clear) => {}
         }
         // Only here does a stream end while its call goes on. So the peer knows that this process still runs.

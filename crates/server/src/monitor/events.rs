@@ -148,12 +148,16 @@ fn is_warning(event: &Event) -> Option<bool> {
     match event {
         Event::NodeUnreachable { .. } | Event::PodHeld { .. } | Event::ClaimLost { .. } => Some(true),
         Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => Some(true),
+        Event::RollCallBegan { .. } => Some(true),
+        Event::RollCallEnded { is_asserted } => Some(*is_asserted),
         Event::NodeRegistered { .. }
         | Event::NodeReturned { .. }
         | Event::NodeRemoved { .. }
         | Event::NodeShutdownBegan { .. }
         | Event::PodResumed { .. }
         | Event::ClusterFormed { .. }
+        | Event::ClusterIdentified { .. }
+        | Event::NodeAnswered { .. }
         | Event::EventLevelRaised { .. }
         | Event::TokensRequired => Some(false),
         _ => event.is_of_servers().then_some(false),
