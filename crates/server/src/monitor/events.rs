@@ -156,6 +156,8 @@ fn is_warning(event: &Event) -> Option<bool> {
         | Event::NodeShutdownBegan { .. }
         | Event::PodResumed { .. }
         | Event::ClusterFormed { .. }
+        | Event::ClusterIdentified { .. }
+        | Event::NodeAnswered { .. }
         | Event::EventLevelRaised { .. }
         | Event::TokensRequired => Some(false),
         _ => event.is_of_servers().then_some(false),
