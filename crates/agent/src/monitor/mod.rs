@@ -240,7 +240,10 @@ mod tests {
         observed
             .before_step(&Input::FromServer(ToAgent::Registered { incarnation: domain::id::Incarnation(1) }), at(100));
         assert!(observed.is_connected(at(102)) && !observed.is_connected(at(103)));
-        observed.before_step(&Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms: 0 }), at(103));
+        observed.before_step(
+            &Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen: Default::default() }),
+            at(103),
+        );
         assert!(observed.is_connected(at(103)));
         assert_eq!(observed.counts.missed_heartbeats, 2);
         observed.before_step(&Input::SessionClosed, at(103));
