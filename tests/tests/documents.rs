@@ -317,6 +317,8 @@ fn clients_are_told_every_reason_and_every_type_of_event() {
     for path in sources.chain(["crates/api/src/reason.rs".to_owned()]) {
         let text = read(&root().join(&path));
         let lines = text.lines().take_while(|line| *line != "#[cfg(test)]");
+        // A success has no reason.
+        let lines = lines.filter(|line| !line.contains("Code::Ok"));
         for line in lines.filter(|line| line.contains("Code::") || line.contains(": &str = ")) {
             let quoted = line.split('"').skip(1).step_by(2);
             expected.extend(quoted.filter(|word| is_capital_word(word)).map(str::to_owned));
