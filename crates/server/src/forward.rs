@@ -1,7 +1,7 @@
 //! Sends changes to the leader, and waits for reads until the state is current; repeats both until the deadline of the
 //! caller. A change keeps its request id over all attempts, so that it is executed once.
 
-use crate::core::{Core, CoreAnswer};
+use crate::core::{Core, CoreAnswer, Topology};
 use crate::peers::Channels;
 use crate::status;
 use api::internal::ProposeRequest;
@@ -11,6 +11,7 @@ use domain::id::{RequestId, Revision};
 use domain::{Request, State};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -159,9 +160,10 @@ impl Forward {
         let attempt_until = until.min(Instant::now() + Duration::from_millis(ATTEMPT_MS));
         let mut client = PeerClient::new(channel);
         let call = client.propose(self.channels.call(ProposeRequest { command }));
+        let call = unless_replaced(leader, self.core.topology(), call);
         let outcome = match tokio::time::timeout_at(attempt_until, call).await {
-            Ok(outcome) => outcome.map(tonic::Response::into_inner),
-            Err(_) => Err(outcome_unknown(leader)),
+            Ok(Some(outcome)) => outcome.map(tonic::Response::into_inner),
+            Ok(None) | Err(_) => Err(outcome_unknown(leader)),
         };
         match outcome {
             Ok(reply) => match decode_reply(&reply.reply) {
@@ -208,6 +210,20 @@ impl Forward {
                 Err(status::status(Code::DeadlineExceeded, "Behind", text, &[("revision", revision.to_string())]))
             }
         }
+    }
+}
+
+/// Waits for a call to the leader, until another server is known to lead. The connection to a machine that has lost its power
+/// breaks only seconds after the election.
+async fn unless_replaced<T>(
+    leader: u64,
+    mut topology: watch::Receiver<Topology>,
+    call: impl Future<Output = T>,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        outcome = call => Some(outcome),
+        _ = topology.wait_for(|seen| seen.leader.is_some_and(|now| now != leader)) => None,
     }
 }
 
@@ -344,6 +360,17 @@ mod tests {
         assert_eq!(parse_timeout("999999999S"), None);
         assert_eq!(parse_timeout(""), None);
         assert_eq!(parse_timeout("5"), None);
+    }
+
+    #[test]
+    fn a_call_to_a_silent_leader_ends_when_another_one_is_elected() {
+        use std::task::{Context, Poll, Waker};
+        let (sender, topology) = watch::channel(Topology::default());
+        let mut call = std::pin::pin!(unless_replaced(1, topology, std::future::pending::<()>()));
+        for (leader, expected) in [(Some(1), Poll::Pending), (None, Poll::Pending), (Some(2), Poll::Ready(None))] {
+            sender.send_modify(|topology| topology.leader = leader);
+            assert_eq!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())), expected);
+        }
     }
 
     #[test]
