@@ -178,6 +178,7 @@ const STREAMS: &[&str] = &[
     "Names",
     "PortForward",
     "Raft",
+    "Save",
     "Servers",
     "Snapshot",
     "Tunnel",
