@@ -20,7 +20,7 @@ fn every_service_is_published() {
     assert_eq!(
         services,
         [
-            "holdfast.internal.v1.Agents: Connect Tunnel Names RenewToken",
+            "holdfast.internal.v1.Agents: Connect Tunnel Names RenewToken Servers",
             "holdfast.internal.v1.Joining: JoinServer JoinNode",
             "holdfast.internal.v1.Peer: Raft Snapshot Propose Tunnel Founding",
             "holdfast.v1.Backups: Save EndRollCall",

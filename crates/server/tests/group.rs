@@ -576,7 +576,12 @@ async fn a_watcher_hears_everything_once_and_in_order() {
         types.extend(reply.events.into_iter().map(|event| event.r#type));
     }
     assert_eq!(types[0], "ClusterFormed");
-    assert!(types[1..].iter().all(|name| ["EventLevelRaised", "AuthorityAdded"].contains(&name.as_str())), "{types:?}");
+    assert!(
+        types[1..]
+            .iter()
+            .all(|name| ["EventLevelRaised", "ClusterIdentified", "AuthorityAdded"].contains(&name.as_str())),
+        "{types:?}"
+    );
     assert!(stream.message().await.unwrap().is_none());
 }
 

@@ -362,6 +362,12 @@ impl Cluster {
         self.wait(&format!("{uid} has written to {claim}"), || self.written(claim).iter().any(|line| line == uid));
     }
 
+    /// The number of entries in the storage root, without its mark.
+    pub(crate) fn stored_count(&self) -> usize {
+        let entries = std::fs::read_dir(self.path("storage")).into_iter().flatten().flatten();
+        entries.filter(|entry| entry.file_name() != ".storage-id").count()
+    }
+
     pub(crate) fn is_ready(&self, pod: &str) -> bool {
         self.get("pod", pod).is_some_and(|object| shows_ready(&object))
     }

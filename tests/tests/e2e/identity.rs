@@ -294,15 +294,22 @@ async fn agents_and_servers_speak_for_themselves_alone() {
     let accepted = register("n7").await;
     assert!(matches!(accepted, ToAgent::Registered { .. }), "{accepted:?}");
 
-    let send = async |from, message: Vec<u8>| {
+    let saved = || std::fs::read_to_string(server.dir.path().join("s1/identity"));
+    assert!(eventually(PATIENCE, || saved().is_ok()), "the cluster gets an identity");
+    let own = saved().expect("it was there");
+    let send = async |from, identity: &str, message: Vec<u8>| {
         let batch = RaftBatch { messages: vec![message.into()], from, event_level: 0 };
         let call = with_token(&server, Role::Server, "s2", tokio_stream::once(batch));
+        let call = api::cluster::Detail::Identity.add(identity.trim(), call);
         PeerClient::new(channel.clone()).raft(call).await.err().and_then(|status| reason(&status))
     };
-    assert_eq!(send(3, Vec::new()).await.as_deref(), Some(api::reason::OTHER_NAME));
+    for foreign in ["", "another"] {
+        assert_eq!(send(2, foreign, Vec::new()).await.as_deref(), Some("OtherCluster"), "{foreign:?}");
+    }
+    assert_eq!(send(3, &own, Vec::new()).await.as_deref(), Some(api::reason::OTHER_NAME));
     // The decoder of these messages would call itself for each group within a group.
     let nested_groups = [0x8b, 0x01].repeat(1 << 20);
-    assert_eq!(send(2, nested_groups).await, None);
+    assert_eq!(send(2, &own, nested_groups).await, None);
     assert!(matches!(register("n7").await, ToAgent::Registered { .. }), "the server is still there");
 }
 

@@ -101,8 +101,7 @@ fn nothing_is_left_of_a_cluster_that_was_killed_nor_of_the_one_after_it() {
     cluster.wait("the pods are gone", || cluster.list("pods").is_empty());
     cluster.ok(&["delete", "pvc", "data-web-0", "data-web-1"]);
     cluster.wait("the volumes are gone", || cluster.list("pv").is_empty());
-    let images = fs::read_dir(cluster.path("storage")).into_iter().flatten().count();
-    assert_eq!(images, 0, "the storage is empty");
+    assert_eq!(cluster.stored_count(), 0, "the storage is empty");
     cluster.ok(&["down", "--purge"]);
     assert_nothing_left(&data_dir);
     cluster.up_again();

@@ -150,8 +150,7 @@ fn ends(cluster: &Cluster) {
     let delete: Vec<&str> = ["delete", "pvc"].into_iter().chain(claims.iter().map(String::as_str)).collect();
     cluster.ok(&delete);
     cluster.wait("the volumes are gone", || cluster.list("pvc").is_empty() && cluster.list("pv").is_empty());
-    let left = std::fs::read_dir(cluster.path("storage")).into_iter().flatten().count();
-    assert_eq!(left, 0, "nothing is left where the volumes were");
+    assert_eq!(cluster.stored_count(), 0, "nothing is left where the volumes were");
 }
 
 #[test]

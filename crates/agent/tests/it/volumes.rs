@@ -262,8 +262,8 @@ fn an_agent_that_dies_while_it_deletes_a_volume_leaves_the_rest_to_the_next_one(
             let driver = place.driver.name();
             place.dying("n1", 0, does_last_step).delete(driver, "pv-1").unwrap_err();
             place.node("n1").delete(driver, "pv-1").unwrap();
-            let left = fs::read_dir(place.dir.path().join("storage")).unwrap().count();
-            assert_eq!(left, 0, "nothing is left of the storage");
+            let left = fs::read_dir(place.dir.path().join("storage")).unwrap().map(|entry| entry.unwrap().file_name());
+            assert_eq!(left.collect::<Vec<_>>(), [".storage-id"], "only the mark of the storage is left");
             place.assert_detached("n1");
         }
     }
