@@ -226,8 +226,10 @@ pub(crate) fn class_or_default(state: &State, class: Option<&ClassName>) -> Opti
     class.cloned().or_else(|| class_of(state, None).map(|(name, _)| name.clone()))
 }
 
-/// The name of a volume that is provisioned for a claim.
-pub(crate) fn volume_name(cluster: &Name, claim: crate::id::Uid) -> VolumeName {
+/// The name of a volume that is provisioned for a claim. Clusters with similar names may use the same storage, so it
+/// has a part of the identity, once there is one.
+pub(crate) fn volume_name(state: &State, claim: crate::id::Uid) -> VolumeName {
+    let cluster: &Name = if state.identity.as_str().is_empty() { &state.cluster } else { &state.identity };
     let short: String = cluster.as_str().chars().take(8).collect();
     format!("pvc-{short}-{claim}").into()
 }

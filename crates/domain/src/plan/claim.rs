@@ -69,7 +69,7 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
     if !driver::provisions(provisioner.as_str(), claim.spec.access) || !has_driver(state, provisioner) {
         return Vec::new();
     }
-    let volume = volume_name(&state.cluster, claim.meta.uid);
+    let volume = volume_name(state, claim.meta.uid);
     let spec = VolumeSpec {
         capacity_bytes: claim.spec.request_bytes,
         access: claim.spec.access,

@@ -610,3 +610,14 @@ fn only_volume(story: &Story) -> (VolumeName, Arc<Volume>) {
     let (name, volume) = story.draft.state().volumes.iter().next().expect("there is one");
     (name.clone(), Arc::clone(volume))
 }
+
+#[test]
+fn clusters_of_one_name_give_their_volumes_different_storage() {
+    let [one, other] = ["1a", "2b"].map(|identity| {
+        let mut story = Story::with_nodes(1);
+        story.ask(Command::IdentifyCluster { identity: identity.into() });
+        story.apply("web", set(1));
+        only_volume(&story).1.spec.handle.clone()
+    });
+    assert_ne!(one, other);
+}
