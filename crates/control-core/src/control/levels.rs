@@ -43,8 +43,9 @@ impl Control {
     /// knows, so it keeps the level as it is: it may come back with an old program.
     pub(super) fn level_to_raise(&self) -> Option<Call> {
         let draft = self.leader.as_ref()?.draft().filter(|draft| draft.event_level < self.config.event_level)?;
-        // Learners count, too: they apply the same events.
-        let others = draft.servers.keys().map(|server| server.0).filter(|server| *server != self.config.id);
+        // Learners count, too: they apply the same events. So does a server until its removal is committed.
+        let servers = draft.servers.keys().chain(self.state.servers.keys());
+        let others = servers.map(|server| server.0).filter(|server| *server != self.config.id);
         let silent = if is_on(Mutant::SilentServerIgnored) { self.config.event_level } else { EventLevel::default() };
         let said = |server| self.peer_levels.get(&server).copied().filter(|_| self.has_sent_lately(server));
         let level = others.map(|server| said(server).unwrap_or(silent)).fold(self.config.event_level, EventLevel::min);
