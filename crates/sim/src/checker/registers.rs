@@ -28,6 +28,8 @@ pub struct Registers {
     registers: BTreeMap<Key, Register>,
     /// Which operation of which register each open question is.
     open: BTreeMap<(u64, u64), Vec<(Key, u64)>>,
+    /// Requests that clients have sent.
+    sent: BTreeSet<RequestId>,
     /// Requests that the log has.
     logged: BTreeSet<RequestId>,
     /// The effects of requests that were refused, or that changed nothing. An earlier attempt may still arrive.
@@ -140,6 +142,9 @@ impl Checker for Registers {
         self.clock += 1;
         let Some(id) = &committed.batch.request else { return Ok(()) };
         self.logged.insert(id.clone());
+        if !self.sent.contains(id) {
+            self.on_inherited(committed);
+        }
         let clock = self.clock;
         if let Some((key, action)) = self.refused.remove(id)
             && let Some(register) = self.registers.get_mut(&key)
@@ -156,9 +161,25 @@ impl Checker for Registers {
 }
 
 impl Registers {
+    /// Old directories that were put back may have entries that are committed only now. Their requests are older than this
+    /// checker.
+    fn on_inherited(&mut self, committed: &Committed<'_>) {
+        let clock = self.clock;
+        for (key, register) in &mut self.registers {
+            let [before, after] =
+                [committed.before, committed.after].map(|state| state.sets.get(key).map(|set| set.spec.replicas));
+            if before != after {
+                let action = after.map_or(Action::Clear, |new| Action::Write { new, creates: true });
+                let late = Operation { asked: clock, answered: Some(clock), is_unknown: false, id: None, action };
+                register.operations.insert(clock, late);
+            }
+        }
+    }
+
     fn on_asked(&mut self, scene: &Scene, at: (u64, u64), question: &Question) {
         let asked: Vec<(Key, Option<RequestId>, Action)> = match question {
             Question::Change(request) => {
+                self.sent.extend(request.id.clone());
                 Action::asked(request).map(|(key, action)| (key, request.id.clone(), action)).into_iter().collect()
             }
             Question::Read { stale: true } => Vec::new(),

@@ -27,6 +27,9 @@ pub(super) struct Backups {
     directories: Option<Copies>,
     /// The newest revision in the directories that were put back, until a server has registered an agent.
     unnoticed: Option<Revision>,
+    /// The wall clock of the last restore, less the true time. No later restore has a clock behind that one: if all agents
+    /// have lost their memory, too, nothing would show that the storage has higher fences.
+    clock_offset_ms: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -84,6 +87,8 @@ impl World<'_> {
     pub(super) fn restore_backup(&mut self) {
         let Some(saved) = self.backups.state.as_deref() else { return };
         let now_ms = self.servers.values().map(|server| server.clock.wall(self.now_ms)).max().unwrap_or_default();
+        let now_ms = now_ms.max(self.backups.clock_offset_ms + self.now_ms);
+        self.backups.clock_offset_ms = now_ms - self.now_ms;
         let (server, state) = saved.clone().restored(None, now_ms).expect("a roll call can always begin");
         let (disks, options) = (Disks::default(), Options { segment_bytes_max: self.setup.segment_bytes });
         let (mut store, _) = ServerStore::open(&disks, owner(server.0), options).expect("a new disk works");
