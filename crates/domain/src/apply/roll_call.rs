@@ -11,7 +11,9 @@ impl State {
         match event {
             Event::RollCallBegan { .. } => self.begin_roll_call(),
             Event::NodeAnswered { node, joins } => {
-                let is_new = !self.nodes.contains_key(node);
+                // A node that was removed here may have been a member all through the lost changes. Its answer must not count
+                // for a node that joined in them.
+                let is_new = !self.node_incarnations.contains_key(node);
                 self.stop_awaiting(node);
                 let Some(call) = self.roll_call_mut().filter(|call| call.is_open) else { return };
                 call.joins_seen = call.joins_seen.max(*joins);
