@@ -452,7 +452,10 @@ impl Peer for PeerService {
                         self.check_known(from, has_identity)?;
                     }
                     peer.get_or_insert_with(|| (from, arrival.of_server(ServerId(from))));
-                    let event_level = EventLevel(event_level);
+                    // A sender with an identity that this server lacks may have the data of a former group. If its level
+                    // counted, this group would draw its own identity, and the sender would never notice that its log differs.
+                    let may_be_foreign = has_identity && self.addresses.identity().borrow().is_empty();
+                    let event_level = if may_be_foreign { EventLevel::default() } else { EventLevel(event_level) };
                     self.send_input(Input::PeerMessages { from, event_level, messages }).await?;
                 }
                 // The peer opens another one at once, with other tokens.
