@@ -166,11 +166,10 @@ impl World<'_> {
         }
     }
 
-    /// Resumes a paused process, which then gets all events of the pause.
+    /// Resumes a paused process. It gets the events of the pause first: a message that arrives in this very millisecond must
+    /// not overtake older ones of its connection.
     pub(super) fn thaw(&mut self, target: Process) {
-        for event in self.frozen.remove(&target).unwrap_or_default() {
-            self.after(0, event);
-        }
+        self.queue.put_first(self.now_ms, self.frozen.remove(&target).unwrap_or_default());
     }
 
     fn disks_of(&self, target: Process) -> Vec<MemDisk> {

@@ -7,13 +7,13 @@ use std::collections::BinaryHeap;
 #[derive(Debug)]
 pub(crate) struct Queue<E> {
     heap: BinaryHeap<Entry<E>>,
-    next_sequence: u64,
+    next_sequence: i64,
 }
 
 #[derive(Debug)]
 struct Entry<E> {
     at_ms: u64,
-    sequence: u64,
+    sequence: i64,
     event: E,
 }
 
@@ -27,6 +27,14 @@ impl<E> Queue<E> {
         self.next_sequence += 1;
     }
 
+    /// Adds events in their order, ahead of all others with this time.
+    pub(crate) fn put_first(&mut self, at_ms: u64, events: Vec<E>) {
+        for event in events.into_iter().rev() {
+            self.next_sequence += 1;
+            self.heap.push(Entry { at_ms, sequence: -self.next_sequence, event });
+        }
+    }
+
     pub(crate) fn retain(&mut self, stays: impl Fn(&E) -> bool) {
         self.heap.retain(|entry| stays(&entry.event));
     }
@@ -37,7 +45,7 @@ impl<E> Queue<E> {
 }
 
 impl<E> Entry<E> {
-    const fn key(&self) -> (u64, u64) {
+    const fn key(&self) -> (u64, i64) {
         (self.at_ms, self.sequence)
     }
 }
@@ -73,7 +81,8 @@ mod tests {
         for (at_ms, event) in [(5, "c"), (3, "a"), (5, "d"), (4, "b")] {
             queue.put(at_ms, event);
         }
+        queue.put_first(5, vec!["x", "y"]);
         let order: Vec<_> = std::iter::from_fn(|| queue.take()).map(|(_, event)| event).collect();
-        assert_eq!(order, ["a", "b", "c", "d"]);
+        assert_eq!(order, ["a", "b", "x", "y", "c", "d"]);
     }
 }
