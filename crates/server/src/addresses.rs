@@ -6,7 +6,7 @@ use domain::SERVERS_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tonic::{Request, Status};
 
 /// How many announced addresses are kept. Beyond that, those of the oldest servers are dropped.
@@ -27,6 +27,7 @@ struct Shared {
     own_address: String,
     founders: Vec<u64>,
     known: Mutex<Known>,
+    announced: Notify,
 }
 
 /// The sources of addresses, in the order of their precedence.
@@ -75,6 +76,7 @@ impl Addresses {
             own_address: config.own_address(),
             founders,
             known: Mutex::new(known),
+            announced: Notify::new(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -144,7 +146,21 @@ impl Addresses {
         }
         known.read_routes();
         known.has_news = true;
+        self.shared.announced.notify_one();
         Announcement { _alive: alive }
+    }
+
+    /// Waits for the next announcement, unless there was one since the last call.
+    pub(crate) async fn next_announcement(&self) {
+        self.shared.announced.notified().await;
+    }
+
+    /// A member whose open stream has announced another address than the state has, and that address.
+    pub(crate) fn moved(&self) -> Option<(u64, String)> {
+        let known = self.lock();
+        let mut open = known.announced.iter().filter(|(_, (_, stream))| 0 < stream.strong_count());
+        let moved = open.find(|(id, (address, _))| known.servers.get(id).is_some_and(|recorded| recorded != address));
+        moved.map(|(id, (address, _))| (*id, address.clone()))
     }
 
     /// Forgets the announced addresses of servers that were removed.
@@ -225,7 +241,9 @@ mod tests {
         let in_state = |address: &str| addresses.set_servers([(2, address.to_owned())].into());
         let stream = addresses.announce(2, "announced:1".to_owned());
         in_state("old:1");
+        assert_eq!(addresses.moved(), Some((2, "announced:1".to_owned())));
         drop(stream);
+        assert_eq!(addresses.moved(), None);
         in_state("old:1");
         assert_eq!(addresses.of(2).unwrap(), "announced:1");
         in_state("new:1");

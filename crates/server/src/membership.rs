@@ -38,7 +38,7 @@ pub(crate) async fn keep(config: &ServerConfig, addresses: Addresses, forward: F
         warn_of_unused_peers(config, forward.core()).await;
         record_name(config, &forward).await;
     };
-    tokio::join!(record_address(config, &forward), once);
+    tokio::join!(record_address(config, &forward), record_moved_peers(config, &addresses, &forward), once);
 }
 
 /// The servers of the cluster for an agent: at once, and after each change.
@@ -95,6 +95,28 @@ async fn record_address(config: &ServerConfig, forward: &Forward) {
     }
 }
 
+/// Records the addresses of peers that cannot do it themselves. If a peer and the leader have both moved, each knows only the
+/// former address of the other.
+async fn record_moved_peers(config: &ServerConfig, addresses: &Addresses, forward: &Forward) {
+    let mut topology = forward.core().topology();
+    loop {
+        let has_leader = topology.borrow_and_update().leader.is_some();
+        if let Some(moved) = addresses.moved().filter(|_| has_leader) {
+            // Most peers record it themselves meanwhile.
+            tokio::time::sleep(PAUSE).await;
+            if addresses.moved().as_ref() == Some(&moved) {
+                let command = Command::AddressServer { server: ServerId(moved.0), address: moved.1.as_str().into() };
+                record(ServerId(config.id), command, forward).await;
+            }
+            continue;
+        }
+        tokio::select! {
+            () = addresses.next_announcement() => {}
+            changed = topology.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
 /// Records the name of this server. Without one, it keeps its former name.
 async fn record_name(config: &ServerConfig, forward: &Forward) {
     let (server, Some(name)) = (ServerId(config.id), &config.name) else { return };
@@ -111,10 +133,7 @@ async fn record(server: ServerId, command: Command, forward: &Forward) -> bool {
     let actor = Role::Server.key(&server.name());
     let request = Box::new(domain::Request { caller: actor.clone(), actor, id: None, expected: None, command });
     let Err(status) = forward.change(request, Instant::now() + PATIENCE).await else { return true };
-    tracing::warn!(
-        reason = status.message(),
-        "the cluster has not recorded the address or the name of this server yet"
-    );
+    tracing::warn!(reason = status.message(), "the cluster has not recorded the address or the name of a server yet");
     tokio::time::sleep(PAUSE).await;
     false
 }

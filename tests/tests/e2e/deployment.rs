@@ -70,6 +70,8 @@ fn servers_that_start_again_without_their_options_and_at_other_addresses_stay_on
     let join = format!("--join={}", servers[0].port.address);
     servers[0].start(&ALONE, None);
     servers[1].start(&[], None);
+    // The leader and s3 know only each other's former address. Both reach s1.
+    until(&servers[0], "member transfer-leader birch", "s2 leads");
     servers[2].start(&[&join], None);
     wait_for_voters(&servers.each_ref());
     until(&servers[1], "member transfer-leader cedar", "s3 leads");
