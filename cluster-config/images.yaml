@@ -18,6 +18,7 @@
 #   - hostCommand: true      nothing but the container's own command and args; `args` is what runs when it has none
 #
 # In args and files: ${RUN_DIR} a directory of this container, ${ROOT} the pod's root (mount paths are below it), ${POD_IP},
+# ${LISTEN_IP} 0.0.0.0 in a pod with a network of its own, and else its address,
 # ${PORT_<n>} the port n, or n + 8000 where ports below 1024 are not permitted.
 images:
   - match: [nginx, nginx-slim, "*/nginx", "*/nginx-slim", "*/nginx-unprivileged"]
@@ -69,7 +70,7 @@ images:
           nginx.conf: *settings
           servers.conf: |
             server {
-              listen ${POD_IP}:${PORT_80};
+              listen ${LISTEN_IP}:${PORT_80};
               root ${ROOT}/usr/share/nginx/html;
               index index.html;
               # A new volume has no page yet: its list of files is shown, as by the built-in file server.
@@ -105,7 +106,7 @@ images:
     run:
       # A config file can only be the first argument. Who may connect is left to the pod's network, as in the image.
       - host: redis-server
-        args: &redis ["${ARGS}", --bind, "${POD_IP}", --protected-mode, "no"]
+        args: &redis ["${ARGS}", --bind, "${LISTEN_IP}", --protected-mode, "no"]
       - host: valkey-server
         args: *redis
 
@@ -120,7 +121,7 @@ images:
     run:
       - host: memcached
         # Root is refused unless it is named.
-        args: [--user, root, --listen, "${POD_IP}", "${ARGS}"]
+        args: [--user, root, --listen, "${LISTEN_IP}", "${ARGS}"]
 
   # Images that are a userland rather than a program: what the manifest says runs on the host.
   - match: [busybox, alpine, debian, ubuntu, fedora, bash, python, node, ruby, perl, "*/busybox", "*/alpine", "*/debian", "*/ubuntu", "*/ubi*"]

@@ -42,7 +42,7 @@ spec:
         args:
         - --name=$(POD_NAME)
         - --data-dir=/var/lib/etcd/data
-        # All pods share the network of their machine, so each listens on its own address alone.
+        # Each pod listens only on its own address, so this works with --network=host, too.
         - --listen-client-urls=http://$(POD_IP):2379
         - --listen-peer-urls=http://$(POD_IP):2380
         - --advertise-client-urls=http://$(POD_NAME).etcd.default.svc.cluster.local:2379

@@ -59,7 +59,7 @@ spec:
           fi
           # Files are written here first, and moved to their places when they are whole.
           mkdir -p /srv/files/new
-          # All pods share the network of their machine, so each listens on its own address alone.
+          # Each pod listens only on its own address, so this works with --network=host, too.
           cat > /tmp/nginx.conf <<END
           user root;
           daemon off;

@@ -58,7 +58,7 @@ spec:
           fi
           # With the lock, what a predecessor left to say that it runs is not true.
           rm -f data/postmaster.pid
-          # All pods share the network of their machine, so each listens on its own address alone.
+          # Each pod listens only on its own address, so this works with --network=host, too.
           $as_nobody postgres -D data -c listen_addresses="$POD_IP" -c unix_socket_directories= \
             -c shared_buffers=16MB -c dynamic_shared_memory_type=mmap &
           # Asked to stop, it does not wait for its clients.

@@ -40,7 +40,7 @@ spec:
           exec 9>/var/lib/redis/lock
           flock 9
           [ "$POD_NAME" = redis-0 ] || set -- --replicaof redis-0.redis 6379
-          # All pods share the network of their machine, so each listens on its own address alone.
+          # Each pod listens only on its own address, so this works with --network=host, too.
           exec redis-server --bind "$POD_IP" --protected-mode no --dir /var/lib/redis --appendonly yes \
             --repl-diskless-sync-delay 0 "$@"
         ports:

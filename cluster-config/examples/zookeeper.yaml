@@ -50,7 +50,7 @@ spec:
           mkdir -p /var/lib/zookeeper/data
           # Numbers begin at 1.
           echo $((${POD_NAME##*-} + 1)) > /var/lib/zookeeper/data/myid
-          # All pods share the network of their machine, so each listens on its own address alone.
+          # Each pod listens only on its own address, so this works with --network=host, too.
           {
             echo tickTime=500
             echo initLimit=20

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use agent_ledger::LedgerError;
 use container_runtime::sandbox_probe::Probed;
@@ -11,6 +12,7 @@ use domain::address::AddressRange;
 use domain::event::Registration;
 use domain::id::{BootId, MachineId, Name};
 use domain::spec::{Labels, Resources, Taint};
+use pod_network::node::NodeNetwork;
 
 use crate::image::CatalogueError;
 use crate::machine;
@@ -93,6 +95,8 @@ pub struct AgentConfig {
     /// The addresses for pods, if the node has a network of its own in which all of them are local. `None`: pods get
     /// loopback addresses, which exist on every machine.
     pub pod_range: Option<AddressRange>,
+    /// The network of the node, if each pod gets one of its own.
+    pub network: Option<Arc<NodeNetwork>>,
     /// Receives the observations of the agent; see [`Monitor::start`].
     pub monitor: Monitor,
 }
@@ -126,6 +130,7 @@ impl AgentConfig {
             dns: dns::Listen::Off,
             service_proxy: ServiceProxy::Off,
             pod_range: None,
+            network: None,
             monitor: Monitor::default(),
         }
     }
@@ -165,7 +170,14 @@ impl AgentConfig {
             // Labels in the configuration have precedence over those that are detected.
             labels: machine::labels(&self.node).into_iter().chain(self.labels.clone()).collect(),
             taints: self.taints.clone(),
-            info: machine::info(&self.server_addresses().current(), self.pod_range, sandbox, volumes, features),
+            info: machine::info(
+                &self.server_addresses().current(),
+                self.pod_range,
+                self.network.is_some(),
+                sandbox,
+                volumes,
+                features,
+            ),
             leftovers: Vec::new(),
             former_boot: BootId::default(),
             memory: None,

@@ -1,5 +1,6 @@
 //! A single container: starts it, and watches its process until it has ended. Never restarts it.
 
+use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use container_runtime::runtime::{Adoption, Handle, RunSpec, RuntimeError, Waitin
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::{Name, Uid};
 use domain::spec::{self, ProbeAction};
+use pod_network::listeners::Protocol;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -24,8 +26,10 @@ use tokio::time::{Instant, sleep_until};
 use crate::layout;
 use crate::milestones;
 use crate::node_context::NodeContext;
+use crate::ports;
 use crate::probe::{self, Probe};
 use crate::run_spec::{failure, run_spec};
+use crate::shared_ports;
 
 /// The file in the directory of an attempt with the data that a later agent needs.
 const ATTEMPT_FILE: &str = "about.json";
@@ -40,6 +44,9 @@ struct AttemptRecord {
     /// Whether milestones are recorded when they are reached. Earlier releases did not do that.
     #[serde(default)]
     has_milestones: bool,
+    /// The TCP ports that the manifest names.
+    #[serde(default)]
+    ports: Vec<u16>,
 }
 
 /// A container that was running when it was last checked.
@@ -88,25 +95,17 @@ pub(crate) async fn start(
     name: &Name,
     attempt: u32,
     env: &[(Name, String)],
-    waiting: Option<WaitingShim>,
+    shim: Result<WaitingShim, RuntimeError>,
 ) -> Result<Container, Input> {
     let failed = |failure: Failure| {
         tracing::warn!(pod = %pod.pod, container = %name, reason = failure.message, "starting");
         Input::StartFailed { uid: pod.uid, container: name.clone(), failure }
     };
     let Some(spec) = pod.template.every_container().find(|c| c.name == *name) else {
+        let _ = shim.map(WaitingShim::dismiss);
         return Err(failed(failure("ContainerUnknown", format!("the template has no container {name}"))));
     };
     let dir = layout::attempt_dir(pod_dir, name.as_str(), attempt);
-    let shim = match waiting {
-        Some(shim) if shim.dir() == dir => Ok(shim),
-        other => {
-            if let Some(shim) = other {
-                shim.dismiss();
-            }
-            context.runtime.prepare_shim(dir.clone())
-        }
-    };
     let (run, record) = match prepare(context, pod_dir, pod, spec, &dir, env) {
         Ok(prepared) => prepared,
         Err(failure) => {
@@ -222,9 +221,28 @@ pub(crate) fn running_address(pod_dir: &Path) -> Option<Ipv4Addr> {
     })
 }
 
+/// The network of a pod that has its own, if one of its containers is running.
+pub(crate) fn running_network(pod_dir: &Path) -> Option<File> {
+    layout::containers(pod_dir).iter().find_map(|name| {
+        let dir = layout::attempt_dir(pod_dir, name, *layout::attempts(pod_dir, name).last()?);
+        container_runtime::network::of_container(&dir).ok()?
+    })
+}
+
+/// Asks [`shared_ports`] about the directory of a pod, if the pods of this node share a network.
+async fn port_conflict(
+    context: &NodeContext,
+    uid: Uid,
+    find: impl FnOnce(&Path) -> Option<String> + Send + 'static,
+) -> Option<String> {
+    let pod_dir = context.network.is_none().then(|| layout::pod_dir(&context.data_dir, uid))?;
+    tokio::task::spawn_blocking(move || find(&pod_dir)).await.ok()?
+}
+
 /// Executes a probe once. The error is a sentence for users.
 pub(crate) async fn probe(
     context: &NodeContext,
+    uid: Uid,
     attempt_dir: &Path,
     address: Option<IpAddr>,
     probe: &spec::Probe,
@@ -245,12 +263,18 @@ pub(crate) async fn probe(
             Probe::Grpc { ip, port: port(number)?, service: service.clone() }
         }
     };
-    probe::run(&check, Duration::from_millis(probe.timeout_ms.max(1))).await
+    if let Some(number) = ports::of_probe(&probe.action).as_ref().map(port).transpose()? {
+        let find = move |pod_dir: &Path| shared_ports::answered_by_other(pod_dir, ip, ports::effective(number));
+        port_conflict(context, uid, find).await.map_or(Ok(()), Err)?;
+    }
+    let timeout = Duration::from_millis(probe.timeout_ms.max(1));
+    context.near_pods(async move { probe::run(&check, timeout).await }).await
 }
 
 /// Executes a hook. The error is a sentence for users.
 pub(crate) async fn hook(
     context: &NodeContext,
+    uid: Uid,
     attempt_dir: &Path,
     address: Option<IpAddr>,
     hook: &spec::Hook,
@@ -267,7 +291,7 @@ pub(crate) async fn hook(
         }
     };
     let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-    probe(context, attempt_dir, address, &spec::Probe { action, timeout_ms, ..spec::Probe::default() }).await
+    probe(context, uid, attempt_dir, address, &spec::Probe { action, timeout_ms, ..spec::Probe::default() }).await
 }
 
 async fn watch_until_exit(
@@ -285,7 +309,16 @@ async fn watch_until_exit(
             ExitStatus::killed("it could not be watched")
         }
     };
-    let message = status.message.unwrap_or_default();
+    let mut message = status.message.unwrap_or_default();
+    if message.is_empty() && status.code != 0 && graces.borrow().is_none() {
+        let find = move |pod_dir: &Path| {
+            let record: AttemptRecord =
+                read_or_none(&handle.dir, files::read_json_if_whole(&handle.dir.join(ATTEMPT_FILE)))?;
+            let named: Vec<u16> = record.ports.into_iter().map(ports::effective).collect();
+            shared_ports::cause_of_failure(pod_dir, &handle.dir, record.address?.into(), &named)
+        };
+        message = port_conflict(&context, uid, find).await.unwrap_or_default();
+    }
     tracing::info!(pod = %uid, %container, code = status.code, reason = message, "ended");
     let (code, is_out_of_memory) = (status.code, status.is_out_of_memory);
     context.send_input(Input::ContainerExited { uid, container, code, message, is_out_of_memory }).await;
@@ -332,6 +365,7 @@ fn prepare(
         started_at_ms: now_ms(),
         address: Some(ip_of(pod.address)),
         has_milestones: true,
+        ports: ports::named(spec).filter(|port| port.protocol == Protocol::Tcp).map(|port| port.number).collect(),
     };
     let io = |error: std::io::Error| failure("StartFailed", format!("preparing container {}: {error}", spec.name));
     std::fs::create_dir_all(dir).map_err(io)?;

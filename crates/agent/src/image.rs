@@ -87,6 +87,8 @@ pub struct ImageContext {
     /// The pod's root: mount paths are mirrored below it.
     pub root: PathBuf,
     pub pod_ip: IpAddr,
+    /// Whether the pod has all addresses and ports of its network to itself.
+    pub has_own_network: bool,
     /// The mount paths of the container's volumes.
     pub mounts: Vec<String>,
     /// The search path for programs of the host, in the form of PATH.
@@ -297,6 +299,7 @@ fn glob(pattern: &str, text: &str) -> bool {
 
 fn fill(text: &str, context: &ImageContext) -> String {
     let mut filled = text
+        .replace("${LISTEN_IP}", if context.has_own_network { "0.0.0.0" } else { "${POD_IP}" })
         .replace("${RUN_DIR}", &context.run_dir.display().to_string())
         // In a sandbox the root is `/`, and paths follow it directly.
         .replace("${ROOT}", context.root.display().to_string().trim_end_matches('/'))
@@ -311,7 +314,8 @@ fn fill(text: &str, context: &ImageContext) -> String {
             break;
         };
         let end = start + PORT.len() + number.len() + 1;
-        filled.replace_range(start..end, &ports::effective(port).to_string());
+        let port = if context.has_own_network { port } else { ports::effective(port) };
+        filled.replace_range(start..end, &port.to_string());
     }
     filled
 }
@@ -406,6 +410,7 @@ mod tests {
             exe: "/opt/holdfast".into(),
             run_dir: dir.join("run"),
             root: dir.join("root"),
+            has_own_network: false,
             pod_ip: "127.64.0.3".parse().unwrap(),
             mounts: Vec::new(),
             path: dir.display().to_string(),

@@ -50,6 +50,7 @@ pub(crate) fn capacity() -> Result<Resources, AgentError> {
 pub(crate) fn info(
     servers: &BTreeMap<u64, String>,
     pod_range: Option<AddressRange>,
+    has_pod_networks: bool,
     sandbox: &Probed,
     volumes: &[Support],
     features: &[(&str, String)],
@@ -65,7 +66,7 @@ pub(crate) fn info(
         ("runtime", if sandbox.kind.is_some() { "sandbox" } else { "process" }.to_owned()),
         ("feature/sandbox", sandboxes(sandbox)),
         ("feature/hostnames", if sandbox.kind.is_some() { "on".to_owned() } else { hostnames() }),
-        ("feature/network", network(pod_range)),
+        ("feature/network", network(pod_range, has_pod_networks)),
         ("feature/pod-addresses", pod_addresses(pod_range.unwrap_or(PODS))),
         ("feature/probes", "on".to_owned()),
     ];
@@ -124,8 +125,9 @@ fn architecture(machine: &str) -> String {
 }
 
 /// Describes the network and the addresses of the pods.
-fn network(pod_range: Option<AddressRange>) -> String {
+fn network(pod_range: Option<AddressRange>, has_pod_networks: bool) -> String {
     match pod_range {
+        Some(range) if has_pod_networks => format!("each pod's own: pods have addresses of {range}"),
         Some(range) => format!("the node's own: pods have addresses of {range}"),
         None => "the machine's: pods have addresses of its loopback".to_owned(),
     }

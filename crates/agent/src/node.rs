@@ -25,6 +25,7 @@ use domain::event::Registration;
 use domain::id::NodeName;
 use journal::{DirDisk, Options};
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::config::{AgentConfig, AgentError, RuntimeChoice};
@@ -38,7 +39,7 @@ use crate::node_context::NodeContext;
 use crate::pod_names::PodNames;
 use crate::pods::{PodAction, Pods, Runtime};
 use crate::privacy;
-use crate::service_proxy::{self, ServiceProxy};
+use crate::service_proxy;
 use crate::session::{self, Closing, Session, SessionConfig, SessionEvent};
 use crate::tunnel::Tunnels;
 use crate::volume::{self, Support};
@@ -83,17 +84,14 @@ pub async fn run(
         tracing::warn!(%error, "other users may be able to read files of pods");
     }
     let (names_receiver, known) = names::names_channel();
-    let listener = dns::Listener::open(&config.dns).await?;
-    context.dns = listener.as_ref().map(dns::Listener::address);
-    let resolver = listener.as_ref().filter(|listener| listener.is_on_the_usual_port()).map(dns::Listener::address);
-    context.names = Arc::new(PodNames::new(context.data_dir.clone(), known.clone(), resolver));
+    let (dns_feature, _serving_names) = serve_names(&config, &mut context, known).await?;
     let groups = Machine::probe(Path::new(CGROUP_ROOT));
     let mut features = groups.features().to_vec();
     context.runtime = context.runtime.with_cgroups(groups);
     features.extend([
-        ("feature/dns", describe_dns(context.dns)),
+        ("feature/dns", dns_feature),
         ("feature/memory-volumes", volume::memory::describe(&layout::memory_probe_dir(&context.data_dir))),
-        ("feature/service-addresses", config.service_proxy.describe()),
+        ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
     ]);
     let registration = identified(config.registration(&probed, &supports, &features)?, &ledger)?;
     let context = Arc::new(context);
@@ -114,16 +112,12 @@ pub async fn run(
         renewal: Renewal::of(&config),
         monitor: config.monitor.clone(),
     };
-    let files = Arc::clone(&context.names);
-    let serving_names = tokio::spawn(serve_names(listener, files, known, config.service_proxy));
     let shutdown_grace_ms = config.shutdown_grace_ms;
     let going_down = async move {
         shut_down.await;
         shutdown_grace_ms
     };
-    let served = serve(core, Some(ledger_file), pods, session_config, inbox, (leave, going_down)).await;
-    serving_names.abort();
-    served
+    serve(core, Some(ledger_file), pods, session_config, inbox, (leave, going_down)).await
 }
 
 /// Adds the id of the data directory, which counts only if the ledger has none yet. Refuses a boot that has ended: the
@@ -136,22 +130,43 @@ fn identified(mut registration: Registration, ledger: &Ledger) -> Result<Registr
     Ok(registration)
 }
 
-/// Runs every service that resolves names for pods, until the future is dropped.
-async fn serve_names(listener: Option<dns::Listener>, files: Arc<PodNames>, known: Known, proxy: ServiceProxy) {
-    let answering = async {
-        if let Some(listener) = listener {
-            let upstreams = dns::Upstreams::of_host(listener.address().ip());
-            listener.serve(known.names.clone(), upstreams, Arc::default()).await;
-        }
-    };
-    tokio::join!(answering, files.keep_up(), service_proxy::run(proxy, known.clone()));
+/// Starts the DNS server, the service proxy, and the updates of the pods' files with names. A node with a network for each pod
+/// runs the first two there, too. Returns a description of the DNS server, and the tasks.
+async fn serve_names(
+    config: &AgentConfig,
+    context: &mut NodeContext,
+    known: Known,
+) -> Result<(String, JoinSet<()>), AgentError> {
+    let on_machine = dns::Listener::open(&config.dns).await?;
+    let (mut tasks, mut in_node) = (JoinSet::new(), None);
+    if let Some(network) = config.network.clone() {
+        let listen =
+            if config.dns == dns::Listen::Off { dns::Listen::Off } else { dns::Listen::Auto(config.node.clone()) };
+        in_node = network.worker.run(async move { dns::Listener::open(&listen).await }).await?;
+        let proxy = service_proxy::run_for_pods(config.service_proxy, known.clone(), network.addresses);
+        tasks.spawn(async move { network.worker.run(proxy).await });
+    }
+    let of_pods = in_node.as_ref().or(on_machine.as_ref());
+    context.dns = of_pods.map(dns::Listener::address);
+    let resolver = of_pods.filter(|listener| listener.is_on_the_usual_port()).map(dns::Listener::address);
+    let machine = config.network.as_ref().map(|network| network.addresses.machine());
+    context.names = Arc::new(PodNames::new(context.data_dir.clone(), known.clone(), resolver, machine));
+    let description = describe_dns(on_machine.as_ref().map(dns::Listener::address), resolver.is_some());
+    // Both are served by this thread, so both reach the resolvers of the machine.
+    for listener in on_machine.into_iter().chain(in_node) {
+        let own = listener.address().ip();
+        tasks.spawn(context.names.serve(listener, own));
+    }
+    tasks.spawn(Arc::clone(&context.names).keep_up());
+    tasks.spawn(service_proxy::run(config.service_proxy, known));
+    Ok((description, tasks))
 }
 
 /// A description for users.
-fn describe_dns(address: Option<net::SocketAddr>) -> String {
+fn describe_dns(address: Option<net::SocketAddr>, is_used_by_pods: bool) -> String {
     match address {
         None => "off: pods find each other by /etc/hosts".to_owned(),
-        Some(address) if address.port() == 53 => format!("on: {address}"),
+        Some(address) if is_used_by_pods => format!("on: {address}"),
         Some(address) => format!("on: {address}; pods find each other by /etc/hosts, since port 53 cannot be used"),
     }
 }

@@ -8,6 +8,7 @@ use agent_core::Input;
 use container_runtime::marks::node_mark;
 use container_runtime::runtime::ContainerRuntime;
 use container_runtime::sandbox::SandboxKind;
+use pod_network::node::NodeNetwork;
 use tokio::sync::mpsc;
 
 use crate::config::{AgentConfig, AgentError};
@@ -33,7 +34,9 @@ pub(crate) struct NodeContext {
     pub(crate) runtime: ContainerRuntime,
     /// `None` if containers run as plain processes.
     pub(crate) sandbox: Option<SandboxKind>,
-    /// The address of the agent's DNS server, if it has one.
+    /// `None` if the pods share the network of the agent.
+    pub(crate) network: Option<Arc<NodeNetwork>>,
+    /// The address at which pods reach the agent's DNS server, if it has one.
     pub(crate) dns: Option<SocketAddr>,
     /// The files with names for pods in sandboxes.
     pub(crate) names: Arc<PodNames>,
@@ -70,20 +73,32 @@ impl NodeContext {
             hidden.push(std::path::absolute(dir).map_err(runtime)?);
         }
         let volumes = NodeVolumes::new(data_dir.clone(), storage_root, Vec::new());
+        let start_runtime = || ContainerRuntime::new(exe.clone());
+        let started =
+            config.network.as_ref().map_or_else(start_runtime, |network| network.namespace.within(start_runtime));
         Ok(Self {
             node: config.node.clone(),
             data_dir,
             hidden,
             user_dirs: UserDirs::of_self(),
             catalogue,
-            runtime: ContainerRuntime::new(exe.clone()).map_err(runtime)?.with_mark(mark),
+            network: config.network.clone(),
+            runtime: started.map_err(runtime)?.with_mark(mark),
             sandbox: None,
             dns: None,
-            names: Arc::new(PodNames::new(PathBuf::new(), names::names_channel().1, None)),
+            names: Arc::new(PodNames::new(PathBuf::new(), names::names_channel().1, None, None)),
             exe,
             volumes,
             inputs,
         })
+    }
+
+    /// Runs a future in the network from which the node reaches its pods.
+    pub(crate) async fn near_pods<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> T {
+        match &self.network {
+            Some(network) => network.worker.run(Box::pin(work)).await,
+            None => Box::pin(work).await,
+        }
     }
 
     /// Sends the core an input.

@@ -9,7 +9,7 @@
 use std::fmt::Write as _;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -25,6 +25,8 @@ use crate::names::Known;
 
 /// More lines are left out, those of other namespaces first, because every program reads the file from its beginning.
 const LINES_MAX: usize = 1_000;
+/// The name of the machine's localhost.
+const MACHINE_NAME: &str = "host.holdfast.internal";
 const HOSTS: &str = "hosts";
 const RESOLV_CONF: &str = "resolv.conf";
 /// The file with the data of the pod that its `/etc/hosts` depends on, for the next agent.
@@ -37,6 +39,8 @@ pub(crate) struct PodNames {
     known: Known,
     /// The DNS server for pods, if they can use it.
     resolver: Option<SocketAddr>,
+    /// The address at which pods reach the machine's localhost, if that is not their own.
+    machine: Option<Ipv4Addr>,
     /// Held while files are written, so that an older version never replaces a newer one.
     turn: Mutex<()>,
 }
@@ -51,8 +55,18 @@ struct Owner {
 }
 
 impl PodNames {
-    pub(crate) const fn new(data_dir: PathBuf, known: Known, resolver: Option<SocketAddr>) -> Self {
-        Self { data_dir, known, resolver, turn: Mutex::new(()) }
+    pub(crate) const fn new(
+        data_dir: PathBuf,
+        known: Known,
+        resolver: Option<SocketAddr>,
+        machine: Option<Ipv4Addr>,
+    ) -> Self {
+        Self { data_dir, known, resolver, machine, turn: Mutex::new(()) }
+    }
+
+    /// Answers DNS queries. Those for other names go to the resolvers of the machine, except for the one at `skipped`.
+    pub(crate) fn serve(&self, listener: dns::Listener, skipped: IpAddr) -> impl Future<Output = ()> + use<> {
+        listener.serve(self.known.names.clone(), dns::Upstreams::of_host(skipped), Arc::default())
     }
 
     /// Creates the files of a pod. Returns the path of each in the sandbox and on the host.
@@ -106,7 +120,8 @@ impl PodNames {
             let is_told = names.revision != Revision(0);
             (is_told || !hosts_file.exists()).then(|| hosts(owner, &names))
         };
-        if let Some(hosts) = hosts {
+        if let Some(mut hosts) = hosts {
+            let _ = writeln!(hosts, "{} {MACHINE_NAME}", self.machine.unwrap_or(Ipv4Addr::LOCALHOST));
             write_in_place(&hosts_file, &hosts)?;
         }
         let of_host = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();

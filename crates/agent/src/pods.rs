@@ -12,7 +12,7 @@ use agent_core::{
 };
 use container_runtime::errors::with_causes;
 use container_runtime::files;
-use container_runtime::runtime::WaitingShim;
+use container_runtime::runtime::{RuntimeError, WaitingShim};
 use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
 use domain::driver::{REASON_NOT_CLEANED, REASON_NOT_MADE, REASON_STORAGE_MISSING};
 use domain::id::{Name, Uid};
@@ -25,9 +25,11 @@ use crate::environment::mirrored;
 use crate::layout;
 use crate::local_volume;
 use crate::milestones;
+use crate::network::{self, PodNetwork};
 use crate::node_context::NodeContext;
 use crate::pod_cleanup;
 use crate::privacy;
+use crate::run_spec::failure;
 use crate::tunnel;
 use crate::volume::{self, Attached, Use, VolumeError};
 
@@ -90,6 +92,12 @@ impl Pods {
         }
         let mut adopted = adopting.join_all().await;
         adopted.sort_unstable_by_key(|(pod, _)| pod.uid);
+        if let Some(node) = &self.context.network {
+            let running = adopted.iter().filter(|(_, task)| task.network.is_some()).map(|(pod, _)| pod.uid).collect();
+            if let Err(error) = network::forget_ended(node, &running) {
+                tracing::warn!(%error, "closing the ports of pods that have ended");
+            }
+        }
         let mut live = Vec::new();
         for (pod, task) in adopted {
             self.spawn(pod.uid, task);
@@ -168,13 +176,23 @@ struct PodTask {
     containers: BTreeMap<Name, Container>,
     /// The shim of the container that starts first. It is started while the volumes are being attached.
     shim: Option<WaitingShim>,
+    /// Made before the first shim, and kept until the pod is removed.
+    network: Option<PodNetwork>,
     probes: JoinSet<()>,
 }
 
 impl PodTask {
     fn new(uid: Uid, context: &Arc<NodeContext>) -> Self {
         let dir = layout::pod_dir(&context.data_dir, uid);
-        Self { uid, context: Arc::clone(context), dir, containers: BTreeMap::new(), shim: None, probes: JoinSet::new() }
+        Self {
+            uid,
+            context: Arc::clone(context),
+            dir,
+            containers: BTreeMap::new(),
+            shim: None,
+            network: None,
+            probes: JoinSet::new(),
+        }
     }
 
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<PodAction>) {
@@ -221,12 +239,18 @@ impl PodTask {
             }
             live.push(found);
         }
+        if let Some((pod, found)) = pod.zip(containers::running_network(&self.dir)) {
+            match PodNetwork::open(&self.context, pod, Some(found)).await {
+                Ok(network) => self.network = network,
+                Err(error) => tracing::warn!(pod = %self.uid, %error, "taking over the network of the pod"),
+            }
+        }
         live
     }
 
     async fn attach(&mut self, pod: &Arc<AssignedPod>, volume: AssignedVolume) {
-        self.prepare_first_shim(pod);
-        let result = self.attach_and_link(pod, &volume).await;
+        let (context, dir) = (Arc::clone(&self.context), self.dir.clone());
+        let ((), result) = tokio::join!(self.prepare_first_shim(pod), attach_and_link(&context, &dir, pod, &volume));
         match &result {
             Ok(_) => tracing::info!(pod = %pod.pod, volume = %volume.volume, fence = %volume.fence, "attached"),
             Err(failure) => {
@@ -237,32 +261,36 @@ impl PodTask {
     }
 
     /// Starts the shim of the first container, unless the pod was started before: volumes that grow are attached again.
-    fn prepare_first_shim(&mut self, pod: &AssignedPod) {
+    async fn prepare_first_shim(&mut self, pod: &AssignedPod) {
         let Some(first) = pod.template.every_container().next() else { return };
         if self.shim.is_none() && layout::attempts(&self.dir, first.name.as_str()).is_empty() {
             // An error is ignored here, because starting the container reports it if it persists.
-            self.shim = self.context.runtime.prepare_shim(layout::attempt_dir(&self.dir, first.name.as_str(), 0)).ok();
+            self.shim = self.shim_for(pod, &first.name, 0).await.ok().and_then(Result::ok);
         }
     }
 
-    async fn attach_and_link(&self, pod: &Arc<AssignedPod>, volume: &AssignedVolume) -> Result<u64, Failure> {
-        let targets = targets(&layout::root_dir(&self.dir), pod, &volume.name)?;
-        let (volumes, wanted) = (self.context.volumes.clone(), use_of(pod, volume));
-        let is_sandboxed = self.context.sandbox.is_some();
-        let group = group_of_volumes(pod);
-        blocking(move || {
-            let Attached { content, size_bytes } = volumes.attach(&wanted)?;
-            if let Some(group) = group {
-                let given = volume::give_to_group(&content, group);
-                given.map_err(VolumeError::io(&wanted.handle, "giving fsGroup the content of"))?;
-            }
-            if is_sandboxed {
-                return Ok(size_bytes); // Each container mounts the volume in its own sandbox.
-            }
-            targets.iter().try_for_each(|target| volume::link(&wanted.handle, &content, target))?;
-            Ok(size_bytes)
-        })
-        .await
+    /// The shim for an attempt, in the network of the pod. The outer error means that there is no such network.
+    async fn shim_for(
+        &mut self,
+        pod: &AssignedPod,
+        container: &Name,
+        attempt: u32,
+    ) -> Result<Result<WaitingShim, RuntimeError>, Failure> {
+        let dir = layout::attempt_dir(&self.dir, container.as_str(), attempt);
+        match self.shim.take() {
+            Some(shim) if shim.dir() == dir => return Ok(Ok(shim)),
+            Some(other) => other.dismiss(),
+            None => {}
+        }
+        if self.network.is_none() {
+            let opened = PodNetwork::open(&self.context, pod, None).await;
+            self.network =
+                opened.map_err(|error| failure("StartFailed", format!("making the network of the pod: {error}")))?;
+        }
+        Ok(self
+            .context
+            .runtime
+            .prepare_shim(dir, self.network.as_ref().map(|network| Arc::clone(&network.namespace.0))))
     }
 
     /// Attaches the volumes again that are not mounted any more: the machine may have been restarted, or a person may
@@ -271,14 +299,14 @@ impl PodTask {
         for volume in &pod.volumes {
             let (name, handle) = (volume.name.as_str(), volume.handle.as_str());
             if self.context.volumes.published(self.uid, name, handle).is_err() {
-                self.attach_and_link(pod, volume).await?;
+                attach_and_link(&self.context, &self.dir, pod, volume).await?;
             }
         }
         Ok(())
     }
 
     async fn place(&self, pod: &AssignedPod, volume: Name, content: VolumeContent) {
-        let group = group_of_volumes(pod);
+        let group = group_of_volumes(&self.context, pod);
         let dir = local_volume::dir(&self.dir, volume.as_str());
         let placed = tokio::task::spawn_blocking(move || local_volume::place(&dir, &content, group)).await;
         let message = match placed {
@@ -311,15 +339,20 @@ impl PodTask {
     }
 
     async fn start(&mut self, pod: Arc<AssignedPod>, name: Name, attempt: u32, env: &[(Name, String)]) {
-        if let Err(failure) = self.attach_again(&pod).await {
-            let (uid, container) = (self.uid, name);
-            self.context.send_input(Input::StartFailed { uid, container, failure }).await;
-            return;
-        }
-        let shim = self.shim.take();
+        let prepared = async {
+            self.attach_again(&pod).await?;
+            self.shim_for(&pod, &name, attempt).await
+        };
+        let shim = match prepared.await {
+            Ok(shim) => shim,
+            Err(failure) => {
+                return self.context.send_input(Input::StartFailed { uid: self.uid, container: name, failure }).await;
+            }
+        };
         match containers::start(&self.context, &self.dir, &pod, &name, attempt, env, shim).await {
             Ok(container) => {
                 self.containers.insert(name, container);
+                self.network.iter().for_each(PodNetwork::note_start);
             }
             Err(input) => self.context.send_input(input).await,
         }
@@ -330,7 +363,7 @@ impl PodTask {
         let dir = layout::attempt_dir(&self.dir, container.as_str(), attempt);
         let address = self.containers.get(&container).map(Container::address);
         self.probes.spawn(async move {
-            let tried = containers::probe(&context, &dir, address, &probe).await;
+            let tried = containers::probe(&context, uid, &dir, address, &probe).await;
             let result = match tried {
                 Ok(()) => ProbeResult { is_ok: true, message: String::new() },
                 Err(message) => ProbeResult { is_ok: false, message },
@@ -345,7 +378,7 @@ impl PodTask {
         let address = self.containers.get(&container).map(Container::address);
         // Runs beside the probes: both are cancelled with the pod, and nothing waits for them.
         self.probes.spawn(async move {
-            let result = containers::hook(&context, &dir, address, &hook, timeout).await;
+            let result = containers::hook(&context, uid, &dir, address, &hook, timeout).await;
             if let Err(error) = &result {
                 tracing::warn!(pod = %uid, %container, %kind, error, "hook failed");
             }
@@ -363,6 +396,9 @@ impl PodTask {
         // Each watcher ends with its container, and no directory is removed while its container may still run.
         for container in std::mem::take(&mut self.containers).into_values() {
             container.wait_until_ended().await;
+        }
+        if let Some(network) = self.network.take() {
+            network.close().await;
         }
         let mut said = String::new();
         loop {
@@ -401,10 +437,39 @@ impl PodTask {
     }
 }
 
-/// The group that owns the content of the pod's volumes. Without root privileges the agent cannot change owners, and
-/// the containers report that.
-fn group_of_volumes(pod: &AssignedPod) -> Option<u32> {
-    pod.template.security.fs_group.filter(|_| rustix::process::geteuid().is_root())
+async fn attach_and_link(
+    context: &NodeContext,
+    pod_dir: &Path,
+    pod: &Arc<AssignedPod>,
+    volume: &AssignedVolume,
+) -> Result<u64, Failure> {
+    let targets = targets(&layout::root_dir(pod_dir), pod, &volume.name)?;
+    let (volumes, wanted) = (context.volumes.clone(), use_of(pod, volume));
+    let is_sandboxed = context.sandbox.is_some();
+    let group = group_of_volumes(context, pod);
+    blocking(move || {
+        let Attached { content, size_bytes } = volumes.attach(&wanted)?;
+        if let Some(group) = group {
+            let given = volume::give_to_group(&content, group);
+            given.map_err(VolumeError::io(&wanted.handle, "giving fsGroup the content of"))?;
+        }
+        if is_sandboxed {
+            return Ok(size_bytes); // Each container mounts the volume in its own sandbox.
+        }
+        targets.iter().try_for_each(|target| volume::link(&wanted.handle, &content, target))?;
+        Ok(size_bytes)
+    })
+    .await
+}
+
+/// The group that owns the content of the pod's volumes. Without root privileges or subordinate ids the agent cannot change
+/// owners, and the containers report that.
+fn group_of_volumes(context: &NodeContext, pod: &AssignedPod) -> Option<u32> {
+    let group = pod.template.security.fs_group?;
+    match context.runtime.subordinate_ids(context.sandbox) {
+        Some(ids) => ids.group_outside(group),
+        None => rustix::process::geteuid().is_root().then_some(group),
+    }
 }
 
 /// The request of a pod for a volume.

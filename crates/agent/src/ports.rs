@@ -3,12 +3,15 @@
 
 use std::fs;
 
+use domain::spec::{Container, ProbeAction};
+use pod_network::listeners::{Port, Protocol};
+
 /// The first port that any user may bind, unless the kernel says otherwise.
 const UNPRIVILEGED_PORT_START: u16 = 1024;
 /// Where a privileged port goes when it is not permitted: 80 becomes 8080, 443 becomes 8443.
 const UNPRIVILEGED_OFFSET: u16 = 8000;
 
-/// The port that takes the place of `port` for processes of this user.
+/// The port that takes the place of `port` for processes of this user, in the network of the calling thread.
 pub fn effective(port: u16) -> u16 {
     effective_from(port, first_permitted())
 }
@@ -31,6 +34,27 @@ pub(crate) fn first_permitted() -> u16 {
         .ok()
         .and_then(|text| text.trim().parse().ok())
         .unwrap_or(UNPRIVILEGED_PORT_START)
+}
+
+/// The ports that the manifest of a container names, in its list or in its probes.
+pub(crate) fn named(container: &Container) -> impl Iterator<Item = Port> {
+    let listed = container.ports.iter().map(|port| (port.port, port.protocol.as_str() == "UDP"));
+    let probes = [&container.readiness, &container.liveness, &container.startup].into_iter().flatten();
+    let probed = probes.filter_map(|probe| Some((of_probe(&probe.action)?, false)));
+    listed.chain(probed).filter_map(|(number, is_udp)| {
+        let protocol = if is_udp { Protocol::Udp } else { Protocol::Tcp };
+        Some(Port { protocol, number: number.try_into().ok()? })
+    })
+}
+
+/// The port to which a probe connects.
+pub(crate) const fn of_probe(action: &ProbeAction) -> Option<u32> {
+    match action {
+        ProbeAction::HttpGet { port, .. } | ProbeAction::TcpSocket { port } | ProbeAction::Grpc { port, .. } => {
+            Some(*port)
+        }
+        ProbeAction::Exec(_) => None,
+    }
 }
 
 #[cfg(test)]

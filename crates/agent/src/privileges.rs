@@ -1,6 +1,7 @@
 //! The privileges of a container's processes, from the security contexts of its pod. If this node cannot provide them,
 //! the error names the field.
 
+use container_runtime::ids::SubordinateIds;
 use container_runtime::privileges::Privileges;
 use container_runtime::sandbox::SandboxKind;
 use domain::security::{ALL_CAPABILITIES, CAPABILITIES};
@@ -14,19 +15,21 @@ pub(crate) struct Powers {
     is_sandboxed: bool,
     /// The only possible user and group. `None`: all are possible.
     only: Option<(u32, u32)>,
+    highest_id: u32,
 }
 
 impl Powers {
     /// Detects them for this process and its sandboxes.
-    pub(crate) fn of_self(sandbox: Option<SandboxKind>) -> Self {
+    pub(crate) fn of_self(sandbox: Option<SandboxKind>, ids: Option<SubordinateIds>) -> Self {
         let (user, group) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
         let only = match sandbox {
+            _ if ids.is_some() => None,
             // No other user is mapped in its user namespace.
             Some(kind) if kind.has_user_namespace => Some((ROOT, ROOT)),
             _ if user == ROOT => None,
             _ => Some((user, group)),
         };
-        Self { is_sandboxed: sandbox.is_some(), only }
+        Self { is_sandboxed: sandbox.is_some(), only, highest_id: ids.map_or(u32::MAX, SubordinateIds::highest) }
     }
 
     /// The privileges for a container, or a sentence with the reason for which this node cannot provide them.
@@ -51,6 +54,12 @@ impl Powers {
         let mut groups = pod.supplemental_groups.clone();
         groups.extend(pod.fs_group.filter(|group| !groups.contains(group)));
         let Some((own_user, own_group)) = self.only else {
+            if let Some(id) = groups.iter().chain(&user).chain(&group).find(|id| self.highest_id < **id) {
+                return Err(format!(
+                    "securityContext: id {id} is above {}, the number of subordinate ids of the user who runs this node",
+                    self.highest_id
+                ));
+            }
             let is_other = user.is_some() || group.is_some() || !groups.is_empty();
             let (group, groups) = (group.or(user.map(|_| ROOT)), is_other.then_some(groups));
             return Ok(Privileges { user, group, groups, dropped_capabilities, has_no_new });
@@ -97,10 +106,10 @@ mod tests {
     use domain::security::{ContainerSecurity, PodSecurity};
     use rustix::thread::CapabilitySet;
 
-    const ROOTS: Powers = Powers { is_sandboxed: true, only: None };
-    const ROOTS_ON_HOST: Powers = Powers { is_sandboxed: false, only: None };
-    const SOMEBODYS: Powers = Powers { is_sandboxed: false, only: Some((1_000, 100)) };
-    const SOMEBODYS_SANDBOX: Powers = Powers { is_sandboxed: true, only: Some((0, 0)) };
+    const ROOTS: Powers = Powers { highest_id: u32::MAX, is_sandboxed: true, only: None };
+    const ROOTS_ON_HOST: Powers = Powers { highest_id: u32::MAX, is_sandboxed: false, only: None };
+    const SOMEBODYS: Powers = Powers { highest_id: u32::MAX, is_sandboxed: false, only: Some((1_000, 100)) };
+    const SOMEBODYS_SANDBOX: Powers = Powers { highest_id: u32::MAX, is_sandboxed: true, only: Some((0, 0)) };
 
     fn privileges(powers: Powers, pod: PodSecurity, own: ContainerSecurity) -> Result<Privileges, String> {
         let template = Template { security: pod, ..Template::default() };

@@ -37,7 +37,7 @@ pub(crate) fn run_spec(
     let name = container.name.as_str();
     let is_sandboxed = context.sandbox.is_some();
     let root = if is_sandboxed { PathBuf::from("/") } else { layout::root_dir(pod_dir) };
-    let privileges = Powers::of_self(context.sandbox)
+    let privileges = Powers::of_self(context.sandbox, context.runtime.subordinate_ids(context.sandbox))
         .privileges(&pod.template, container)
         .map_err(|refusal| failure(REASON_CONFIG, refusal))?;
     let user = UserDirs::of(&context.user_dirs, privileges.user);
@@ -50,6 +50,7 @@ pub(crate) fn run_spec(
         run_dir: if is_sandboxed { RUN_DIR.into() } else { layout::run_dir(pod_dir, name) },
         root: root.clone(),
         pod_ip: ip_of(pod.address).into(),
+        has_own_network: context.network.is_some(),
         mounts: container.mounts.iter().map(|mount| mount.path.to_string()).collect(),
         path: env.get("PATH").cloned().unwrap_or_default(),
     };

@@ -15,6 +15,7 @@ use std::time::Duration;
 use domain::Names;
 use domain::id::{Key, Name, Uid};
 use domain::names::NamedService;
+use pod_network::addresses::Addresses;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
@@ -52,7 +53,7 @@ pub enum ServiceProxy {
 
 impl ServiceProxy {
     /// A description for users.
-    pub(crate) fn describe(self) -> String {
+    pub(crate) fn describe(self, has_pod_networks: bool) -> String {
         let how = match self {
             Self::Off => "off: not wanted",
             Self::Node => "on",
@@ -60,6 +61,7 @@ impl ServiceProxy {
         };
         match ports::first_permitted() {
             first if self == Self::Off || first <= 1 => how.to_owned(),
+            first if has_pod_networks => format!("{how}; outside of pods, ports below {first} are moved up by 8000"),
             first => format!("{how}; ports below {first} are moved up by 8000"),
         }
     }
@@ -69,8 +71,19 @@ impl ServiceProxy {
 type Door = (Key, u32);
 
 /// Serves the addresses until the future is dropped.
-pub(crate) async fn run(mode: ServiceProxy, mut known: Known) {
-    let mut doors = Doors { open: BTreeMap::new(), known: known.clone(), permits: permits() };
+pub(crate) async fn run(mode: ServiceProxy, known: Known) {
+    serve(mode, known, None).await;
+}
+
+/// The same in the network of a node whose pods have one each. No other agent is there.
+pub(crate) async fn run_for_pods(mode: ServiceProxy, known: Known, pods: Addresses) {
+    if mode != ServiceProxy::Off {
+        serve(ServiceProxy::Node, known, Some(pods)).await;
+    }
+}
+
+async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>) {
+    let mut doors = Doors { open: BTreeMap::new(), known: known.clone(), permits: permits(), pods };
     loop {
         let mut wanted = match mode {
             ServiceProxy::Off => return,
@@ -118,6 +131,8 @@ struct Doors {
     open: BTreeMap<Door, (SocketAddr, Open)>,
     known: Known,
     permits: Arc<Semaphore>,
+    /// The addresses of the clients, if these are pods with networks of their own.
+    pods: Option<Addresses>,
 }
 
 /// Stops listening when it is dropped. Open connections continue.
@@ -137,19 +152,26 @@ impl Doors {
                 continue;
             }
             let (names, permits) = (self.known.names.clone(), Arc::clone(&self.permits));
-            let task = tokio::spawn(listen(*address, door.clone(), names, permits));
+            let task = tokio::spawn(listen(*address, door.clone(), names, permits, self.pods));
             self.open.insert(door.clone(), (*address, Open(task.abort_handle())));
         }
     }
 }
 
-async fn listen(address: SocketAddr, door: Door, names: watch::Receiver<Names>, permits: Arc<Semaphore>) {
+async fn listen(
+    address: SocketAddr,
+    door: Door,
+    names: watch::Receiver<Names>,
+    permits: Arc<Semaphore>,
+    pods: Option<Addresses>,
+) {
     let listener = bound(address).await;
     let turn = AtomicUsize::new(0);
     loop {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-        let client = match listener.accept().await {
-            Ok((client, _)) => client,
+        let (client, caller) = match listener.accept().await {
+            Ok((client, SocketAddr::V4(from))) => (client, pods.and_then(|pods| pods.first_form(*from.ip()))),
+            Ok((client, SocketAddr::V6(_))) => (client, None),
             Err(error) => {
                 tracing::debug!(%address, %error, "accepting a connection");
                 sleep(BIND_PAUSE).await;
@@ -159,7 +181,7 @@ async fn listen(address: SocketAddr, door: Door, names: watch::Receiver<Names>, 
         let (names, door) = (names.clone(), door.clone());
         let first = turn.fetch_add(1, Ordering::Relaxed);
         tokio::spawn(async move {
-            pass_on(client, &door, names, first).await;
+            pass_on(client, caller, &door, names, first).await;
             drop(permit);
         });
     }
@@ -180,10 +202,23 @@ async fn bound(address: SocketAddr) -> TcpListener {
     }
 }
 
-async fn pass_on(mut client: TcpStream, door: &Door, mut names: watch::Receiver<Names>, first: usize) {
+async fn connect(caller: Option<Ipv4Addr>, to: SocketAddr) -> io::Result<TcpStream> {
+    match caller {
+        Some(pod) => pod_network::node::connect_for(pod, to).await,
+        None => TcpStream::connect(to).await,
+    }
+}
+
+async fn pass_on(
+    mut client: TcpStream,
+    caller: Option<Ipv4Addr>,
+    door: &Door,
+    mut names: watch::Receiver<Names>,
+    first: usize,
+) {
     let pods = behind(&names.borrow(), door, first);
     for (pod, uid, address) in pods.into_iter().take(TRIES_MAX) {
-        let Ok(Ok(mut server)) = timeout(CONNECT_PATIENCE, TcpStream::connect(address)).await else { continue };
+        let Ok(Ok(mut server)) = timeout(CONNECT_PATIENCE, connect(caller, address)).await else { continue };
         let _ = (client.set_nodelay(true), server.set_nodelay(true));
         tokio::select! {
             // Either side may end the connection; an error cannot be reported to the other one.

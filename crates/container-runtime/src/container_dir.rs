@@ -93,6 +93,12 @@ pub struct RunFile {
     pub privileges: Privileges,
     #[serde(default)]
     pub groups: Groups,
+    /// Whether the shim was started in another network than that of the agent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_network: bool,
+    /// Whether the agent maps the ids of the sandbox: see [`crate::ids`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_subordinate_ids: bool,
 }
 
 /// The properties of the standard streams of a container, for clients that attach.
@@ -131,7 +137,7 @@ pub struct ExitStatus {
 
 impl RunFile {
     /// `None`: the container in this directory was never asked for.
-    pub(crate) fn read(dir: &Path) -> io::Result<Option<Self>> {
+    pub fn read(dir: &Path) -> io::Result<Option<Self>> {
         files::read_json_if_whole(&dir.join(RUN_FILE))
     }
 }
@@ -190,6 +196,8 @@ mod tests {
                 stdio: StdioOptions { is_open: has_no_new, ..StdioOptions::default() },
                 privileges: Privileges { user, dropped_capabilities, has_no_new, ..Privileges::default() },
                 groups: Groups::default(),
+                has_own_network: has_no_new,
+                has_subordinate_ids: user.is_some(),
             },
         )
     }

@@ -24,6 +24,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use crate::container_dir::RunFile;
 use crate::environment;
 use crate::marks::{COMMAND_VARIABLE, CONTAINER_DIR_VARIABLE};
+use crate::network;
 
 /// More of a failed command's output is not reported.
 const OUTPUT_BYTES_MAX: u64 = 1024;
@@ -33,6 +34,7 @@ const OUTPUT_BYTES_MAX: u64 = 1024;
 pub struct ExecContext {
     pub env: BTreeMap<String, String>,
     pub(crate) cwd: PathBuf,
+    dir: PathBuf,
     join: Join,
 }
 
@@ -42,8 +44,8 @@ enum Join {
     /// The command is already in the right namespaces, but has more privileges than the container. This program, with
     /// these arguments, gives them up.
     TakingOn { exe: PathBuf, arguments: Vec<String> },
-    /// This program joins the sandbox of the container in this directory.
-    Sandbox { exe: PathBuf, dir: PathBuf },
+    /// This program joins the sandbox of the container.
+    Sandbox { exe: PathBuf },
 }
 
 impl ExecContext {
@@ -57,13 +59,13 @@ impl ExecContext {
         // In a sandbox, the command changes to its working directory after it has entered.
         let cwd = if run.sandbox.is_some() { dir.to_owned() } else { run.cwd };
         let join = match run.sandbox {
-            Some(_) => Join::Sandbox { exe: exe.to_owned(), dir: dir.to_owned() },
+            Some(_) => Join::Sandbox { exe: exe.to_owned() },
             None => Join::TakingOn {
                 exe: exe.to_owned(),
                 arguments: [run.groups.arguments(), run.privileges.arguments()].concat(),
             },
         };
-        Ok(Self { env, cwd, join })
+        Ok(Self { env, cwd, dir: dir.to_owned(), join })
     }
 
     /// Runs a command to its end. The error is a sentence for users, with the beginning of the command's output.
@@ -73,14 +75,16 @@ impl ExecContext {
         let Some((program, args)) = argv.split_first() else {
             return Err("the probe has no command".to_owned());
         };
-        let mut child = tokio::process::Command::from(self.command(program, args, false))
+        let mut command = tokio::process::Command::from(self.command(program, args, false));
+        command
             .env(COMMAND_VARIABLE, "1")
             .process_group(0)
             .kill_on_drop(true)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
+            .stderr(Stdio::piped());
+        let mut child = network::of_container(&self.dir)
+            .and_then(|own| network::within(own.as_ref(), || command.spawn()))
             .map_err(|error| format!("running {program}: {error}"))?;
         let _group = KillGroup(child.id());
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
@@ -109,9 +113,9 @@ impl ExecContext {
                 command.args(["container-init", "--parent", "0"]).args(arguments).args(["--", program]);
                 command
             }
-            Join::Sandbox { exe, dir } => {
+            Join::Sandbox { exe } => {
                 let mut command = Command::new(exe);
-                command.args(["container-exec", "--dir"]).arg(dir);
+                command.args(["container-exec", "--dir"]).arg(&self.dir);
                 command.args(has_terminal.then_some("--terminal")).args(["--", program]);
                 command
             }

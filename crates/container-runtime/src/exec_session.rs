@@ -14,6 +14,7 @@ use tokio::net::unix::pipe;
 use crate::environment;
 use crate::exec::{ExecContext, kill_group};
 use crate::exec_init;
+use crate::network;
 use crate::processes::Identity;
 use crate::runtime::{ContainerRuntime, RuntimeError};
 use crate::streams::{Sink, Source};
@@ -110,7 +111,8 @@ pub async fn start(
         let stdin = if spec.has_stdin { Stdio::piped() } else { Stdio::null() };
         command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
     }
-    let mut process = ExecProcess { child: runtime.spawn(command).await? };
+    let mut process =
+        ExecProcess { child: runtime.spawn(command, network::of_container(dir).map_err(inspect)?).await? };
     let streams = streams(&mut process.child, terminal, spec.has_stdin).map_err(inspect)?;
     Ok((process, streams))
 }

@@ -12,6 +12,10 @@ pub(crate) fn take(name: &[u8]) -> io::Result<()> {
 
 /// Why containers cannot have one, if they cannot: tried with a thread, which ends with it.
 pub fn check() -> io::Result<()> {
+    // An agent that has joined a user namespace has capabilities, but the programs that it starts have none.
+    if !rustix::process::geteuid().is_root() {
+        return Err(rustix::io::Errno::PERM.into());
+    }
     let tried = std::thread::Builder::new().name("hostname".to_owned()).spawn(leave_the_hosts)?;
     tried.join().map_err(|_| io::Error::other("the thread that tried it panicked"))?
 }

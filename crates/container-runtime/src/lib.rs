@@ -11,7 +11,7 @@
 //! * for the agent: [`sandbox_probe`], [`exec_session`], [`exec`], [`runtime`], [`cleanup`];
 //! * processes of their own: `verbs`, `shim`, `container_init`, `exec_init`, `container_exec`;
 //! * the data of the shim: `output`, [`attach_sessions`], [`logs`];
-//! * the properties of a container: [`container_dir`], [`sandbox`], [`cgroups`], [`privileges`];
+//! * the properties of a container: [`container_dir`], [`sandbox`], [`cgroups`], [`privileges`], [`ids`], [`network`];
 //! * tools that know no containers: [`processes`], [`marks`], [`mounts`], [`files`], [`streams`], [`terminal`], [`archive`],
 //!   [`hostname`], [`open_files`], [`errors`], `environment`, `spawner`.
 
@@ -29,10 +29,12 @@ mod exec_init;
 pub mod exec_session;
 pub mod files;
 pub mod hostname;
+pub mod ids;
 mod lock_file;
 pub mod logs;
 pub mod marks;
 pub mod mounts;
+pub mod network;
 pub mod open_files;
 mod output;
 pub mod privileges;

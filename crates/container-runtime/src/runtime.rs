@@ -22,11 +22,12 @@ use crate::container_dir::{
     EXIT_FILE, ExitStatus, LOCK_FILE, RUN_FILE, RunFile, SHIM_FILE, SHIM_LOG_FILE, ShimFile, StdioOptions, log_path,
 };
 use crate::files;
+use crate::ids::SubordinateIds;
 use crate::lock_file::LockFile;
 use crate::marks::{self, COMMAND_VARIABLE, CONTAINER_DIR_VARIABLE, NODE_MARK_VARIABLE, Strays};
 use crate::privileges::Privileges;
 use crate::processes::{self, Identity};
-use crate::sandbox::Sandbox;
+use crate::sandbox::{Sandbox, SandboxKind};
 use crate::spawner::{Spawner, Spawning};
 
 /// A shim that has not announced its container by then is given up.
@@ -105,6 +106,7 @@ pub enum RuntimeError {
 #[derive(Debug)]
 pub struct WaitingShim {
     dir: PathBuf,
+    network: Option<Arc<File>>,
     process: Spawning,
 }
 
@@ -130,17 +132,20 @@ pub struct ContainerRuntime {
     exe: PathBuf,
     spawner: Spawner,
     machine: Arc<Machine>,
+    ids: Option<SubordinateIds>,
     /// The mark of all processes of its containers.
     mark: String,
 }
 
 impl ContainerRuntime {
     /// `exe` is the program that knows the [hidden verbs](crate::hidden_verb): in production, the agent's own.
+    /// Containers that are given no network get that of the calling thread.
     pub fn new(exe: PathBuf) -> io::Result<Self> {
         Ok(Self {
             exe,
             spawner: Spawner::new()?,
             machine: Arc::new(Machine::without("not asked for")),
+            ids: SubordinateIds::of_self(),
             mark: String::new(),
         })
     }
@@ -159,13 +164,13 @@ impl ContainerRuntime {
 
     /// Starts a container in a directory of its own, which is made, and returns once its process exists.
     pub async fn start(&self, dir: &Path, spec: &RunSpec) -> Result<Handle, RuntimeError> {
-        let shim = self.prepare_shim(dir.to_owned())?;
+        let shim = self.prepare_shim(dir.to_owned(), None)?;
         self.start_under(shim, spec).await
     }
 
     /// Starts the shim of a container before its specification is known. The shim loads while the agent writes the
-    /// specification, which saves time.
-    pub fn prepare_shim(&self, dir: PathBuf) -> Result<WaitingShim, RuntimeError> {
+    /// specification, which saves time. `network` is a network namespace for the container.
+    pub fn prepare_shim(&self, dir: PathBuf, network: Option<Arc<File>>) -> Result<WaitingShim, RuntimeError> {
         if dir.join(RUN_FILE).exists() {
             return Err(RuntimeError::AttemptExists { dir });
         }
@@ -174,32 +179,33 @@ impl ContainerRuntime {
         for stale in [SHIM_FILE, EXIT_FILE] {
             files::remove_file(&dir.join(stale)).map_err(preparing)?;
         }
-        let process = self.spawn_shim(&dir).map_err(preparing)?;
-        Ok(WaitingShim { dir, process })
+        let process = self.spawn_shim(&dir, network.clone()).map_err(preparing)?;
+        Ok(WaitingShim { dir, network, process })
     }
 
     /// [`Self::start`] with a shim that waits.
     pub async fn start_under(&self, shim: WaitingShim, spec: &RunSpec) -> Result<Handle, RuntimeError> {
-        let WaitingShim { dir, process } = shim;
+        let WaitingShim { dir, network, process } = shim;
         let preparing = |source| RuntimeError::Prepare { dir: dir.clone(), source };
-        if let Err(source) = self.write_run_file(&dir, spec) {
-            WaitingShim { dir: dir.clone(), process }.dismiss();
+        if let Err(source) = self.write_run_file(&dir, spec, network.is_some()) {
+            WaitingShim { dir: dir.clone(), network, process }.dismiss();
             return Err(preparing(source));
         }
         let mut child = match let_begin(self.spawned(process).await?) {
             Ok(child) => child,
             // It has ended while it waited, so it has started nothing.
             Err(_) => {
-                let process = self.spawn_shim(&dir).map_err(preparing)?;
+                let process = self.spawn_shim(&dir, network).map_err(preparing)?;
                 let_begin(self.spawned(process).await?).map_err(preparing)?
             }
         };
-        let announced = tokio::time::timeout(START_TIMEOUT, end_of(child.stdout.take())).await;
+        let announced = tokio::time::timeout(START_TIMEOUT, until_announced(&mut child, self.ids_for(spec))).await;
         let inspect = |source| RuntimeError::Inspect { dir: dir.clone(), source };
         if let Some(file) = ShimFile::read(&dir).map_err(inspect)? {
             return Ok(Handle { dir, shim: file.shim, container: file.container });
         }
         let said = match announced {
+            Ok(Err(error)) if error.kind() != io::ErrorKind::UnexpectedEof => error.to_string(),
             Ok(_) => fs::read_to_string(dir.join(SHIM_LOG_FILE)).unwrap_or_default().trim().to_owned(),
             Err(_) => format!("nothing happened for {} s", START_TIMEOUT.as_secs()),
         };
@@ -353,7 +359,7 @@ impl ContainerRuntime {
         let _ = tokio::task::spawn_blocking(remove).await;
     }
 
-    fn spawn_shim(&self, dir: &Path) -> io::Result<Spawning> {
+    fn spawn_shim(&self, dir: &Path, network: Option<Arc<File>>) -> io::Result<Spawning> {
         fs::create_dir_all(dir)?;
         let shim_log = File::create(dir.join(SHIM_LOG_FILE))?;
         let mut command = Command::new(&self.exe);
@@ -368,10 +374,10 @@ impl ContainerRuntime {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(shim_log);
-        Ok(self.spawner.spawn(command))
+        Ok(self.spawner.spawn(command, network))
     }
 
-    fn write_run_file(&self, dir: &Path, spec: &RunSpec) -> io::Result<()> {
+    fn write_run_file(&self, dir: &Path, spec: &RunSpec, has_own_network: bool) -> io::Result<()> {
         let group = cgroups::name_of_container(dir);
         let mark = (NODE_MARK_VARIABLE.to_owned(), self.mark.clone());
         // No container can pass for a probe.
@@ -387,10 +393,21 @@ impl ContainerRuntime {
             privileges: spec.privileges.clone(),
             groups: self.machine.groups(&group),
             exe: self.exe.clone(),
+            has_own_network,
+            has_subordinate_ids: self.ids_for(spec).is_some(),
         };
         files::write_json_of_boot(&dir.join(RUN_FILE), &run)?;
         // The names of the groups are recorded before they are created, so that the next agent finds them.
         self.machine.make(&group, &spec.limits)
+    }
+
+    /// The ids that sandboxes of this kind get besides that of the agent.
+    pub fn subordinate_ids(&self, kind: Option<SandboxKind>) -> Option<SubordinateIds> {
+        self.ids.filter(|_| kind.is_some_and(|kind| kind.has_user_namespace))
+    }
+
+    fn ids_for(&self, spec: &RunSpec) -> Option<SubordinateIds> {
+        self.subordinate_ids(spec.sandbox.as_ref().map(|sandbox| sandbox.kind))
     }
 
     /// The program that knows the hidden verbs.
@@ -399,8 +416,8 @@ impl ContainerRuntime {
     }
 
     /// Starts a process from the thread that lives as long as the runtime.
-    pub(crate) async fn spawn(&self, command: Command) -> Result<Child, RuntimeError> {
-        self.spawned(self.spawner.spawn(command)).await
+    pub(crate) async fn spawn(&self, command: Command, network: Option<File>) -> Result<Child, RuntimeError> {
+        self.spawned(self.spawner.spawn(command, network.map(Arc::new))).await
     }
 
     async fn spawned(&self, process: Spawning) -> Result<Child, RuntimeError> {
@@ -414,12 +431,18 @@ fn age(path: &Path) -> Duration {
     written.ok().and_then(|written| written.elapsed().ok()).unwrap_or_default()
 }
 
-/// Waits for the shim to close its stdout, which says that it has started the container, or has ended.
-async fn end_of(stdout: Option<std::process::ChildStdout>) -> io::Result<()> {
-    let Some(stdout) = stdout else {
+/// Waits for the shim to close its stdout, which says that it has started the container, or has ended. Maps its ids
+/// when it asks for that.
+async fn until_announced(shim: &mut Child, ids: Option<SubordinateIds>) -> io::Result<()> {
+    let (Some(mut stdin), Some(stdout)) = (shim.stdin.take(), shim.stdout.take()) else {
         return Ok(());
     };
     let mut pipe = tokio::net::unix::pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?;
+    if let Some(ids) = ids {
+        pipe.read_u8().await?;
+        ids.give_to(shim.id())?;
+        stdin.write_all(b"\n")?;
+    }
     pipe.read_to_end(&mut Vec::new()).await?;
     Ok(())
 }
@@ -445,7 +468,7 @@ fn write_off(dir: &Path, cause: Option<&str>) -> io::Result<Option<ExitStatus>> 
 
 /// Lets a shim start the container from its specification. After an error, the shim will never start it.
 fn let_begin(mut child: Child) -> io::Result<Child> {
-    let told = child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(b"\n"));
+    let told = child.stdin.as_mut().map_or(Ok(()), |stdin| stdin.write_all(b"\n"));
     match told {
         Ok(()) => Ok(child),
         Err(error) => {

@@ -70,8 +70,11 @@ fn shim(dir: &Path, must_wait: bool) -> io::Result<()> {
         return Ok(()); // An agent that did not see us start has written this attempt off.
     }
     let run = RunFile::read(dir)?.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "there is no run.json"))?;
+    // The network can be changed only from this user namespace. If nothing but pods is left of a cluster, its next launcher
+    // finds the namespace among the open files of a shim.
+    let _user_namespace = run.has_own_network.then(|| File::open("/proc/self/ns/user")).transpose()?;
     if let Some(sandbox) = &run.sandbox {
-        sandbox::prepare_shim(sandbox.kind)
+        sandbox::prepare_shim(sandbox.kind, run.has_subordinate_ids)
             .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", sandbox::ENTERING_NAMESPACES)))?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -1,11 +1,14 @@
 //! The thread that starts processes, and lives as long as the agent. Some processes end with the thread that started
 //! them, so that must not be a worker of tokio, which may end at any time.
 
+use std::fs::File;
 use std::io;
 use std::process::{Child, Command};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 
 use tokio::sync::oneshot;
+
+use crate::network;
 
 /// Starts processes one after another.
 #[derive(Clone, Debug)]
@@ -15,6 +18,7 @@ pub(crate) struct Spawner {
 
 struct Request {
     command: Command,
+    network: Option<Arc<File>>,
     reply: oneshot::Sender<io::Result<Child>>,
 }
 
@@ -31,17 +35,17 @@ impl Spawner {
         std::thread::Builder::new().name("spawner".to_owned()).spawn(move || {
             for mut request in requests {
                 // The caller may have stopped waiting. Then the streams are closed, and the process ends.
-                let _ = request.reply.send(request.command.spawn());
+                let _ = request.reply.send(network::within(request.network.as_deref(), || request.command.spawn()));
             }
         })?;
         Ok(Self { requests: sender })
     }
 
     /// Begins at once, and waits for nothing.
-    pub(crate) fn spawn(&self, command: Command) -> Spawning {
+    pub(crate) fn spawn(&self, command: Command, network: Option<Arc<File>>) -> Spawning {
         let (sender, reply) = oneshot::channel();
         // Without the thread there is no reply either.
-        let _ = self.requests.send(Request { command, reply: sender });
+        let _ = self.requests.send(Request { command, network, reply: sender });
         Spawning { reply }
     }
 }

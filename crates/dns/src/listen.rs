@@ -72,6 +72,17 @@ impl Listener {
         }
     }
 
+    /// Opens the sockets at once, in the network of the calling thread. The thread must have entered a runtime.
+    ///
+    /// # Errors
+    /// The address cannot be used.
+    pub fn open_here(address: SocketAddr) -> io::Result<Self> {
+        let (datagrams, streams) = (std::net::UdpSocket::bind(address)?, std::net::TcpListener::bind(address)?);
+        datagrams.set_nonblocking(true)?;
+        streams.set_nonblocking(true)?;
+        Ok(Self { datagrams: UdpSocket::from_std(datagrams)?, streams: TcpListener::from_std(streams)?, address })
+    }
+
     /// Where it listens.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {

@@ -52,7 +52,8 @@ impl Upstreams {
         Self { file, own, known: Mutex::new(None) }
     }
 
-    fn now(&self) -> Vec<SocketAddr> {
+    /// The addresses of the resolvers.
+    pub fn now(&self) -> Vec<SocketAddr> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((at, upstreams)) = &*known
             && at.elapsed() < FRESH_FOR

@@ -61,6 +61,8 @@ pub fn main() -> ExitCode {
     // These hidden verbs must run before any thread exists, and parse their arguments themselves.
     let child: Option<fn(Vec<OsString>) -> ExitCode> = match arguments.next().as_ref().and_then(|verb| verb.to_str()) {
         Some("workload") => Some(run_workload),
+        Some("network-daemon") => Some(commands::network_daemon::run),
+        Some("bench-peer") => Some(bench::peer::run),
         Some(verb) => container_runtime::hidden_verb(verb),
         None => None,
     };
@@ -72,10 +74,15 @@ pub fn main() -> ExitCode {
     let options = Options::gather(&arguments, std::env::vars_os());
     let format = options.log_format();
     format.report_panics();
-    let cli = match parse(arguments, options) {
+    let mut cli = match parse(arguments, options) {
         Ok(cli) => cli,
         Err(code) => return code,
     };
+    if let Verb::Agent(agent) = &mut cli.verb
+        && let Err(error) = agent.join_network()
+    {
+        return format.fail(&error);
+    }
     let last_line = match cli.verb {
         Verb::Server(_) => Some("the server has stopped"),
         Verb::Agent(_) => Some("the agent has stopped"),
@@ -197,10 +204,10 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
         Verb::Member(verb) => commands::member::run(&address, &verb, id).await,
         Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
         Verb::Token(verb) => commands::token::run(&Client::new(&address), &verb, id).await,
-        Verb::Fault(fault) => commands::fault::run(&address, &fault).await,
+        Verb::Fault(fault) => commands::fault::run(&address, &fault, namespace).await,
         Verb::Apply(args) => commands::apply::run(&Client::new(&address), &args, given_namespace, id).await,
         Verb::Get(args) => commands::get::run(&Client::new(&address), &args, namespace).await,
-        Verb::Describe(args) => commands::describe::run(&Client::new(&address), &args, namespace).await,
+        Verb::Describe(args) => commands::describe::run(&address, &args, namespace).await,
         Verb::Delete(args) => commands::delete::run(&Client::new(&address), &args, given_namespace, id).await,
         Verb::Scale(args) => commands::scale::run(&Client::new(&address), &args, namespace, id).await,
         Verb::Set(set) => commands::set::run(&Client::new(&address), &set, namespace, id).await,

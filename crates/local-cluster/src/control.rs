@@ -3,7 +3,7 @@
 
 use std::fs::{self, Permissions};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::{Path, PathBuf};
@@ -11,13 +11,14 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use container_runtime::processes::Identity;
+use pod_network::directory::Forward;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use crate::fault::{Direction, Fault};
+use crate::fault::{Direction, Endpoint, Fault, FaultKind};
 use crate::layout::{ClusterFile, Layout, ProcessName};
 use crate::{Refused, access, shell_word};
 
@@ -38,14 +39,19 @@ pub enum Request {
     Status,
     /// Asks for the active faults.
     List,
+    /// Asks how this machine reaches the ports of a pod.
+    Forwards {
+        /// The address of the pod.
+        pod: Ipv4Addr,
+    },
     /// Cuts links of the target. Without `from`, a node is cut from all servers, and a server from all servers and
     /// nodes.
     Partition {
-        /// The process whose links are meant.
-        target: ProcessName,
+        /// The process or pod whose links are meant.
+        target: Endpoint,
         /// Only the links to these; empty means all.
         #[serde(default)]
-        from: Vec<ProcessName>,
+        from: Vec<Endpoint>,
         /// The direction, seen from the target.
         #[serde(default)]
         direction: Direction,
@@ -55,25 +61,41 @@ pub enum Request {
     },
     /// Slows links of the target down. An earlier delay of the same links ends.
     Delay {
-        /// The process whose links are meant.
-        target: ProcessName,
+        /// The process or pod whose links are meant.
+        target: Endpoint,
         /// Only the links to these; empty means all.
         #[serde(default)]
-        from: Vec<ProcessName>,
+        from: Vec<Endpoint>,
         /// The direction, seen from the target.
         #[serde(default)]
         direction: Direction,
         /// How much later everything arrives.
         delay_ms: u64,
+        /// By how much each delay may be shorter or longer.
+        #[serde(default)]
+        jitter_ms: u64,
         /// Heals by itself after this time.
         #[serde(default)]
         for_ms: Option<u64>,
     },
-    /// Ends partitions and delays: those of the target, or all.
+    /// Makes links of the target lose packets. An earlier loss of the same links ends.
+    Loss {
+        /// The process or pod whose links are meant.
+        target: Endpoint,
+        /// Only the links to these; empty means all.
+        from: Vec<Endpoint>,
+        /// The direction, seen from the target.
+        direction: Direction,
+        /// The share of lost packets, in thousandths.
+        permille: u32,
+        /// Heals by itself after this time.
+        for_ms: Option<u64>,
+    },
+    /// Ends partitions, delays and losses: those of the target, or all.
     Heal {
         /// The process, or all.
         #[serde(default)]
-        target: Option<ProcessName>,
+        target: Option<Endpoint>,
     },
     /// Ends a single fault: a partition, a delay or a pause.
     End {
@@ -128,6 +150,30 @@ pub enum Request {
     },
 }
 
+impl Request {
+    /// The fault of links that this request begins, and its duration.
+    pub fn link_fault(&self) -> Option<(FaultKind, Option<u64>)> {
+        Some(match self.clone() {
+            Self::Partition { target, from, direction, for_ms } => {
+                (FaultKind::Partition { target, from, direction }, for_ms)
+            }
+            Self::Delay { target, from, direction, delay_ms, jitter_ms, for_ms } => {
+                (FaultKind::Delay { target, from, direction, delay_ms, jitter_ms }, for_ms)
+            }
+            Self::Loss { target, from, direction, permille, for_ms } => {
+                (FaultKind::Loss { target, from, direction, permille }, for_ms)
+            }
+            _ => return None,
+        })
+    }
+
+    /// All processes and pods of that fault.
+    pub fn endpoints(&self) -> Vec<Endpoint> {
+        let links = self.link_fault().and_then(|(kind, _)| kind.on_links());
+        links.map(|links| [vec![links.target], links.others].concat()).unwrap_or_default()
+    }
+}
+
 /// An answer of the launcher.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
@@ -143,6 +189,11 @@ pub enum Answer {
     Faults {
         /// Every active fault.
         faults: Vec<Fault>,
+    },
+    /// The answer to [`Request::Forwards`].
+    Forwards {
+        /// `None`: the pod has no network of its own, and is reached directly.
+        forwards: Option<Vec<Forward>>,
     },
     /// The answer to [`Request::AddServer`].
     Added {
@@ -177,6 +228,9 @@ pub struct Status {
     /// How many servers have to be added for those that were lost and removed.
     #[serde(default)]
     pub missing_servers: u64,
+    /// A sentence about a part of the pods' networks that the machine does not allow.
+    #[serde(default)]
+    pub network_note: Option<String>,
     /// Servers, then agents.
     pub processes: Vec<ProcessStatus>,
     /// Every active fault, oldest first.

@@ -2,9 +2,57 @@
 
 use std::fmt;
 
+use pod_network::faults::{self, Harm};
 use serde::{Deserialize, Serialize};
 
 use crate::layout::ProcessName;
+
+/// One end of the links that a fault affects.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Endpoint {
+    /// A server, or a node with its pods.
+    Process(ProcessName),
+    /// A pod, and each later one of the same name.
+    Pod {
+        /// Its namespace.
+        namespace: String,
+        /// Its name.
+        name: String,
+    },
+}
+
+impl Endpoint {
+    /// The server or node, unless this is a pod.
+    pub const fn process(&self) -> Option<ProcessName> {
+        match self {
+            Self::Process(name) => Some(*name),
+            Self::Pod { .. } => None,
+        }
+    }
+}
+
+impl From<ProcessName> for Endpoint {
+    fn from(name: ProcessName) -> Self {
+        Self::Process(name)
+    }
+}
+
+impl PartialEq<ProcessName> for Endpoint {
+    fn eq(&self, name: &ProcessName) -> bool {
+        self.process() == Some(*name)
+    }
+}
+
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Process(name) => name.fmt(f),
+            Self::Pod { namespace, name } if namespace == "default" => write!(f, "pod/{name}"),
+            Self::Pod { namespace, name } => write!(f, "pod/{namespace}/{name}"),
+        }
+    }
+}
 
 /// The direction of a fault, seen from its target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,23 +73,37 @@ pub enum Direction {
 pub enum FaultKind {
     /// Links of the target are cut.
     Partition {
-        /// The process whose links are meant.
-        target: ProcessName,
+        /// The process or pod whose links are meant.
+        target: Endpoint,
         /// Only the links to these; empty means all.
-        from: Vec<ProcessName>,
+        from: Vec<Endpoint>,
         /// The direction.
         direction: Direction,
     },
     /// Links of the target are slow.
     Delay {
-        /// The process whose links are meant.
-        target: ProcessName,
+        /// The process or pod whose links are meant.
+        target: Endpoint,
         /// Only the links to these; empty means all.
-        from: Vec<ProcessName>,
+        from: Vec<Endpoint>,
         /// The direction.
         direction: Direction,
         /// The delay.
         delay_ms: u64,
+        /// By how much each delay may be shorter or longer.
+        #[serde(default)]
+        jitter_ms: u64,
+    },
+    /// Links of the target lose packets.
+    Loss {
+        /// The process or pod whose links are meant.
+        target: Endpoint,
+        /// Only the links to these; empty means all.
+        from: Vec<Endpoint>,
+        /// The direction, seen from the target.
+        direction: Direction,
+        /// The share of lost packets, in thousandths.
+        permille: u32,
     },
     /// The process is paused.
     Pause {
@@ -61,27 +123,37 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// The process that has the fault.
-    pub fn target(&self) -> ProcessName {
+    /// The process or pod that has the fault.
+    pub fn target(&self) -> Endpoint {
         match self {
-            Self::Partition { target, .. }
-            | Self::Delay { target, .. }
-            | Self::Pause { target }
-            | Self::Kill { target }
-            | Self::Shutdown { target } => *target,
+            Self::Partition { target, .. } | Self::Delay { target, .. } | Self::Loss { target, .. } => target.clone(),
+            Self::Pause { target } | Self::Kill { target } | Self::Shutdown { target } => (*target).into(),
         }
+    }
+
+    /// The links and the effect of a partition, a delay or a loss.
+    pub fn on_links(&self) -> Option<faults::Fault<Endpoint>> {
+        let (others, direction, harm) = match self.clone() {
+            Self::Partition { from, direction, .. } => (from, direction, Harm::Cut),
+            Self::Delay { from, direction, delay_ms, jitter_ms, .. } => {
+                (from, direction, Harm::Delay { delay_ms, jitter_ms })
+            }
+            Self::Loss { from, direction, permille, .. } => (from, direction, Harm::Loss { permille }),
+            Self::Pause { .. } | Self::Kill { .. } | Self::Shutdown { .. } => return None,
+        };
+        let (is_in, is_out) = (direction != Direction::Out, direction != Direction::In);
+        Some(faults::Fault { target: self.target(), others, is_in, is_out, harm })
     }
 
     /// Whether the fault cuts a link between a node and a server, in one direction at least: the node may then be unable to
     /// report to the leader.
     pub fn cuts_from_servers(&self, node: ProcessName) -> bool {
         let Self::Partition { target, from, .. } = self else { return false };
-        match target {
-            ProcessName::Node(_) => {
-                *target == node && (from.is_empty() || from.iter().any(|other| matches!(other, ProcessName::Server(_))))
-            }
-            ProcessName::Server(_) => from.is_empty() || from.contains(&node),
+        let is_server = |end: &Endpoint| matches!(end.process(), Some(ProcessName::Server(_)));
+        if is_server(target) {
+            return from.is_empty() || from.contains(&node.into());
         }
+        *target == node && (from.is_empty() || from.iter().any(is_server))
     }
 
     /// Whether this fault takes the place of an older one that is still active.
@@ -102,6 +174,10 @@ impl FaultKind {
             (
                 Self::Delay { target, from, direction, .. },
                 Self::Delay { target: old_target, from: old_from, direction: old_direction, .. },
+            )
+            | (
+                Self::Loss { target, from, direction, .. },
+                Self::Loss { target: old_target, from: old_from, direction: old_direction, .. },
             ) => {
                 let has_direction = *direction == Direction::Both || direction == old_direction;
                 target == old_target && has_direction && includes(from, old_from)
@@ -113,7 +189,7 @@ impl FaultKind {
     /// Whether the fault is on links, so that `heal` ends it.
     pub fn is_on_links(&self) -> bool {
         match self {
-            Self::Partition { .. } | Self::Delay { .. } => true,
+            Self::Partition { .. } | Self::Delay { .. } | Self::Loss { .. } => true,
             Self::Pause { .. } | Self::Kill { .. } | Self::Shutdown { .. } => false,
         }
     }
@@ -129,13 +205,19 @@ impl fmt::Display for FaultKind {
                 write!(f, "{target} is partitioned")?;
                 (target, from, direction)
             }
-            Self::Delay { target, from, direction, delay_ms } => {
-                write!(f, "{target} is delayed by {delay_ms} ms")?;
+            Self::Delay { target, from, direction, delay_ms, jitter_ms } => {
+                let jitter = if *jitter_ms == 0 { String::new() } else { format!(" ± {jitter_ms}") };
+                write!(f, "{target} is delayed by {delay_ms}{jitter} ms")?;
+                (target, from, direction)
+            }
+            Self::Loss { target, from, direction, permille } => {
+                write!(f, "{target} is losing {}% of the packets", f64::from(*permille) / 10.0)?;
+                f.write_str(if from.is_empty() { "" } else { " to and" })?;
                 (target, from, direction)
             }
         };
         if !from.is_empty() {
-            let names: Vec<String> = from.iter().map(ProcessName::to_string).collect();
+            let names: Vec<String> = from.iter().map(Endpoint::to_string).collect();
             write!(f, " from {}", names.join(", "))?;
         }
         match direction {
@@ -147,7 +229,7 @@ impl fmt::Display for FaultKind {
 }
 
 /// Whether a fault on the links to some processes has all links of another one. An empty list means all links.
-fn includes(links: &[ProcessName], others: &[ProcessName]) -> bool {
+fn includes(links: &[Endpoint], others: &[Endpoint]) -> bool {
     links.is_empty() || (!others.is_empty() && others.iter().all(|other| links.contains(other)))
 }
 

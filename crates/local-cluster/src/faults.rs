@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use pod_network::faults::{self, Party};
+
 use crate::Refused;
-use crate::fault::{Direction, Fault, FaultKind};
+use crate::fault::{Endpoint, Fault, FaultKind};
 use crate::layout::ProcessName;
 use crate::link::{Effect, LinkEffects};
 use crate::network::End;
@@ -50,12 +52,13 @@ impl Faults {
         self.end(|fault| fault.until_ms.is_some_and(|until_ms| until_ms <= now_ms))
     }
 
-    /// Ends partitions and delays: those of a process, or all.
+    /// Ends partitions, delays and losses: those of a process or pod, or all.
     ///
     /// # Errors
     /// The process has none.
-    pub fn heal(&mut self, target: Option<ProcessName>) -> Result<Vec<Fault>, Refused> {
-        let ended = self.end(|fault| fault.kind.is_on_links() && target.is_none_or(|name| fault.kind.target() == name));
+    pub fn heal(&mut self, target: Option<&Endpoint>) -> Result<Vec<Fault>, Refused> {
+        let ended =
+            self.end(|fault| fault.kind.is_on_links() && target.is_none_or(|name| fault.kind.target() == *name));
         match target {
             Some(name) if ended.is_empty() => {
                 Err(Refused::new(format!("{name} has no partition or delay")).hint("holdfast fault list"))
@@ -92,72 +95,38 @@ impl Faults {
         self.active.values().filter_map(|fault| fault.until_ms).min()
     }
 
-    /// The effects of all faults on the link by which `from` connects to `to`. Of the delays of one process the newest
-    /// counts, and of those of both ends the longer one.
+    fn on_links(&self) -> Vec<faults::Fault<Endpoint>> {
+        self.active.values().filter_map(|fault| fault.kind.on_links()).collect()
+    }
+
+    /// The effects of all faults on the link by which `from` connects to `to`.
     pub(crate) fn effects_on_link(&self, from: ProcessName, to: ProcessName) -> LinkEffects {
-        let [mut by_from, mut by_to] = [LinkEffects::default(); 2];
-        for fault in self.active.values() {
-            let (target, others, direction, effect) = match &fault.kind {
-                FaultKind::Partition { target, from, direction } => (*target, from, *direction, None),
-                FaultKind::Delay { target, from, direction, delay_ms } => (*target, from, *direction, Some(*delay_ms)),
-                FaultKind::Pause { .. } | FaultKind::Kill { .. } | FaultKind::Shutdown { .. } => continue,
-            };
-            let is_meant = |other| others.is_empty() || others.contains(&other);
-            let (hits_out, hits_in) = match direction {
-                Direction::Both => (true, true),
-                Direction::In => (false, true),
-                Direction::Out => (true, false),
-            };
-            if target == from && is_meant(to) {
-                set_effect(&mut by_from.forward, effect, hits_out);
-                set_effect(&mut by_from.backward, effect, hits_in);
-            } else if target == to && is_meant(from) {
-                set_effect(&mut by_to.forward, effect, hits_in);
-                set_effect(&mut by_to.backward, effect, hits_out);
-            }
-        }
-        LinkEffects { forward: sum(by_from.forward, by_to.forward), backward: sum(by_from.backward, by_to.backward) }
+        let faults = self.on_links();
+        let effect = |from: ProcessName, to: ProcessName| Effect::of(&faults, |end| *end == from, |end| *end == to);
+        LinkEffects { forward: effect(from, to), backward: effect(to, from) }
+    }
+
+    /// The faults that concern pods, in a cluster whose pods have networks of their own.
+    pub(crate) fn of_pods(&self) -> Vec<faults::Fault> {
+        let party = |end: &Endpoint| match end {
+            Endpoint::Process(name) => name.node_number().map(Party::Node),
+            Endpoint::Pod { namespace, name } => Some(Party::Pod(format!("{namespace}/{name}"))),
+        };
+        self.on_links().into_iter().filter_map(|fault| fault.among(party)).collect()
     }
 
     /// Whether packets of pods are cut, in a cluster whose nodes have networks of their own. The host is not a process
     /// that a fault can name, so it is cut only from nodes that are partitioned from all others.
     pub(crate) fn is_cut(&self, from: End, to: End) -> bool {
-        let isolates = |node: ProcessName, way: Direction| {
-            self.active.values().any(|fault| match &fault.kind {
-                FaultKind::Partition { target, from, direction } => {
-                    *target == node && from.is_empty() && (*direction == way || *direction == Direction::Both)
-                }
-                FaultKind::Delay { .. }
-                | FaultKind::Pause { .. }
-                | FaultKind::Kill { .. }
-                | FaultKind::Shutdown { .. } => false,
-            })
-        };
-        match (from, to) {
-            (End::Node(from), End::Node(to)) => from != to && self.effects_on_link(from, to).forward.is_cut,
-            (End::Node(from), End::Host) => isolates(from, Direction::Out),
-            (End::Host, End::Node(to)) => isolates(to, Direction::In),
-            (End::Host, End::Host) => false,
-        }
+        let is = |end: End| move |named: &Endpoint| named.process().map(End::Node) == Some(end);
+        Effect::of(&self.on_links(), is(from), is(to)).is_cut
     }
-}
-
-/// Adds a newer fault of the same process: a delay, or a cut if there is none.
-fn set_effect(effect: &mut Effect, delay_ms: Option<u64>, is_hit: bool) {
-    match delay_ms {
-        _ if !is_hit => {}
-        Some(delay_ms) => effect.delay_ms = delay_ms,
-        None => effect.is_cut = true,
-    }
-}
-
-fn sum(one: Effect, other: Effect) -> Effect {
-    Effect { is_cut: one.is_cut || other.is_cut, delay_ms: one.delay_ms.max(other.delay_ms) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Direction;
 
     const S1: ProcessName = ProcessName::Server(1);
     const S2: ProcessName = ProcessName::Server(2);
@@ -165,7 +134,7 @@ mod tests {
     const N2: ProcessName = ProcessName::Node(2);
 
     fn partition(target: ProcessName, from: &[ProcessName], direction: Direction) -> FaultKind {
-        FaultKind::Partition { target, from: from.to_vec(), direction }
+        FaultKind::Partition { target: target.into(), from: from.iter().map(|&name| name.into()).collect(), direction }
     }
 
     #[track_caller]
@@ -186,7 +155,13 @@ mod tests {
 
     #[test]
     fn only_partitions_between_a_node_and_servers_keep_its_reports_back() {
-        let delay = FaultKind::Delay { target: N1, from: Vec::new(), direction: Direction::Both, delay_ms: 30 };
+        let delay = FaultKind::Delay {
+            target: N1.into(),
+            jitter_ms: 0,
+            from: Vec::new(),
+            direction: Direction::Both,
+            delay_ms: 30,
+        };
         for (fault, expected) in [
             (partition(N1, &[], Direction::Out), true),
             (partition(N1, &[S1], Direction::Both), true),
@@ -242,7 +217,13 @@ mod tests {
         let mut faults = Faults::default();
         let first = faults.add(partition(N1, &[S1], Direction::Both), 1_000, Some(500)).fault;
         faults.add(partition(N1, &[], Direction::In), 1_000, None);
-        let delay = FaultKind::Delay { target: N1, from: Vec::new(), direction: Direction::Out, delay_ms: 30 };
+        let delay = FaultKind::Delay {
+            target: N1.into(),
+            jitter_ms: 0,
+            from: Vec::new(),
+            direction: Direction::Out,
+            delay_ms: 30,
+        };
         faults.add(delay, 1_000, None);
         assert_eq!(faults.next_end_ms(), Some(1_500));
         assert_cut(&faults, N1, S1, true, true);
@@ -256,7 +237,13 @@ mod tests {
     }
 
     fn delay(target: ProcessName, from: &[ProcessName], direction: Direction, delay_ms: u64) -> FaultKind {
-        FaultKind::Delay { target, from: from.to_vec(), direction, delay_ms }
+        FaultKind::Delay {
+            target: target.into(),
+            from: from.iter().map(|&name| name.into()).collect(),
+            direction,
+            delay_ms,
+            jitter_ms: 0,
+        }
     }
 
     #[test]
@@ -304,8 +291,8 @@ mod tests {
     fn a_fault_keeps_its_number_until_it_ends() {
         let mut faults = Faults::default();
         let ids = [N1, N2, S1].map(|target| faults.add(partition(target, &[], Direction::Both), 0, None).fault.id);
-        faults.heal(Some(N1)).unwrap();
-        assert!(faults.heal(Some(N1)).is_err());
+        faults.heal(Some(&N1.into())).unwrap();
+        assert!(faults.heal(Some(&N1.into())).is_err());
         assert_eq!(faults.find(ids[1]).unwrap().kind.target(), N2);
         assert!(faults.find(ids[0]).unwrap_err().message.ends_with("active: 2, 3"));
         let next = faults.add(partition(N1, &[], Direction::Both), 0, None).fault.id;

@@ -1,5 +1,7 @@
 //! The running launcher: it owns the links, the processes and the faults of one cluster, and carries out requests.
-//! It does not restart a process that ended by itself.
+//! It does not restart a process that ended by itself, except for the network daemon.
+
+mod link_faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -18,12 +20,13 @@ use tokio::sync::{mpsc, watch};
 
 use crate::access::Access;
 use crate::control::{Answer, Asked, ControlSocket, ProcessState, ProcessStatus, Request, Status};
-use crate::fault::{Direction, Fault, FaultKind};
+use crate::fault::{Fault, FaultKind};
 use crate::faults::{Begun, Faults};
 use crate::held_port::{self, HeldPort};
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName, random_hex};
 use crate::link::Link;
-use crate::network::{End, Network};
+use crate::network::Network;
+use crate::pod_networks::PodNetworks;
 use crate::procfs::KILL_MS_MAX;
 use crate::up::{Notice, SERVERS_MAX};
 use crate::{Refused, network, process, stop};
@@ -46,6 +49,8 @@ pub(crate) struct Parts {
     pub(crate) lost_servers: BTreeSet<u64>,
     /// The ports of servers that could be held already.
     pub(crate) held_ports: BTreeMap<u64, HeldPort>,
+    /// `None`: pods share the network of their node.
+    pub(crate) pod_networks: Option<PodNetworks>,
     pub(crate) notices: mpsc::Sender<Notice>,
     pub(crate) is_ready: watch::Receiver<bool>,
 }
@@ -235,6 +240,7 @@ impl Launcher {
             tokio::select! {
                 biased;
                 Some(exit) = self.exits.recv() => self.on_exit(exit),
+                () = needs_daemon(self.parts.pod_networks.as_mut()) => self.restart_daemon().await,
                 () = sleep_ms(until_next_end), if until_next_end.is_some() => self.end_due_faults(),
                 Some(Asked { request, answer }) = asked.recv() => {
                     let may_end = matches!(request, Request::Down { .. });
@@ -251,6 +257,15 @@ impl Launcher {
         control.finish().await;
     }
 
+    async fn restart_daemon(&mut self) {
+        let Some(networks) = &mut self.parts.pod_networks else { return };
+        let message = match networks.start_daemon().await {
+            Ok(_) => "the network daemon had ended, and is started again".to_owned(),
+            Err(error) => format!("starting the network daemon again: {error:#}"),
+        };
+        self.notify(Notice::Failed { message });
+    }
+
     /// Stops the cluster after a start that failed halfway.
     pub(crate) async fn abandon(mut self) {
         if let Err(error) = self.on_down(false).await {
@@ -263,13 +278,12 @@ impl Launcher {
         let message = match request {
             Request::Status => return Ok(Answer::Status(Box::new(self.status()))),
             Request::List => return Ok(Answer::Faults { faults: self.faults.list() }),
-            Request::Partition { target, from, direction, for_ms } => {
-                self.on_link_fault(target, from, direction, None, for_ms)?
+            Request::Forwards { pod } => {
+                let forwards = self.parts.pod_networks.as_ref().map(|networks| networks.directory.forwards(pod));
+                return Ok(Answer::Forwards { forwards: forwards.transpose()? });
             }
-            Request::Delay { target, from, direction, delay_ms, for_ms } => {
-                self.on_link_fault(target, from, direction, Some(delay_ms), for_ms)?
-            }
-            Request::Heal { target } => self.on_heal(target)?,
+            Request::Partition { .. } | Request::Delay { .. } | Request::Loss { .. } => self.on_link_fault(&request)?,
+            Request::Heal { target } => self.on_heal(target.as_ref())?,
             Request::End { id } => self.on_end(id)?,
             Request::Kill { target } => self.on_kill(target).await?,
             Request::Shutdown { target } => self.on_shutdown(target)?,
@@ -294,66 +308,11 @@ impl Launcher {
         }
     }
 
-    fn on_link_fault(
-        &mut self,
-        target: ProcessName,
-        from: Vec<ProcessName>,
-        direction: Direction,
-        delay_ms: Option<u64>,
-        for_ms: Option<u64>,
-    ) -> anyhow::Result<String> {
-        self.slot(target)?;
-        for &other in &from {
-            self.slot(other)?;
-            self.check_way(target, other, delay_ms.is_some())?;
-        }
-        let kind = match delay_ms {
-            None => FaultKind::Partition { target, from, direction },
-            Some(delay_ms) => FaultKind::Delay { target, from, direction, delay_ms },
-        };
-        let message = self.begin(kind, for_ms);
-        self.impose_faults()?;
-        Ok(message)
-    }
-
-    /// Refuses faults between processes that have no link. Nodes have links to each other only if they have networks of
-    /// their own, and these can be cut but not delayed.
-    fn check_way(&self, target: ProcessName, other: ProcessName, is_delay: bool) -> Result<(), Refused> {
-        if self.links.contains_key(&(target, other)) || self.links.contains_key(&(other, target)) {
-            return Ok(());
-        }
-        let refused = Refused::new(format!("no link between {target} and {other}"));
-        let are_nodes = [target, other].iter().all(|name| matches!(name, ProcessName::Node(_))) && target != other;
-        match (&self.network, are_nodes) {
-            (Some(_), true) if !is_delay => Ok(()),
-            (Some(_), true) => {
-                Err(Refused::new(format!("the link between {target} and {other} can be cut but not delayed"))
-                    .hint(format!("holdfast fault partition {target} --from {other}")))
-            }
-            (None, true) => Err(refused.hint("nodes have links to each other only after: holdfast up --network=netns")),
-            (Some(_) | None, false) => Err(refused),
-        }
-    }
-
-    fn on_heal(&mut self, target: Option<ProcessName>) -> anyhow::Result<String> {
-        if let Some(target) = target {
-            self.slot(target)?;
-        }
-        let ended = self.faults.heal(target)?;
-        self.impose_faults()?;
-        self.announce_ends(&ended);
-        Ok(match ended.len() {
-            0 => "no partitions or delays are active".into(),
-            1 => "ended 1 fault".into(),
-            count => format!("ended {count} faults"),
-        })
-    }
-
     /// Ends a single fault. That of a process that does not run ends when the process is started.
     fn on_end(&mut self, id: u64) -> anyhow::Result<String> {
         let fault = self.faults.find(id)?.clone();
         match fault.kind {
-            FaultKind::Partition { .. } | FaultKind::Delay { .. } => {
+            FaultKind::Partition { .. } | FaultKind::Delay { .. } | FaultKind::Loss { .. } => {
                 let ended = self.faults.end(|other| other.id == id);
                 self.impose_faults()?;
                 self.announce_ends(&ended);
@@ -395,6 +354,13 @@ impl Launcher {
     }
 
     async fn on_restart(&mut self, target: ProcessName, new_boot: bool) -> anyhow::Result<String> {
+        if target.node_number().is_some()
+            && self.parts.pod_networks.is_some()
+            && process::is_first_release(&self.parts.executable)
+        {
+            let refused = Refused::new("an agent of version 0.1.0 cannot run pods that have networks of their own");
+            return Err(refused.hint("holdfast down; holdfast up").into());
+        }
         if self.slot(target)?.process.is_some() && !(new_boot && matches!(target, ProcessName::Server(_))) {
             self.kill(target).await?;
         }
@@ -537,6 +503,7 @@ impl Launcher {
 
     async fn on_down(&mut self, purge: bool) -> anyhow::Result<String> {
         self.notify(Notice::Stopping);
+        self.parts.pod_networks = None;
         for slot in self.slots.values_mut() {
             slot.is_ending = true;
         }
@@ -645,17 +612,6 @@ impl Launcher {
         message
     }
 
-    fn impose_faults(&mut self) -> anyhow::Result<()> {
-        for (&(from, to), link) in &self.links {
-            link.set(self.faults.effects_on_link(from, to));
-        }
-        let Some(network) = &mut self.network else { return Ok(()) };
-        let ends: Vec<End> = network.ends().collect();
-        let ways = ends.iter().flat_map(|from| ends.iter().map(move |to| (*from, *to)));
-        let cut = ways.filter(|(from, to)| self.faults.is_cut(*from, *to)).collect();
-        network.set_cuts(&cut).context("changing the network of the nodes")
-    }
-
     fn announce_ends(&self, ended: &[Fault]) {
         for fault in ended {
             self.notify(Notice::FaultEnded { fault: fault.clone() });
@@ -710,6 +666,7 @@ impl Launcher {
             is_ready: *is_ready.borrow(),
             lost_servers: lost_servers.iter().map(|&id| ProcessName::Server(id)).collect(),
             missing_servers: file.missing_servers,
+            network_note: file.network_note.clone(),
             processes: self.slots.iter().map(process_status).collect(),
             faults: self.faults.list(),
         }
@@ -765,6 +722,13 @@ impl Clock {
 
     fn now_ms(&self) -> u64 {
         self.started_ms.saturating_add(u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX))
+    }
+}
+
+async fn needs_daemon(networks: Option<&mut PodNetworks>) {
+    match networks {
+        Some(networks) => networks.needs_daemon().await,
+        None => std::future::pending().await,
     }
 }
 

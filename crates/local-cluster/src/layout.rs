@@ -13,6 +13,7 @@ use anyhow::Context as _;
 use api::cluster_file::{self, FORMAT};
 use container_runtime::processes::{self, Identity};
 use journal::{DirLock, DirLockError};
+use pod_network::addresses::Addresses;
 use serde::{Deserialize, Serialize};
 
 use crate::network::PodNetwork;
@@ -23,6 +24,9 @@ const SOCKET_PATH_BYTES_MAX: usize = 100;
 
 /// The address of a server that has no port yet. The launcher chooses one.
 pub(crate) const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
+/// The directory of the network daemon, in the data directory.
+pub(crate) const NETWORK_DIR: &str = ".network-daemon";
 
 /// The socket of the launcher, in the data directory or in one of its own.
 const SOCKET: &str = "launcher.sock";
@@ -35,6 +39,16 @@ pub enum ProcessName {
     Server(u64),
     /// The agent of a node, by the number in its name.
     Node(u64),
+}
+
+impl ProcessName {
+    /// The number of a node in the addresses of its pods.
+    pub(crate) fn node_number(self) -> Option<u8> {
+        match self {
+            Self::Node(number) => number.try_into().ok(),
+            Self::Server(_) => None,
+        }
+    }
 }
 
 impl fmt::Display for ProcessName {
@@ -160,6 +174,17 @@ impl Layout {
         self.root.join("routes")
     }
 
+    /// The directory of the network daemon. An older cluster may share its data directory with files of the user, so the name
+    /// is one that these hardly have.
+    pub(crate) fn network(&self) -> PathBuf {
+        self.root.join(NETWORK_DIR)
+    }
+
+    /// The log file of the network daemon.
+    pub(crate) fn network_log(&self) -> PathBuf {
+        self.logs().join("network.log")
+    }
+
     /// The log file of a launcher without a terminal.
     pub fn launcher_log(&self) -> PathBuf {
         self.logs().join("launcher.log")
@@ -198,7 +223,7 @@ impl Layout {
         let removed_servers = (1..=file.last_server).map(ProcessName::Server);
         let processes = file.names().into_iter().chain(removed_servers).map(|name| self.process_dir(name));
         let locks = [Self::lock_below(&self.root), self.root.join(journal::LOCK_FILE)];
-        let files = [self.root.join(SOCKET), self.authority(), self.aside(), self.cluster_file()];
+        let files = [self.network(), self.root.join(SOCKET), self.authority(), self.aside(), self.cluster_file()];
         self.shared_directories().into_iter().chain(processes).chain(locks).chain(files).collect()
     }
 
@@ -260,6 +285,15 @@ pub struct ClusterFile {
     /// The addresses of nodes and pods, if nodes have networks of their own. `None`: they use the network of the host.
     #[serde(default)]
     pub(crate) network: Option<PodNetwork>,
+    /// The addresses of the cluster, if each pod has a network of its own.
+    #[serde(default)]
+    pub pod_networks: Option<Addresses>,
+    /// Whether each start chooses the best network that the machine allows.
+    #[serde(default)]
+    pub(crate) is_network_auto: bool,
+    /// A sentence about a part of the pods' networks that the machine does not allow.
+    #[serde(default)]
+    pub(crate) network_note: Option<String>,
     /// The data directory in which the cluster was started last. A copy of the directory is recognised by it.
     #[serde(default)]
     pub(crate) directory: PathBuf,
@@ -289,6 +323,9 @@ impl ClusterFile {
             nodes: BTreeMap::new(),
             images: None,
             network: None,
+            pod_networks: None,
+            is_network_auto: true,
+            network_note: None,
             launcher: None,
             processes: BTreeMap::new(),
         })
@@ -299,6 +336,7 @@ impl ClusterFile {
     pub(crate) fn renewed(&self, layout: &Layout) -> anyhow::Result<Self> {
         let mut file = Self { last_server: self.highest_server(), ..Self::new(layout)? };
         (file.images, file.network) = (self.images.clone(), self.network);
+        (file.pod_networks, file.is_network_auto) = (self.pod_networks, self.is_network_auto);
         for &name in self.nodes.keys() {
             file.add_node(name)?;
         }

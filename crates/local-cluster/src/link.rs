@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use pod_network::faults::Effect;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -31,15 +32,6 @@ const PIECE_BYTES_MAX: usize = 16 * 1024;
 const ACCEPT_PAUSE_MS: u64 = 50;
 /// How often a connection that waits for the end of a cut is checked for being closed.
 const HANG_UP_PAUSE: Duration = Duration::from_millis(500);
-
-/// The effect of faults on the bytes of one direction of a link.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Effect {
-    /// No data passes, and no end of a connection.
-    pub is_cut: bool,
-    /// All data is delayed by this time.
-    pub delay_ms: u64,
-}
 
 /// The effects on both directions of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -82,8 +74,10 @@ impl Link {
 
     /// Changes the effects, for connections that exist and for new ones.
     pub fn set(&self, effects: LinkEffects) {
-        self.forward.send_replace(effects.forward);
-        self.backward.send_replace(effects.backward);
+        for (sender, effect) in [(&self.forward, effects.forward), (&self.backward, effects.backward)] {
+            // After a change, the delays of waiting data are drawn again.
+            sender.send_if_modified(|old| std::mem::replace(old, effect) != effect);
+        }
     }
 
     /// Says whether the process that connects is too old to send a token. Then new connections have the rights of the
@@ -243,7 +237,7 @@ async fn write_while_open(
 /// Waits until data that was sent at this time arrives. If the delay changes, the new one counts for this data, too.
 async fn until_due(sent_at: Instant, effect: &mut watch::Receiver<Effect>) {
     loop {
-        let due = sent_at + Duration::from_millis(effect.borrow_and_update().delay_ms);
+        let due = sent_at + effect.borrow_and_update().on_stream();
         // A timer takes at least a millisecond, even for data that is due already.
         if due <= Instant::now() {
             return;
@@ -275,8 +269,8 @@ mod tests {
     use super::*;
 
     const BOUND: Duration = Duration::from_secs(10);
-    const CUT: Effect = Effect { is_cut: true, delay_ms: 0 };
-    const OPEN: Effect = Effect { is_cut: false, delay_ms: 0 };
+    const CUT: Effect = Effect { is_cut: true, ..OPEN };
+    const OPEN: Effect = Effect { is_cut: false, delay_ms: 0, jitter_ms: 0, loss_permille: 0 };
 
     /// A link with both of its ends in hand.
     struct Fixture {
@@ -432,7 +426,7 @@ mod tests {
     async fn a_delay_holds_bytes_back_without_throttling() {
         let fixture = Fixture::new().await;
         let (mut dialer, mut listener) = (fixture.dial().await, fixture.accept().await);
-        fixture.set(Effect { is_cut: false, delay_ms: 200 }, OPEN);
+        fixture.set(Effect { delay_ms: 200, ..OPEN }, OPEN);
         let start = Instant::now();
         let large = "x".repeat(20 * PIECE_BYTES_MAX);
         says(&mut dialer, &large).await;
@@ -445,11 +439,11 @@ mod tests {
     async fn a_shorter_delay_counts_for_data_on_its_way() {
         let fixture = Fixture::new().await;
         let (mut dialer, mut listener) = (fixture.dial().await, fixture.accept().await);
-        let an_hour = Effect { is_cut: false, delay_ms: 3_600_000 };
+        let an_hour = Effect { delay_ms: 3_600_000, ..OPEN };
         fixture.set(an_hour, OPEN);
         says(&mut dialer, "slow").await;
         hears_nothing(&mut listener).await;
-        fixture.set(Effect { is_cut: false, delay_ms: 1 }, OPEN);
+        fixture.set(Effect { delay_ms: 1, ..OPEN }, OPEN);
         hears(&mut listener, "slow").await;
     }
 

@@ -29,6 +29,10 @@ fn begin_blocking(layout: &Layout) -> anyhow::Result<String> {
         // The servers of a launcher that was killed run on. The description of a copy names processes of the original.
         stop::end_servers_and_agents(layout, &mut file)?;
     }
+    if original.is_some() {
+        // It names the network daemon of the original.
+        files::remove_entry(&layout.network()).context("removing the directory of the network daemon")?;
+    }
     let survey = Survey::of(layout, &file);
     match (&survey.survivor, original) {
         (Some(survivor), Some(original)) => separate(layout, &file, survivor, &original),

@@ -17,7 +17,7 @@ use container_runtime::marks::{
 use container_runtime::processes::{self, Identity};
 use tokio::process::{Child, Command};
 
-use crate::layout::{ClusterFile, Layout, ProcessName};
+use crate::layout::{ClusterFile, Layout, NETWORK_DIR, ProcessName};
 use crate::procfs::{self, Table};
 use crate::up::UpOptions;
 
@@ -33,6 +33,9 @@ const UP_VERB: &str = "up";
 const SHIM_VERB: &str = "shim";
 /// The hidden verb that runs the launcher of `up --detach`.
 pub const LAUNCHER_VERB: &str = "launcher";
+
+/// The hidden verb that runs the network daemon.
+pub(crate) const NETWORK_DAEMON_VERB: &str = "network-daemon";
 
 /// How deep below `<node dir>/pods` a shim may write its `<uid>/…/shim.json`.
 const SHIM_DEPTH_MAX: usize = 4;
@@ -70,7 +73,7 @@ pub fn server_arguments(
 
 /// The arguments of an agent: `agent --name n1 --data-dir DIR --cluster-id HEX --boot-id HEX --machine-id HEX
 /// --storage-root DIR --service-proxy shared [--images FILE] --routes FILE`, with `--service-proxy node --pod-cidr
-/// RANGE` for a node with a network of its own.
+/// RANGE` for a node with a network of its own, or `--pod-cidr RANGE --network-dir DIR` if each pod has one.
 ///
 /// The routes are the proxies that lead from this agent to each server.
 pub fn agent_arguments(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<Vec<OsString>> {
@@ -90,6 +93,11 @@ pub fn agent_arguments(layout: &Layout, file: &ClusterFile, name: ProcessName) -
             arguments.flag("--pod-cidr", network.pod_range(name).to_string());
         }
     }
+    if let Some((addresses, number)) = file.pod_networks.zip(name.node_number()) {
+        let pods = addresses.pods(number);
+        arguments.flag("--pod-cidr", format!("{}/{}", pods.first, pods.bits));
+        arguments.flag("--network-dir", layout.network());
+    }
     if let Some(images) = &file.images {
         arguments.flag("--images", images);
     }
@@ -107,7 +115,7 @@ pub fn write_routes(layout: &Layout, name: ProcessName, routes: &BTreeMap<u64, S
 }
 
 /// The arguments of a launcher without a terminal: `launcher --data-dir DIR [--servers N] [--agents N] [--images FILE]
-/// [--network host|netns] [--server-argument=ARG]… [--agent-argument=ARG]…`.
+/// [--network KIND] [--server-argument=ARG]… [--agent-argument=ARG]…`.
 pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString> {
     let mut arguments = Arguments::new(LAUNCHER_VERB);
     arguments.flag("--data-dir", layout.root());
@@ -155,11 +163,24 @@ pub fn spawn(
     input: Stdio,
     has_own_group: bool,
 ) -> anyhow::Result<(Child, Identity)> {
+    let mut command = command(executable, arguments, log)?;
+    command.stdin(input);
+    if has_own_group {
+        // Ctrl-C on the terminal must reach only the launcher, which then stops the others in order.
+        command.process_group(0);
+    }
+    let child = command.spawn().with_context(|| format!("starting {}", executable.display()))?;
+    let process = child.id().and_then(Identity::of_child).context("reading the entry of the process in /proc")?;
+    Ok((child, process))
+}
+
+/// The command for a process of the cluster, with its output appended to a log.
+pub(crate) fn command(executable: &Path, arguments: &[OsString], log: &Path) -> anyhow::Result<Command> {
     let open = || File::options().create(true).append(true).open(log);
     let output = open().with_context(|| format!("opening {}", log.display()))?;
     let errors = output.try_clone().with_context(|| format!("opening {}", log.display()))?;
     let mut command = Command::new(executable);
-    command.args(arguments).stdin(input).stdout(output).stderr(errors);
+    command.args(arguments).stdout(output).stderr(errors);
     // The launcher may itself run in a pod. The processes that it starts must not carry the marks of that pod.
     command.env_remove(NODE_DIR_VARIABLE).env_remove(NODE_MARK_VARIABLE).env_remove(CONTAINER_DIR_VARIABLE);
     // The user may have a token for another cluster.
@@ -172,13 +193,7 @@ pub fn spawn(
     }
     // `.cargo/config.toml` compiles the same setting in, but `cargo install --git` does not read that file.
     command.env("MIMALLOC_DISALLOW_ARENA_ALLOC", "1");
-    if has_own_group {
-        // Ctrl-C on the terminal must reach only the launcher, which then stops the others in order.
-        command.process_group(0);
-    }
-    let child = command.spawn().with_context(|| format!("starting {}", executable.display()))?;
-    let process = child.id().and_then(Identity::of_child).context("reading the entry of the process in /proc")?;
-    Ok((child, process))
+    Ok(command)
 }
 
 /// The running servers and agents of a cluster, found by their command lines.
@@ -259,6 +274,9 @@ pub(crate) fn is_orphan(root: &Path, process: Identity) -> bool {
     if is_launcher && procfs::removed_files(process).contains(&Layout::lock_below(root)) {
         return true;
     }
+    if matches!(&arguments[..], [_, verb, _, dir] if verb == NETWORK_DAEMON_VERB && *dir == root.join(NETWORK_DIR)) {
+        return procfs::removed_files(process).contains(&root.join(NETWORK_DIR));
+    }
     let dir_flag = match arguments.get(1).and_then(|verb| verb.to_str()) {
         Some(SERVER_VERB | AGENT_VERB) => "--data-dir",
         Some(SHIM_VERB) => "--dir",
@@ -275,6 +293,11 @@ pub(crate) fn is_orphan(root: &Path, process: Identity) -> bool {
 /// The shims and containers that are recorded in the files of a node's pods. Processes with unreadable files are found
 /// by their environment instead.
 fn recorded(node_dir: &Path) -> Vec<Identity> {
+    shim_files(node_dir).into_iter().flat_map(|file| [file.shim, file.container]).collect()
+}
+
+/// The files of a node's shims that were written in this boot.
+pub(crate) fn shim_files(node_dir: &Path) -> Vec<ShimFile> {
     let boot_id = processes::boot_id();
     let mut found = Vec::new();
     let mut open: Vec<(PathBuf, usize)> = vec![(node_dir.join("pods"), 0)];
@@ -289,7 +312,7 @@ fn recorded(node_dir: &Path) -> Vec<Identity> {
                 && let Ok(Some(file)) = read_json::<ShimFile>(&entry.path())
                 && boot_id.as_ref().is_ok_and(|boot_id| *boot_id == file.boot_id)
             {
-                found.extend([file.shim, file.container]);
+                found.push(file);
             }
         }
     }

@@ -4,6 +4,7 @@
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use agent::pod_cleanup::remove_cgroups_of_node;
@@ -12,6 +13,8 @@ use anyhow::Context as _;
 use container_runtime::files;
 use container_runtime::mounts::mounted_below;
 use container_runtime::processes::{self, Identity};
+use pod_network::directory::{Directory, Holder};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::Signal;
 
 use crate::control::{Answer, Control, Request};
@@ -121,6 +124,7 @@ fn down_without_launcher(layout: &Layout, purge: bool) -> anyhow::Result<Stopped
 pub(crate) fn end_cluster(layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<()> {
     end_servers_and_agents(layout, file)?;
     end_nodes(layout, file)?;
+    end_network_daemon(layout)?;
     file.launcher = None;
     file.write(layout)?;
     // With a long path, the socket has a directory of its own. The path in the file may belong to another cluster by now, if
@@ -131,6 +135,42 @@ pub(crate) fn end_cluster(layout: &Layout, file: &mut ClusterFile) -> anyhow::Re
         let _ = fs::remove_dir_all(directory);
     }
     Ok(())
+}
+
+/// Ends the network daemon, and removes its directory.
+pub(crate) fn end_network_daemon(layout: &Layout) -> anyhow::Result<()> {
+    match Directory::open(&layout.network()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        directory => kill_network_daemon(&directory?).and_then(|()| remove(&layout.network())),
+    }
+}
+
+pub(crate) fn kill_network_daemon(directory: &Directory) -> anyhow::Result<()> {
+    let Some(daemon) = directory.process(Holder::Daemon)?.map(Identity::open).transpose()?.flatten() else {
+        return Ok(());
+    };
+    rustix::process::pidfd_send_signal(&daemon, Signal::KILL).context("killing the network daemon")?;
+    // This waits for all of its threads, and so until its sockets are closed. `/proc` shows the end of the first one.
+    let timeout = Duration::from_millis(procfs::KILL_MS_MAX).try_into()?;
+    let ended = rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&daemon, PollFlags::IN)], Some(&timeout)))?;
+    anyhow::ensure!(ended == 1, "the network daemon is still running after SIGKILL");
+    Ok(())
+}
+
+/// Removes a file or a directory. Files that other users of a pod have made belong to subordinate ids, and can be removed only in a
+/// user namespace that has these.
+fn remove(path: &Path) -> anyhow::Result<()> {
+    let as_other_users =
+        || Command::new("/proc/self/exe").args([process::NETWORK_DAEMON_VERB, "--remove"]).arg(path).output();
+    match files::remove_entry(path) {
+        Err(error)
+            if error.kind() == io::ErrorKind::PermissionDenied
+                && as_other_users().is_ok_and(|ended| ended.status.success()) =>
+        {
+            Ok(())
+        }
+        removed => removed.with_context(|| format!("removing {}", path.display())),
+    }
 }
 
 /// Ends everything that is left of all nodes, as if they were switched off, and gives them new boot ids. Their agents
@@ -172,7 +212,7 @@ pub(crate) fn end_servers_and_agents(layout: &Layout, file: &mut ClusterFile) ->
 pub(crate) fn purge(layout: &Layout, file: &ClusterFile) -> anyhow::Result<()> {
     refuse_mounts(layout.root())?;
     for path in layout.contents(file) {
-        files::remove_entry(&path).with_context(|| format!("removing {}", path.display()))?;
+        remove(&path)?;
     }
     // Other files of the user stay, and so does a directory at which a file system is mounted.
     match fs::remove_dir(layout.root()) {
@@ -191,7 +231,7 @@ pub(crate) fn clear_nodes(layout: &Layout, file: &ClusterFile) -> anyhow::Result
         // A node that never started has no directory.
         for entry in fs::read_dir(&directory).into_iter().flatten() {
             let path = entry.with_context(|| format!("reading {}", directory.display()))?.path();
-            files::remove_entry(&path).with_context(|| format!("removing {}", path.display()))?;
+            remove(&path)?;
         }
     }
     Ok(())

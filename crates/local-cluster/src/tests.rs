@@ -63,6 +63,7 @@ impl Fixture {
             data_dir: self.data_dir(),
             servers: Some(2),
             agents: Some(1),
+            network: Some(NetworkChoice::Host),
             executable: Some(self.dir.path().join("stand-in")),
             ..UpOptions::default()
         }
@@ -246,7 +247,12 @@ async fn faults_are_listed_until_they_end() {
     let fixture = Fixture::new();
     let mut running = fixture.up().await;
     let mut control = fixture.control().await;
-    let partition = |target, from, for_ms| Request::Partition { target, from, direction: Direction::Both, for_ms };
+    let partition = |target: ProcessName, from: Vec<ProcessName>, for_ms| Request::Partition {
+        target: target.into(),
+        from: from.into_iter().map(Endpoint::from).collect(),
+        direction: Direction::Both,
+        for_ms,
+    };
     control.ask(&partition(N1, vec![S1], Some(50))).await.unwrap();
     assert_eq!(next_notice(&mut running).await.to_string(), "n1 is partitioned from s1");
     // It ends by itself.
@@ -268,8 +274,14 @@ async fn faults_are_listed_until_they_end() {
     assert_eq!(control.ask(&Request::List).await.unwrap(), Answer::Faults { faults: Vec::new() });
     assert_eq!(fixture.status_of(S2).await.state, ProcessState::Running);
 
-    let delay =
-        |delay_ms| Request::Delay { target: S1, from: Vec::new(), direction: Direction::Both, delay_ms, for_ms: None };
+    let delay = |delay_ms| Request::Delay {
+        target: S1.into(),
+        jitter_ms: 0,
+        from: Vec::new(),
+        direction: Direction::Both,
+        delay_ms,
+        for_ms: None,
+    };
     control.ask(&delay(200)).await.unwrap();
     let Answer::Done { message } = control.ask(&delay(1)).await.unwrap() else { panic!("not done") };
     assert_eq!(message, "s1 is delayed by 1 ms; this replaces fault 4 (s1 is delayed by 200 ms)");
@@ -277,7 +289,7 @@ async fn faults_are_listed_until_they_end() {
     let again = control.ask(&Request::Pause { target: S2, for_ms: Some(1) }).await.unwrap_err();
     assert!(refused(&again).message.contains("already paused"), "{again:?}");
 
-    assert!(control.ask(&Request::Heal { target: Some(N1) }).await.is_err());
+    assert!(control.ask(&Request::Heal { target: Some(N1.into()) }).await.is_err());
     assert!(control.ask(&partition(N1, vec![N1], None)).await.is_err());
     assert!(control.ask(&partition(ProcessName::Node(9), Vec::new(), None)).await.is_err());
     control.ask(&Request::Clear).await.unwrap();
@@ -306,7 +318,7 @@ async fn a_running_cluster_gets_a_server_and_loses_one() {
     let mut control = Control::connect(&fixture.data_dir()).await.unwrap();
     let s3 = ProcessName::Server(3);
     // Cut from everybody, and so from the new one.
-    let cut = Request::Partition { target: S2, from: Vec::new(), direction: Direction::Both, for_ms: None };
+    let cut = Request::Partition { target: S2.into(), from: Vec::new(), direction: Direction::Both, for_ms: None };
     control.ask(&cut).await.unwrap();
     let answer = control.ask(&Request::AddServer).await.unwrap();
     assert!(matches!(answer, Answer::Added { name, .. } if name == s3), "{answer:?}");
@@ -317,7 +329,7 @@ async fn a_running_cluster_gets_a_server_and_loses_one() {
     };
     assert_eq!((routes(S2), routes(s3), routes(N1)), (vec![1, 3], vec![1, 2], vec![1, 2, 3]));
     control
-        .ask(&Request::Partition { target: s3, from: vec![N1], direction: Direction::In, for_ms: None })
+        .ask(&Request::Partition { target: s3.into(), from: vec![N1.into()], direction: Direction::In, for_ms: None })
         .await
         .unwrap();
 

@@ -24,7 +24,8 @@ use crate::fault::Fault;
 use crate::held_port::HeldPort;
 use crate::launcher::{Launcher, Parts};
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
-use crate::network::{self, NetworkChoice, PodNetwork};
+use crate::network;
+use crate::network_choice::{self, NetworkChoice};
 use crate::{Refused, data_loss, new_cluster, process, shell_word, stop};
 
 /// How many servers a new cluster has.
@@ -58,7 +59,7 @@ pub struct UpOptions {
     pub agents: Option<u64>,
     /// The image catalogue for the agents. By default the one from before, or none.
     pub images: Option<PathBuf>,
-    /// The network of the nodes. By default the one from before, or that of the host.
+    /// The network of the nodes. By default the one from before, or [`NetworkChoice::Auto`].
     pub network: Option<NetworkChoice>,
     /// The `holdfast` program that the processes run. By default the program that calls this.
     pub executable: Option<PathBuf>,
@@ -282,12 +283,13 @@ pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::R
     let (layout, lock) = open(&options)?;
     let lost_servers = check_data(&layout, &options, &mut progress).await?;
     let mut held_ports = BTreeMap::new();
-    let file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
+    let mut file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
     let access = open_access(&layout, &file, &mut progress).await?;
     let executable = match &options.executable {
         Some(executable) => executable.clone(),
         None => std::env::current_exe().context("finding the path of this program")?,
     };
+    let pod_networks = network_choice::choose(&layout, &mut file, &options, &executable).await?;
     let (notice_sender, notices) = mpsc::channel(NOTICES_MAX);
     let (is_ready, is_ready_seen) = watch::channel(false);
     let spare_servers = ((file.servers.len() - 1) / 2).saturating_sub(lost_servers.len());
@@ -301,10 +303,13 @@ pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::R
         agent_arguments: options.agent_arguments,
         lost_servers,
         held_ports,
+        pod_networks,
         notices: notice_sender,
         is_ready: is_ready_seen,
     })
-    .await?;
+    .await
+    // If this fails too, the first error matters more.
+    .inspect_err(|_| drop(stop::end_network_daemon(&layout)))?;
     let (asked, to_answer) = mpsc::channel(ASKED_MAX);
     let control = ControlSocket::listen(launcher.layout(), &launcher.file().control_socket, asked.clone())?;
     for name in launcher.startable() {
@@ -477,7 +482,6 @@ async fn prepare(
             file.host_boot_id = host_boot_id;
         }
     }
-    choose_network(layout, &mut file, options.network)?;
     // The data directory may have been moved.
     layout.root().clone_into(&mut file.directory);
     file.control_socket = layout.control_socket(&file.cluster_id);
@@ -489,9 +493,9 @@ fn check_free(layout: &Layout) -> anyhow::Result<()> {
     for directory in layout.shared_directories() {
         // A directory that does not exist is free.
         let Ok(mut entries) = fs::read_dir(&directory) else { continue };
-        // The launcher's log may be left by a start that failed early.
-        if let Some(entry) = entries.find_map(|entry| entry.ok().filter(|entry| entry.path() != layout.launcher_log()))
-        {
+        // These may be left by a start that failed early.
+        let logs = [layout.launcher_log(), layout.network_log()];
+        if let Some(entry) = entries.find_map(|entry| entry.ok().filter(|entry| !logs.contains(&entry.path()))) {
             let path = entry.path();
             return Err(Refused::new(format!("{} does not belong to a cluster", path.display()))
                 .hint(format!("choose another --data-dir: a new cluster needs {} for itself", directory.display()))
@@ -566,40 +570,6 @@ fn choose_size(file: &mut ClusterFile, options: &UpOptions, is_new: bool) -> any
         file.add_node(name)?;
     }
     Ok(())
-}
-
-/// Chooses the network of the nodes. It can change only when no pod runs.
-fn choose_network(layout: &Layout, file: &mut ClusterFile, wanted: Option<NetworkChoice>) -> anyhow::Result<()> {
-    let before = if file.network.is_some() { NetworkChoice::Netns } else { NetworkChoice::Host };
-    let wanted = wanted.unwrap_or(before);
-    let going_on = process::networks(layout, file)?;
-    if wanted != before && !going_on.is_empty() {
-        let (data_dir, before) = (layout.root(), before.argument());
-        let text = format!("pods of the cluster in {} still run with --network={before}", data_dir.display());
-        return Err(Refused::new(text).hint(format!("holdfast down --data-dir {}", shell_word(data_dir))).into());
-    }
-    let chosen = match wanted {
-        NetworkChoice::Host => None,
-        NetworkChoice::Netns => {
-            network::probe()?;
-            if going_on.is_empty() { Some(free_addresses(file)?) } else { file.network }
-        }
-    };
-    if chosen != file.network {
-        // Bound pods have addresses of the old network, so their nodes are rebooted.
-        stop::end_nodes(layout, file)?;
-        file.network = chosen;
-    }
-    Ok(())
-}
-
-fn free_addresses(file: &ClusterFile) -> anyhow::Result<PodNetwork> {
-    let path = "/proc/net/route";
-    let routes = fs::read_to_string(path).with_context(|| format!("reading {path}"))?;
-    let bridge = network::bridge_of(&file.cluster_id);
-    let chosen = network::choose(file.network, &file.cluster_id, &bridge, &routes);
-    let none = "no private address range (/16) is free on this machine for the nodes and pods";
-    Ok(chosen.ok_or_else(|| Refused::new(none).hint("holdfast up --network=host"))?)
 }
 
 fn runs_already(data_dir: &Path) -> Refused {

@@ -153,7 +153,7 @@ pub fn reboots(seed: u64) -> Scenario {
         // The delay to the servers is so long that the message of the next start overtakes this one, but shorter than
         // the timeout of the session.
         let delay_ms = focus.chance.between(2_000..=4_000);
-        focus.put(at_ms, Deed::Delay { target, from: Vec::new(), direction: Direction::Out, delay_ms });
+        focus.put(at_ms, Deed::Delay { target, from: Vec::new(), direction: Direction::Out, delay_ms, jitter_ms: 0 });
         for begins_at_ms in [at_ms + 100, at_ms + focus.chance.between(500..=3 * delay_ms)] {
             focus.put(begins_at_ms, Deed::PowerLoss { target });
             focus.put(begins_at_ms + 50, Deed::Restart { target, new_boot: true });

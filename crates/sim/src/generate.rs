@@ -371,7 +371,7 @@ impl Faults {
             }
             Kind::Delay => {
                 let (target, direction, delay_ms) = (self.either(), self.direction(), self.chance.between(20..=3_000));
-                self.put(at_ms, Deed::Delay { target, from: Vec::new(), direction, delay_ms });
+                self.put(at_ms, Deed::Delay { target, from: Vec::new(), direction, delay_ms, jitter_ms: 0 });
                 self.put_end(at_ms, 15_000, Deed::Heal { target: Some(target) });
             }
             Kind::Break => {

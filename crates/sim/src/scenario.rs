@@ -175,14 +175,18 @@ pub struct Step {
 pub enum Deed {
     /// Links of the target are cut: those to `from`, or all.
     Partition { target: Process, from: Vec<Process>, direction: Direction },
-    /// Links of the target are slow.
-    Delay { target: Process, from: Vec<Process>, direction: Direction, delay_ms: u64 },
+    /// Links of the target are slow: by `delay_ms`, give or take up to `jitter_ms`.
+    Delay { target: Process, from: Vec<Process>, direction: Direction, delay_ms: u64, jitter_ms: u64 },
+    /// Links of the target lose this many thousandths of their packets. TCP repeats them, so messages arrive late.
+    Loss { target: Process, from: Vec<Process>, direction: Direction, permille: u32 },
     /// Links are as they were: the target's, or all.
     Heal { target: Option<Process> },
     /// A single partition ends: the one with the same target, links and direction. Links that another one cuts stay cut.
     EndPartition { target: Process, from: Vec<Process>, direction: Direction },
     /// A single delay ends, in the same way.
     EndDelay { target: Process, from: Vec<Process>, direction: Direction },
+    /// A single loss ends, in the same way.
+    EndLoss { target: Process, from: Vec<Process>, direction: Direction },
     /// Every connection of the target breaks, and may be made anew at once.
     Break { target: Process },
     /// The process ends at once; the machine, its disk's memory and its pods go on.
@@ -251,6 +255,7 @@ impl Deed {
             Self::Partition { direction: Direction::Both, .. } => "partition",
             Self::Partition { direction: Direction::In | Direction::Out, .. } => "one-way partition",
             Self::Delay { .. } => "delay",
+            Self::Loss { .. } => "lost packets",
             Self::Break { .. } => "broken connections",
             Self::Kill { target: Process::Server(_) } => "server killed",
             Self::Kill { target: Process::Node(_) } => "agent killed",
@@ -278,6 +283,7 @@ impl Deed {
             | Self::Heal { .. }
             | Self::EndPartition { .. }
             | Self::EndDelay { .. }
+            | Self::EndLoss { .. }
             | Self::Restart { .. }
             | Self::Resume { .. }
             | Self::MendDisk { .. }

@@ -39,6 +39,8 @@ fn changes_are_acknowledged_one_by_one_and_in_streams_and_reads_answered() {
 fn local_clusters_are_measured_with_their_pods_and_faults() {
     let found = measured(&["rollout", "--replicas", "2"]);
     assert_eq!(found.pointer("/rollout/1/pods"), Some(&Value::from(2)), "{found}");
+    let found = measured(&["network", "--each", "20ms"]);
+    assert!(found.pointer("/network/3/gbit_s").and_then(Value::as_f64).is_some_and(|rate| 0.0 < rate), "{found}");
     let found = measured(&["exit", "--rounds", "1"]);
     assert_eq!(found["exit"].as_array().map(Vec::len), Some(3), "{found}");
     let found = measured(&["failover", "--kills", "1", "--clients", "2", "--calm", "1"]);

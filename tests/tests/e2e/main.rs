@@ -32,6 +32,7 @@ mod network;
 mod nodes;
 mod output;
 mod placement;
+mod pod_networks;
 mod port_forward;
 mod procs;
 mod programs;

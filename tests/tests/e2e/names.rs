@@ -181,8 +181,13 @@ fn pods_in_sandboxes_find_each_other_by_name() {
     // The node answers what files cannot say, where it has the port that resolvers ask.
     if dns_of(&cluster, &cluster.node_of("db-0")).port() == 53 {
         let resolv_conf = in_pod(&cluster, "cat /etc/resolv.conf");
-        let resolver = dns_of(&cluster, &cluster.node_of("db-0")).ip();
-        assert!(resolv_conf.starts_with(&format!("nameserver {resolver}\nsearch default.svc")), "{resolv_conf}");
+        assert!(
+            resolv_conf.starts_with("nameserver 127.53.") && resolv_conf.contains("\nsearch default.svc"),
+            "{resolv_conf}"
+        );
+        assert!(
+            in_pod(&cluster, "getent -s dns hosts db-1.db").starts_with(&format!("{} ", address_of(&cluster, "db-1")))
+        );
     } else {
         println!("left out: port 53 is not permitted, so sandboxes ask the host's resolvers");
     }

@@ -63,7 +63,7 @@ fn echo(listener: TcpListener) {
 
 /// A cluster with one pod, and what listens at a port of that.
 fn cluster_with_listener() -> (Cluster, TcpListener, u16) {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up_with(&["--network=host"]);
     cluster.apply(&cluster.file("web.yaml", &writers(1)));
     cluster.wait_ready(&["web-0"]);
     let listener = listen(&cluster);

@@ -4,7 +4,9 @@
 
 #![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
 
-use std::path::Path;
+mod partitions;
+
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -195,18 +197,36 @@ fn postgresql_standbys_stream_from_their_primary_whatever_happens() {
     goes_through_everything(&POSTGRESQL);
 }
 
+impl Program {
+    fn is_installed(&self) -> bool {
+        let condition = Command::new("sh").args(["-c", self.is_there]).stdout(Stdio::null()).status();
+        let is_installed = condition.is_ok_and(|status| status.success());
+        if !is_installed {
+            println!("left out: {} is not installed (Debian: {})", self.name, self.packages);
+        }
+        is_installed
+    }
+
+    fn example(&self) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../cluster-config/examples").join(self.name).with_extension("yaml")
+    }
+
+    /// Applies a manifest, and waits until all members have a first value.
+    fn start(&'static self, cluster: Cluster, manifest: &Path) -> Scenario {
+        cluster.apply(manifest);
+        let members = [0, 1, 2].map(|ordinal| format!("{}-{ordinal}", self.name));
+        let mut scenario = Scenario { program: self, cluster, members, values: Vec::new() };
+        scenario.is_whole();
+        scenario
+    }
+}
+
 fn goes_through_everything(program: &'static Program) {
-    let condition = Command::new("sh").args(["-c", program.is_there]).stdout(Stdio::null()).status();
-    if !condition.is_ok_and(|status| status.success()) {
-        println!("left out: {} is not installed (Debian: {})", program.name, program.packages);
+    if !program.is_installed() {
         return;
     }
     let Some(cluster) = sandboxes_with(&SHORT_LEASE) else { return };
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cluster-config/examples");
-    cluster.apply(&examples.join(program.name).with_extension("yaml"));
-    let members = [0, 1, 2].map(|ordinal| format!("{}-{ordinal}", program.name));
-    let mut scenario = Scenario { program, cluster, members, values: Vec::new() };
-    scenario.is_whole();
+    let mut scenario = program.start(cluster, &program.example());
     scenario.deletes_a_pod();
     scenario.ends_a_process();
     scenario.rolls();
@@ -348,10 +368,13 @@ impl Scenario {
         let is_reachable = |ordinal: &usize| self.cluster.node_of(&self.members[*ordinal]) != node;
         let reachable: Vec<usize> = [0, 1, 2].into_iter().filter(is_reachable).collect();
         let beside = *reachable.first().expect("members are spread over nodes");
-        if self.program.writer == Writer::Any || reachable.contains(&0) {
-            self.writes(beside);
+        // After an earlier exit, two members may share the node. The third alone is no majority.
+        if self.program.writer == Writer::First || 2 <= reachable.len() {
+            if self.program.writer == Writer::Any || reachable.contains(&0) {
+                self.writes(beside);
+            }
+            self.have_all(&reachable);
         }
-        self.have_all(&reachable);
         match exit {
             Exit::ForceDelete => drop(self.cluster.ok(&["delete", "pod", &member, "--force", "--grace-period=0"])),
             Exit::DeleteNode => drop(self.cluster.ok(&["delete", "node", &node])),

@@ -115,7 +115,7 @@ fn event_level(cluster: &Cluster, server: &str) -> u64 {
 #[test]
 fn the_released_program_refuses_data_of_a_higher_event_level_and_loses_nothing() {
     let Some(released) = released() else { return };
-    let mut cluster = Cluster::prepared(&["--server-argument=--snapshot-entries=20"]);
+    let mut cluster = Cluster::prepared(&["--server-argument=--snapshot-entries=20", "--network=host"]);
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
     install(Path::new(PRESENT), &program);
     cluster.use_program(&program);

@@ -1,15 +1,17 @@
 //! A connection to a port of a pod, through a tunnel. Never opens one for another pod's address.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 use std::time::Duration;
 
 use api::internal::TunnelFrame;
 use api::internal::tunnel_frame::Frame;
 use domain::id::Uid;
+use pod_network::addresses::private;
+use pod_network::node::PodNamespace;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tonic::{Code, Streaming};
 
@@ -50,13 +52,14 @@ pub(crate) async fn forward(
     let Some(port) = u16::try_from(port).ok().filter(|port| 0 < *port) else {
         return Some(End::failed(Code::InvalidArgument, "Invalid", format!("{port} is no port")));
     };
-    let address = SocketAddr::from((address, ports::effective(port)));
+    let network = containers::running_network(&pod_dir).map(|file| PodNamespace(file.into()));
+    let address = SocketAddrV4::new(address, if network.is_some() { port } else { ports::effective(port) });
     let refused = |error: io::Error| {
         let message = format!("the pod does not answer at {address}: {error}");
         Some(End::failed(Code::FailedPrecondition, "PortRefused", message))
     };
     let connected = tokio::select! {
-        connected = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)) => connected,
+        connected = tokio::time::timeout(CONNECT_TIMEOUT, connect(network, address)) => connected,
         () = outgoing.closed() => return None,
     };
     let stream = match connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
@@ -84,6 +87,21 @@ pub(crate) async fn forward(
         Way::Broke(error) => Some(broke(error)),
         Way::Left => None,
     }
+}
+
+/// In a pod's own network, the program may listen at any address. Localhost comes first, as in Kubernetes.
+async fn connect(network: Option<PodNamespace>, pod: SocketAddrV4) -> io::Result<TcpStream> {
+    let Some(network) = network else { return TcpStream::connect(pod).await };
+    let connect_to = async |address: IpAddr| {
+        let socket = network.within(if address.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 })?;
+        socket.connect((address, pod.port()).into()).await
+    };
+    for address in [Ipv4Addr::LOCALHOST.into(), (*pod.ip()).into(), Ipv6Addr::LOCALHOST.into()] {
+        if let Ok(stream) = connect_to(address).await {
+            return Ok(stream);
+        }
+    }
+    connect_to(private(*pod.ip()).into()).await
 }
 
 /// What the pod says.

@@ -4,12 +4,13 @@
 //! A sandbox is built in two steps. The shim enters the user namespace (if it is not root) and creates the PID
 //! namespace. Its child, the first process in there, creates the other namespaces, builds the root directory, and
 //! becomes the container's process. That process is PID 1, as in Kubernetes without a shared process namespace: it must
-//! reap orphans, and all other processes end with it. Containers share only the network of the node.
+//! reap orphans, and all other processes end with it. Containers share only their network.
 
 mod build;
 mod root;
 
 use std::collections::BTreeMap;
+use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use rustix::thread::UnshareFlags;
@@ -104,10 +105,14 @@ impl SandboxKind {
 }
 
 /// Takes the calling process, which must have one thread only, to where it can start a sandbox's first process.
-pub(crate) fn prepare_shim(kind: SandboxKind) -> std::io::Result<()> {
+pub(crate) fn prepare_shim(kind: SandboxKind, has_subordinate_ids: bool) -> std::io::Result<()> {
     let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
     unshare(kind.of_shim())?;
-    if kind.has_user_namespace {
+    if has_subordinate_ids {
+        // The agent maps them when it reads this line, and then answers.
+        std::io::stdout().write_all(b"\n")?;
+        std::io::stdin().read_exact(&mut [0])?;
+    } else if kind.has_user_namespace {
         std::fs::write("/proc/self/setgroups", "deny")?;
         std::fs::write("/proc/self/uid_map", format!("0 {uid} 1"))?;
         std::fs::write("/proc/self/gid_map", format!("0 {gid} 1"))?;

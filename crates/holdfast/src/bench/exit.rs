@@ -41,7 +41,8 @@ pub(super) async fn run(args: &Exit) -> Result<Report, CliError> {
         let node = node_of(&local).await?;
         let target = ProcessName::try_from(node.clone())
             .map_err(|_| CliError::refused(format!("unexpected name of a node: {node}")))?;
-        let partition = Request::Partition { target, from: Vec::new(), direction: Direction::Both, for_ms: None };
+        let partition =
+            Request::Partition { target: target.into(), from: Vec::new(), direction: Direction::Both, for_ms: None };
         let cut_at = Instant::now();
         local.fault(&partition).await?;
         held.add(pods.until("PodHeld", POD).await? - cut_at);
@@ -55,7 +56,7 @@ pub(super) async fn run(args: &Exit) -> Result<Report, CliError> {
             &mut removed
         };
         times.add(pods.until("PodBecameAvailable", POD).await? - exit_at);
-        local.fault(&Request::Heal { target: Some(target) }).await?;
+        local.fault(&Request::Heal { target: Some(target.into()) }).await?;
         wait_for_nodes(&local).await?;
     }
     let mut rows = Rows::new("exit", &["FROM", "TO", "ROUNDS", "P50 MS", "MAX MS"]);

@@ -26,7 +26,7 @@ pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// A running cluster of its own.
 #[derive(Debug)]
 pub(super) struct Local {
-    data_dir: PathBuf,
+    pub(super) data_dir: PathBuf,
     client: Client,
     /// From the start of the launcher until it said that the cluster was ready.
     pub(super) started_in: Duration,
@@ -64,6 +64,7 @@ impl Local {
             data_dir: data_dir.clone(),
             server_arguments: common.server_arguments.clone(),
             agent_arguments: vec![runtime.agent_argument().into()],
+            network: common.network.map(Into::into),
             ..UpOptions::default()
         };
         let began_at = Instant::now();

@@ -11,6 +11,8 @@ mod floor;
 mod load;
 mod local;
 mod machine;
+mod network;
+pub(crate) mod peer;
 mod report;
 mod rollout;
 mod schedule;
@@ -41,6 +43,8 @@ pub(crate) enum Bench {
     Start(start::Start),
     /// Measure the start and the rollout of a set of real processes.
     Rollout(rollout::Rollout),
+    /// Measure latency and throughput between pods, beside plain loopback.
+    Network(network::Network),
     /// Measure the pause in changes after the leader is killed.
     Failover(failover::Failover),
     /// Measure the time until a pod is held, and until it is replaced after each exit.
@@ -62,6 +66,9 @@ pub(crate) struct Common {
     /// Pass another argument to every server; can be repeated.
     #[arg(long = "server-argument", value_name = "ARG", allow_hyphen_values = true)]
     server_arguments: Vec<std::ffi::OsString>,
+    /// Network of real pods [default: auto].
+    #[arg(long, value_enum)]
+    network: Option<crate::commands::up::Network>,
     /// Output format [default: tables].
     #[arg(short, long, value_enum)]
     output: Option<Form>,
@@ -92,6 +99,7 @@ async fn measure(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
         Bench::State(args) => (&args.common, Box::pin(state::run(args)).await?),
         Bench::Start(args) => (&args.common, Box::pin(start::run(args)).await?),
         Bench::Rollout(args) => (&args.common, Box::pin(rollout::run(args)).await?),
+        Bench::Network(args) => (&args.common, Box::pin(network::run(args)).await?),
         Bench::Failover(args) => (&args.common, Box::pin(failover::run(args)).await?),
         Bench::Exit(args) => (&args.common, Box::pin(exit::run(args)).await?),
         Bench::Watch(args) => (&args.common, Box::pin(watch::run(args, cluster)).await?),

@@ -1,9 +1,11 @@
 //! `agent`: runs the agent of one node until a signal ends it. It writes its log to stderr, and prints nothing else.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use access::{Role, Token};
 use clap::{Args, ValueEnum};
+use pod_network::node::NodeNetwork;
 use rustix::process::Signal;
 use tokio::signal::unix::SignalKind;
 
@@ -86,6 +88,11 @@ pub(crate) struct Agent {
     /// of 127.64.0.0/10].
     #[arg(long, value_name = "RANGE")]
     pod_cidr: Option<domain::address::AddressRange>,
+    /// Directory of the network daemon of a local cluster: each pod gets a network of its own. `up` sets it.
+    #[arg(long, value_name = "DIR", requires = "pod_cidr", conflicts_with = "simulated")]
+    network_dir: Option<PathBuf>,
+    #[arg(skip)]
+    network: Option<Arc<NodeNetwork>>,
     /// Serve the addresses of services: as the only agent of the machine (node), as one of several (shared), or not (off).
     #[arg(long, value_enum, default_value = "node")]
     service_proxy: ServiceProxy,
@@ -102,6 +109,15 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
+    /// Joins the network of `--network-dir`. The process must have one thread.
+    pub(crate) fn join_network(&mut self) -> Result<(), CliError> {
+        if let Some((dir, pods)) = self.network_dir.as_ref().zip(self.pod_cidr) {
+            let failed = |error| CliError::refused(format!("joining the network in {}: {error}", dir.display()));
+            self.network = Some(Arc::new(NodeNetwork::join(dir, pods.first.into()).map_err(failed)?));
+        }
+        Ok(())
+    }
+
     fn name(&self) -> &str {
         self.name.as_deref().unwrap_or("sim")
     }
@@ -129,6 +145,7 @@ impl Agent {
         config.dns = self.dns.listen(&config.data_dir);
         config.service_proxy = self.service_proxy.into();
         config.pod_range = self.pod_cidr;
+        config.network.clone_from(&self.network);
         config
     }
 }
@@ -253,7 +270,7 @@ pub(crate) async fn run(args: &Agent) -> Result<(), CliError> {
 
 /// Ends the process when any thread panics: otherwise the pod that the thread worked on would never change again. Pods
 /// run on without their agent, and the next agent adopts them.
-fn end_on_panic() {
+pub(super) fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);

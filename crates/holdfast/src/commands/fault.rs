@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use api::v1;
 use api::v1::nodes_client::NodesClient;
+use api::v1::pods_client::PodsClient;
 use clap::{Args, Subcommand, ValueEnum};
 use client::{Client, ClusterAddress, Error, change, new_request_id, read};
-use local_cluster::{Answer, Control, Direction, FaultKind, ProcessName, ProcessStatus, Request};
+use local_cluster::{Answer, Control, Direction, Endpoint, FaultKind, ProcessName, ProcessStatus, Request};
 use tokio::time::Instant;
 
 use crate::error::CliError;
@@ -24,22 +25,35 @@ const SETTLE_PAUSE_MS: u64 = 50;
 const CONFIRM_MS_MAX: u64 = 10_000;
 /// The pause between two attempts to confirm its restart.
 const CONFIRM_PAUSE_MS: u64 = 100;
+/// How long the servers may take to say whether a pod exists.
+const POD_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Fault {
-    /// Cut the links of a server or a node: fault partition n1.
+    /// Cut the links of a server, a node or a pod: fault partition n1.
     Partition(Links),
-    /// Delay the links of a server or a node: fault delay n1 200ms. It replaces an earlier delay of the same links.
+    /// Delay the links of a server, a node or a pod: fault delay n1 200ms. It replaces an earlier delay of the same links.
     Delay {
         #[command(flatten)]
         links: Links,
         /// Time by which everything arrives later.
         #[arg(value_name = "TIME", value_parser = duration::parse_ms)]
         by: u64,
+        /// Make each delay shorter or longer by up to this time. Packets of pods then overtake each other.
+        #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
+        jitter: Option<u64>,
     },
-    /// End partitions and delays, or any single fault.
+    /// Lose packets of a server, a node or a pod: fault loss pod/web-0 10%. It replaces an earlier loss of the same links.
+    Loss {
+        #[command(flatten)]
+        links: Links,
+        /// Share of the packets that are lost, from 0.1% to 99.9%.
+        #[arg(value_name = "PERCENT", value_parser = parse_permille)]
+        permille: u32,
+    },
+    /// End partitions, delays and losses, or any single fault.
     Heal {
-        /// A server (s1), a node (n1), or the ID of a fault in `fault list` [default: all partitions and delays].
+        /// A server (s1), a node (n1), a pod (pod/web-0), or the ID of a fault in `fault list` [default: all].
         target: Option<String>,
     },
     /// Kill a server or the agent of a node; the pods keep running.
@@ -78,7 +92,7 @@ pub(crate) enum Fault {
     },
     /// List the active faults.
     List,
-    /// End all partitions, delays and pauses.
+    /// End all partitions, delays, losses and pauses.
     Clear,
     /// Run a scenario of timed steps, and check the history of the cluster.
     ///
@@ -94,9 +108,9 @@ pub(crate) enum Fault {
 /// The links that a fault affects.
 #[derive(Debug, Args)]
 pub(crate) struct Links {
-    /// A server (s1) or a node (n1).
+    /// A server (s1), a node with its pods (n1), or a pod (pod/web-0, pod/NAMESPACE/web-0).
     target: String,
-    /// Only the links to these servers and nodes. Links between two nodes need `up --network=netns`.
+    /// Only the links to these servers, nodes and pods.
     #[arg(long, value_delimiter = ',', value_name = "NAMES")]
     pub(crate) from: Vec<String>,
     /// Only one direction: the traffic to the target (in) or from it (out).
@@ -114,12 +128,13 @@ pub(crate) enum OneWay {
 }
 
 /// Injects or ends a fault, or lists the active ones.
-pub(crate) async fn run(address: &ClusterAddress, fault: &Fault) -> Result<(), CliError> {
+pub(crate) async fn run(address: &ClusterAddress, fault: &Fault, namespace: &str) -> Result<(), CliError> {
     if let Fault::Run { file } = fault {
         return scenario::run::run(address, file).await;
     }
     let dir: PathBuf = local_dir(address)?.to_owned();
-    let mut request = fault_request(fault)?;
+    let mut request = fault_request(fault, namespace)?;
+    check_pods(address, &request).await?;
     let mut control = Control::connect(&dir).await?;
     if let Request::End { id } = request
         && let Some(fault) = control.status().await?.faults.iter().find(|fault| fault.id == id)
@@ -152,6 +167,21 @@ pub(crate) async fn run(address: &ClusterAddress, fault: &Fault) -> Result<(), C
             table.print();
         }
         other => return Err(CliError::refused(format!("unexpected reply from the launcher: {other:?}"))),
+    }
+    Ok(())
+}
+
+/// Refuses the name of a pod that does not exist. If no server answers, which may be part of the experiment, any name is taken.
+async fn check_pods(address: &ClusterAddress, request: &Request) -> Result<(), Error> {
+    for endpoint in request.endpoints() {
+        let Endpoint::Pod { namespace, name } = endpoint else { continue };
+        let (client, request) = (Client::new(address), v1::GetRequest { namespace, name, ..v1::GetRequest::default() });
+        let found = tokio::time::timeout(POD_CHECK_TIMEOUT, async { read!(client, PodsClient.get(request)) }).await;
+        if let Ok(Err(error)) = found
+            && error.is_not_found()
+        {
+            return Err(error);
+        }
     }
     Ok(())
 }
@@ -242,7 +272,7 @@ async fn check_still_running(control: &mut Control, name: ProcessName) -> Result
 /// The request that ends a fault. A process that does not run is started; a node that was shut down boots.
 pub(crate) fn end_request(fault: &local_cluster::Fault) -> Request {
     match fault.kind {
-        FaultKind::Partition { .. } | FaultKind::Delay { .. } | FaultKind::Pause { .. } => {
+        FaultKind::Partition { .. } | FaultKind::Delay { .. } | FaultKind::Loss { .. } | FaultKind::Pause { .. } => {
             Request::End { id: fault.id }
         }
         FaultKind::Kill { target } => Request::Restart { target, new_boot: false },
@@ -251,20 +281,28 @@ pub(crate) fn end_request(fault: &local_cluster::Fault) -> Request {
 }
 
 /// The request to the launcher that a command line stands for.
-pub(crate) fn fault_request(fault: &Fault) -> Result<Request, CliError> {
+pub(crate) fn fault_request(fault: &Fault, namespace: &str) -> Result<Request, CliError> {
     Ok(match fault {
         Fault::Partition(links) => {
-            let (target, from, direction) = parse_links(links)?;
+            let (target, from, direction) = parse_links(links, namespace)?;
             Request::Partition { target, from, direction, for_ms: links.for_ms }
         }
-        Fault::Delay { links, by } => {
-            let (target, from, direction) = parse_links(links)?;
-            Request::Delay { target, from, direction, delay_ms: *by, for_ms: links.for_ms }
+        Fault::Delay { links, by, jitter } => {
+            let jitter_ms = jitter.unwrap_or_default();
+            if *by < jitter_ms {
+                return Err(CliError::usage("--jitter must not be longer than the delay"));
+            }
+            let (target, from, direction) = parse_links(links, namespace)?;
+            Request::Delay { target, from, direction, delay_ms: *by, jitter_ms, for_ms: links.for_ms }
+        }
+        Fault::Loss { links, permille } => {
+            let (target, from, direction) = parse_links(links, namespace)?;
+            Request::Loss { target, from, direction, permille: *permille, for_ms: links.for_ms }
         }
         Fault::Heal { target } => match target.as_deref().map(|target| (target, target.parse())) {
             None => Request::Heal { target: None },
             Some((_, Ok(id))) => Request::End { id },
-            Some((target, Err(_))) => Request::Heal { target: Some(parse_process(target)?) },
+            Some((target, Err(_))) => Request::Heal { target: Some(parse_endpoint(target, namespace)?) },
         },
         Fault::Kill { target } => Request::Kill { target: parse_process(target)? },
         Fault::Shutdown { target } => Request::Shutdown { target: parse_process(target)? },
@@ -279,14 +317,33 @@ pub(crate) fn fault_request(fault: &Fault) -> Result<Request, CliError> {
     })
 }
 
-fn parse_links(links: &Links) -> Result<(ProcessName, Vec<ProcessName>, Direction), CliError> {
-    let from = links.from.iter().map(|name| parse_process(name)).collect::<Result<_, _>>()?;
+fn parse_links(links: &Links, namespace: &str) -> Result<(Endpoint, Vec<Endpoint>, Direction), CliError> {
+    let from = links.from.iter().map(|name| parse_endpoint(name, namespace)).collect::<Result<_, _>>()?;
     let direction = match links.one_way {
         None => Direction::Both,
         Some(OneWay::In) => Direction::In,
         Some(OneWay::Out) => Direction::Out,
     };
-    Ok((parse_process(&links.target)?, from, direction))
+    Ok((parse_endpoint(&links.target, namespace)?, from, direction))
+}
+
+fn parse_endpoint(text: &str, namespace: &str) -> Result<Endpoint, CliError> {
+    let pod =
+        |namespace: &str, name: &str| Ok(Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() });
+    match text.split('/').collect::<Vec<_>>()[..] {
+        ["pod" | "pods" | "po", name] if !name.is_empty() => pod(namespace, name),
+        ["pod" | "pods" | "po", namespace, name] if !namespace.is_empty() && !name.is_empty() => pod(namespace, name),
+        _ => parse_process(text)
+            .map(Endpoint::Process)
+            .map_err(|error| CliError { message: format!("{}, or a pod (pod/NAME)", error.message), ..error }),
+    }
+}
+
+fn parse_permille(text: &str) -> Result<u32, String> {
+    let percent = text.strip_suffix('%').and_then(|number| number.parse::<f64>().ok());
+    let percent = percent.filter(|percent| (0.1..=99.9).contains(percent));
+    let expected = || "expected 0.1% to 99.9%; `fault partition` loses all packets".to_owned();
+    percent.map(|percent| (percent * 10.0).round() as u32).ok_or_else(expected)
 }
 
 fn parse_process(name: &str) -> Result<ProcessName, CliError> {

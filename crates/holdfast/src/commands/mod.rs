@@ -25,6 +25,7 @@ pub(crate) mod launcher;
 pub(crate) mod logs;
 pub(crate) mod man;
 pub(crate) mod member;
+pub(crate) mod network_daemon;
 pub(crate) mod patch;
 pub(crate) mod port_forward;
 pub(crate) mod recover;

@@ -54,7 +54,7 @@ pub(crate) struct Up {
     /// How the agents run containers [default: auto].
     #[arg(long, value_enum)]
     runtime: Option<Runtime>,
-    /// Network of the nodes [default: host].
+    /// Network of the pods [default: as at the last start, or auto].
     #[arg(long, value_enum)]
     network: Option<Network>,
     /// Pass another argument to every server; can be repeated.
@@ -94,6 +94,10 @@ impl Up {
 /// The network of the nodes of a local cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Network {
+    /// As `pods` if the machine allows it, otherwise as `host`.
+    Auto,
+    /// Each pod has its own localhost and all ports, and faults apply to its traffic. Needs no root.
+    Pods,
     /// All nodes share the host's network. Pods have loopback addresses. If two programs listen on the same port of all
     /// addresses, the second fails.
     Host,
@@ -104,6 +108,8 @@ pub(crate) enum Network {
 impl From<Network> for NetworkChoice {
     fn from(network: Network) -> Self {
         match network {
+            Network::Auto => Self::Auto,
+            Network::Pods => Self::Pods,
             Network::Host => Self::Host,
             Network::Netns => Self::Netns,
         }
@@ -135,6 +141,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         let status = local_cluster::up_detached(options, print_progress, READY_MS_MAX).await?;
         warn_of_ended_processes(&status);
         replace_lost_servers(data_dir, &status).await;
+        status.network_note.iter().for_each(print::note);
         let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
         set_up(&client, data_dir, &given).await?;
         next_steps::print_down(data_dir);
@@ -151,6 +158,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         if let Answer::Status(status) = running.ask(Request::Status).await? {
             warn_of_ended_processes(&status);
             replace_lost_servers(data_dir, &status).await;
+            status.network_note.iter().for_each(print::note);
         }
         set_up(&client, data_dir, &given).await
     };

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use api::manifest::Object;
 use client::Resource;
-use local_cluster::{ProcessName, Request};
+use local_cluster::{Endpoint, ProcessName, Request};
 
 use crate::args::{Cli, Verb};
 use crate::assignments;
@@ -171,17 +171,14 @@ pub(crate) fn set_of((namespace, pod): &ObjectName) -> Option<(ObjectName, u32)>
 /// The servers and nodes that a command works on as processes.
 fn processes(verb: &Verb) -> Result<Vec<ProcessName>, String> {
     Ok(match verb {
-        Verb::Fault(fault) => match fault_request(fault).map_err(|error| error.to_string())? {
-            Request::Partition { target, from, .. } | Request::Delay { target, from, .. } => {
-                from.into_iter().chain([target]).collect()
-            }
-            Request::Heal { target: Some(target) }
+        Verb::Fault(fault) => match fault_request(fault, "default").map_err(|error| error.to_string())? {
+            Request::Heal { target: Some(Endpoint::Process(target)) }
             | Request::Kill { target }
             | Request::Shutdown { target }
             | Request::Restart { target, .. }
             | Request::Pause { target, .. }
             | Request::Resume { target } => vec![target],
-            _ => Vec::new(),
+            request => request.endpoints().iter().filter_map(Endpoint::process).collect(),
         },
         Verb::Member(Member::Remove { names }) => {
             names.iter().filter_map(|name| name.parse::<ProcessName>().ok()).collect()
@@ -203,6 +200,13 @@ pub(crate) fn objects(cli: &Cli) -> Vec<(Resource, ObjectName)> {
     };
     let words: &[String] = match &cli.verb {
         Verb::Cordon(args) | Verb::Uncordon(args) => return args.nodes.iter().map(node).collect(),
+        Verb::Fault(fault) => {
+            let pod = |endpoint| match endpoint {
+                Endpoint::Pod { namespace, name } => Some((Resource::Pod, (namespace, name))),
+                Endpoint::Process(_) => None,
+            };
+            return fault_request(fault, namespace).iter().flat_map(Request::endpoints).filter_map(pod).collect();
+        }
         Verb::Drain(args) => return vec![node(&args.node)],
         Verb::Exec(args) => return pod(&args.target.pod),
         Verb::Attach(args) => return pod(&args.target.pod),

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use domain::object::Pod;
 use domain::{Command, State};
-use local_cluster::{Fault, FaultKind, Faults, ProcessName, Request};
+use local_cluster::{Endpoint, Fault, FaultKind, Faults, ProcessName, Request};
+use pod_network::faults::Harm;
 use sim::checker::Violation;
 use sim::history::{Answer, Fact, Question, What};
 use sim::scenario::{Deed, Direction, Operation, Process, Scenario, Setup, Step};
@@ -279,18 +280,11 @@ impl Player {
     fn request(&mut self, request: &Request) -> Result<(), Failed> {
         let now_ms = self.now_ms;
         match request {
-            Request::Partition { target, from, direction, for_ms } => {
-                self.begin(
-                    FaultKind::Partition { target: *target, from: sorted(from), direction: *direction },
-                    *for_ms,
-                );
-            }
-            Request::Delay { target, from, direction, delay_ms, for_ms } => {
-                let (target, delay_ms) = (*target, *delay_ms);
-                self.begin(FaultKind::Delay { target, from: sorted(from), direction: *direction, delay_ms }, *for_ms);
+            Request::Partition { .. } | Request::Delay { .. } | Request::Loss { .. } => {
+                request.link_fault().into_iter().for_each(|(kind, for_ms)| self.begin(kind, for_ms));
             }
             Request::Heal { target } => {
-                let ended = self.faults.heal(*target)?;
+                let ended = self.faults.heal(target.as_ref())?;
                 self.put_ends(now_ms, &ended);
             }
             Request::End { id } => self.end(*id)?,
@@ -324,11 +318,13 @@ impl Player {
                 self.end_process_faults(*target);
             }
             Request::Clear => {
-                let ended = self.faults.end(|fault| end_of(&fault.kind).is_some());
+                let ended =
+                    self.faults.end(|fault| fault.kind.is_on_links() || matches!(fault.kind, FaultKind::Pause { .. }));
                 self.put_ends(now_ms, &ended);
             }
             Request::Status
             | Request::List
+            | Request::Forwards { .. }
             | Request::AddServer
             | Request::RemoveServer { .. }
             | Request::Down { .. } => {}
@@ -354,7 +350,7 @@ impl Player {
         let ended: Vec<Fault> =
             begun.replaced.into_iter().filter(|fault| end_of(&fault.kind) != end_of(&begun.fault.kind)).collect();
         self.put_ends(self.now_ms, &ended);
-        self.put(self.now_ms, deed);
+        deed.into_iter().for_each(|deed| self.put(self.now_ms, deed));
     }
 
     /// Ends the faults of a process, but not those of its links.
@@ -491,23 +487,29 @@ const fn stopped(at_ms: u64) -> Violation {
     Violation { checker: STOPPED, at_ms, message: String::new() }
 }
 
-/// The same names in the same order are the same links.
-fn sorted(names: &[ProcessName]) -> Vec<ProcessName> {
-    let mut names = names.to_vec();
-    names.sort_unstable();
-    names.dedup();
-    names
+/// The simulated links of a fault. Simulated pods send nothing, so only those between processes count.
+fn links_of(kind: &FaultKind) -> Option<(Process, Vec<Process>, Direction, Harm)> {
+    let mut links = kind.on_links()?.among(|end: &Endpoint| end.process().map(process))?;
+    // The same names in the same order are the same links.
+    links.others.sort_unstable();
+    links.others.dedup();
+    let direction = match (links.is_in, links.is_out) {
+        (true, true) => Direction::Both,
+        (true, false) => Direction::In,
+        (false, _) => Direction::Out,
+    };
+    Some((links.target, links.others, direction, links.harm))
 }
 
-fn beginning_of(kind: &FaultKind) -> Deed {
-    match kind {
-        FaultKind::Partition { target, from, direction } => {
-            Deed::Partition { target: process(*target), from: processes(from), direction: way(*direction) }
-        }
-        FaultKind::Delay { target, from, direction, delay_ms } => {
-            let (target, direction, delay_ms) = (process(*target), way(*direction), *delay_ms);
-            Deed::Delay { target, from: processes(from), direction, delay_ms }
-        }
+fn beginning_of(kind: &FaultKind) -> Option<Deed> {
+    Some(match kind {
+        FaultKind::Partition { .. } | FaultKind::Delay { .. } | FaultKind::Loss { .. } => match links_of(kind)? {
+            (target, from, direction, Harm::Cut) => Deed::Partition { target, from, direction },
+            (target, from, direction, Harm::Delay { delay_ms, jitter_ms }) => {
+                Deed::Delay { target, from, direction, delay_ms, jitter_ms }
+            }
+            (target, from, direction, Harm::Loss { permille }) => Deed::Loss { target, from, direction, permille },
+        },
         FaultKind::Pause { target } => Deed::Pause { target: process(*target) },
         FaultKind::Kill { target } | FaultKind::Shutdown { target: target @ ProcessName::Server(_) } => {
             Deed::Kill { target: process(*target) }
@@ -515,20 +517,17 @@ fn beginning_of(kind: &FaultKind) -> Deed {
         FaultKind::Shutdown { target: ProcessName::Node(node) } => {
             Deed::ShutDown { node: *node, grace_ms: SHUTDOWN_GRACE_MS, off_ms: None }
         }
-    }
+    })
 }
 
-/// The end of a fault; `None` if only a restart ends it.
+/// The end of a fault; `None` if only a restart ends it, or if it has no simulated effect.
 fn end_of(kind: &FaultKind) -> Option<Deed> {
-    Some(match kind {
-        FaultKind::Partition { target, from, direction } => {
-            Deed::EndPartition { target: process(*target), from: processes(from), direction: way(*direction) }
-        }
-        FaultKind::Delay { target, from, direction, .. } => {
-            Deed::EndDelay { target: process(*target), from: processes(from), direction: way(*direction) }
-        }
-        FaultKind::Pause { target } => Deed::Resume { target: process(*target) },
-        FaultKind::Kill { .. } | FaultKind::Shutdown { .. } => return None,
+    Some(match beginning_of(kind)? {
+        Deed::Partition { target, from, direction } => Deed::EndPartition { target, from, direction },
+        Deed::Delay { target, from, direction, .. } => Deed::EndDelay { target, from, direction },
+        Deed::Loss { target, from, direction, .. } => Deed::EndLoss { target, from, direction },
+        Deed::Pause { target } => Deed::Resume { target },
+        _ => return None,
     })
 }
 
@@ -536,18 +535,6 @@ const fn process(name: ProcessName) -> Process {
     match name {
         ProcessName::Server(number) => Process::Server(number),
         ProcessName::Node(number) => Process::Node(number),
-    }
-}
-
-fn processes(names: &[ProcessName]) -> Vec<Process> {
-    names.iter().copied().map(process).collect()
-}
-
-const fn way(direction: local_cluster::Direction) -> Direction {
-    match direction {
-        local_cluster::Direction::Both => Direction::Both,
-        local_cluster::Direction::In => Direction::In,
-        local_cluster::Direction::Out => Direction::Out,
     }
 }
 
@@ -618,7 +605,7 @@ steps:
 ";
         let (target, from, direction) = (N1, Vec::new(), Direction::Both);
         let cut = Deed::Partition { target, from: from.clone(), direction };
-        let delay = |delay_ms| Deed::Delay { target, from: from.clone(), direction, delay_ms };
+        let delay = |delay_ms| Deed::Delay { target, from: from.clone(), direction, delay_ms, jitter_ms: 0 };
         let end_delay = Deed::EndDelay { target, from: from.clone(), direction };
         let expected = [
             (0, cut.clone()),

@@ -178,9 +178,11 @@ fn rollout(verb: &Rollout) -> Result<(Action, Option<Awaited>), String> {
 
 /// Checks the request, whose times must not be longer than the simulator runs.
 fn fault_action(fault: &Fault) -> Result<Request, String> {
-    let request = fault_request(fault).map_err(|error| error.to_string())?;
+    let request = fault_request(fault, "default").map_err(|error| error.to_string())?;
     let times = match &request {
-        Request::Partition { for_ms, .. } | Request::Pause { for_ms, .. } => [*for_ms, None],
+        Request::Partition { for_ms, .. } | Request::Loss { for_ms, .. } | Request::Pause { for_ms, .. } => {
+            [*for_ms, None]
+        }
         Request::Delay { for_ms, delay_ms, .. } => [*for_ms, Some(*delay_ms)],
         Request::Restart { target: ProcessName::Server(_), new_boot: true } => {
             return Err("--new-boot is only for nodes".to_owned());

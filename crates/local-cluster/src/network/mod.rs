@@ -11,8 +11,6 @@
 //! Namespaces have no names. The launcher and each process in a namespace keep it open; when all of them have ended,
 //! the kernel removes the namespace and its wire. Only the bridge must be removed explicitly.
 
-mod namespace;
-mod netlink;
 mod range;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,34 +18,16 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
+use pod_network::namespace::Namespace;
+use pod_network::netlink::{Netlink, Prefix};
+
 use crate::Refused;
 use crate::layout::{ClusterFile, ProcessName};
-use namespace::Namespace;
-use netlink::{Netlink, Prefix};
 pub(crate) use range::PodNetwork;
-pub(crate) use range::choose;
+pub(crate) use range::{choose, is_routed};
 
 /// The network device of a node, in its namespace.
 const NODE_LINK: &str = "eth0";
-
-/// The network of the nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NetworkChoice {
-    /// That of the host: pods have addresses of loopback.
-    Host,
-    /// Each node has a network namespace of its own, and its pods have addresses there; needs root.
-    Netns,
-}
-
-impl NetworkChoice {
-    /// The value of `--network`.
-    pub(crate) fn argument(self) -> &'static str {
-        match self {
-            Self::Host => "host",
-            Self::Netns => "netns",
-        }
-    }
-}
 
 /// A sender or a receiver of packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

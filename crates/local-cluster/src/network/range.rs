@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 
 use domain::address::AddressRange;
+use pod_network::netlink::Prefix;
 use serde::{Deserialize, Serialize};
 
-use super::netlink::Prefix;
 use crate::layout::ProcessName;
 
 /// The private ranges of 16 bits, by their first address and their number. Those that are most likely free come first.
@@ -91,6 +91,11 @@ pub(crate) fn choose(before: Option<PodNetwork>, cluster_id: &str, bridge: &str,
         (0..*count).map(move |step| PodNetwork { first: Ipv4Addr::from(first + (start + step) % count * SIZE) })
     });
     before.into_iter().chain(candidates).find(is_free)
+}
+
+/// Whether this machine has a route into the range of 16 bits that begins here.
+pub(crate) fn is_routed(first: Ipv4Addr, routes: &str) -> bool {
+    routes.lines().skip(1).filter_map(|line| way(line, "")).any(|(to, mask)| PodNetwork { first }.overlaps(to, mask))
 }
 
 /// The destination and the mask of a route; `None` for the default route and for routes by the cluster's own bridge.

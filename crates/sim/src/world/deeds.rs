@@ -23,10 +23,15 @@ impl World<'_> {
         }
         match deed {
             Deed::Partition { target, from, direction } => self.partition(LinkFault { target, from, direction }),
-            Deed::Delay { target, from, direction, delay_ms } => {
+            Deed::Delay { target, from, direction, delay_ms, jitter_ms } => {
                 let others = self.others(&from);
-                self.links.slow(LinkFault { target, from, direction }, &others, delay_ms);
+                self.links.slow(LinkFault { target, from, direction }, &others, delay_ms, jitter_ms);
             }
+            Deed::Loss { target, from, direction, permille } => {
+                let others = self.others(&from);
+                self.links.lose(LinkFault { target, from, direction }, &others, permille);
+            }
+            Deed::EndLoss { target, from, direction } => self.links.end_loss(&LinkFault { target, from, direction }),
             Deed::Heal { target } => self.heal(target),
             Deed::EndPartition { target, from, direction } => {
                 self.links.end_cut(&LinkFault { target, from, direction });

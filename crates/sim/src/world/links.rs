@@ -1,7 +1,14 @@
 //! The ways between processes, each direction by itself: open or cut, and how slow. Carries nothing.
 
+use crate::chance::Chance;
 use crate::scenario::{Direction, Process};
 use std::collections::BTreeMap;
+use std::mem::discriminant;
+
+/// The time after which TCP first repeats a lost packet. It doubles with each further loss.
+const RETRANSMISSION_MS: u64 = 200;
+/// More losses of the same packet add no time.
+const RETRANSMISSIONS_MAX: u32 = 9;
 
 /// One end of a way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,13 +45,23 @@ pub(crate) struct LinkFault {
 struct Effect {
     is_cut: bool,
     delay_ms: u64,
+    jitter_ms: u64,
+    loss_permille: u32,
 }
 
-/// A partition, or a delay by this time.
+/// The effect of one fault.
+#[derive(Clone, Copy, Debug)]
+enum Harm {
+    Cut,
+    Delay { delay_ms: u64, jitter_ms: u64 },
+    Loss { permille: u32 },
+}
+
+/// A fault that has begun.
 #[derive(Clone, Debug)]
 struct Active {
     fault: LinkFault,
-    delay_ms: Option<u64>,
+    harm: Harm,
     ways: Vec<Way>,
 }
 
@@ -69,8 +86,16 @@ impl Links {
         self.is_open(one, other) && self.is_open(other, one)
     }
 
-    pub(crate) fn extra_delay_ms(&self, from: Place, to: Place) -> u64 {
-        self.effects.get(&(from, to)).map_or(0, |effect| effect.delay_ms)
+    /// Draws only for jitter and loss, so that runs without them keep their course.
+    pub(crate) fn extra_delay_ms(&self, from: Place, to: Place, chance: &mut Chance) -> u64 {
+        let Some(&Effect { delay_ms, jitter_ms, loss_permille, .. }) = self.effects.get(&(from, to)) else { return 0 };
+        let delay_ms = if jitter_ms == 0 {
+            delay_ms
+        } else {
+            chance.between(delay_ms.saturating_sub(jitter_ms)..=delay_ms + jitter_ms)
+        };
+        let losses = (0..RETRANSMISSIONS_MAX).take_while(|_| loss_permille != 0 && chance.hits(loss_permille));
+        delay_ms + losses.map(|count| RETRANSMISSION_MS << count).sum::<u64>()
     }
 
     /// The directions between a target and others that a fault concerns.
@@ -89,31 +114,41 @@ impl Links {
     }
 
     pub(crate) fn cut(&mut self, fault: LinkFault, others: &[Place]) {
-        self.begin(fault, others, None);
+        self.begin(fault, others, Harm::Cut);
         self.epoch += 1;
     }
 
-    pub(crate) fn slow(&mut self, fault: LinkFault, others: &[Place], delay_ms: u64) {
-        self.begin(fault, others, Some(delay_ms));
+    pub(crate) fn slow(&mut self, fault: LinkFault, others: &[Place], delay_ms: u64, jitter_ms: u64) {
+        self.begin(fault, others, Harm::Delay { delay_ms, jitter_ms });
     }
 
-    fn begin(&mut self, fault: LinkFault, others: &[Place], delay_ms: Option<u64>) {
+    pub(crate) fn lose(&mut self, fault: LinkFault, others: &[Place], permille: u32) {
+        self.begin(fault, others, Harm::Loss { permille });
+    }
+
+    fn begin(&mut self, fault: LinkFault, others: &[Place], harm: Harm) {
         let ways = Self::ways(fault.target, others, fault.direction);
-        self.active.retain(|active| active.fault != fault || active.delay_ms.is_some() != delay_ms.is_some());
-        self.active.push(Active { fault, delay_ms, ways });
+        self.active.retain(|active| active.fault != fault || discriminant(&active.harm) != discriminant(&harm));
+        self.active.push(Active { fault, harm, ways });
         self.update();
     }
 
     /// Ends one partition.
     pub(crate) fn end_cut(&mut self, fault: &LinkFault) {
-        self.active.retain(|active| active.fault != *fault || active.delay_ms.is_some());
+        self.active.retain(|active| active.fault != *fault || !matches!(active.harm, Harm::Cut));
         self.update();
         self.epoch += 1;
     }
 
     /// Ends one delay.
     pub(crate) fn end_delay(&mut self, fault: &LinkFault) {
-        self.active.retain(|active| active.fault != *fault || active.delay_ms.is_none());
+        self.active.retain(|active| active.fault != *fault || !matches!(active.harm, Harm::Delay { .. }));
+        self.update();
+    }
+
+    /// Ends one loss.
+    pub(crate) fn end_loss(&mut self, fault: &LinkFault) {
+        self.active.retain(|active| active.fault != *fault || !matches!(active.harm, Harm::Loss { .. }));
         self.update();
     }
 
@@ -138,9 +173,10 @@ impl Links {
         for active in &self.active {
             for way in &active.ways {
                 let effect = self.effects.entry(*way).or_default();
-                match active.delay_ms {
-                    Some(delay_ms) => effect.delay_ms = delay_ms,
-                    None => effect.is_cut = true,
+                match active.harm {
+                    Harm::Delay { delay_ms, jitter_ms } => (effect.delay_ms, effect.jitter_ms) = (delay_ms, jitter_ms),
+                    Harm::Loss { permille } => effect.loss_permille = permille,
+                    Harm::Cut => effect.is_cut = true,
                 }
             }
         }
@@ -150,6 +186,7 @@ impl Links {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chance::Stream;
 
     const NODE: Process = Process::Node(1);
     const SERVERS: [Place; 2] = [Place::server(1), Place::server(2)];
@@ -160,7 +197,24 @@ mod tests {
 
     /// Whether the node reaches each server, and how late.
     fn seen(links: &Links) -> [(bool, u64); 2] {
-        SERVERS.map(|server| (links.is_open(Place::node(1), server), links.extra_delay_ms(server, Place::node(1))))
+        SERVERS.map(|server| {
+            (
+                links.is_open(Place::node(1), server),
+                links.extra_delay_ms(server, Place::node(1), &mut Chance::new(1, Stream::Network)),
+            )
+        })
+    }
+
+    #[test]
+    fn jitter_and_loss_vary_the_delay_until_they_end() {
+        let (mut links, mut chance) = (Links::default(), Chance::new(1, Stream::Network));
+        links.slow(fault(&[]), &SERVERS, 50, 10);
+        links.lose(fault(&[]), &SERVERS, 200);
+        let mut longest =
+            |links: &Links| (0..1_000).map(|_| links.extra_delay_ms(SERVERS[0], Place::node(1), &mut chance)).max();
+        assert!(Some(RETRANSMISSION_MS) < longest(&links));
+        links.end_loss(&fault(&[]));
+        assert_eq!(longest(&links), Some(60));
     }
 
     #[test]
@@ -169,14 +223,14 @@ mod tests {
         let one = fault(&[Process::Server(1)]);
         links.cut(fault(&[]), &SERVERS);
         links.cut(one.clone(), &SERVERS[..1]);
-        links.slow(fault(&[]), &SERVERS, 200);
-        links.slow(one.clone(), &SERVERS[..1], 5);
+        links.slow(fault(&[]), &SERVERS, 200, 0);
+        links.slow(one.clone(), &SERVERS[..1], 5, 0);
         assert_eq!(seen(&links), [(false, 5), (false, 200)]);
         links.end_cut(&fault(&[]));
         assert_eq!(seen(&links), [(false, 5), (true, 200)]);
         links.end_delay(&one);
         assert_eq!(seen(&links), [(false, 200), (true, 200)]);
-        links.slow(fault(&[]), &SERVERS, 7);
+        links.slow(fault(&[]), &SERVERS, 7, 0);
         links.end_delay(&fault(&[]));
         assert_eq!(seen(&links), [(false, 0), (true, 0)], "the second delay had replaced the first");
         links.heal(Some(NODE));

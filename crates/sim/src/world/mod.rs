@@ -297,7 +297,7 @@ impl<'w> World<'w> {
     /// How long a message takes.
     fn draw_delay(&mut self, from: Place, to: Place) -> u64 {
         let (least, longest) = self.setup.network.delay_ms;
-        self.chances.network.between(least..=longest) + self.links.extra_delay_ms(from, to)
+        self.chances.network.between(least..=longest) + self.links.extra_delay_ms(from, to, &mut self.chances.network)
     }
 
     /// All ends of links.

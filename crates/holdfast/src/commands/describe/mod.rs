@@ -6,7 +6,7 @@ use api::convert::LAST_APPLIED;
 use api::manifest::Object;
 use api::v1;
 use clap::Args;
-use client::{Client, Resource, objects, past_events, whole_history};
+use client::{Client, ClusterAddress, Resource, objects, past_events, whole_history};
 
 use crate::error::CliError;
 use crate::output::columns;
@@ -29,7 +29,8 @@ pub(crate) struct Describe {
 }
 
 /// Describes objects.
-pub(crate) async fn run(client: &Client, args: &Describe, namespace: &str) -> Result<(), CliError> {
+pub(crate) async fn run(address: &ClusterAddress, args: &Describe, namespace: &str) -> Result<(), CliError> {
+    let client = &Client::new(address);
     let objects = match Targets::parse(&args.targets)? {
         Targets::Objects(objects) => objects,
         Targets::Kinds(kinds) => {
@@ -47,16 +48,16 @@ pub(crate) async fn run(client: &Client, args: &Describe, namespace: &str) -> Re
             print::line("");
             print::line("");
         }
-        show(client, &object).await?;
+        show(client, address, &object).await?;
         show_events(client, *resource, &object).await?;
     }
     Ok(())
 }
 
-async fn show(client: &Client, object: &Object) -> Result<(), CliError> {
+async fn show(client: &Client, address: &ClusterAddress, object: &Object) -> Result<(), CliError> {
     show_metadata(object);
     match object {
-        Object::Pod(pod) => pod::show(pod),
+        Object::Pod(pod) => pod::show(pod, &pod::ways_from_machine(address, pod).await),
         Object::StatefulSet(set) => show_set(set),
         Object::PersistentVolumeClaim(claim) => show_claim(client, claim).await?,
         Object::PersistentVolume(volume) => show_volume(volume),

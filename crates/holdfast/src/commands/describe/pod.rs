@@ -1,15 +1,42 @@
 //! `describe` for pods and their containers.
 
 use api::v1;
+use client::ClusterAddress;
+use local_cluster::{Answer, Control, Request};
+use pod_network::directory::Forward;
 
 use super::{field, show_conditions};
 use crate::commands::why::exit_line;
+use crate::local::local_dir;
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print::{self, section};
 
+/// The addresses at which this machine reaches the ports of a pod. Only the launcher of a local cluster knows them.
+pub(super) async fn ways_from_machine(cluster: &ClusterAddress, pod: &v1::Pod) -> Vec<String> {
+    let asking = async {
+        let ip = pod.status.as_ref()?.pod_ip.parse().ok()?;
+        let mut launcher = Control::connect(local_dir(cluster).ok()?).await.ok()?;
+        Some((ip, launcher.ask(&Request::Forwards { pod: ip }).await.ok()?))
+    };
+    let Some((ip, Answer::Forwards { forwards })) = asking.await else { return Vec::new() };
+    let Some(forwards) = forwards else {
+        let ports = pod.spec.iter().flat_map(|spec| &spec.containers).flat_map(|container| &container.ports);
+        let line = |port: &v1::ContainerPort| {
+            let on_machine = agent::ports::effective(port.container_port.try_into().ok()?);
+            Some(format!("{ip}:{on_machine} for port {}", port_text(port)))
+        };
+        return ports.filter_map(line).collect();
+    };
+    let line = |Forward { port, on_machine }| match on_machine {
+        Ok(number) => format!("{ip}:{number} for port {port}"),
+        Err(reason) => format!("no address for port {port}: {reason}; see holdfast port-forward"),
+    };
+    forwards.into_iter().map(line).collect()
+}
+
 /// Prints everything about a pod but its metadata and its events.
-pub(super) fn show(pod: &v1::Pod) {
+pub(super) fn show(pod: &v1::Pod, ways: &[String]) {
     let spec = pod.spec.clone().unwrap_or_default();
     let status = pod.status.clone().unwrap_or_default();
     field("Node", &spec.node_name);
@@ -19,6 +46,7 @@ pub(super) fn show(pod: &v1::Pod) {
         field("Message", &status.message);
     }
     field("IP", &status.pod_ip);
+    ways.iter().for_each(|way| field("Reached at", way));
     field("Ordinal", columns::ordinal(pod));
     field("Incarnation", status.incarnation.to_string());
     if let Some(hold) = &status.hold {

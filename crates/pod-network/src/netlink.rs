@@ -1,13 +1,16 @@
 //! Changes the links, addresses and routes of one network namespace, by netlink messages to the kernel.
 
+mod routing;
+
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
+use std::sync::Mutex;
 
 use netlink_packet_core::{
     NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
 };
-use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use netlink_packet_route::address::{AddressAttribute, AddressMessage, AddressScope};
 use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage};
 use netlink_packet_route::neighbour::{NeighbourAddress, NeighbourAttribute, NeighbourMessage, NeighbourState};
 use netlink_packet_route::route::{
@@ -18,44 +21,58 @@ use rustix::io::Errno;
 use rustix::net::netlink::SocketAddrNetlink;
 use rustix::net::{RecvFlags, SendFlags, SocketFlags, SocketType};
 
+pub(crate) use routing::{Rule, TABLE_MAIN, Way};
+
 /// The size of the buffer for an answer, which is a copy of the request after an error number.
 const ANSWER_BYTES_MAX: usize = 8 * 1024;
 /// The routing table for the local addresses of a namespace.
 const TABLE_LOCAL: u8 = 255;
 /// The loopback device of every namespace.
-const LOOPBACK: &str = "lo";
+pub(crate) const LOOPBACK: &str = "lo";
 /// A hardware address that no device has, so that packets to it are dropped.
 const NOBODY: [u8; 6] = [0x02, 0, 0, 0, 0, 0];
 
 /// A range of addresses with the same first bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Prefix {
-    pub(super) first: Ipv4Addr,
-    pub(super) bits: u8,
+pub struct Prefix {
+    pub first: Ipv4Addr,
+    pub bits: u8,
+}
+
+impl Prefix {
+    /// All addresses.
+    pub(crate) const ALL: Self = Self { first: Ipv4Addr::UNSPECIFIED, bits: 0 };
+
+    /// A single address.
+    pub(crate) const fn one(first: Ipv4Addr) -> Self {
+        Self { first, bits: 32 }
+    }
 }
 
 /// A netlink socket. It works on the namespace in which it was opened.
 #[derive(Debug)]
-pub(super) struct Netlink {
+pub struct Netlink {
     socket: OwnedFd,
+    /// Held from a request until its answer, so that no other thread takes that answer.
+    turn: Mutex<()>,
 }
 
 impl Netlink {
     /// Opens a socket for the namespace of the calling thread.
-    pub(super) fn open() -> io::Result<Self> {
+    pub fn open() -> io::Result<Self> {
         let kind = (SocketType::RAW, SocketFlags::CLOEXEC);
         let socket = rustix::net::socket_with(rustix::net::AddressFamily::NETLINK, kind.0, kind.1, None)?;
         rustix::net::bind(&socket, &SocketAddrNetlink::new(0, 0))?;
-        Ok(Self { socket })
+        Ok(Self { socket, turn: Mutex::new(()) })
     }
 
     /// Whether a device has this name.
-    pub(super) fn has_link(&self, name: &str) -> bool {
+    pub fn has_link(&self, name: &str) -> bool {
         self.index_of(name).is_ok()
     }
 
     /// Makes a bridge with a fixed hardware address, unless it exists.
-    pub(super) fn add_bridge(&self, name: &str, wire: [u8; 6]) -> io::Result<()> {
+    pub fn add_bridge(&self, name: &str, wire: [u8; 6]) -> io::Result<()> {
         let bridge = vec![
             LinkAttribute::IfName(name.to_owned()),
             LinkAttribute::Address(wire.to_vec()),
@@ -65,64 +82,95 @@ impl Netlink {
     }
 
     /// Makes a pair of virtual Ethernet devices: `name` here, and `peer` in another namespace.
-    pub(super) fn add_wire(&self, name: &str, peer: &str, namespace: BorrowedFd<'_>) -> io::Result<()> {
-        let there =
-            link(0, vec![LinkAttribute::IfName(peer.to_owned()), LinkAttribute::NetNsFd(namespace.as_raw_fd())]);
-        let here = vec![
+    pub fn add_wire(&self, name: &str, peer: &str, namespace: BorrowedFd<'_>) -> io::Result<()> {
+        self.add_pair(link(0, Vec::new()), name, peer, namespace)
+    }
+
+    /// The same, for routed traffic. Both ends have the same hardware address, so they need no ARP. They carry the largest IP
+    /// packets, so none is split.
+    pub(crate) fn add_routed_wire(&self, name: &str, peer: &str, namespace: BorrowedFd<'_>) -> io::Result<()> {
+        let mut end = link(
+            0,
+            vec![
+                LinkAttribute::Address(vec![0x02, 0x68, 0, 0, 0, 1]),
+                LinkAttribute::Mtu(u16::MAX.into()),
+                // By default, the kernel makes a queue for each processor, and then takes long to remove all but one.
+                LinkAttribute::NumTxQueues(1),
+                LinkAttribute::NumRxQueues(1),
+            ],
+        );
+        (end.header.flags, end.header.change_mask) = (LinkFlags::Noarp, LinkFlags::Noarp);
+        self.add_pair(end, name, peer, namespace)
+    }
+
+    fn add_pair(&self, end: LinkMessage, name: &str, peer: &str, namespace: BorrowedFd<'_>) -> io::Result<()> {
+        let (mut here, mut there) = (end.clone(), end);
+        there
+            .attributes
+            .extend([LinkAttribute::IfName(peer.to_owned()), LinkAttribute::NetNsFd(namespace.as_raw_fd())]);
+        here.attributes.extend([
             LinkAttribute::IfName(name.to_owned()),
             LinkAttribute::LinkInfo(vec![
                 LinkInfo::Kind(InfoKind::Veth),
                 LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(there))),
             ]),
-        ];
-        self.ask(Word::NewLink(link(0, here)), NLM_F_CREATE | NLM_F_EXCL)
+        ]);
+        self.ask(Word::NewLink(here), NLM_F_CREATE | NLM_F_EXCL)
     }
 
-    pub(super) fn join(&self, name: &str, bridge: &str) -> io::Result<()> {
+    pub fn join(&self, name: &str, bridge: &str) -> io::Result<()> {
         let bridge = self.index_of(bridge)?;
         let joined = link(self.index_of(name)?, vec![LinkAttribute::Controller(bridge)]);
         self.ask(Word::SetLink(joined), 0)
     }
 
-    pub(super) fn set_up(&self, name: &str) -> io::Result<()> {
+    pub fn set_up(&self, name: &str) -> io::Result<()> {
         let mut up = link(self.index_of(name)?, Vec::new());
         up.header.flags = LinkFlags::Up;
         up.header.change_mask = LinkFlags::Up;
         self.ask(Word::SetLink(up), 0)
     }
 
-    pub(super) fn set_loopback_up(&self) -> io::Result<()> {
+    pub fn set_loopback_up(&self) -> io::Result<()> {
         self.set_up(LOOPBACK)
     }
 
     /// Removes a device. Removing one of a pair removes both.
-    pub(super) fn remove_link(&self, name: &str) -> io::Result<()> {
+    pub fn remove_link(&self, name: &str) -> io::Result<()> {
         let Ok(index) = self.index_of(name) else { return Ok(()) };
         unless(Errno::NODEV, self.ask(Word::DelLink(link(index, Vec::new())), 0))
     }
 
     /// Gives a device its address, with a route to all addresses with the same first bits.
-    pub(super) fn add_address(&self, name: &str, address: Ipv4Addr, bits: u8) -> io::Result<()> {
+    pub fn add_address(&self, name: &str, address: Ipv4Addr, bits: u8) -> io::Result<()> {
+        self.ask(Word::NewAddress(self.address(name, address, bits)?), NLM_F_CREATE | NLM_F_REPLACE)
+    }
+
+    /// Leaves only 127.0.0.0/16 to the loopback device, which must be up. The rest of 127.0.0.0/8 can then be routed.
+    pub(crate) fn narrow_loopback(&self) -> io::Result<()> {
+        let mut narrow = self.address(LOOPBACK, Ipv4Addr::LOCALHOST, 16)?;
+        narrow.header.scope = AddressScope::Host;
+        self.ask(Word::DelAddress(self.address(LOOPBACK, Ipv4Addr::LOCALHOST, 8)?), 0)?;
+        self.ask(Word::NewAddress(narrow), NLM_F_CREATE)
+    }
+
+    fn address(&self, name: &str, address: Ipv4Addr, bits: u8) -> io::Result<AddressMessage> {
         let mut message = AddressMessage::default();
         message.header.family = AddressFamily::Inet;
         message.header.prefix_len = bits;
         message.header.index = self.index_of(name)?;
         message.attributes =
             vec![AddressAttribute::Local(IpAddr::V4(address)), AddressAttribute::Address(IpAddr::V4(address))];
-        self.ask(Word::NewAddress(message), NLM_F_CREATE | NLM_F_REPLACE)
+        Ok(message)
     }
 
     /// Makes all addresses of a range local: processes can bind them, and neighbours can reach them.
-    pub(super) fn own(&self, range: Prefix) -> io::Result<()> {
-        let mut message = route(range, self.index_of(LOOPBACK)?);
-        message.header.table = TABLE_LOCAL;
-        message.header.kind = RouteType::Local;
-        message.header.scope = RouteScope::Host;
-        self.ask(Word::NewRoute(message), NLM_F_CREATE | NLM_F_REPLACE)
+    pub fn own(&self, range: Prefix) -> io::Result<()> {
+        self.add_route(TABLE_LOCAL, range, Way::Local)
     }
 
     /// Adds a neighbour that does not exist: packets to it are lost without an error.
-    pub(super) fn add_nobody(&self, name: &str, address: Ipv4Addr) -> io::Result<()> {
+    pub fn add_nobody(&self, name: &str, address: Ipv4Addr) -> io::Result<()> {
         let mut message = NeighbourMessage::default();
         message.header.family = AddressFamily::Inet;
         message.header.ifindex = self.index_of(name)?;
@@ -135,17 +183,18 @@ impl Netlink {
     }
 
     /// Routes a range to a neighbour.
-    pub(super) fn divert(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<()> {
+    pub fn divert(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<()> {
         self.ask(Word::NewRoute(self.diversion(range, name, to)?), NLM_F_CREATE | NLM_F_REPLACE)
     }
 
     /// Removes that route, if it exists.
-    pub(super) fn undivert(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<()> {
+    pub fn undivert(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<()> {
         unless(Errno::SRCH, self.ask(Word::DelRoute(self.diversion(range, name, to)?), 0))
     }
 
     fn diversion(&self, range: Prefix, name: &str, to: Ipv4Addr) -> io::Result<RouteMessage> {
-        let mut message = route(range, self.index_of(name)?);
+        let mut message = route(range);
+        message.attributes.push(RouteAttribute::Oif(self.index_of(name)?));
         message.header.table = RouteHeader::RT_TABLE_MAIN;
         message.header.kind = RouteType::Unicast;
         message.header.scope = RouteScope::Universe;
@@ -163,6 +212,7 @@ impl Netlink {
         message.finalize();
         let mut bytes = vec![0; message.buffer_len()];
         message.serialize(&mut bytes);
+        let _turn = crate::lock(&self.turn);
         rustix::net::send(&self.socket, &bytes, SendFlags::empty())?;
         let mut answer = vec![0; ANSWER_BYTES_MAX];
         let (length, _) = rustix::net::recv(&self.socket, &mut answer, RecvFlags::empty())?;
@@ -183,13 +233,12 @@ fn link(index: u32, attributes: Vec<LinkAttribute>) -> LinkMessage {
     message
 }
 
-fn route(range: Prefix, out_by: u32) -> RouteMessage {
+fn route(range: Prefix) -> RouteMessage {
     let mut message = RouteMessage::default();
     message.header.address_family = AddressFamily::Inet;
     message.header.destination_prefix_length = range.bits;
     message.header.protocol = RouteProtocol::Static;
-    message.attributes =
-        vec![RouteAttribute::Destination(RouteAddress::Inet(range.first)), RouteAttribute::Oif(out_by)];
+    message.attributes = vec![RouteAttribute::Destination(RouteAddress::Inet(range.first))];
     message
 }
 

@@ -1,0 +1,117 @@
+//! Chooses the network of a cluster at its start. It can change only when no pod runs.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context as _;
+
+use crate::layout::{ClusterFile, Layout};
+use crate::network::{self, PodNetwork};
+use crate::pod_networks::PodNetworks;
+use crate::up::UpOptions;
+use crate::{Refused, process, shell_word, stop};
+
+const ROUTES: &str = "/proc/net/route";
+
+/// The network of the nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NetworkChoice {
+    /// [`Self::Pods`] where the machine allows it, and else [`Self::Host`].
+    Auto,
+    /// Each pod has a network of its own.
+    Pods,
+    /// That of the host: pods have addresses of loopback.
+    Host,
+    /// Each node has a network namespace of its own, and its pods have addresses there; needs root.
+    Netns,
+}
+
+impl NetworkChoice {
+    /// The value of `--network`.
+    pub(crate) fn argument(self) -> &'static str {
+        match self {
+            Self::Auto => "auto",
+            Self::Pods => "pods",
+            Self::Host => "host",
+            Self::Netns => "netns",
+        }
+    }
+}
+
+/// Records the choice in the description. If pods get networks of their own, their daemon is started: that is the test whether
+/// the machine allows them.
+pub(crate) async fn choose(
+    layout: &Layout,
+    file: &mut ClusterFile,
+    options: &UpOptions,
+    executable: &Path,
+) -> anyhow::Result<Option<PodNetworks>> {
+    let has_pods = !process::networks(layout, file)?.is_empty();
+    let wanted = wanted(layout, file, options, has_pods)?;
+    let routes = || fs::read_to_string(ROUTES).with_context(|| format!("reading {ROUTES}"));
+    let (mut of_nodes, mut of_pods) = (None, None);
+    if !has_pods {
+        file.network_note = None;
+        file.is_network_auto = wanted == NetworkChoice::Auto;
+        stop::end_network_daemon(layout)?;
+    }
+    match wanted {
+        NetworkChoice::Host => {}
+        NetworkChoice::Netns => {
+            network::probe()?;
+            of_nodes = if has_pods { file.network } else { Some(free_addresses(file, &routes()?)?) };
+        }
+        NetworkChoice::Auto | NetworkChoice::Pods => {
+            let started = async { PodNetworks::start(layout, file, executable, has_pods, &routes()?).await };
+            match started.await {
+                Ok(networks) => of_pods = Some(networks),
+                Err(error) if wanted == NetworkChoice::Auto => {
+                    file.network_note = Some(format!("pods share this machine's network: {error:#}"));
+                }
+                Err(error) => {
+                    let text = format!("--network=pods does not work on this machine: {error:#}");
+                    return Err(Refused::new(text)
+                        .hint(if has_pods { down(layout) } else { "holdfast up --network=host".to_owned() })
+                        .into());
+                }
+            }
+        }
+    }
+    let chosen = (of_nodes, of_pods.as_ref().map(|networks| networks.addresses));
+    // Bound pods have addresses of the old network, so their nodes are rebooted.
+    if chosen != (file.network, file.pod_networks) && layout.cluster_file().exists() {
+        stop::end_nodes(layout, file)?;
+    }
+    (file.network, file.pod_networks) = chosen;
+    Ok(of_pods)
+}
+
+fn wanted(layout: &Layout, file: &ClusterFile, options: &UpOptions, has_pods: bool) -> Result<NetworkChoice, Refused> {
+    let before = match (file.network, file.pod_networks) {
+        (Some(_), _) => NetworkChoice::Netns,
+        (None, Some(_)) => NetworkChoice::Pods,
+        (None, None) => NetworkChoice::Host,
+    };
+    let has_own_range =
+        options.agent_arguments.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"--pod-cidr"));
+    match options.network.unwrap_or(if file.is_network_auto { NetworkChoice::Auto } else { before }) {
+        NetworkChoice::Auto if has_pods => Ok(before),
+        NetworkChoice::Auto if has_own_range => Ok(NetworkChoice::Host),
+        wanted if has_pods && wanted != before => {
+            let (data_dir, before) = (layout.root().display(), before.argument());
+            Err(Refused::new(format!("pods of the cluster in {data_dir} still run with --network={before}"))
+                .hint(down(layout)))
+        }
+        wanted => Ok(wanted),
+    }
+}
+
+fn down(layout: &Layout) -> String {
+    format!("holdfast down --data-dir {}", shell_word(layout.root()))
+}
+
+fn free_addresses(file: &ClusterFile, routes: &str) -> Result<PodNetwork, Refused> {
+    let chosen = network::choose(file.network, &file.cluster_id, &network::bridge_of(&file.cluster_id), routes);
+    let none = "no private address range (/16) is free on this machine for the nodes and pods";
+    chosen.ok_or_else(|| Refused::new(none).hint("holdfast up --network=host"))
+}

@@ -1,0 +1,167 @@
+//! The network daemon: one process for each cluster. It stays in the network of the machine, and has sockets in the others, so it
+//! can forward connections in both directions. Traffic between pods passes through it only while a fault names one of them.
+
+mod inlet;
+mod outlet;
+mod packet;
+mod relay;
+mod shaper;
+mod tap;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::runtime::Runtime;
+
+use crate::addresses::{Addresses, SERVED_BY_NODE, forms};
+use crate::directory::{
+    ANSWER_TIMEOUT, Answer, Directory, Forward, Holder, Plan, PodKey, PodRecord, Request, USER_NAMESPACE,
+};
+use crate::faults::Fault;
+use crate::namespace::Namespace;
+use crate::netlink::{TABLE_MAIN, Way};
+use crate::users;
+use crate::wiring::{self, Role, Wire};
+use inlet::{Forwards, Inlet};
+use shaper::{Router, Table};
+
+const REQUEST_BYTES_MAX: u64 = 1_024;
+
+/// The line of JSON that a daemon prints for its launcher: [`Daemon::lack_of_ids`], or why it cannot start.
+pub type Started = Result<Option<String>, String>;
+
+/// A daemon whose network is complete.
+#[derive(Debug)]
+pub struct Daemon {
+    /// Why the user namespace that this daemon has made has only the user's own ids.
+    pub lack_of_ids: Option<String>,
+    directory: Directory,
+    requests: UnixListener,
+    addresses: Addresses,
+    user_namespace: File,
+    core: Router,
+    nodes: BTreeMap<u8, Router>,
+    inlet: Arc<Inlet>,
+    faults: Vec<Fault>,
+    pods: BTreeMap<PodKey, (PodRecord, Forwards)>,
+    runtime: Runtime,
+}
+
+impl Daemon {
+    /// Builds the network, with the namespaces that the launcher has kept. The process must have one thread. `port_on_machine`
+    /// names the port that takes the place of one that this user may not bind.
+    pub fn start(dir: &Path, port_on_machine: fn(u16) -> u16) -> io::Result<Self> {
+        let directory = Directory::open(dir)?;
+        let Plan { addresses, nodes } = directory.plan()?;
+        let mut kept = directory.namespaces(Holder::Launcher)?;
+        let lack_of_ids = match kept.get(&USER_NAMESPACE) {
+            Some(namespace) => users::join(namespace).map(|()| None)?,
+            None if users::is_privileged() => None,
+            None => users::create()?,
+        };
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let handle = runtime.handle().clone();
+        let _inside = handle.enter();
+        let core = wiring::create(Role::Router)?;
+        wiring::name_router(&core, addresses.core())?;
+        outlet::start(&core, addresses)?;
+        let open = |node| {
+            let namespace = kept.remove(&node).map_or_else(|| wiring::create(Role::Router), Namespace::of)?;
+            Ok((node, Router::new(namespace, Some(node))))
+        };
+        let mut daemon = Self {
+            lack_of_ids,
+            requests: directory.listen()?,
+            faults: directory.faults()?,
+            directory,
+            addresses,
+            user_namespace: File::open(users::OWN)?,
+            inlet: Inlet::start(&core, addresses, port_on_machine)?,
+            core: Router::new(core, None),
+            nodes: nodes.into_iter().map(open).collect::<io::Result<_>>()?,
+            pods: BTreeMap::new(),
+            runtime,
+        };
+        daemon.directory.pods()?.into_iter().try_for_each(|key| daemon.read_pod(key))?;
+        // The faults come before the wires, so that no packet passes a partition.
+        daemon.impose_faults()?;
+        daemon.connect_nodes()?;
+        let networks = daemon.nodes.iter().map(|(node, router)| (*node, router.namespace.as_fd()));
+        daemon.directory.hold(Holder::Daemon, networks.chain([(USER_NAMESPACE, daemon.user_namespace.as_fd())]))?;
+        Ok(daemon)
+    }
+
+    fn connect_nodes(&self) -> io::Result<()> {
+        let (addresses, core) = (self.addresses, &self.core.namespace);
+        for (&number, Router { namespace: node, .. }) in &self.nodes {
+            let (link, address) = (&format!("n{number}"), addresses.node(number));
+            let ranges @ [pods, private, proxied] = forms(addresses.pods(number));
+            // Without the first two, packets for a pod that does not exist would circle between node and core. The third is not
+            // in the table of local addresses, because that comes before the rules of faults.
+            for (range, way) in [(pods, Way::Unreachable), (private, Way::Unreachable), (proxied, Way::Local)] {
+                node.netlink().add_route(TABLE_MAIN, range, way)?;
+            }
+            SERVED_BY_NODE.into_iter().try_for_each(|range| node.netlink().own(range))?;
+            Wire { link, parent: (core, addresses.core()), child: (node, address) }.connect(addresses, Role::Router)?;
+            for range in ranges {
+                core.netlink().add_route(TABLE_MAIN, range, Way::Wire { link, via: address, source: None })?;
+            }
+        }
+        forms(addresses.all())
+            .into_iter()
+            .try_for_each(|all| core.netlink().add_route(TABLE_MAIN, all, Way::Unreachable))
+    }
+
+    /// Answers requests until the process is killed.
+    pub fn serve(mut self) -> ! {
+        let handle = self.runtime.handle().clone();
+        let _inside = handle.enter();
+        loop {
+            if let Err(error) = self.requests.accept().and_then(|(stream, _)| self.answer(&stream)) {
+                tracing::warn!(%error, "answering a request");
+                std::thread::sleep(relay::ERROR_PAUSE);
+            }
+        }
+    }
+
+    fn answer(&mut self, mut stream: &UnixStream) -> io::Result<()> {
+        // An agent may be paused in the middle of its request. Others must still get their answers in time.
+        stream.set_read_timeout(Some(ANSWER_TIMEOUT / 2))?;
+        let mut request = Vec::new();
+        stream.take(REQUEST_BYTES_MAX).read_to_end(&mut request)?;
+        let answer: Answer = self.carry_out(&serde_json::from_slice(&request)?).map_err(|error| error.to_string());
+        stream.write_all(&serde_json::to_vec(&answer)?)
+    }
+
+    fn carry_out(&mut self, request: &Request) -> io::Result<Vec<Forward>> {
+        match *request {
+            Request::ListForwards(address) => {
+                let pods = self.pods.values().filter(|(record, _)| record.address == address);
+                return Ok(pods.flat_map(|(_, forwards)| forwards.list()).collect());
+            }
+            Request::ReadFaults => self.faults = self.directory.faults()?,
+            Request::ReadPod(key) => self.read_pod(key)?,
+        }
+        self.impose_faults().map(|()| Vec::new())
+    }
+
+    fn read_pod(&mut self, key: PodKey) -> io::Result<()> {
+        let record = self.directory.pod(key)?;
+        let mut forwards = self.pods.remove(&key).map(|(_, forwards)| forwards).unwrap_or_default();
+        if let Some(record) = record {
+            forwards.update(&self.inlet, &record);
+            self.pods.insert(key, (record, forwards));
+        }
+        Ok(())
+    }
+
+    fn impose_faults(&mut self) -> io::Result<()> {
+        let table = Arc::new(Table::new(self.addresses, &self.faults, self.pods.values().map(|(record, _)| record)));
+        self.nodes.values_mut().chain([&mut self.core]).try_for_each(|router| router.impose(&table))
+    }
+}

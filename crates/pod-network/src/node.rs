@@ -1,0 +1,99 @@
+//! The network of a node, as its agent uses it: makes the networks of pods, and finds them again after a restart.
+
+use std::fs::File;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+
+use socket2::SockRef;
+use tokio::net::{TcpSocket, TcpStream};
+
+use crate::addresses::{Addresses, proxied};
+use crate::directory::{Directory, Holder, PodRecord, USER_NAMESPACE};
+use crate::namespace::{Namespace, Worker, aside, enter};
+use crate::users;
+use crate::wiring::{self, Role, Wire};
+
+/// The network of a node. Its agent stays in that of the machine, and enters this one with single threads.
+#[derive(Debug)]
+pub struct NodeNetwork {
+    pub addresses: Addresses,
+    pub namespace: Namespace,
+    pub worker: Worker,
+    number: u8,
+    directory: Directory,
+}
+
+/// The network namespace of a pod. The kernel removes it and its wire when nothing refers to it any more.
+#[derive(Clone, Debug)]
+pub struct PodNamespace(pub Arc<File>);
+
+impl PodNamespace {
+    /// Runs a function in the namespace.
+    pub fn within<T: Send>(&self, work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+        aside(|| enter(&self.0).and_then(|()| work()))
+    }
+}
+
+impl NodeNetwork {
+    /// Joins the user namespace of the cluster, and opens the network of the node whose pods have the addresses from `pods` on.
+    /// The process must have one thread.
+    pub fn join(dir: &Path, pods: Ipv4Addr) -> io::Result<Self> {
+        let directory = Directory::open(dir)?;
+        let addresses = directory.plan()?.addresses;
+        let missing = || io::Error::other(format!("no running cluster has a network for the pods of {pods}"));
+        let number = addresses.node_of(pods).ok_or_else(missing)?;
+        let mut held = directory.namespaces(Holder::Launcher)?;
+        if held.is_empty() {
+            held = directory.namespaces(Holder::Daemon)?;
+        }
+        users::join(held.get(&USER_NAMESPACE).ok_or_else(missing)?)?;
+        let namespace = Namespace::of(held.remove(&number).ok_or_else(missing)?)?;
+        Ok(Self { addresses, worker: Worker::start(&namespace)?, namespace, number, directory })
+    }
+
+    /// Makes the network of a pod.
+    pub fn add_pod(&self, uid: u64, address: Ipv4Addr) -> io::Result<PodNamespace> {
+        let pod = wiring::create(Role::Pod)?;
+        self.connect(uid, &pod, address)?;
+        Ok(PodNamespace(Arc::new(pod.into_file())))
+    }
+
+    /// Takes over the network of a running pod. It is connected again if the former network of the node was lost.
+    pub fn adopt_pod(&self, uid: u64, address: Ipv4Addr, namespace: File) -> io::Result<PodNamespace> {
+        let pod = Namespace::of(namespace)?;
+        if !self.namespace.netlink().has_link(&link_of(uid)) {
+            self.connect(uid, &pod, address)?;
+        }
+        Ok(PodNamespace(Arc::new(pod.into_file())))
+    }
+
+    fn connect(&self, uid: u64, pod: &Namespace, address: Ipv4Addr) -> io::Result<()> {
+        let parent = (&self.namespace, self.addresses.node(self.number));
+        Wire { link: &link_of(uid), parent, child: (pod, address) }.connect(self.addresses, Role::Pod)
+    }
+
+    /// Gives the daemon the record of a pod, or removes it. Afterwards the faults of the pod apply, and its ports are forwarded.
+    pub fn publish(&self, uid: u64, record: Option<&PodRecord>) -> io::Result<()> {
+        self.directory.set_pod((self.number, uid), record)
+    }
+
+    /// The pods of this node that have a record.
+    pub fn published(&self) -> io::Result<Vec<u64>> {
+        Ok(self.directory.pods()?.into_iter().filter(|(node, _)| *node == self.number).map(|(_, uid)| uid).collect())
+    }
+}
+
+/// Connects on behalf of a pod, so that the faults of this pod apply. The thread must be in the network of the pod's node.
+pub async fn connect_for(pod: Ipv4Addr, to: SocketAddr) -> io::Result<TcpStream> {
+    let socket = TcpSocket::new_v4()?;
+    SockRef::from(&socket).set_ip_transparent_v4(true)?;
+    socket.bind((proxied(pod), 0).into())?;
+    socket.connect(to).await
+}
+
+/// The wire to a pod. The name of a device has at most 15 bytes.
+fn link_of(uid: u64) -> String {
+    format!("p{:x}", uid & (u64::MAX >> 8))
+}

@@ -1,0 +1,94 @@
+//! Faults between nodes and between pods.
+
+use super::*;
+
+fn is_silent(cluster: &Cluster, pod: &str, host: &str) -> bool {
+    peer(cluster, pod, &format!("ask {host} 80 0.3")) == "silence"
+}
+
+/// How many datagrams with this text a pod has received. It is asked after a last one has passed.
+fn received(cluster: &Cluster, pod: &str, text: &str) -> usize {
+    let mark = format!("after-{text}");
+    assert_eq!(peer(cluster, pod, &format!("ask localhost 80 30 {mark}")), pod);
+    cluster.wait("the log is complete", || cluster.ok(&["logs", pod]).contains(&mark));
+    cluster.ok(&["logs", pod]).lines().filter(|line| *line == text).count()
+}
+
+#[test]
+fn traffic_between_nodes_is_cut_delayed_and_lost() {
+    with_peers(|cluster| {
+        fault(cluster, "partition n1 --from n2 --one-way in");
+        assert_eq!(peer(cluster, "web-0", "ask web-1.web 80 0.3 out"), "silence");
+        assert_eq!(peer(cluster, "web-1", "ask web-0.web 80 0.3 in"), "silence");
+        assert_eq!((received(cluster, "web-1", "out"), received(cluster, "web-0", "in")), (1, 0));
+        assert_eq!(peer(cluster, "web-0", "ask web-2.web"), "web-2");
+        fault(cluster, "heal n1");
+
+        let trip = || peer(cluster, "web-0", "trip web-1.web").parse::<u64>().expect("milliseconds");
+        assert_eq!(fault(cluster, "delay n1 50ms --jitter 10ms --from n2"), "n1 is delayed by 50 ± 10 ms from n2\n");
+        assert!(80 <= trip());
+        fault(cluster, "heal");
+        cluster.wait("the delay has ended", || trip() < 80);
+
+        fault(cluster, "loss n1 50% --from n2");
+        assert!(fault(cluster, "list").contains("n1 is losing 50% of the packets to and from n2"));
+        peer(cluster, "web-0", "burst web-1.web");
+        fault(cluster, "clear");
+        assert!((15..85).contains(&received(cluster, "web-1", "burst")));
+
+        let (on_machine, first) = (reached_at(cluster, "web-0", "80/TCP"), address(cluster, "web-0"));
+        fault(cluster, "partition n1");
+        assert_eq!(peer_here(&format!("ask {on_machine} 0.3")), "silence");
+        assert!(is_silent(cluster, "web-1", &first) && is_silent(cluster, "web-1", &first.replacen("127", "10", 1)));
+        fault(cluster, "heal");
+        assert_eq!(peer_here(&format!("ask {on_machine}")), "web-0");
+    });
+}
+
+#[test]
+fn a_fault_of_a_pod_applies_on_its_node_through_services_and_to_its_successor() {
+    with_peers(|cluster| {
+        fault(cluster, "partition pod/web-0 --from pod/web-2");
+        assert!(is_silent(cluster, "web-0", "web-2.web"));
+        assert_eq!(peer(cluster, "web-0", "ask second"), "web-1");
+        fault(cluster, "partition pod/web-1 --from pod/web-0");
+        assert!(is_silent(cluster, "web-0", "second"));
+        assert_eq!(peer(cluster, "web-2", "ask second"), "web-1");
+        fault(cluster, "heal pod/web-0");
+        assert_eq!(peer(cluster, "web-0", "ask web-2.web"), "web-2");
+
+        fault(cluster, "partition pod/web-2");
+        let uid = cluster.uid("web-2");
+        cluster.ok(&["delete", "pod", "web-2"]);
+        cluster.wait("its probes pass the partition", || cluster.is_replaced("web-2", &uid));
+        assert!(
+            ["web-0.web", "web-1.web", "host.holdfast.internal"].iter().all(|host| is_silent(cluster, "web-2", host))
+        );
+
+        assert!(cluster.refused(&["fault", "partition", "pod/web-7"]).contains("not found"));
+        assert!(cluster.refused(&["fault", "partition", "pod/web-0", "--from", "s1"]).contains("no link"));
+    });
+}
+
+#[test]
+fn a_real_cluster_and_the_simulator_run_the_same_faults() {
+    let Some(cluster) = of_user(&[]) else { return };
+    cluster.apply(&cluster.file("web.yaml", &crate::sets::writers(3)));
+    cluster.wait_ready(&PODS);
+    let scenario = "sets: {web: 3}
+steps:
+- {at: 0s, do: fault partition pod/web-0 --from pod/web-1 --one-way out}
+- {at: 0s, do: fault delay n1 20ms --jitter 5ms --for 1s}
+- {at: 0s, do: fault loss s1 2.5%}
+- {at: 0s, do: fault loss pod/web-2 10% --from n2}
+- {at: 1s, do: fault heal pod/web-0}
+rest: 1s
+";
+    cluster.file("good.yaml", scenario);
+    cluster.file("bad.yaml", &scenario.replace("web-2", "web-9"));
+    for [verb, word] in [["fault", "run"], ["sim", "--scenario"]] {
+        cluster.ok(&[verb, word, "good.yaml"]);
+        assert!(cluster.run(&[verb, word, "bad.yaml"]).stderr.contains("there is no pod \"web-9\""));
+    }
+    assert_eq!(fault(&cluster, "list"), "");
+}

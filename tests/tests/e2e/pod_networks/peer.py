@@ -1,0 +1,87 @@
+"""Both ends of the connections in the tests of pod networks. The first argument names a function."""
+import os, socket, sys, threading, time
+
+NAME = os.environ.get("POD_NAME", "machine")
+
+
+def background(function, *arguments):
+    threading.Thread(target=function, args=arguments).start()
+
+
+def serve():
+    """Answers everything with its name: on port 80 of all addresses, and on port 81 of localhost. Logs datagrams."""
+    def answer(client):
+        with client:
+            while client.recv(9):
+                client.send(NAME.encode())
+
+    def accept(listener):
+        while True:
+            background(answer, listener.accept()[0])
+
+    listeners = [socket.create_server(address) for address in [("127.0.0.1", 81), ("", 80)]]
+    udp = socket.socket(type=socket.SOCK_DGRAM)
+    udp.bind(("", 80))
+    for listener in listeners:
+        background(accept, listener)
+    while True:
+        data, sender = udp.recvfrom(99)
+        print(data.decode(), flush=True)
+        udp.sendto(NAME.encode(), sender)
+
+
+def machine():
+    """The same, and a resolver on localhost for which every name has the address 192.0.2.7."""
+    udp = socket.socket(type=socket.SOCK_DGRAM)
+    udp.bind(("127.0.0.53", 53))
+    background(serve)
+    print("ready", flush=True)
+    while True:
+        query, sender = udp.recvfrom(512)
+        question = query[12:query.index(0, 12) + 5]
+        header, record = bytes.fromhex("8180 0001 0001 0000 0000"), bytes.fromhex("c00c 0001 0001 00000001 0004 c0000207")
+        udp.sendto(query[:2] + header + question + record, sender)
+
+
+def ask(host, port="80", seconds="30", datagram=None):
+    """Prints the answer, or the error."""
+    client = socket.socket(type=socket.SOCK_DGRAM if datagram else socket.SOCK_STREAM)
+    client.settimeout(float(seconds))
+    try:
+        client.connect((host, int(port)))
+        client.send((datagram or "?").encode())
+        print(client.recv(99).decode() or "closed")
+    except OSError as error:
+        print(error.strerror or "silence")
+
+
+def trip(host):
+    """Prints the shortest of some round trips, in milliseconds."""
+    client, times = socket.create_connection((host, 80)), []
+    for _ in range(5):
+        began = time.monotonic()
+        client.send(b"?"), client.recv(99)
+        times.append(time.monotonic() - began)
+    print(int(min(times) * 1000))
+
+
+def burst(host):
+    for _ in range(100):
+        socket.socket(type=socket.SOCK_DGRAM).sendto(b"burst", (host, 80))
+
+
+def hold(host):
+    """Leaves a process with one connection, which passes each request to port 90 through it."""
+    held, listener = socket.create_connection((host, 80)), socket.create_server(("", 90))
+    if os.fork():
+        return os.wait()
+    os.setsid(), os.closerange(0, 3)
+    if os.fork():
+        return
+    while True:
+        with listener.accept()[0] as client:
+            held.send(client.recv(9))
+            client.send(held.recv(99))
+
+
+globals()[sys.argv[1]](*sys.argv[2:])
