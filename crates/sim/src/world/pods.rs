@@ -25,10 +25,10 @@ const CRASH_MS: (u64, u64) = (0, 30_000);
 #[derive(Debug)]
 pub(super) enum PodEvent {
     Write,
-    /// It ends by itself, or because it was asked to.
-    End {
-        code: i32,
-    },
+    /// It ends because it was asked to.
+    End,
+    /// It ends by itself. That is a fault, so it does not happen once the faults have ended.
+    Crash,
 }
 
 impl World<'_> {
@@ -217,7 +217,7 @@ impl World<'_> {
         }
         if will_crash {
             self.tally("pod crash");
-            self.after(crash_ms, Event::Pod(node, boot, pid, PodEvent::End { code: 1 }));
+            self.after(crash_ms, Event::Pod(node, boot, pid, PodEvent::Crash));
         }
         Some(pid)
     }
@@ -243,7 +243,9 @@ impl World<'_> {
                 }
                 self.plan_write(node, boot, pid);
             }
-            PodEvent::End { code } => self.end_process(node, pid, code),
+            PodEvent::End => self.end_process(node, pid, 0),
+            PodEvent::Crash if self.is_calm => {}
+            PodEvent::Crash => self.end_process(node, pid, 1),
         }
     }
 
@@ -262,7 +264,7 @@ impl World<'_> {
         let listens = !process.is_stubborn && !was_stopping;
         self.tell(What::StopBegan { node: name, uid, container: container.clone(), grace_ms });
         if listens {
-            self.after(end_ms, Event::Pod(node, boot, pid, PodEvent::End { code: 0 }));
+            self.after(end_ms, Event::Pod(node, boot, pid, PodEvent::End));
         }
         self.queue.put(due_ms, Event::Agent(node, life, AgentEvent::KillDue { pid }));
     }
