@@ -1,4 +1,4 @@
-# The image catalogue: which command of the node takes the place of which image. Nothing is ever pulled.
+# The image catalogue: which command of the node takes the place of an image that is not loaded. Nothing is ever pulled.
 #
 # match        patterns, `*` for anything; tried against the reference as written (docker.io/library/nginx:1.27) and without
 #              its tag, digest, and `docker.io/` or `library/` (nginx). The first entry that matches is taken.
@@ -16,6 +16,8 @@
 #                            mounted, of those that were asked for
 #   - builtin: httpd         a workload of the holdfast binary itself: httpd, pause or writer
 #   - hostCommand: true      nothing but the container's own command and args; `args` is what runs when it has none
+#
+# Beside `images`, `standIn: ["*"]` lists patterns of images for which a stand-in runs if no entry has a program for them.
 #
 # In args and files: ${RUN_DIR} a directory of this container, ${ROOT} the pod's root (mount paths are below it), ${POD_IP},
 # ${LISTEN_IP} 0.0.0.0 in a pod with a network of its own, and else its address,

@@ -86,6 +86,9 @@ const QUANTITIES: [&str; 6] = [
     "NodeStatus.allocatable",
 ];
 
+/// The field in which a message carries the fields of Kubernetes that have no effect (`src/kept.rs`).
+const KEPT_FIELDS: &str = "kept_fields";
+
 /// A number or a word.
 const INT_OR_STRING: [&str; 8] = [
     "HttpGetAction.port",
@@ -141,6 +144,9 @@ fn read_and_written_as_kubernetes_does(mut builder: Builder, file: &FileDescript
     for message in &file.message_type {
         let message_path = format!(".{}.{}", file.package(), message.name());
         builder = builder.message_attribute(&message_path, derive_with("camelCase"));
+        if message.field.iter().any(|field| field.name() == KEPT_FIELDS) {
+            builder = builder.message_attribute(&message_path, "#[serde(remote = \"Self\")]");
+        }
         for field in &message.field {
             let name = format!("{}.{}", message.name(), field.name());
             let field_path = format!("{message_path}.{}", field.name());
@@ -158,6 +164,9 @@ fn read_and_written_as_kubernetes_does(mut builder: Builder, file: &FileDescript
 }
 
 fn field_attributes(message: &DescriptorProto, field: &FieldDescriptorProto, name: &str) -> Vec<String> {
+    if field.name() == KEPT_FIELDS {
+        return vec!["skip".to_owned()];
+    }
     let mut attributes = Vec::new();
     if let Some((_, spelling)) = SPELLINGS.iter().find(|(plain, _)| *plain == field.name()) {
         attributes.push(format!("rename = \"{spelling}\""));

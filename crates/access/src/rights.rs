@@ -86,6 +86,7 @@ const CALLS: [(&str, &[(&str, Right)]); 17] = [
             ("List", View),
             ("Delete", Admin),
             ("Evict", Admin),
+            ("Apply", Admin),
             ("Mark", Admin),
             ("Logs", View),
             ("Exec", Admin),

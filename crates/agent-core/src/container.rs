@@ -7,8 +7,8 @@ use crate::message::{
 use crate::value_sources::ValueSources;
 use domain::agent::AssignedPod;
 use domain::id::{Name, Uid};
-use domain::object::ContainerStatus;
-use domain::spec::{Container, Hook, Probe};
+use domain::object::{COMPLETED, ContainerStatus, FAILED};
+use domain::spec::{Container, Hook, Probe, RestartPolicy};
 use std::sync::Arc;
 
 /// The wait before the second restart; the first restart is immediate. The wait doubles with each restart.
@@ -50,6 +50,7 @@ enum PostStart {
 pub(crate) struct ContainerRun {
     name: Name,
     role: Role,
+    restart: RestartPolicy,
     state: State,
     /// The number of the current attempt, or of the next one while the container waits.
     attempt: u32,
@@ -100,13 +101,16 @@ enum State {
     Ended,
     /// An init container that has ended successfully.
     Done,
+    /// A container of a bare pod that has ended, and that its restart policy does not start again.
+    Finished,
 }
 
 impl ContainerRun {
-    pub(crate) fn new(name: Name, role: Role) -> Self {
+    pub(crate) fn new(name: Name, role: Role, restart: RestartPolicy) -> Self {
         Self {
             name,
             role,
+            restart,
             state: State::Waiting { until_ms: 0 },
             attempt: 0,
             back_off_ms: 0,
@@ -127,13 +131,14 @@ impl ContainerRun {
         }
     }
 
-    /// A container that a former agent left.
-    pub(crate) fn adopted(live: &LiveContainer, role: Role, spec: Option<&Container>) -> Self {
+    /// This container as a former agent left it.
+    pub(crate) fn adopted(&self, live: &LiveContainer, spec: Option<&Container>) -> Self {
+        let role = self.role;
         let mut run = Self {
             attempt: live.attempt,
             runs: live.runs.clone(),
             last_exit: live.last_exit,
-            ..Self::new(live.name.clone(), role)
+            ..Self::new(live.name.clone(), role, self.restart)
         };
         if let Some((kind, message)) = live.milestones.as_ref().and_then(|known| known.failed_probe.clone()) {
             run.failure = Failure { reason: Name::default(), message };
@@ -148,6 +153,8 @@ impl ContainerRun {
                 run.attempt += 1;
                 if role == Role::Init && live.last_exit.is_some_and(|exit| exit.code == 0) {
                     run.state = State::Done;
+                } else if let Some(exit) = live.last_exit {
+                    run.finish_if_final(exit.code);
                 }
                 run.restart_message = Some(run.failure.message.clone()).filter(|message| !message.is_empty());
             }
@@ -194,7 +201,7 @@ impl ContainerRun {
     pub(crate) fn take_unsaved_milestones(&mut self) -> Option<(u32, Milestones)> {
         let has_process = match self.state {
             State::Running { .. } | State::PreStop { .. } | State::Stopping { .. } => true,
-            State::Waiting { .. } | State::Starting | State::Ended | State::Done => false,
+            State::Waiting { .. } | State::Starting | State::Ended | State::Done | State::Finished => false,
         };
         if !has_process || self.milestones == self.saved_milestones {
             return None;
@@ -213,7 +220,7 @@ impl ContainerRun {
 
     /// Whether the container has no process, and gets none unless it is started again.
     pub(crate) const fn is_down(&self) -> bool {
-        matches!(self.state, State::Waiting { .. } | State::Ended | State::Done)
+        matches!(self.state, State::Waiting { .. } | State::Ended | State::Done | State::Finished)
     }
 
     /// Whether the container was asked to start, and the result is not known yet.
@@ -262,7 +269,8 @@ impl ContainerRun {
             | State::Running { .. }
             | State::PreStop { .. }
             | State::Ended
-            | State::Done => State::Running { since_ms: now_ms },
+            | State::Done
+            | State::Finished => State::Running { since_ms: now_ms },
         };
     }
 
@@ -281,7 +289,7 @@ impl ContainerRun {
                 since_ms
             }
             State::Starting => now_ms,
-            State::Waiting { .. } | State::Ended | State::Done => return,
+            State::Waiting { .. } | State::Ended | State::Done | State::Finished => return,
         };
         if since_ms + STEADY_AFTER_MS <= now_ms + self.ran_before_ms {
             self.back_off_ms = 0;
@@ -297,6 +305,9 @@ impl ContainerRun {
             self.state = State::Done;
             return;
         }
+        if self.finish_if_final(code) {
+            return;
+        }
         self.state = State::Waiting { until_ms: now_ms + delay_ms };
         self.failure = if delay_ms == 0 {
             Failure { reason: Name::default(), message: self.restart_message.clone().unwrap_or_default() }
@@ -307,6 +318,26 @@ impl ContainerRun {
             let message = format!("{why}{ended}; it starts again {delay_ms} ms later");
             Failure { reason: Name::new("CrashLoopBackOff"), message }
         };
+    }
+
+    /// Returns whether the container has ended for good with this exit code.
+    fn finish_if_final(&mut self, code: i32) -> bool {
+        let is_final = match self.restart {
+            RestartPolicy::Always => false,
+            RestartPolicy::OnFailure => code == 0,
+            RestartPolicy::Never => true,
+        };
+        if is_final && self.role != Role::Sidecar {
+            self.state = State::Finished;
+            let message = format!("container {} ended with exit code {code}", self.name);
+            self.failure = Failure { reason: Name::new(if code == 0 { COMPLETED } else { FAILED }), message };
+        }
+        self.state == State::Finished
+    }
+
+    /// Whether it has succeeded, if it has ended for good.
+    pub(crate) fn outcome(&self) -> Option<bool> {
+        (self.state == State::Finished).then(|| self.last_exit.is_some_and(|exit| exit.code == 0))
     }
 
     pub(crate) fn on_probed(
@@ -375,7 +406,12 @@ impl ContainerRun {
             }
             State::Running { .. } => self.watch(now_ms, uid, spec, pod.template.grace_ms, out),
             State::PreStop { .. } => self.finish_pre_stop(now_ms, uid, out),
-            State::Waiting { .. } | State::Starting | State::Stopping { .. } | State::Ended | State::Done => {}
+            State::Waiting { .. }
+            | State::Starting
+            | State::Stopping { .. }
+            | State::Ended
+            | State::Done
+            | State::Finished => {}
         }
     }
 
@@ -458,7 +494,7 @@ impl ContainerRun {
                 self.state = State::Ended;
                 return;
             }
-            State::Done => return,
+            State::Done | State::Finished => return,
             State::PreStop { since_ms, begun_at_ms, grace_ms: former_ms, is_over } => {
                 let grace_ms = grace_ms.min(former_ms);
                 self.state = State::PreStop { since_ms, begun_at_ms, grace_ms, is_over };
@@ -508,7 +544,8 @@ impl ContainerRun {
             | State::Running { .. }
             | State::Stopping { .. }
             | State::Ended
-            | State::Done => None,
+            | State::Done
+            | State::Finished => None,
         }
     }
 
@@ -528,7 +565,12 @@ impl ContainerRun {
                 checks.into_iter().flatten().min()
             }
             State::PreStop { .. } => self.pre_stop_ends_at_ms(),
-            State::Running { .. } | State::Starting | State::Stopping { .. } | State::Ended | State::Done => None,
+            State::Running { .. }
+            | State::Starting
+            | State::Stopping { .. }
+            | State::Ended
+            | State::Done
+            | State::Finished => None,
         }
     }
 
@@ -540,18 +582,23 @@ impl ContainerRun {
     pub(crate) fn status(&self, spec: Option<&Container>) -> ContainerStatus {
         let has_process = match self.state {
             State::Running { .. } | State::PreStop { .. } | State::Stopping { .. } => 0 < self.pid,
-            State::Waiting { .. } | State::Starting | State::Ended | State::Done => false,
+            State::Waiting { .. } | State::Starting | State::Ended | State::Done | State::Finished => false,
         };
         let has_readiness = spec.is_some_and(|spec| spec.readiness.is_some());
         let is_ready = match self.state {
             State::Running { .. } => self.has_started(spec) && (self.readiness.is_good || !has_readiness),
             State::Done => true,
-            State::Waiting { .. } | State::Starting | State::PreStop { .. } | State::Stopping { .. } | State::Ended => {
-                false
-            }
+            State::Waiting { .. }
+            | State::Starting
+            | State::PreStop { .. }
+            | State::Stopping { .. }
+            | State::Ended
+            | State::Finished => false,
         };
         let restart_count = match self.state {
-            State::Waiting { .. } | State::Starting | State::Ended | State::Done => self.attempt.saturating_sub(1),
+            State::Waiting { .. } | State::Starting | State::Ended | State::Done | State::Finished => {
+                self.attempt.saturating_sub(1)
+            }
             State::Running { .. } | State::PreStop { .. } | State::Stopping { .. } => self.attempt,
         };
         ContainerStatus {

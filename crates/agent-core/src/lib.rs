@@ -23,7 +23,7 @@ pub use container::{
     AFTER_HOOK_MS_MIN, BACK_OFF_MS_FIRST, BACK_OFF_MS_MAX, POST_START_MS_MAX, REASON_POST_START, STEADY_AFTER_MS,
 };
 pub use ledger::{FORMER_BOOTS_MAX, Ledger};
-pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_EVICTED};
+pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_EVICTED, WHOLE_POD};
 pub use local::PLACE_RETRY_MS;
 pub use message::{
     Config, Exit, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod, Milestones, Output, PodFile,

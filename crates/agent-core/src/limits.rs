@@ -1,10 +1,10 @@
-//! The size limits of volumes that end with their pod. Their usage is measured regularly, and a pod that exceeds a
+//! The size limits of a pod and of the volumes that end with it. Their usage is measured regularly, and a pod that exceeds a
 //! limit is ended, as in Kubernetes. This module neither measures nor ends anything itself.
 
 use crate::message::{Failure, Output};
 use domain::agent::AssignedPod;
 use domain::id::{Name, Uid};
-use domain::spec::{LocalSource, LocalVolume};
+use domain::spec::LocalSource;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time between the result of one measurement and the next measurement.
@@ -13,6 +13,9 @@ pub const MEASURE_EVERY_MS: u64 = 10_000;
 pub const EVICTION_GRACE_MS: u64 = 1_000;
 /// The reason, in the word of Kubernetes, for the end of such a pod.
 pub const REASON_EVICTED: &str = "Evicted";
+
+/// In place of the name of a volume: the files and logs of all containers, and all volumes that end with the pod.
+pub const WHOLE_POD: &str = "";
 
 /// The size limits of one pod.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +30,7 @@ pub(crate) struct Limits {
 impl Limits {
     /// The limits of a pod that a former agent had started, and may have ended because of one of them.
     pub(crate) fn adopted(pod: &AssignedPod) -> Self {
-        let unmeasured = limited(pod).map(|(volume, _)| volume.name.clone()).collect();
+        let unmeasured = limited(pod).map(|(volume, _)| volume).collect();
         Self { unmeasured, ..Self::default() }
     }
 
@@ -38,23 +41,28 @@ impl Limits {
 
     pub(crate) fn advance(&mut self, now_ms: u64, uid: Uid, pod: &AssignedPod, out: &mut Vec<Output>) {
         for (volume, _) in limited(pod) {
-            let due = self.due.entry(volume.name.clone()).or_insert(Some(now_ms));
+            let due = self.due.entry(volume.clone()).or_insert(Some(now_ms));
             if due.is_some_and(|at_ms| at_ms <= now_ms) {
                 *due = None;
-                out.push(Output::MeasureVolume { uid, volume: volume.name.clone() });
+                out.push(Output::MeasureVolume { uid, volume });
             }
         }
     }
 
     /// Handles a measurement; `used_bytes` is `None` if it failed.
     pub(crate) fn on_measured(&mut self, now_ms: u64, pod: &AssignedPod, name: &Name, used_bytes: Option<u64>) {
-        let Some((_, max_bytes)) = limited(pod).find(|(volume, _)| volume.name == *name) else { return };
+        let Some((_, max_bytes)) = limited(pod).find(|(volume, _)| volume == name) else { return };
         self.due.insert(name.clone(), Some(now_ms + MEASURE_EVERY_MS));
         self.unmeasured.remove(name);
         if let Some(used_bytes) = used_bytes.filter(|used_bytes| max_bytes < *used_bytes)
             && self.excess.is_none()
         {
-            let message = format!("emptyDir {name} holds {used_bytes} bytes, and its sizeLimit is {max_bytes}");
+            let message = match name.as_str() {
+                WHOLE_POD => {
+                    format!("the pod stores {used_bytes} bytes, and its limit of ephemeral-storage is {max_bytes}")
+                }
+                _ => format!("emptyDir {name} holds {used_bytes} bytes, and its sizeLimit is {max_bytes}"),
+            };
             self.excess = Some(Failure { reason: Name::new(REASON_EVICTED), message });
         }
     }
@@ -71,9 +79,10 @@ impl Limits {
 }
 
 /// The volumes with a limit, and their limits.
-fn limited(pod: &AssignedPod) -> impl Iterator<Item = (&LocalVolume, u64)> {
-    pod.template.local_volumes.iter().filter_map(|volume| match volume.source {
-        LocalSource::EmptyDir { size_max_bytes, .. } if 0 < size_max_bytes => Some((volume, size_max_bytes)),
-        LocalSource::EmptyDir { .. } | LocalSource::Config { .. } | LocalSource::Fields { .. } => None,
-    })
+fn limited(pod: &AssignedPod) -> impl Iterator<Item = (Name, u64)> {
+    let volumes = pod.template.local_volumes.iter().filter_map(|volume| {
+        let LocalSource::EmptyDir { size_max_bytes, .. } = volume.source else { return None };
+        (0 < size_max_bytes).then(|| (volume.name.clone(), size_max_bytes))
+    });
+    volumes.chain(pod.template.storage_limit_bytes().map(|max_bytes| (Name::new(WHOLE_POD), max_bytes)))
 }

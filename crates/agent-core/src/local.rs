@@ -71,12 +71,19 @@ impl LocalVolumes {
             Some(VolumeContent::Files(files)) => !files.keys().any(|file| is_part(file, &mount.sub_path)),
             Some(VolumeContent::Empty | VolumeContent::Memory { .. }) | None => false,
         };
-        let mount = container.mounts.iter().filter(|mount| !mount.sub_path.is_empty()).find(is_missing)?;
+        let mount = container
+            .mounts
+            .iter()
+            .filter(|mount| !mount.sub_path.is_empty() && !mount.has_variables)
+            .find(is_missing)?;
         let volume = pod.template.local_volumes.iter().find(|volume| volume.name == mount.volume)?;
         let origin = match &volume.source {
             LocalSource::Config { config, .. } if config.is_optional => return None,
             LocalSource::Config { config, .. } => format!("{} \"{}\"", config.kind.word(), config.name),
-            LocalSource::Fields { .. } | LocalSource::EmptyDir { .. } => format!("volume {}", volume.name),
+            LocalSource::Fields { .. }
+            | LocalSource::EmptyDir { .. }
+            | LocalSource::HostPath { .. }
+            | LocalSource::Projected { .. } => format!("volume {}", volume.name),
         };
         let message = format!("couldn't find key {} in {origin}, which {} should show", mount.sub_path, mount.path);
         Some(Failure { reason: Name::new(REASON_CONFIG), message })

@@ -11,7 +11,7 @@ use domain::agent::AssignedPod;
 use domain::command::PodReport;
 use domain::config::ConfigKind;
 use domain::id::{Fence, Key, Name, Uid, VolumeName};
-use domain::object::{ContainerStatus, Phase, PodStatus};
+use domain::object::{COMPLETED, ContainerStatus, Phase, PodStatus};
 use domain::spec::Container;
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, BTreeSet};
@@ -92,7 +92,7 @@ impl Pod {
         adopted.started_at_ms = live.containers.iter().filter(is_main).map(|c| c.started_at_ms).min().unwrap_or(0);
         for run in &mut adopted.containers {
             if let Some(live) = live.containers.iter().find(|live| live.name == *run.name()) {
-                *run = ContainerRun::adopted(live, run.role(), spec(specs.as_ref(), run.name()));
+                *run = run.adopted(live, spec(specs.as_ref(), run.name()));
             }
         }
         // Containers only run with attached volumes. If there are none, the former agent may have died while it
@@ -304,6 +304,11 @@ impl Pod {
             self.stop_containers(now_ms, pod, EVICTION_GRACE_MS, out);
             return;
         }
+        if self.outcome().is_some() {
+            // Only sidecars are left.
+            self.stop_containers(now_ms, pod, pod.template.grace_ms, out);
+            return;
+        }
         self.limits.advance(now_ms, self.uid, pod, out);
         self.sizes.advance(now_ms, self.uid, pod, out);
         self.local_volumes.advance(now_ms, self.uid, pod, sources, out);
@@ -410,6 +415,17 @@ impl Pod {
         }
     }
 
+    /// Whether a bare pod has succeeded, once it has no more work: all regular containers have ended, or an init container has failed.
+    fn outcome(&self) -> Option<bool> {
+        if self.containers.iter().any(|run| run.role() == Role::Init && run.outcome().is_some()) {
+            return Some(false);
+        }
+        let mut outcomes =
+            self.containers.iter().filter(|run| run.role() == Role::Main).map(ContainerRun::outcome).peekable();
+        outcomes.peek()?;
+        outcomes.try_fold(true, |all, one| Some(all & one?))
+    }
+
     /// The reason why the pod was ended by this node, once none of its containers is running.
     fn eviction(&self) -> Option<&Failure> {
         self.limits.excess().filter(|_| self.containers.iter().all(ContainerRun::is_down))
@@ -460,14 +476,17 @@ impl Pod {
         let failures: Vec<_> = own.chain(self.containers.iter().map(ContainerRun::failure)).collect();
         // A failure with a reason prevents the pod from running, so it has precedence. Others may be outdated, for
         // example the result of a probe before a restart.
-        let gravest = failures.iter().find(|failure| failure.reason != Name::default());
+        let with_reason = failures.iter().filter(|failure| failure.reason != Name::default());
+        let gravest = with_reason.min_by_key(|failure| failure.reason.as_str() == COMPLETED);
         let any = || failures.iter().find(|failure| ***failure != Failure::default());
         let failure = gravest.or_else(any).map(|failure| (*failure).clone()).unwrap_or_default();
         PodStatus {
-            phase: match self.eviction() {
-                Some(_) => Phase::Failed,
-                None if has_started => Phase::Running,
-                None => Phase::Pending,
+            phase: match (self.eviction(), self.outcome().filter(|_| self.containers.iter().all(ContainerRun::is_down)))
+            {
+                (Some(_), _) | (None, Some(false)) => Phase::Failed,
+                (None, Some(true)) => Phase::Succeeded,
+                (None, None) if has_started => Phase::Running,
+                (None, None) => Phase::Pending,
             },
             is_ready: is_active
                 && containers.iter().all(|c| c.is_running && c.is_ready)
@@ -497,7 +516,7 @@ impl Pod {
     pub(crate) fn next_at_ms(&self, now_ms: u64) -> Option<u64> {
         let pod = self.assigned.as_ref()?;
         let is_later = |at_ms: &u64| now_ms < *at_ms;
-        if pod.stop_within_ms.is_some() || self.limits.excess().is_some() {
+        if pod.stop_within_ms.is_some() || self.limits.excess().is_some() || self.outcome().is_some() {
             return self.containers.iter().filter_map(ContainerRun::pre_stop_ends_at_ms).filter(is_later).min();
         }
         match self.stage {
@@ -514,11 +533,12 @@ impl Pod {
 
 /// The containers of a pod, in the order in which they start.
 fn runs(pod: &AssignedPod) -> Vec<ContainerRun> {
+    let restart = pod.template.restart;
     let init = pod.template.init_containers.iter().map(|container| {
         let role = if container.is_sidecar { Role::Sidecar } else { Role::Init };
-        ContainerRun::new(container.name.clone(), role)
+        ContainerRun::new(container.name.clone(), role, restart)
     });
-    init.chain(pod.template.containers.iter().map(|c| ContainerRun::new(c.name.clone(), Role::Main))).collect()
+    init.chain(pod.template.containers.iter().map(|c| ContainerRun::new(c.name.clone(), Role::Main, restart))).collect()
 }
 
 fn find<'a>(containers: &'a mut [ContainerRun], name: &Name) -> Option<&'a mut ContainerRun> {

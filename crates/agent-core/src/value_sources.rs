@@ -6,7 +6,7 @@ use domain::agent::{AssignedPod, ip_of};
 use domain::config::{Blob, ConfigKind, ConfigRef, ConfigSpec};
 use domain::id::{Key, Name};
 use domain::object::Node;
-use domain::spec::{Container, EnvValue, KeyFile, Labels, LocalSource, LocalVolume};
+use domain::spec::{Container, EnvValue, FieldFile, KeyFile, Labels, LocalSource, LocalVolume};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -73,22 +73,44 @@ impl<'a> ValueSources<'a> {
             },
             LocalSource::Fields { items, mode } => {
                 check_field_files(pod)?;
+                self.field_files(pod, items, *mode)?
+            }
+            // The shell finds the path when a container starts.
+            LocalSource::HostPath { .. } => return Ok(VolumeContent::Empty),
+            LocalSource::Projected { sources, mode } => {
+                check_field_files(pod)?;
                 let mut files = BTreeMap::new();
-                for item in items {
-                    let text = match &item.value {
-                        EnvValue::Field(path) => self.field(pod, path),
-                        EnvValue::Resource { container, resource, divisor } => {
-                            self.resource(pod, container, resource, *divisor)?
-                        }
-                        EnvValue::Text(_) | EnvValue::Key { .. } => String::new(),
-                    };
-                    let content = Blob::from(text);
-                    files.insert(item.path.clone(), PodFile { mode: item.mode.unwrap_or(*mode), content });
+                for source in sources {
+                    if let Some(config) = &source.config
+                        && let Some(object) = self.object(pod, config)?
+                    {
+                        files.extend(config_files(object, config, &source.items, *mode)?);
+                    }
+                    files.extend(self.field_files(pod, &source.fields, *mode)?);
                 }
                 files
             }
         };
         Ok(VolumeContent::Files(files))
+    }
+
+    fn field_files(
+        self,
+        pod: &AssignedPod,
+        items: &[FieldFile],
+        mode: u32,
+    ) -> Result<BTreeMap<String, PodFile>, Failure> {
+        let file = |item: &FieldFile| {
+            let text = match &item.value {
+                EnvValue::Field(path) => self.field(pod, path),
+                EnvValue::Resource { container, resource, divisor } => {
+                    self.resource(pod, container, resource, *divisor)?
+                }
+                EnvValue::Text(_) | EnvValue::Key { .. } => String::new(),
+            };
+            Ok((item.path.clone(), PodFile { mode: item.mode.unwrap_or(mode), content: Blob::from(text) }))
+        };
+        items.iter().map(file).collect()
     }
 
     /// `None` if the object does not exist and is optional.
@@ -173,7 +195,8 @@ impl Variables {
 fn check_field_files(pod: &AssignedPod) -> Result<(), Failure> {
     let count = |volume: &LocalVolume| match &volume.source {
         LocalSource::Fields { items, .. } => items.len(),
-        LocalSource::EmptyDir { .. } | LocalSource::Config { .. } => 0,
+        LocalSource::Projected { sources, .. } => sources.iter().map(|source| source.fields.len()).sum(),
+        LocalSource::EmptyDir { .. } | LocalSource::Config { .. } | LocalSource::HostPath { .. } => 0,
     };
     let count: usize = pod.template.local_volumes.iter().map(count).sum();
     let size = |pairs: &Labels| lines(pairs).len();

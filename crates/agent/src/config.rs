@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -72,6 +73,8 @@ pub struct AgentConfig {
     pub hidden: Vec<PathBuf>,
     /// The image catalogue. `None`: the one that comes with the program.
     pub images: Option<PathBuf>,
+    /// Whether a stand-in runs for every image that is neither loaded nor in the catalogue.
+    pub has_stand_in: bool,
     /// The program with the subcommands `shim`, `container-init` and `workload`. `None`: this program.
     pub exe: Option<PathBuf>,
     /// How containers are run.
@@ -102,6 +105,16 @@ pub struct AgentConfig {
 }
 
 impl AgentConfig {
+    /// The addresses at which the machine has the host ports and node ports of this node. Those of a local cluster are not reached
+    /// from other machines.
+    pub(crate) fn machine_addresses(&self) -> Vec<Ipv4Addr> {
+        match &self.network {
+            Some(network) => vec![Ipv4Addr::LOCALHOST, network.address()],
+            None if self.service_proxy == ServiceProxy::Shared => vec![Ipv4Addr::LOCALHOST],
+            None => vec![Ipv4Addr::UNSPECIFIED],
+        }
+    }
+
     /// A configuration with defaults, in which the agent detects everything else at the start.
     pub fn new(node: &str, data_dir: PathBuf, servers: BTreeMap<u64, String>, storage_root: PathBuf) -> Self {
         Self {
@@ -119,6 +132,7 @@ impl AgentConfig {
             storage_root,
             hidden: Vec::new(),
             images: None,
+            has_stand_in: false,
             exe: None,
             runtime: RuntimeChoice::default(),
             labels: Labels::new(),
@@ -173,7 +187,7 @@ impl AgentConfig {
             info: machine::info(
                 &self.server_addresses().current(),
                 self.pod_range,
-                self.network.is_some(),
+                self.network.as_ref().map(|network| network.address()),
                 sandbox,
                 volumes,
                 features,

@@ -28,7 +28,7 @@ use crate::milestones;
 use crate::node_context::NodeContext;
 use crate::ports;
 use crate::probe::{self, Probe};
-use crate::run_spec::{failure, run_spec};
+use crate::run_spec::{FIRST_PROCESS, failure, run_spec};
 use crate::shared_ports;
 
 /// The file in the directory of an attempt with the data that a later agent needs.
@@ -47,6 +47,13 @@ struct AttemptRecord {
     /// The TCP ports that the manifest names.
     #[serde(default)]
     ports: Vec<u16>,
+    /// Whether a stand-in runs, for which probes and hooks succeed without being tried.
+    #[serde(default)]
+    is_stand_in: bool,
+}
+
+fn record_of(attempt_dir: &Path) -> Option<AttemptRecord> {
+    read_or_none(attempt_dir, files::read_json_if_whole(&attempt_dir.join(ATTEMPT_FILE)))
 }
 
 /// A container that was running when it was last checked.
@@ -101,7 +108,8 @@ pub(crate) async fn start(
         tracing::warn!(pod = %pod.pod, container = %name, reason = failure.message, "starting");
         Input::StartFailed { uid: pod.uid, container: name.clone(), failure }
     };
-    let Some(spec) = pod.template.every_container().find(|c| c.name == *name) else {
+    let first = spec::Container { name: FIRST_PROCESS.into(), ..spec::Container::default() };
+    let Some(spec) = pod.template.every_container().chain([&first]).find(|c| c.name == *name) else {
         let _ = shim.map(WaitingShim::dismiss);
         return Err(failed(failure("ContainerUnknown", format!("the template has no container {name}"))));
     };
@@ -248,15 +256,17 @@ pub(crate) async fn probe(
     probe: &spec::Probe,
 ) -> Result<(), String> {
     let ip = address.ok_or_else(|| "the container does not run".to_owned())?;
+    if context.catalogue.has_stand_in() && record_of(attempt_dir).is_some_and(|record| record.is_stand_in) {
+        return Ok(());
+    }
     let port = |port: &u32| u16::try_from(*port).map_err(|_| format!("{port} is no port"));
     let check = match &probe.action {
         ProbeAction::Exec(argv) => {
             let exec = ExecContext::of(attempt_dir, &context.exe).map_err(|error| error.to_string())?;
             Probe::Exec { argv: argv.clone(), context: exec }
         }
-        ProbeAction::HttpGet { path, port: number, host } => {
-            let host = Some(host.clone()).filter(|host| !host.is_empty());
-            Probe::HttpGet { ip, port: port(number)?, path: path.clone(), host }
+        ProbeAction::HttpGet { path, port: number, host: _ } => {
+            Probe::HttpGet { ip, port: port(number)?, path: path.clone(), http: probe.http.clone() }
         }
         ProbeAction::TcpSocket { port: number } => Probe::TcpSocket { ip, port: port(number)? },
         ProbeAction::Grpc { port: number, service } => {
@@ -280,10 +290,10 @@ pub(crate) async fn hook(
     hook: &spec::Hook,
     timeout: Duration,
 ) -> Result<(), String> {
-    let action = match hook {
-        spec::Hook::Exec(argv) => ProbeAction::Exec(argv.clone()),
-        spec::Hook::HttpGet { path, port, host, port_name: _ } => {
-            ProbeAction::HttpGet { path: path.clone(), port: *port, host: host.clone() }
+    let (action, http) = match hook {
+        spec::Hook::Exec(argv) => (ProbeAction::Exec(argv.clone()), spec::HttpOptions::default()),
+        spec::Hook::HttpGet { path, port, host, port_name: _, http } => {
+            (ProbeAction::HttpGet { path: path.clone(), port: *port, host: host.clone() }, http.clone())
         }
         spec::Hook::Sleep { ms } => {
             tokio::time::sleep(Duration::from_millis(*ms).min(timeout)).await;
@@ -291,7 +301,7 @@ pub(crate) async fn hook(
         }
     };
     let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-    probe(context, uid, attempt_dir, address, &spec::Probe { action, timeout_ms, ..spec::Probe::default() }).await
+    probe(context, uid, attempt_dir, address, &spec::Probe { action, http, timeout_ms, ..spec::Probe::default() }).await
 }
 
 async fn watch_until_exit(
@@ -312,8 +322,7 @@ async fn watch_until_exit(
     let mut message = status.message.unwrap_or_default();
     if message.is_empty() && status.code != 0 && graces.borrow().is_none() {
         let find = move |pod_dir: &Path| {
-            let record: AttemptRecord =
-                read_or_none(&handle.dir, files::read_json_if_whole(&handle.dir.join(ATTEMPT_FILE)))?;
+            let record = record_of(&handle.dir)?;
             let named: Vec<u16> = record.ports.into_iter().map(ports::effective).collect();
             shared_ports::cause_of_failure(pod_dir, &handle.dir, record.address?.into(), &named)
         };
@@ -359,9 +368,10 @@ fn prepare(
     dir: &Path,
     env: &[(Name, String)],
 ) -> Result<(RunSpec, AttemptRecord), Failure> {
-    let (run, description) = run_spec(context, pod_dir, pod, spec, env)?;
+    let (run, resolved) = run_spec(context, pod_dir, pod, spec, env)?;
     let record = AttemptRecord {
-        runs: description,
+        runs: resolved.description,
+        is_stand_in: resolved.is_stand_in,
         started_at_ms: now_ms(),
         address: Some(ip_of(pod.address)),
         has_milestones: true,

@@ -2,10 +2,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use domain::spec::{Header, HttpOptions};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::ports;
+use crate::{ports, probe_tls};
 
 /// A longer status line is not HTTP.
 const STATUS_LINE_BYTES_MAX: usize = 1024;
@@ -14,6 +16,7 @@ const HEAD_BYTES_MAX: usize = 64 * 1024;
 /// A program that redirects more often is not healthy.
 const REDIRECTS_MAX: usize = 10;
 const HTTP_PORT: u16 = 80;
+const HTTPS_PORT: u16 = 443;
 
 /// The address of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,30 +36,56 @@ struct Answer {
 
 /// The answers from 200 to 399 are successes, except for a redirect to the same host: then its answer counts. A redirect to
 /// another host is a success, as in Kubernetes, and so is one to HTTPS.
-pub(crate) async fn get(ip: IpAddr, port: u16, path: &str, host: Option<&str>) -> Result<(), String> {
+pub(crate) async fn get(ip: IpAddr, port: u16, path: &str, http: &HttpOptions) -> Result<(), String> {
+    let host = http.headers.iter().find(|header| is_called(header, "host")).map(|header| header.value.as_str());
+    let scheme = if http.has_tls { "https" } else { "http" };
     let slash = if path.starts_with('/') { "" } else { "/" };
     let mut target = Target { address: SocketAddr::new(ip, ports::effective(port)), path: format!("{slash}{path}") };
     for _ in 0..=REDIRECTS_MAX {
-        let answer = request(&target, host).await?;
-        let next = answer.location.as_deref().and_then(|location| target.redirected(location, host));
+        let answer = request(&target, http).await?;
+        let next = answer.location.as_deref().and_then(|location| target.redirected(location, host, scheme));
         match (answer.code, next) {
             (_, Some(next)) => target = next,
             (200..=399, None) => return Ok(()),
-            (code, None) => return Err(format!("http://{}{} answered {code}", target.address, target.path)),
+            (code, None) => return Err(format!("{scheme}://{}{} answered {code}", target.address, target.path)),
         }
     }
     Err(format!(
-        "http://{}{} is the end of {REDIRECTS_MAX} redirects, and redirects again",
+        "{scheme}://{}{} is the end of {REDIRECTS_MAX} redirects, and redirects again",
         target.address, target.path
     ))
 }
 
-async fn request(target: &Target, host: Option<&str>) -> Result<Answer, String> {
+fn is_called(header: &Header, name: &str) -> bool {
+    header.name.as_str().eq_ignore_ascii_case(name)
+}
+
+async fn request(target: &Target, http: &HttpOptions) -> Result<Answer, String> {
     let Target { address, path } = target;
-    let host = host.map_or_else(|| address.to_string(), str::to_owned);
-    let request =
-        format!("GET {path} HTTP/1.1\r\nUser-Agent: holdfast-probe\r\nConnection: close\r\nHost: {host}\r\n\r\n");
-    let mut stream = TcpStream::connect(address).await.map_err(|error| format!("connecting to {address}: {error}"))?;
+    let usual = [
+        ("User-Agent", "holdfast-probe".to_owned()),
+        ("Connection", "close".to_owned()),
+        ("Host", address.to_string()),
+    ];
+    let usual = usual.into_iter().filter(|(name, _)| !http.headers.iter().any(|header| is_called(header, name)));
+    let headers = usual.chain(http.headers.iter().map(|header| (header.name.as_str(), header.value.clone())));
+    let headers: String = headers.map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+    let request = format!("GET {path} HTTP/1.1\r\n{headers}\r\n");
+    let stream = TcpStream::connect(address).await.map_err(|error| format!("connecting to {address}: {error}"))?;
+    if !http.has_tls {
+        return exchange(stream, &request, target).await;
+    }
+    let stream =
+        Box::pin(probe_tls::connect(stream)).await.map_err(|error| format!("beginning TLS with {address}: {error}"))?;
+    exchange(Box::new(stream), &request, target).await
+}
+
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: &str,
+    target: &Target,
+) -> Result<Answer, String> {
+    let Target { address, path } = target;
     let failed = |error| format!("talking to {address}: {error}");
     stream.write_all(request.as_bytes()).await.map_err(failed)?;
     let mut head = Vec::new();
@@ -104,7 +133,7 @@ fn location(head: &[u8]) -> Option<Option<String>> {
 
 impl Target {
     /// The target of a redirect. `None` if that is another host, or cannot be asked over HTTP.
-    fn redirected(&self, location: &str, host: Option<&str>) -> Option<Self> {
+    fn redirected(&self, location: &str, host: Option<&str>, scheme: &str) -> Option<Self> {
         let location = location.split('#').next().unwrap_or_default();
         // A line end or a space would begin another part of the request.
         if location.bytes().any(|byte| byte.is_ascii_control() || byte == b' ') {
@@ -112,7 +141,7 @@ impl Target {
         }
         let scheme_end = location.find("://").filter(|end| !location[..*end].contains(['/', '?']));
         let after_scheme = match scheme_end {
-            Some(end) if location[..end].eq_ignore_ascii_case("http") => Some(&location[end + 3..]),
+            Some(end) if location[..end].eq_ignore_ascii_case(scheme) => Some(&location[end + 3..]),
             Some(_) => return None,
             None => location.strip_prefix("//"),
         };
@@ -121,7 +150,10 @@ impl Target {
         };
         let end = after_scheme.find(['/', '?']).unwrap_or(after_scheme.len());
         let (authority, path) = after_scheme.split_at(end);
-        let (name, port) = split_port(authority)?;
+        let (name, mut port) = split_port(authority)?;
+        if scheme == "https" && (authority.ends_with(']') || !authority.contains(':')) {
+            port = HTTPS_PORT;
+        }
         let is_same = name.parse::<IpAddr>() == Ok(self.address.ip())
             || host.is_some_and(|host| split_port(host).is_some_and(|(host, _)| host.eq_ignore_ascii_case(name)));
         let address = SocketAddr::new(self.address.ip(), ports::effective(port));
@@ -205,7 +237,7 @@ mod tests {
             ("https://127.64.0.1/", None),
             ("/a\r\nHost: x", None),
         ] {
-            let followed = from.redirected(location, Some("web.example"));
+            let followed = from.redirected(location, Some("web.example"), "http");
             let followed = followed.map(|target| format!("{}{}", target.address, target.path));
             assert_eq!(followed.as_deref(), expected, "{location}");
         }
@@ -232,7 +264,7 @@ mod tests {
                 stream.write_all(format!("HTTP/1.1 {answer}\r\nContent-Length: 0\r\n\r\n").as_bytes()).await.unwrap();
             }
         });
-        let ask = async |path: &str| get(address.ip(), address.port(), path, None).await;
+        let ask = async |path: &str| get(address.ip(), address.port(), path, &HttpOptions::default()).await;
         assert_eq!(ask("/").await, Err(format!("http://{address}/health answered 500")));
         assert_eq!(ask("good").await, Ok(()));
         assert_eq!(ask("/away").await, Ok(()));

@@ -15,6 +15,8 @@ use crate::ports;
 /// The default catalogue.
 const DEFAULT_CATALOGUE: &str = include_str!("../../../cluster-config/images.yaml");
 
+/// The workload that runs in place of an unknown program.
+const STAND_IN: &str = "stand-in";
 /// A placeholder among the arguments of a candidate for those of the container.
 const OWN_ARGS: &str = "${ARGS}";
 /// A placeholder in a generated file: its line is repeated for each mount path that the candidate matched.
@@ -24,6 +26,8 @@ const MOUNTED: &str = "${MOUNTED}";
 #[derive(Clone, Debug)]
 pub struct Catalogue {
     entries: Vec<Entry>,
+    /// Patterns of the images for which a stand-in runs, if no entry has a program for them.
+    stand_ins: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -70,7 +74,8 @@ pub enum CatalogueError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ImageNotFound {
     #[error(
-        "image {image} is not in this node's image catalogue; give the container a command, which then runs on the host"
+        "image {image} is neither loaded (holdfast image load FILE) nor in this node's image catalogue; without it, a container \
+         runs its command on the host, or a stand-in runs (holdfast up --stand-in)"
     )]
     Unknown { image: String },
     #[error("image {image} needs {} on this node", needs.join(" or "))]
@@ -96,7 +101,7 @@ pub struct ImageContext {
 }
 
 /// The command that runs for an image.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resolved {
     pub argv: Vec<String>,
     /// The working directory, unless the container has one. If empty, it is the pod's root.
@@ -105,9 +110,17 @@ pub struct Resolved {
     pub description: String,
     /// Paths and contents of files that must be written before the start.
     pub files: Vec<(PathBuf, String)>,
+    /// Whether a stand-in runs in place of the container's program. Its arguments are still missing.
+    pub is_stand_in: bool,
 }
 
 impl Resolved {
+    /// A workload of the `holdfast` program.
+    pub(crate) fn builtin(name: &str, context: &ImageContext) -> Self {
+        let argv = vec![context.exe.display().to_string(), "workload".to_owned(), name.to_owned()];
+        Self { argv, description: builtin_name(name), is_stand_in: name == STAND_IN, ..Self::default() }
+    }
+
     /// Writes the files that the command needs.
     pub fn write_files(&self) -> io::Result<()> {
         for (path, content) in &self.files {
@@ -140,7 +153,21 @@ impl Catalogue {
         let file: CatalogueFile =
             serde_saphyr::from_str(text).map_err(|source| CatalogueError::Parse { source: Box::new(source) })?;
         let entries = file.images.into_iter().map(Entry::try_from).collect::<Result<_, _>>()?;
-        Ok(Self { entries })
+        Ok(Self { entries, stand_ins: file.stand_in })
+    }
+
+    /// The same, with a stand-in for every other image.
+    pub fn with_stand_in(self) -> Self {
+        Self { stand_ins: vec!["*".to_owned()], ..self }
+    }
+
+    pub const fn has_stand_in(&self) -> bool {
+        !self.stand_ins.is_empty()
+    }
+
+    /// Whether an entry or a stand-in matches an image.
+    pub fn knows(&self, image: &str) -> bool {
+        self.entries.iter().any(|entry| matches(&entry.patterns, image)) || matches(&self.stand_ins, image)
     }
 
     /// Finds the command for `image` with the container's `command` and `args`, which are empty if they are not set.
@@ -152,28 +179,32 @@ impl Catalogue {
         context: &ImageContext,
     ) -> Result<Resolved, ImageNotFound> {
         let own: Vec<String> = command.iter().chain(args).cloned().collect();
-        let Some(entry) = self.entries.iter().find(|entry| entry.matches(image)) else {
+        let stand_in = || matches(&self.stand_ins, image).then(|| Resolved::builtin(STAND_IN, context));
+        let Some(entry) = self.entries.iter().find(|entry| matches(&entry.patterns, image)) else {
+            if let Some(stand_in) = stand_in() {
+                return Ok(stand_in);
+            }
             if command.is_empty() {
                 return Err(ImageNotFound::Unknown { image: image.to_owned() });
             }
             return Ok(on_host(&own));
         };
-        let resolved =
-            entry.resolve(&own, !command.is_empty(), context).ok_or_else(|| ImageNotFound::ProgramMissing {
+        let resolved = entry.resolve(&own, !command.is_empty(), context).or_else(stand_in).ok_or_else(|| {
+            ImageNotFound::ProgramMissing {
                 image: image.to_owned(),
                 needs: entry.candidates.iter().filter_map(Candidate::needs).collect(),
-            })?;
+            }
+        })?;
         // The working directory of an image applies to every command that runs in it.
         Ok(Resolved { working_dir: entry.working_dir.clone(), ..resolved })
     }
 }
 
-impl Entry {
-    fn matches(&self, image: &str) -> bool {
-        let short = repository(image);
-        self.patterns.iter().any(|pattern| glob(pattern, image) || glob(pattern, short))
-    }
+fn matches(patterns: &[String], image: &str) -> bool {
+    patterns.iter().any(|pattern| glob(pattern, image) || glob(pattern, repository(image)))
+}
 
+impl Entry {
     /// Finds the command for the words in a container's spec: its `command`, if it has one, and its `args`. `None` if
     /// this host has no program for them.
     fn resolve(&self, own: &[String], has_command: bool, context: &ImageContext) -> Option<Resolved> {
@@ -253,13 +284,13 @@ impl Candidate {
             working_dir: String::new(),
             description,
             files: self.files.iter().map(|(name, text)| (context.run_dir.join(name), content(text))).collect(),
+            is_stand_in: false,
         }
     }
 }
 
 fn on_host(argv: &[String]) -> Resolved {
-    let (working_dir, description) = (String::new(), "its command on this host".to_owned());
-    Resolved { argv: argv.to_vec(), working_dir, description, files: Vec::new() }
+    Resolved { argv: argv.to_vec(), description: "its command on this host".to_owned(), ..Resolved::default() }
 }
 
 /// The mount paths of volumes that match the patterns.
@@ -342,6 +373,8 @@ fn find_program(program: &str, path: &str) -> Option<PathBuf> {
 #[serde(deny_unknown_fields)]
 struct CatalogueFile {
     images: Vec<EntryFile>,
+    #[serde(default, rename = "standIn")]
+    stand_in: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -515,7 +548,7 @@ mod tests {
         assert_eq!(catalogue.resolve("alpine", &[], &sleep, &context).unwrap().argv, sleep);
         assert_eq!(catalogue.resolve("alpine", &[], &[], &context).unwrap().argv, ["sh"]);
         let unknown = catalogue.resolve("quay.io/acme/tool", &[], &sleep, &context).unwrap_err();
-        assert!(unknown.to_string().contains("give the container a command"));
+        assert!(unknown.to_string().contains("holdfast image load"));
         let parsed = Catalogue::parse("images: [{match: [x], run: [{host: no-such-program}]}]").unwrap();
         let missing = parsed.resolve("x", &[], &[], &context).unwrap_err();
         assert_eq!(missing.to_string(), "image x needs no-such-program on this node");

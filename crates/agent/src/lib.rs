@@ -3,6 +3,8 @@
 pub mod config;
 mod containers;
 pub mod environment;
+mod host_path;
+mod host_ports;
 mod http_probe;
 pub mod image;
 mod joining;
@@ -23,6 +25,7 @@ pub mod ports;
 mod privacy;
 mod privileges;
 pub mod probe;
+mod probe_tls;
 mod run_spec;
 mod server_addresses;
 mod service_proxy;

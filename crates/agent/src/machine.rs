@@ -50,14 +50,14 @@ pub(crate) fn capacity() -> Result<Resources, AgentError> {
 pub(crate) fn info(
     servers: &BTreeMap<u64, String>,
     pod_range: Option<AddressRange>,
-    has_pod_networks: bool,
+    own_network: Option<std::net::Ipv4Addr>,
     sandbox: &Probed,
     volumes: &[Support],
     features: &[(&str, String)],
 ) -> Labels {
     let system = rustix::system::uname();
     let facts = [
-        ("address", address(servers)),
+        ("address", own_network.map_or_else(|| address(servers), |own| own.to_string())),
         ("kernelVersion", system.release().to_string_lossy().into_owned()),
         ("agentVersion", env!("CARGO_PKG_VERSION").to_owned()),
         ("operatingSystem", std::env::consts::OS.to_owned()),
@@ -66,7 +66,7 @@ pub(crate) fn info(
         ("runtime", if sandbox.kind.is_some() { "sandbox" } else { "process" }.to_owned()),
         ("feature/sandbox", sandboxes(sandbox)),
         ("feature/hostnames", if sandbox.kind.is_some() { "on".to_owned() } else { hostnames() }),
-        ("feature/network", network(pod_range, has_pod_networks)),
+        ("feature/network", network(pod_range, own_network.is_some())),
         ("feature/pod-addresses", pod_addresses(pod_range.unwrap_or(PODS))),
         ("feature/probes", "on".to_owned()),
     ];

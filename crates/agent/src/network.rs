@@ -44,12 +44,14 @@ impl PodNetwork {
         let Some(node) = context.network.clone() else { return Ok(None) };
         let (uid, address) = (pod.uid, ip_of(pod.address));
         let ports = pod.template.every_container().flat_map(ports::named).collect();
-        let record = PodRecord { name: format!("{}/{}", pod.pod.namespace, pod.pod.name), address, ports };
+        let is_on_node = pod.template.has_node_network;
+        let record = PodRecord { name: format!("{}/{}", pod.pod.namespace, pod.pod.name), address, ports, is_on_node };
         let (resolvers, runtime) = (resolvers_on_loopback(context), Handle::current());
         let opening = spawn_blocking(move || -> io::Result<_> {
             let is_found = found.is_some();
             let namespace = match found {
                 Some(found) => node.adopt_pod(uid.0, address, found)?,
+                None if is_on_node => node.share_with_pod(address)?,
                 None => node.add_pod(uid.0, address)?,
             };
             let (listeners, resolvers) = namespace.within(|| {
@@ -146,12 +148,17 @@ impl Publisher {
         self.publish(None).await;
     }
 
+    /// Whether a connection to the address of the pod reaches a socket with this one.
+    fn is_reached(&self, address: IpAddr) -> bool {
+        address.is_unspecified() || address == self.record.address
+    }
+
     async fn search(&mut self) {
         let mut record = self.record.clone();
         for protocol in [Protocol::Tcp, Protocol::Udp] {
             match self.listeners.list(protocol) {
                 Ok(found) => {
-                    record.ports.extend(found.iter().filter(|one| !is_localhost(one.address)).map(|one| one.port))
+                    record.ports.extend(found.iter().filter(|one| self.is_reached(one.address)).map(|one| one.port))
                 }
                 Err(error) => tracing::debug!(?protocol, %error, "the kernel does not list sockets"),
             }

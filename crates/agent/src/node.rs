@@ -90,6 +90,7 @@ pub async fn run(
     context.runtime = context.runtime.with_cgroups(groups);
     features.extend([
         ("feature/dns", dns_feature),
+        ("feature/stand-in", if context.catalogue.has_stand_in() { "on" } else { "off: not wanted" }.to_owned()),
         ("feature/memory-volumes", volume::memory::describe(&layout::memory_probe_dir(&context.data_dir))),
         ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
     ]);
@@ -158,7 +159,7 @@ async fn serve_names(
         tasks.spawn(context.names.serve(listener, own));
     }
     tasks.spawn(Arc::clone(&context.names).keep_up());
-    tasks.spawn(service_proxy::run(config.service_proxy, known));
+    tasks.spawn(service_proxy::run(config.service_proxy, known, config.machine_addresses()));
     Ok((description, tasks))
 }
 

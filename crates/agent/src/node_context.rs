@@ -1,6 +1,6 @@
 //! The data that all pods of a node share: directories, runtime, volumes, and the channel to the core.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,6 +8,7 @@ use agent_core::Input;
 use container_runtime::marks::node_mark;
 use container_runtime::runtime::ContainerRuntime;
 use container_runtime::sandbox::SandboxKind;
+use images::Store;
 use pod_network::node::NodeNetwork;
 use tokio::sync::mpsc;
 
@@ -31,6 +32,10 @@ pub(crate) struct NodeContext {
     /// PATH and HOME in the environment of the agent.
     pub(crate) user_dirs: UserDirs,
     pub(crate) catalogue: Catalogue,
+    /// Its images have precedence over the catalogue.
+    pub(crate) images: Store,
+    /// The addresses at which the machine has the host ports and node ports of this node.
+    pub(crate) machine_addresses: Vec<Ipv4Addr>,
     pub(crate) runtime: ContainerRuntime,
     /// `None` if containers run as plain processes.
     pub(crate) sandbox: Option<SandboxKind>,
@@ -72,6 +77,7 @@ impl NodeContext {
         for dir in &config.hidden {
             hidden.push(std::path::absolute(dir).map_err(runtime)?);
         }
+        let images = Store::of_user();
         let volumes = NodeVolumes::new(data_dir.clone(), storage_root, Vec::new());
         let start_runtime = || ContainerRuntime::new(exe.clone());
         let started =
@@ -81,7 +87,9 @@ impl NodeContext {
             data_dir,
             hidden,
             user_dirs: UserDirs::of_self(),
-            catalogue,
+            catalogue: if config.has_stand_in { catalogue.with_stand_in() } else { catalogue },
+            images,
+            machine_addresses: config.machine_addresses(),
             network: config.network.clone(),
             runtime: started.map_err(runtime)?.with_mark(mark),
             sandbox: None,

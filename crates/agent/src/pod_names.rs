@@ -52,6 +52,13 @@ struct Owner {
     namespace: String,
     service: String,
     address: u32,
+    /// The lines of `hostAliases`.
+    #[serde(default)]
+    aliases: String,
+}
+
+fn alias_line(alias: &domain::spec::HostAlias) -> String {
+    alias.names.iter().fold(alias.address.to_string(), |line, name| format!("{line} {name}")) + "\n"
 }
 
 impl PodNames {
@@ -78,6 +85,7 @@ impl PodNames {
             namespace: pod.pod.namespace.to_string(),
             service: pod.service_name.to_string(),
             address: pod.address,
+            aliases: pod.template.host_aliases.iter().map(alias_line).collect(),
         };
         files::write_json_of_boot(&dir.join(POD_FILE), &owner)?;
         self.write(&dir, &owner)?;
@@ -121,6 +129,7 @@ impl PodNames {
             (is_told || !hosts_file.exists()).then(|| hosts(owner, &names))
         };
         if let Some(mut hosts) = hosts {
+            hosts.push_str(&owner.aliases);
             let _ = writeln!(hosts, "{} {MACHINE_NAME}", self.machine.unwrap_or(Ipv4Addr::LOCALHOST));
             write_in_place(&hosts_file, &hosts)?;
         }
@@ -221,7 +230,7 @@ mod tests {
 
     fn owner() -> Owner {
         let [name, namespace, service] = ["db-1", "default", "db"].map(str::to_owned);
-        Owner { name, namespace, service, address: 0x7f40_0002 }
+        Owner { name, namespace, service, address: 0x7f40_0002, aliases: String::new() }
     }
 
     #[test]

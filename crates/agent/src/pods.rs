@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 
 use crate::containers::{self, Container};
 use crate::environment::mirrored;
+use crate::host_ports;
 use crate::layout;
 use crate::local_volume;
 use crate::milestones;
@@ -29,7 +30,7 @@ use crate::network::{self, PodNetwork};
 use crate::node_context::NodeContext;
 use crate::pod_cleanup;
 use crate::privacy;
-use crate::run_spec::failure;
+use crate::run_spec::{FIRST_PROCESS, failure, first_process};
 use crate::tunnel;
 use crate::volume::{self, Attached, Use, VolumeError};
 
@@ -178,6 +179,8 @@ struct PodTask {
     shim: Option<WaitingShim>,
     /// Made before the first shim, and kept until the pod is removed.
     network: Option<PodNetwork>,
+    /// The listeners for its host ports, from its first start on.
+    host_ports: Option<JoinSet<()>>,
     probes: JoinSet<()>,
 }
 
@@ -191,6 +194,7 @@ impl PodTask {
             containers: BTreeMap::new(),
             shim: None,
             network: None,
+            host_ports: None,
             probes: JoinSet::new(),
         }
     }
@@ -245,6 +249,7 @@ impl PodTask {
                 Err(error) => tracing::warn!(pod = %self.uid, %error, "taking over the network of the pod"),
             }
         }
+        self.host_ports = pod.map(|pod| host_ports::serve(&self.context, pod));
         live
     }
 
@@ -324,9 +329,15 @@ impl PodTask {
 
     /// Runs in the background, because measuring a large volume takes long.
     fn measure(&mut self, volume: Name) {
-        let (context, uid, dir) = (Arc::clone(&self.context), self.uid, local_volume::dir(&self.dir, volume.as_str()));
+        let (context, uid, mut dirs) =
+            (Arc::clone(&self.context), self.uid, vec![local_volume::dir(&self.dir, volume.as_str())]);
+        if volume.as_str() == agent_core::WHOLE_POD {
+            // The directory of no single volume is that of all.
+            dirs.extend(layout::attempt_dirs(&self.dir));
+        }
         self.probes.spawn(async move {
-            let measured = tokio::task::spawn_blocking(move || volume::usage_bytes(&dir)).await;
+            let measured =
+                tokio::task::spawn_blocking(move || dirs.iter().map(|dir| volume::usage_bytes(dir)).sum()).await;
             let used_bytes = match measured.map_err(std::io::Error::other).flatten() {
                 Ok(used_bytes) => Some(used_bytes),
                 Err(error) => {
@@ -338,9 +349,26 @@ impl PodTask {
         });
     }
 
+    /// Starts the sandbox whose PID namespace the containers share, if they do, and it does not run.
+    async fn start_first_process(&mut self, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
+        if !pod.template.shares_processes || self.context.sandbox.is_none() || first_process(&self.dir).is_some() {
+            return Ok(());
+        }
+        let (name, attempt) =
+            (Name::new(FIRST_PROCESS), layout::attempts(&self.dir, FIRST_PROCESS).last().map_or(0, |last| last + 1));
+        let shim = self.shim_for(pod, &name, attempt).await?;
+        match containers::start(&self.context, &self.dir, pod, &name, attempt, &[], shim).await {
+            Ok(container) => self.containers.insert(name, container),
+            Err(Input::StartFailed { failure, .. }) => return Err(failure),
+            Err(_) => return Err(failure("StartFailed", "the first process of the pod has ended at once".to_owned())),
+        };
+        Ok(())
+    }
+
     async fn start(&mut self, pod: Arc<AssignedPod>, name: Name, attempt: u32, env: &[(Name, String)]) {
         let prepared = async {
             self.attach_again(&pod).await?;
+            self.start_first_process(&pod).await?;
             self.shim_for(&pod, &name, attempt).await
         };
         let shim = match prepared.await {
@@ -353,6 +381,7 @@ impl PodTask {
             Ok(container) => {
                 self.containers.insert(name, container);
                 self.network.iter().for_each(PodNetwork::note_start);
+                self.host_ports.get_or_insert_with(|| host_ports::serve(&self.context, &pod));
             }
             Err(input) => self.context.send_input(input).await,
         }
@@ -397,6 +426,7 @@ impl PodTask {
         for container in std::mem::take(&mut self.containers).into_values() {
             container.wait_until_ended().await;
         }
+        self.host_ports = None;
         if let Some(network) = self.network.take() {
             network.close().await;
         }

@@ -4,7 +4,7 @@
 use container_runtime::ids::SubordinateIds;
 use container_runtime::privileges::Privileges;
 use container_runtime::sandbox::SandboxKind;
-use domain::security::{ALL_CAPABILITIES, CAPABILITIES};
+use domain::security::{ALL_CAPABILITIES, CAPABILITIES, CONTAINER_CAPABILITIES};
 use domain::spec::{Container, Template};
 
 const ROOT: u32 = 0;
@@ -93,11 +93,18 @@ impl Powers {
 
 fn bits(container: &Container) -> u64 {
     let dropped = |name: &str| container.security.dropped_capabilities.iter().any(|dropped| dropped.as_str() == name);
-    if dropped(ALL_CAPABILITIES) {
-        // This includes the capabilities of newer kernels.
-        return u64::MAX;
-    }
-    CAPABILITIES.iter().enumerate().filter(|(_, name)| dropped(name)).fold(0, |bits, (number, _)| bits | 1 << number)
+    let of = |is_wanted: &dyn Fn(&str) -> bool| {
+        CAPABILITIES
+            .iter()
+            .enumerate()
+            .filter(|(_, name)| is_wanted(name))
+            .fold(0, |bits, (number, _)| bits | 1 << number)
+    };
+    let added = &container.security.added_capabilities;
+    let is_added = |name: &str| added.iter().any(|added| [name, ALL_CAPABILITIES].contains(&added.as_str()));
+    // `ALL` includes the capabilities of newer kernels.
+    let dropped = if dropped(ALL_CAPABILITIES) { u64::MAX } else { of(&dropped) };
+    dropped & !of(&|name| is_added(name) && CONTAINER_CAPABILITIES.contains(&name))
 }
 
 #[cfg(test)]

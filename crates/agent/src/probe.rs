@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use container_runtime::exec::ExecContext;
+use domain::spec::HttpOptions;
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 use tonic_health::pb::HealthCheckRequest;
@@ -20,7 +21,7 @@ pub enum Probe {
     /// Healthy when the command exits with 0.
     Exec { argv: Vec<String>, context: ExecContext },
     /// Healthy when the answer is 200 to 399, after redirects within the same host.
-    HttpGet { ip: IpAddr, port: u16, path: String, host: Option<String> },
+    HttpGet { ip: IpAddr, port: u16, path: String, http: HttpOptions },
     /// Healthy when the connection is accepted.
     TcpSocket { ip: IpAddr, port: u16 },
     /// Healthy when the health service says SERVING.
@@ -34,7 +35,7 @@ pub async fn run(probe: &Probe, timeout: Duration) -> Result<(), String> {
     let attempt = async {
         match probe {
             Probe::Exec { argv, context } => context.run(argv).await,
-            Probe::HttpGet { ip, port, path, host } => http_probe::get(*ip, *port, path, host.as_deref()).await,
+            Probe::HttpGet { ip, port, path, http } => http_probe::get(*ip, *port, path, http).await,
             Probe::Grpc { ip, port, service } => grpc(SocketAddr::new(*ip, ports::effective(*port)), service).await,
             Probe::TcpSocket { ip, port } => connect(SocketAddr::new(*ip, ports::effective(*port))).await.map(drop),
         }

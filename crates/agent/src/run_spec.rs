@@ -1,77 +1,224 @@
 //! Converts a container of a pod to the runtime's specification: command, environment, mounts and privileges. Creates
 //! the files that the container needs on the host, and starts nothing.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use agent_core::{Failure, REASON_CONFIG};
 use container_runtime::cgroups::{Limits, PIDS_MAX};
-use container_runtime::container_dir::StdioOptions;
+use container_runtime::container_dir::{ShimFile, StdioOptions};
 use container_runtime::errors::with_causes;
 use container_runtime::files;
+use container_runtime::privileges::Privileges;
+use container_runtime::processes::Identity;
 use container_runtime::runtime::RunSpec;
 use container_runtime::sandbox::{OWN_PROGRAM, RUN_DIR, Sandbox, SandboxKind, SandboxVolume};
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::Name;
-use domain::spec::{Container, LocalSource, Mount};
+use domain::spec::{Container, LocalSource, LocalVolume, Mount};
+use images::Image;
+use pod_network::listeners::Protocol;
 
 use crate::environment::{self, PodFacts, TooLarge, mirrored};
-use crate::image;
+use crate::host_path::{self, HostPath};
+use crate::image::{self, Resolved};
 use crate::layout;
 use crate::local_volume;
 use crate::node_context::NodeContext;
+use crate::ports;
 use crate::privacy;
 use crate::privileges::Powers;
 use crate::user_dirs::UserDirs;
 use crate::volume::RUN_ROOT;
 
-/// The specification of a container, and a short description of the command for users.
+/// The container that is the first process of a pod whose containers share their processes. No manifest can have this name.
+pub(crate) const FIRST_PROCESS: &str = "_pod";
+/// The file of a stand-in, in its first claim.
+const STAND_IN_FILE: &str = "stand-in.log";
+/// The search path of an image that has none.
+const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// The process of [`FIRST_PROCESS`], if it runs.
+pub(crate) fn first_process(pod_dir: &Path) -> Option<Identity> {
+    let dir = layout::attempt_dir(pod_dir, FIRST_PROCESS, *layout::attempts(pod_dir, FIRST_PROCESS).last()?);
+    Some(ShimFile::read(&dir).ok()??.container).filter(|process| process.is_alive())
+}
+
+/// The program of a container, and its environment.
+struct Program {
+    resolved: Resolved,
+    env: BTreeMap<String, String>,
+    privileges: Privileges,
+    /// Its home directory.
+    home: String,
+}
+
+/// The image of a container, if it is loaded.
+fn loaded_image(context: &NodeContext, container: &Container) -> Result<Option<Image>, Failure> {
+    let name = container.image.as_str();
+    match context.images.find(name) {
+        Ok(Some(_)) if context.sandbox.is_none() => Err(failure(
+            REASON_CONFIG,
+            format!("image {name} needs a sandbox, and containers of this node are plain processes"),
+        )),
+        found => found.map_err(|error| failure("ImageInspectError", format!("reading image {name}: {error}"))),
+    }
+}
+
+/// The security context of a container, completed by the user of its image.
+fn privileges(
+    context: &NodeContext,
+    pod: &AssignedPod,
+    container: &Container,
+    image: Option<&Image>,
+) -> Result<Privileges, Failure> {
+    let powers = Powers::of_self(context.sandbox, context.runtime.subordinate_ids(context.sandbox));
+    let Some(image) = image else {
+        return powers.privileges(&pod.template, container).map_err(|refusal| failure(REASON_CONFIG, refusal));
+    };
+    let (mut container, of_pod) = (container.clone(), &pod.template.security);
+    let wanted = container.security.run_as_user.or(of_pod.run_as_user);
+    let user = wanted.or(image.user.map(|(user, _)| user));
+    let account = user.and_then(|user| image.account(user));
+    let group =
+        if wanted.is_some() { account.map(|account| account.group) } else { image.user.map(|(_, group)| group) };
+    container.security.run_as_user = user;
+    container.security.run_as_group = container.security.run_as_group.or(of_pod.run_as_group).or(group);
+    let origin = if user == wanted { "" } else { "the image names a user, as if by " };
+    let found = powers.privileges(&pod.template, &container);
+    let mut privileges = found.map_err(|refusal| failure(REASON_CONFIG, format!("{origin}{refusal}")))?;
+    privileges.groups.iter_mut().zip(account).for_each(|(groups, account)| groups.extend(&account.groups));
+    Ok(privileges)
+}
+
+fn program(
+    context: &NodeContext,
+    (pod_dir, root): (&Path, &Path),
+    (pod, container): (&AssignedPod, &Container),
+    image: Option<&Image>,
+    env: &[(Name, String)],
+) -> Result<Program, Failure> {
+    let privileges = privileges(context, pod, container, image);
+    let user_id = privileges.as_ref().map_or(None, |privileges| privileges.user);
+    let user = match image.map(|image| image.account(user_id.unwrap_or(0))) {
+        Some(account) => {
+            UserDirs { path: IMAGE_PATH.to_owned(), home: account.map_or("/", |account| &account.home).to_owned() }
+        }
+        None => UserDirs::of(&context.user_dirs, user_id),
+    };
+    let of_image =
+        image.iter().flat_map(|image| &image.env).map(|(name, value)| (name.clone(), value.replace('$', "$$")));
+    let own: Vec<_> = of_image.chain(env.iter().map(|(name, value)| (name.to_string(), value.clone()))).collect();
+    let env = environment::environment(&facts(context, root, &user, pod, container), &own).map_err(too_large)?;
+    let expanded = |texts: &[String]| environment::expand_arguments(texts, &env).map_err(too_large);
+    let (command, args, is_sandboxed) =
+        (expanded(&container.command)?, expanded(&container.args)?, context.sandbox.is_some());
+    let image_context = image::ImageContext {
+        exe: if is_sandboxed { PathBuf::from(OWN_PROGRAM) } else { context.exe.clone() },
+        run_dir: if is_sandboxed { RUN_DIR.into() } else { layout::run_dir(pod_dir, container.name.as_str()) },
+        root: root.to_owned(),
+        pod_ip: ip_of(pod.address).into(),
+        has_own_network: context.network.is_some(),
+        mounts: container.mounts.iter().map(|mount| mount.path.to_string()).collect(),
+        path: env.get("PATH").cloned().unwrap_or_default(),
+    };
+    let mut resolved = match image {
+        _ if container.name.as_str() == FIRST_PROCESS => Resolved::builtin("pause", &image_context),
+        Some(image) => Resolved {
+            argv: image.argv(&command, &args),
+            working_dir: image.working_dir.clone(),
+            description: format!("sha256:{}", image.id),
+            ..Resolved::default()
+        },
+        None => {
+            let resolved = context.catalogue.resolve(container.image.as_str(), &command, &args, &image_context);
+            resolved.map_err(|error| failure("ImageNotFound", error.to_string()))?
+        }
+    };
+    if resolved.argv.is_empty() {
+        return Err(failure(
+            REASON_CONFIG,
+            format!("image {} has no command: give the container one", container.image),
+        ));
+    }
+    if resolved.is_stand_in {
+        resolved.argv = stand_in(root, pod, container, &image_context);
+    }
+    // The security context is meant for the programs of the manifest.
+    let is_own = resolved.is_stand_in || container.name.as_str() == FIRST_PROCESS;
+    Ok(Program { resolved, env, privileges: if is_own { Privileges::default() } else { privileges? }, home: user.home })
+}
+
+/// The command of a stand-in. In place of an init container it ends at once.
+fn stand_in(root: &Path, pod: &AssignedPod, container: &Container, image_context: &image::ImageContext) -> Vec<String> {
+    if !container.is_sidecar && pod.template.init_containers.iter().any(|init| init.name == container.name) {
+        return Resolved::builtin("done", image_context).argv;
+    }
+    let ports: BTreeSet<u16> =
+        ports::named(container).filter(|port| port.protocol == Protocol::Tcp).map(|port| port.number).collect();
+    let mut argv = Resolved::builtin("stand-in", image_context).argv;
+    argv.extend(["--ports".to_owned(), ports.iter().map(|port| format!("{port},")).collect()]);
+    let is_claim = |mount: &&Mount| !mount.read_only && pod.volumes.iter().any(|volume| volume.name == mount.volume);
+    if let Some(dir) = container.mounts.iter().find(is_claim).and_then(|mount| mirrored(root, &mount.path)) {
+        argv.extend(["--file".to_owned(), dir.join(STAND_IN_FILE).display().to_string()]);
+    }
+    argv
+}
+
+fn too_large(error: TooLarge) -> Failure {
+    failure(REASON_CONFIG, error.to_string())
+}
+
+/// The container with the variables in `subPathExpr` replaced.
+fn with_sub_paths<'a>(container: &'a Container, env: &BTreeMap<String, String>) -> Result<Cow<'a, Container>, Failure> {
+    let mut expanded = Cow::Borrowed(container);
+    for (index, mount) in container.mounts.iter().enumerate().filter(|(_, mount)| mount.has_variables) {
+        let mut names = mount.sub_path.split("$(").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+        if let Some(name) = names.find(|name| env.get(*name).is_none_or(String::is_empty)) {
+            return Err(failure(
+                REASON_CONFIG,
+                format!("subPathExpr of {}: variable {name} is missing or empty", mount.path),
+            ));
+        }
+        let sub_path = environment::expand_arguments(std::slice::from_ref(&mount.sub_path), env).map_err(too_large)?;
+        expanded.to_mut().mounts[index].sub_path = sub_path.concat();
+    }
+    Ok(expanded)
+}
+
+/// The specification of a container, and its command as the image gives it.
 pub(crate) fn run_spec(
     context: &NodeContext,
     pod_dir: &Path,
     pod: &AssignedPod,
     container: &Container,
     env: &[(Name, String)],
-) -> Result<(RunSpec, String), Failure> {
+) -> Result<(RunSpec, Resolved), Failure> {
     let name = container.name.as_str();
-    let is_sandboxed = context.sandbox.is_some();
-    let root = if is_sandboxed { PathBuf::from("/") } else { layout::root_dir(pod_dir) };
-    let privileges = Powers::of_self(context.sandbox, context.runtime.subordinate_ids(context.sandbox))
-        .privileges(&pod.template, container)
-        .map_err(|refusal| failure(REASON_CONFIG, refusal))?;
-    let user = UserDirs::of(&context.user_dirs, privileges.user);
-    let own: Vec<_> = env.iter().map(|(name, value)| (name.to_string(), value.clone())).collect();
-    let too_large = |error: TooLarge| failure(REASON_CONFIG, error.to_string());
-    let env = environment::environment(&facts(context, &root, &user, pod, container), &own).map_err(too_large)?;
-    let expanded = |texts: &[String]| environment::expand_arguments(texts, &env).map_err(too_large);
-    let image_context = image::ImageContext {
-        exe: if is_sandboxed { PathBuf::from(OWN_PROGRAM) } else { context.exe.clone() },
-        run_dir: if is_sandboxed { RUN_DIR.into() } else { layout::run_dir(pod_dir, name) },
-        root: root.clone(),
-        pod_ip: ip_of(pod.address).into(),
-        has_own_network: context.network.is_some(),
-        mounts: container.mounts.iter().map(|mount| mount.path.to_string()).collect(),
-        path: env.get("PATH").cloned().unwrap_or_default(),
-    };
-    let resolved = context
-        .catalogue
-        .resolve(container.image.as_str(), &expanded(&container.command)?, &expanded(&container.args)?, &image_context)
-        .map_err(|error| failure("ImageNotFound", error.to_string()))?;
+    let root = if context.sandbox.is_some() { PathBuf::from("/") } else { layout::root_dir(pod_dir) };
+    let image = loaded_image(context, container)?;
+    let Program { resolved, env, privileges, home } =
+        program(context, (pod_dir, &root), (pod, container), image.as_ref(), env)?;
+    let container = &*with_sub_paths(container, &env)?;
     let io = |error: io::Error| failure("StartFailed", format!("preparing container {name}: {error}"));
     let (cwd, sandbox) = match context.sandbox {
         Some(kind) => {
             let wanted = if container.working_dir.is_empty() { &resolved.working_dir } else { &container.working_dir };
             let cwd = Path::new("/").join(wanted);
-            let home = Some(PathBuf::from(user.home)).filter(|home| home != Path::new("/"));
+            let home = Some(PathBuf::from(home)).filter(|home| home != Path::new("/") && image.is_none());
             let writable = [cwd.clone()].into_iter().chain(home).collect();
             let mut sandbox = sandbox(context, kind, pod_dir, pod, container, writable)?;
             sandbox.files.extend(resolved.files.iter().cloned());
+            if let Some(image) = &image {
+                (sandbox.layers, sandbox.stop_signal) = (context.images.layers(image), image.stop_signal);
+            }
             (cwd, Some(sandbox))
         }
         None => {
             publish_parts(context, pod_dir, pod, container)?;
-            std::fs::create_dir_all(&image_context.run_dir).map_err(io)?;
+            std::fs::create_dir_all(layout::run_dir(pod_dir, name)).map_err(io)?;
             resolved.write_files().map_err(io)?;
             if privileges.user.is_some() {
                 let_through(context, pod_dir, pod, container)?;
@@ -89,7 +236,7 @@ pub(crate) fn run_spec(
         cpu_milli: container.limits.cpu_milli,
         pids_max: PIDS_MAX,
     };
-    Ok((RunSpec { argv: resolved.argv, env, cwd, sandbox, stdio, privileges, limits }, resolved.description))
+    Ok((RunSpec { argv: resolved.argv.clone(), env, cwd, sandbox, stdio, privileges, limits }, resolved))
 }
 
 pub(crate) fn failure(reason: &str, message: String) -> Failure {
@@ -109,9 +256,9 @@ fn sandbox(
         if !is_mount_path(&mount.path) {
             return Err(bad_mount_path(mount));
         }
-        let MountedVolume { path: volume, is_read_only, is_filled } = volume(context, pod_dir, pod, mount)?;
+        let MountedVolume { path: volume, sub_path, is_read_only, is_filled } = volume(context, pod_dir, pod, mount)?;
         // A single mounted file keeps its content until the container starts again, as in Kubernetes.
-        let shown = local_volume::part(&volume, &mount.sub_path, is_filled);
+        let shown = local_volume::part(&volume, &sub_path, is_filled);
         let part = shown.and_then(|shown| shown.map(|shown| local_volume::within(&volume, &shown)).transpose());
         let Some(part) = part.map_err(|error| mount_failed(mount, &error))? else { continue };
         let is_file = volume.join(&part).is_file();
@@ -120,7 +267,13 @@ fn sandbox(
     let names = context.names.make(pod_dir, pod);
     let names = names.map_err(|error| failure("StartFailed", format!("writing the pod's names: {error}")))?;
     let hostname = pod.pod.name.to_string();
+    let ended = || failure("StartFailed", "the first process of the pod has ended".to_owned());
+    let is_joining = pod.template.shares_processes && container.name.as_str() != FIRST_PROCESS;
     Ok(Sandbox {
+        layers: Vec::new(),
+        stop_signal: None,
+        has_own_settings: container.security.is_privileged,
+        processes_of: is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?,
         kind,
         files: BTreeMap::from([("/etc/hostname".into(), format!("{hostname}\n"))]),
         hostname,
@@ -150,6 +303,8 @@ fn mount_failed(mount: &Mount, error: &io::Error) -> Failure {
 struct MountedVolume {
     /// Its path on the host.
     path: PathBuf,
+    /// The part of it that the mount shows; empty for all of it.
+    sub_path: String,
     is_read_only: bool,
     /// Whether the agent writes its files.
     is_filled: bool,
@@ -163,13 +318,20 @@ fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Moun
             let dir = context.volumes.published(pod.uid, volume.name.as_str(), volume.handle.as_str());
             (dir.map_err(|error| failure("VolumeFailed", with_causes(&error)))?, false)
         }
+        (None, Some(LocalVolume { source: LocalSource::HostPath { path, kind }, .. })) => {
+            let found = host_path::find(&context.data_dir, path, kind.as_str());
+            let HostPath { top, mut part, is_of_machine } = found.map_err(|error| mount_failed(mount, &error))?;
+            part.extend((!mount.sub_path.is_empty()).then_some(&mount.sub_path));
+            let (sub_path, is_read_only) = (part.display().to_string(), is_of_machine || mount.read_only);
+            return Ok(MountedVolume { path: top, sub_path, is_read_only, is_filled: is_of_machine });
+        }
         (None, Some(volume)) => {
             let is_filled = !matches!(volume.source, LocalSource::EmptyDir { .. });
             (local_volume::dir(pod_dir, volume.name.as_str()), is_filled)
         }
         (None, None) => return Err(failure("VolumeFailed", format!("the pod has no volume {}", mount.volume))),
     };
-    Ok(MountedVolume { path, is_read_only: is_filled || mount.read_only, is_filled })
+    Ok(MountedVolume { path, sub_path: mount.sub_path.clone(), is_read_only: is_filled || mount.read_only, is_filled })
 }
 
 /// Creates the mount paths that attaching did not create: those of volumes that end with the pod, and those of parts of
@@ -184,7 +346,7 @@ fn publish_parts(
     for mount in container.mounts.iter().filter(|mount| !mount.sub_path.is_empty() || !is_claimed(&mount.volume)) {
         let target = mirrored(&layout::root_dir(pod_dir), &mount.path).ok_or_else(|| bad_mount_path(mount))?;
         let volume = volume(context, pod_dir, pod, mount)?;
-        let part = local_volume::part(&volume.path, &mount.sub_path, volume.is_filled);
+        let part = local_volume::part(&volume.path, &volume.sub_path, volume.is_filled);
         let published = part.and_then(|part| part.map_or(Ok(()), |part| files::link(&part, &target)));
         published.map_err(|error| mount_failed(mount, &error))?;
     }
@@ -221,7 +383,7 @@ fn facts(context: &NodeContext, root: &Path, user: &UserDirs, pod: &AssignedPod,
         name: pod.pod.name.to_string(),
         namespace: pod.pod.namespace.to_string(),
         uid: pod.uid_text.clone(),
-        ordinal: Some(pod.ordinal.0),
+        ordinal: (!pod.set.as_str().is_empty()).then_some(pod.ordinal.0),
         ip: ip_of(pod.address).into(),
         node: context.node.clone(),
         dns: context.dns,

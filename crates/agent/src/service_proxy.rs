@@ -34,7 +34,7 @@ const TRIES_MAX: usize = 3;
 /// The timeout of a connection to a pod; then the next pod is tried.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
 /// The pause before another attempt to bind an address that is in use.
-const BIND_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const BIND_PAUSE: Duration = Duration::from_millis(500);
 /// The time without a server that sends names after which an agent releases shared addresses. It is longer than an
 /// election takes.
 const RELEASE_AFTER: Duration = Duration::from_secs(10);
@@ -70,24 +70,24 @@ impl ServiceProxy {
 /// A port of a service.
 type Door = (Key, u32);
 
-/// Serves the addresses until the future is dropped.
-pub(crate) async fn run(mode: ServiceProxy, known: Known) {
-    serve(mode, known, None).await;
+/// Serves the addresses, and the node ports at the addresses of the node, until the future is dropped.
+pub(crate) async fn run(mode: ServiceProxy, known: Known, node: Vec<Ipv4Addr>) {
+    serve(mode, known, None, &node).await;
 }
 
 /// The same in the network of a node whose pods have one each. No other agent is there.
 pub(crate) async fn run_for_pods(mode: ServiceProxy, known: Known, pods: Addresses) {
     if mode != ServiceProxy::Off {
-        serve(ServiceProxy::Node, known, Some(pods)).await;
+        serve(ServiceProxy::Node, known, Some(pods), &[Ipv4Addr::UNSPECIFIED]).await;
     }
 }
 
-async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>) {
+async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>, node: &[Ipv4Addr]) {
     let mut doors = Doors { open: BTreeMap::new(), known: known.clone(), permits: permits(), pods };
     loop {
         let mut wanted = match mode {
             ServiceProxy::Off => return,
-            ServiceProxy::Node | ServiceProxy::Shared => wanted(&known.names.borrow_and_update()),
+            ServiceProxy::Node | ServiceProxy::Shared => wanted(&known.names.borrow_and_update(), node),
         };
         if mode == ServiceProxy::Shared && is_left_alone(&mut known.is_told).await {
             wanted.clear();
@@ -114,13 +114,15 @@ async fn is_left_alone(is_told: &mut watch::Receiver<bool>) -> bool {
 }
 
 /// The ports to listen on, with their addresses.
-fn wanted(names: &Names) -> BTreeMap<Door, SocketAddr> {
+fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<SocketAddr, Door> {
     let with_address = names.services().filter(|(_, service)| service.address != 0);
     let doors = with_address.flat_map(|(key, service)| {
         let tcp = service.ports.iter().filter(|port| port.protocol.as_str() == "TCP");
-        tcp.filter_map(|port| {
-            let number = ports::effective(u16::try_from(port.port).ok()?);
-            Some(((key.clone(), port.port), (Ipv4Addr::from(service.address), number).into()))
+        tcp.flat_map(move |port| {
+            let of_node = node.iter().filter(|_| port.node_port != 0).map(|ip| (*ip, port.node_port));
+            of_node.chain([(Ipv4Addr::from(service.address), port.port)]).filter_map(move |(ip, number)| {
+                Some(((ip, ports::effective(u16::try_from(number).ok()?)).into(), (key.clone(), port.port)))
+            })
         })
     });
     doors.take(LISTENERS_MAX).collect()
@@ -128,7 +130,7 @@ fn wanted(names: &Names) -> BTreeMap<Door, SocketAddr> {
 
 /// The ports on which the proxy listens.
 struct Doors {
-    open: BTreeMap<Door, (SocketAddr, Open)>,
+    open: BTreeMap<SocketAddr, (Door, Open)>,
     known: Known,
     permits: Arc<Semaphore>,
     /// The addresses of the clients, if these are pods with networks of their own.
@@ -145,15 +147,18 @@ impl Drop for Open {
 }
 
 impl Doors {
-    fn make(&mut self, wanted: &BTreeMap<Door, SocketAddr>) {
-        self.open.retain(|door, (address, _)| wanted.get(door) == Some(address));
-        for (door, address) in wanted {
-            if self.open.contains_key(door) {
+    fn make(&mut self, wanted: &BTreeMap<SocketAddr, Door>) {
+        self.open.retain(|address, (door, _)| wanted.get(address) == Some(door));
+        for (address, door) in wanted {
+            if self.open.contains_key(address) {
                 continue;
             }
             let (names, permits) = (self.known.names.clone(), Arc::clone(&self.permits));
-            let task = tokio::spawn(listen(*address, door.clone(), names, permits, self.pods));
-            self.open.insert(door.clone(), (*address, Open(task.abort_handle())));
+            // The caller of a node port may be on another node, where answers to its address would go. So the pod sees the
+            // node as the caller, as in Kubernetes.
+            let callers = self.pods.filter(|_| !address.ip().is_unspecified());
+            let task = tokio::spawn(listen(*address, door.clone(), names, permits, callers));
+            self.open.insert(*address, (door.clone(), Open(task.abort_handle())));
         }
     }
 }
@@ -188,7 +193,7 @@ async fn listen(
 }
 
 /// Binds an address, and waits while another process has it.
-async fn bound(address: SocketAddr) -> TcpListener {
+pub(crate) async fn bound(address: SocketAddr) -> TcpListener {
     let mut is_first = true;
     loop {
         match TcpListener::bind(address).await {
@@ -333,7 +338,7 @@ mod tests {
         let both = [(0, true, addresses[0]), (1, true, addresses[1])];
         let (told, names) = watch::channel(named(PORT, &both));
         let (_is_told, is_told) = watch::channel(true);
-        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }));
+        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new()));
         let (mut first, first_pod) = until(connect(PORT)).await;
         let (_second, second_pod) = until(connect(PORT)).await;
         assert_ne!(first_pod, second_pod);
@@ -358,9 +363,9 @@ mod tests {
         let (_told, names) = watch::channel(named(PORT, &[(0, true, pod(0).await)]));
         let (_is_told, is_told) = watch::channel(true);
         let known = Known { names, is_told };
-        let first = tokio::spawn(run(ServiceProxy::Shared, known.clone()));
+        let first = tokio::spawn(run(ServiceProxy::Shared, known.clone(), Vec::new()));
         until(connect(PORT)).await;
-        let second = tokio::spawn(run(ServiceProxy::Shared, known));
+        let second = tokio::spawn(run(ServiceProxy::Shared, known, Vec::new()));
         first.abort();
         until(connect(PORT)).await;
         second.abort();

@@ -23,8 +23,8 @@ const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 const HTTP_PORT: u16 = 80;
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 const HTML_DIR: &str = "/usr/share/nginx/html";
-const USAGE: &str =
-    "usage: workload httpd [--root DIR] [--port N] [--addr IP] | workload writer --file F | workload pause";
+const USAGE: &str = "usage: workload httpd [--root DIR] [--port N] [--addr IP] | workload writer --file F | workload pause | \
+     workload stand-in [--file F] [--ports N,…] | workload done";
 
 /// The verb `workload NAME …`. Runs until SIGTERM. Call it before any runtime exists.
 pub fn run_workload(args: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -48,9 +48,22 @@ pub fn run_workload(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 #[derive(Debug, PartialEq, Eq)]
 enum Workload {
-    Httpd { root: PathBuf, address: SocketAddr },
-    Writer { file: PathBuf, uid: String },
+    Httpd {
+        root: PathBuf,
+        address: SocketAddr,
+    },
+    Writer {
+        file: PathBuf,
+        uid: String,
+    },
+    /// Writes to a file if it has one, and answers HTTP at its ports.
+    StandIn {
+        file: Option<PathBuf>,
+        uid: String,
+        addresses: Vec<SocketAddr>,
+    },
     Pause,
+    Done,
 }
 
 fn parse(args: &[String]) -> Option<Workload> {
@@ -63,7 +76,8 @@ fn parse(args: &[String]) -> Option<Workload> {
     let allowed: &[&str] = match name.as_str() {
         "httpd" => &["--root", "--port", "--addr"],
         "writer" => &["--file"],
-        "pause" => &[],
+        "stand-in" => &["--file", "--ports"],
+        "pause" | "done" => &[],
         _ => return None,
     };
     if !rest.is_empty() || flags.iter().any(|(flag, _)| !allowed.contains(flag)) {
@@ -71,6 +85,7 @@ fn parse(args: &[String]) -> Option<Workload> {
     }
     let flag = |name| flags.iter().rfind(|(flag, _)| *flag == name).map(|&(_, value)| value.to_owned());
     let variable = |name: &str| std::env::var(name).ok();
+    let uid = variable("POD_UID").unwrap_or_else(|| std::process::id().to_string());
     Some(match name.as_str() {
         "httpd" => {
             let ip = match flag("--addr").or_else(|| variable("POD_IP")) {
@@ -82,10 +97,15 @@ fn parse(args: &[String]) -> Option<Workload> {
             let root = flag("--root").map(PathBuf::from).or_else(|| mirrored(&pod_root, HTML_DIR))?;
             Workload::Httpd { root, address: SocketAddr::new(ip, port) }
         }
-        "writer" => Workload::Writer {
-            file: flag("--file")?.into(),
-            uid: variable("POD_UID").unwrap_or_else(|| std::process::id().to_string()),
-        },
+        "writer" => Workload::Writer { file: flag("--file")?.into(), uid },
+        "stand-in" => {
+            let ip = variable("POD_IP").map_or(Some(Ipv4Addr::LOCALHOST.into()), |text| text.parse().ok())?;
+            let address = |port: &str| Some(SocketAddr::new(ip, port.parse().ok()?));
+            let addresses =
+                flag("--ports").unwrap_or_default().split_terminator(',').map(address).collect::<Option<_>>()?;
+            Workload::StandIn { file: flag("--file").map(PathBuf::from), uid, addresses }
+        }
+        "done" => Workload::Done,
         _ => Workload::Pause,
     })
 }
@@ -97,13 +117,37 @@ async fn until_terminated(workload: Workload) -> io::Result<()> {
         match workload {
             Workload::Httpd { root, address } => serve(root, address).await,
             Workload::Writer { file, uid } => write_lines(&file, &uid).await,
-            Workload::Pause => std::future::pending().await,
+            Workload::StandIn { file, uid, addresses } => stand_in(file, &uid, addresses).await,
+            Workload::Pause => reap().await,
+            Workload::Done => Ok(()),
         }
     };
     tokio::select! {
         _ = terminate.recv() => Ok(()),
         ended = work => ended,
     }
+}
+
+async fn stand_in(file: Option<PathBuf>, uid: &str, addresses: Vec<SocketAddr>) -> io::Result<()> {
+    let root = file.as_deref().and_then(Path::parent).unwrap_or(Path::new(HTML_DIR));
+    for address in addresses {
+        // Another container of the pod may have the port.
+        let serving = serve(root.to_owned(), address);
+        tokio::spawn(async move { serving.await.or_else(|error| say(&format!("not serving {address}: {error}"))) });
+    }
+    match &file {
+        Some(file) => write_lines(file, uid).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// As the first process of a PID namespace that containers share, it gets their orphans.
+async fn reap() -> io::Result<()> {
+    let mut child_ended = signal(SignalKind::child())?;
+    while child_ended.recv().await.is_some() {
+        while let Ok(Some(_)) = rustix::process::wait(rustix::process::WaitOptions::NOHANG) {}
+    }
+    Ok(())
 }
 
 /// Every line that is printed has been on disk before.

@@ -33,6 +33,7 @@ pub mod internal {
 pub mod cluster;
 pub mod cluster_file;
 pub mod convert;
+mod kept;
 pub mod manifest;
 pub mod name;
 pub mod patch;

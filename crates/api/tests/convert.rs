@@ -208,9 +208,8 @@ fn a_set_that_breaks_a_rule_is_refused_where_it_does() {
         (format!("{container}/resources/requests/cpu"), json!("1"), in_container("resources.requests")),
         (format!("{container}/resources/requests/gpu"), json!("1"), in_container("resources.requests")),
         (format!("{container}/volumeMounts/0/name"), json!("nowhere"), in_container("volumeMounts[0].name")),
-        (format!("{container}/volumeMounts/0/mountPath"), json!("data"), in_container("volumeMounts[0].mountPath")),
+        (format!("{container}/volumeMounts/0/mountPath"), json!(""), in_container("volumeMounts[0].mountPath")),
         (format!("{container}/volumeMounts/1/mountPath"), json!("/data"), in_container("volumeMounts[1].mountPath")),
-        (format!("{container}/volumeMounts/0/name"), json!("extra"), "spec.volumeClaimTemplates[0]".into()),
         (
             format!("{container}/readinessProbe/httpGet/port"),
             json!("nope"),
@@ -564,7 +563,8 @@ fn a_service_is_headless_or_has_an_address() {
     assert_eq!((one.spec.has_address, one.address), (true, Some(0x7f70_0009)));
     refused(changed("/spec", json!({})), "spec.ports");
     refused(changed("/spec/clusterIP", json!("any")), "spec.clusterIP");
-    refused(changed("/spec/type", json!("NodePort")), "spec.type");
+    refused(changed("/spec/type", json!("NodePort")), "spec.clusterIP");
+    refused(changed("/spec/type", json!("ExternalName")), "spec.type");
     refused(changed("/spec/ports/0/port", json!(70_000)), "spec.ports[0].port");
     refused(changed("/spec/ports/0/targetPort", json!(70_000)), "spec.ports[0].targetPort");
     let target = |value: Value| changed("/spec/ports/0/targetPort", value).unwrap().spec.ports[0].target.clone();

@@ -144,6 +144,7 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
             // If this removed its last finalizer, the object may be gone already. Then the sent one is returned.
             Object::from(reply.object.unwrap_or(*claim))
         }
+        Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod)),
         Object::PersistentVolume(volume) => put!(StorageClient.apply_volume(ApplyVolumeRequest, volume)),
         Object::StorageClass(class) => put!(StorageClient.apply_class(ApplyClassRequest, class)),
         Object::PodDisruptionBudget(budget) => put!(DisruptionsClient.apply(ApplyBudgetRequest, budget)),

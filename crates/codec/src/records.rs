@@ -7,6 +7,7 @@ use super::{CodecError, Record, Variants};
 use domain::AppliedBatch;
 use domain::access::{Access, Authority, Role, Token};
 use domain::address::AddressRange;
+use domain::affinity::{NodeTerm, Operator, PodTerm, Requirement};
 use domain::agent::{
     AssignedConfig, AssignedPod, AssignedVolume, Assignment, AssignmentChange, FromAgent, LedgerChange, ToAgent,
     VolumeRemoval,
@@ -25,9 +26,10 @@ use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
 use domain::security::{ContainerSecurity, PodSecurity};
 use domain::spec::{
     AccessModes, Amount, AntiAffinity, BudgetBound, BudgetSpec, ClaimRetention, ClaimSpec, ClaimTemplate, ClassSpec,
-    Container, EnvFrom, EnvValue, EnvVar, FieldFile, Hook, KeyFile, LocalSource, LocalVolume, Mount, NamedClaim,
-    PodManagement, Port, Probe, ProbeAction, Reclaim, Resources, Retention, ServicePort, ServiceSpec, SetSpec, Taint,
-    TargetPort, Template, Toleration, UpdateStrategy, VolumeSpec,
+    Container, EnvFrom, EnvValue, EnvVar, Exposure, FieldFile, Header, Hook, HostAlias, HttpOptions, KeyFile,
+    LocalSource, LocalVolume, Mount, NamedClaim, PodManagement, Port, Probe, ProbeAction, Projection, Reclaim,
+    Resources, RestartPolicy, Retention, ServicePort, ServiceSpec, SetSpec, Taint, TargetPort, Template, Toleration,
+    UpdateStrategy, VolumeSpec,
 };
 use prost::encoding::WireType;
 
@@ -83,6 +85,7 @@ variants! {
         42: PodMarked { 1: pod, 2: uid, 3: labels, 4: annotations },
         43: PodFinalizersChanged { 1: pod, 2: uid, 3: finalizers },
         44: PodEnded { 1: pod, 2: uid, 3: cause },
+        45: BarePodCreated { 1: pod, 2: template } since 1,
 
         60: ClaimCreated { 1: claim, 2: labels, 3: spec, 4: annotations },
         61: ClaimBound { 1: claim, 2: volume },
@@ -156,6 +159,7 @@ variants! {
         20: DeletePod { 1: pod, 2: grace_ms, 3: force, 4: uid },
         21: EvictPod { 1: pod, 2: grace_ms, 3: uid },
         22: MarkPod { 1: pod, 2: labels, 3: annotations, 4: finalizers },
+        23: ApplyPod { 1: pod, 2: template } since 1,
 
         30: ApplyClaim { 1: claim, 2: labels, 3: spec, 4: annotations, 5: finalizers },
         31: DeleteClaim { 1: claim },
@@ -233,9 +237,11 @@ variants! {
         1: EmptyDir { 1: in_memory, 2: size_max_bytes },
         2: Config { 1: config, 2: items, 3: mode },
         3: Fields { 1: items, 2: mode },
+        4: HostPath { 1: path, 2: kind } since 1,
+        5: Projected { 1: sources, 2: mode } since 1,
     }
     ProbeAction { 1: Exec(1: command), 2: HttpGet { 1: path, 2: port, 3: host }, 3: TcpSocket { 1: port }, 4: Grpc { 1: port, 2: service } }
-    Hook { 1: Exec(1: command), 2: HttpGet { 1: path, 2: port, 3: host, 4: port_name since 1 }, 3: Sleep { 1: ms } }
+    Hook { 1: Exec(1: command), 2: HttpGet { 1: path, 2: port, 3: host, 4: port_name since 1, 5: http since 1 }, 3: Sleep { 1: ms } }
 }
 
 plain_enums! {
@@ -245,6 +251,9 @@ plain_enums! {
     Retention { 0: Retain, 1: Delete }
     Phase { 0: Pending, 1: Running, 2: Succeeded, 3: Failed }
     VolumePhase { 0: Available, 1: Bound, 2: Released, 3: Deleting }
+    Operator { 0: In, 1: NotIn, 2: Exists, 3: DoesNotExist, 4: Above, 5: Below }
+    RestartPolicy { 0: Always, 1: OnFailure, 2: Never }
+    Exposure { 0: ClusterIp, 1: NodePort, 2: LoadBalancer }
     Role { 0: View, 1: Admin, 2: Node, 3: Server, 4: JoinServer, 5: JoinNode }
 }
 
@@ -258,17 +267,27 @@ record! {
     Template {
         1: hash, 2: labels, 3: annotations, 4: containers, 5: node_selector, 6: tolerations, 7: anti_affinity,
         8: grace_ms, 9: volumes, 10: local_volumes, 11: init_containers, 12: security, 13: finalizers,
+        14: node_affinity since 1, 15: pod_affinity since 1, 16: has_node_network since 1, 17: shares_processes since 1,
+        18: host_aliases since 1, 19: restart since 1, 20: kept since 1,
     }
+    Requirement { 1: key, 2: operator, 3: values }
+    NodeTerm { 1: labels, 2: names, 3: weight }
+    PodTerm { 1: labels, 2: conditions, 3: namespaces, 4: is_in_all_namespaces, 5: topology, 6: is_avoided, 7: weight }
+    HostAlias { 1: address, 2: names }
+    Projection { 1: config, 2: items, 3: fields }
+    HttpOptions { 1: has_tls, 2: headers }
+    Header { 1: name, 2: value }
     NamedClaim { 1: volume, 2: claim }
     Container {
         1: name, 2: image, 3: command, 4: args, 5: working_dir, 6: env, 7: ports, 8: requests, 9: limits, 10: mounts,
         11: readiness, 12: liveness, 13: env_from, 14: startup, 15: post_start, 16: pre_stop, 17: is_sidecar,
-        20: has_stdin, 21: is_stdin_once, 22: has_terminal, 23: security,
+        20: has_stdin, 21: is_stdin_once, 22: has_terminal, 23: security, 24: storage_request_bytes since 1,
+        25: storage_limit_bytes since 1,
     }
     PodSecurity { 1: run_as_user, 2: run_as_group, 3: run_as_non_root, 4: supplemental_groups, 5: fs_group }
     ContainerSecurity {
         1: run_as_user, 2: run_as_group, 3: run_as_non_root, 4: has_read_only_root, 5: allows_escalation,
-        6: dropped_capabilities,
+        6: dropped_capabilities, 7: added_capabilities since 1, 8: is_privileged since 1,
     }
     LocalVolume { 1: name, 2: source }
     KeyFile { 1: key, 2: path, 3: mode }
@@ -276,27 +295,28 @@ record! {
     ConfigRef { 1: kind, 2: name, 3: is_optional }
     EnvFrom { 1: prefix, 2: config }
     EnvVar { 1: name, 2: value }
-    Port { 1: name, 2: port, 3: protocol }
-    Mount { 1: volume, 2: path, 3: read_only, 4: sub_path }
+    Port { 1: name, 2: port, 3: protocol, 4: host_port since 1, 5: host_ip since 1 }
+    Mount { 1: volume, 2: path, 3: read_only, 4: sub_path, 5: has_variables since 1 }
     Resources { 1: cpu_milli, 2: memory_bytes }
     Probe {
         1: action, 2: initial_delay_ms, 3: period_ms, 4: timeout_ms, 5: success_threshold, 6: failure_threshold,
-        7: grace_ms, 8: port_name since 1,
+        7: grace_ms, 8: port_name since 1, 9: http since 1,
     }
     Toleration { 1: key, 2: value, 3: effect }
     Taint { 1: key, 2: value, 3: effect }
     AntiAffinity { 1: labels, 2: weight }
     ClaimTemplate { 1: name, 2: labels, 3: spec, 4: annotations }
-    ClaimSpec { 1: access, 2: class, 3: request_bytes, 4: volume, 5: selector }
+    ClaimSpec { 1: access, 2: class, 3: request_bytes, 4: volume, 5: selector, 6: kept since 1 }
     AccessModes { 1: read_write_once, 2: read_write_once_pod, 3: read_only_many, 4: read_write_many }
     VolumeSpec {
         1: capacity_bytes, 2: access, 3: class, 4: driver, 5: handle, 6: reclaim, 7: nodes, 8: claim,
+        9: node_affinity since 1, 10: kept since 1,
     }
     ClassSpec {
-        1: provisioner, 2: reclaim, 3: waits_for_consumer, 4: may_expand, 5: is_default, 6: parameters,
+        1: provisioner, 2: reclaim, 3: waits_for_consumer, 4: may_expand, 5: is_default, 6: parameters, 7: kept since 1,
     }
-    ServiceSpec { 1: selector, 2: ports, 3: publish_not_ready, 4: has_address }
-    ServicePort { 1: name, 2: port, 3: protocol, 4: target }
+    ServiceSpec { 1: selector, 2: ports, 3: publish_not_ready, 4: has_address, 5: exposure since 1, 6: kept since 1 }
+    ServicePort { 1: name, 2: port, 3: protocol, 4: target, 5: node_port since 1 }
     BudgetSpec { 1: selector, 2: bound, 3: evicts_unready }
 }
 

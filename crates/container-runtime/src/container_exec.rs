@@ -9,12 +9,14 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
+use rustix::io::FdFlags;
 use rustix::thread::ThreadNameSpaceType;
 
 use crate::cgroups;
 use crate::container_dir::{RunFile, ShimFile};
 use crate::errors::{NOT_EXECUTABLE_CODE, complain};
 use crate::marks::CONTAINER_DIR_VARIABLE;
+use crate::sandbox::OWN_PROGRAM;
 
 /// The hidden verb `container-exec --dir DIR [--terminal] -- CMD…`: runs a command in the sandbox of the container there,
 /// and ends as it does. The environment and the standard streams are the caller's; with `--terminal` they become the
@@ -47,22 +49,28 @@ fn join_and_run(dir: &Path, terminal: Option<&str>, command: &[OsString]) -> io:
     let init = shim.container.open()?.ok_or_else(absent)?;
     // From here, the way there is not seen any more.
     run.groups.dirs().iter().try_for_each(|dir| cgroups::enter(dir))?;
-    // In there, our own program can be reached by descriptor only.
-    let program = File::open("/proc/self/exe")?;
+    // The child enters the mounts itself, after it is loaded: an image may lack the libraries of this program.
+    let mounts = File::open(format!("/proc/{}/ns/mnt", shim.container.pid))?;
+    rustix::io::fcntl_setfd(&mounts, FdFlags::empty())?;
     let own_pid = rustix::process::getpid().as_raw_nonzero().get();
-    let mut namespaces = ThreadNameSpaceType::MOUNT
-        | ThreadNameSpaceType::PROCESS_ID
+    let mut namespaces = ThreadNameSpaceType::PROCESS_ID
         | ThreadNameSpaceType::HOST_NAME_AND_NIS_DOMAIN_NAME
         | ThreadNameSpaceType::INTER_PROCESS_COMMUNICATION;
     if sandbox.kind.has_user_namespace {
         namespaces |= ThreadNameSpaceType::USER;
     }
     rustix::thread::move_into_thread_name_spaces(init.as_fd(), namespaces)?;
-    std::env::set_current_dir(&run.cwd)?;
     // Only a child is in the PID namespace.
-    let status = Command::new(format!("/proc/self/fd/{}", program.as_raw_fd()))
+    let status = Command::new(OWN_PROGRAM)
         .arg0("holdfast")
-        .args(["container-init", "--parent", &own_pid.to_string(), "--beside"])
+        .args([
+            "container-init",
+            "--parent",
+            &own_pid.to_string(),
+            "--beside",
+            &format!("/proc/self/fd/{}", mounts.as_raw_fd()),
+        ])
+        .arg(&run.cwd)
         .args(terminal)
         .args(run.privileges.arguments())
         .arg("--")

@@ -5,13 +5,16 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Write as _};
+use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use rustix::process::{Pid, Signal};
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
+use crate::archive;
 use crate::cgroups::{self, GROUP_FLAG};
 use crate::container_dir::{RUN_FILE, RunFile, START_ERROR_FILE, STDIN_FILE};
 use crate::environment;
@@ -19,18 +22,18 @@ use crate::errors::{FAILED_CODE, NOT_EXECUTABLE_CODE, NOT_FOUND_CODE, complain, 
 use crate::hostname;
 use crate::marks::CONTAINER_DIR_VARIABLE;
 use crate::open_files;
-use crate::privileges::{PRIVILEGES_FLAG, Privileges};
+use crate::privileges::{self, PRIVILEGES_FLAG, Privileges};
 use crate::sandbox::{self, OWN_PROGRAM};
 use crate::terminal;
 
-/// The hidden verb `container-init --parent PID [--sandbox DIR | --beside] [--terminal] -- CMD…`: ties its life to its
+/// The hidden verb `container-init --parent PID [--sandbox DIR | --beside MOUNTS CWD] [--terminal] -- CMD…`: ties its life to its
 /// parent's and becomes the command; with `--sandbox`, in the sandbox that the container's directory describes; with
-/// `--beside`, as a further process of a sandbox that it is in already; with `--terminal`, at the terminal that its streams
+/// `--beside`, as a further process of a sandbox whose other namespaces it has already; with `--terminal`, at the terminal that its streams
 /// are.
 pub(crate) fn run(args: Vec<OsString>) -> ExitCode {
     let Some(init) = ContainerInit::parse(&args) else {
         return complain(
-            "usage: container-init --parent PID|0 [--sandbox DIR | --beside] [--terminal] [--group DIR]… [--privileges JSON] -- COMMAND…",
+            "usage: container-init --parent PID|0 [--sandbox DIR | --beside MOUNTS CWD] [--terminal] [--group DIR]… [--privileges JSON] -- COMMAND…",
             FAILED_CODE,
         );
     };
@@ -50,6 +53,15 @@ pub(crate) fn run(args: Vec<OsString>) -> ExitCode {
     let mut env = environment::unpacked(std::env::vars_os());
     if let Err(reason) = init.settle(&env) {
         return fail(reason, NOT_EXECUTABLE_CODE);
+    }
+    if let ([verb, rest @ ..], true) = (init.args, init.program == OWN_PROGRAM)
+        && verb == archive::VERB
+    {
+        // An image may lack the libraries of this program, so it is not loaded again.
+        return match privileges::keep_bounding_set() {
+            Ok(()) => crate::hidden_verb(archive::VERB).expect("invariant: it is a hidden verb")(rest.to_vec()),
+            Err(error) => complain(&format!("dropping privileges: {error}"), NOT_EXECUTABLE_CODE),
+        };
     }
     let mut command = Command::new(init.program);
     if init.program == OWN_PROGRAM {
@@ -72,8 +84,8 @@ enum Place<'a> {
     Host,
     /// The first process of the sandbox described in this directory.
     Sandbox(&'a Path),
-    /// A further process of a sandbox.
-    Beside,
+    /// A further process of a sandbox, with its mount namespace and its working directory.
+    Beside { mounts: &'a Path, cwd: &'a Path },
     /// A command for a container without a sandbox. Its caller must end it.
     BesideOnHost,
 }
@@ -95,7 +107,9 @@ impl<'a> ContainerInit<'a> {
         let parent = parent.to_str()?.parse().ok().map(Pid::from_raw).filter(|_| flag == "--parent")?;
         let (place, rest) = match rest {
             [flag, dir, rest @ ..] if flag == "--sandbox" => (Place::Sandbox(Path::new(dir)), rest),
-            [flag, rest @ ..] if flag == "--beside" => (Place::Beside, rest),
+            [flag, mounts, cwd, rest @ ..] if flag == "--beside" => {
+                (Place::Beside { mounts: Path::new(mounts), cwd: Path::new(cwd) }, rest)
+            }
             rest if parent.is_none() => (Place::BesideOnHost, rest),
             rest => (Place::Host, rest),
         };
@@ -125,7 +139,7 @@ impl<'a> ContainerInit<'a> {
     const fn is_first(&self) -> bool {
         match self.place {
             Place::Host | Place::Sandbox(_) => true,
-            Place::Beside | Place::BesideOnHost => false,
+            Place::Beside { .. } | Place::BesideOnHost => false,
         }
     }
 
@@ -145,7 +159,7 @@ impl<'a> ContainerInit<'a> {
             Place::Host => rustix::process::getppid() != self.parent,
             // From a PID namespace the parent cannot be seen; but it would take the other end of a pipe along.
             Place::Sandbox(_) => is_hung_up(),
-            Place::Beside => rustix::process::getppid().is_some(),
+            Place::Beside { .. } => rustix::process::getppid().is_some(),
         };
         if is_orphan { Err("the shim is gone".to_owned()) } else { Ok(()) }
     }
@@ -166,7 +180,11 @@ impl<'a> ContainerInit<'a> {
                 self.take_privileges()
             }
             Place::BesideOnHost => self.take_privileges(),
-            Place::Beside => {
+            Place::Beside { mounts, cwd } => {
+                let enter =
+                    |mounts: File| Ok(move_into_link_name_space(mounts.as_fd(), Some(LinkNameSpaceType::Mount))?);
+                let entered = File::open(mounts).and_then(enter).and_then(|()| std::env::set_current_dir(cwd));
+                entered.map_err(|error| format!("joining the container: {error}"))?;
                 self.take_terminal()?;
                 sandbox::drop_capabilities().map_err(|error| format!("dropping privileges: {error}"))?;
                 self.take_privileges()

@@ -23,9 +23,15 @@ struct Map {
     count: u32,
 }
 
+impl Map {
+    fn outside(self, id: u32) -> Option<u32> {
+        (id <= self.count).then(|| id.checked_sub(1).map_or(self.own, |offset| self.first + offset))
+    }
+}
+
 impl SubordinateIds {
     /// Those that this process can give away.
-    pub(crate) fn of_self() -> Option<Self> {
+    pub fn of_self() -> Option<Self> {
         let has = rustix::thread::capabilities(None).ok()?.effective;
         if geteuid().is_root() || !has.contains(CapabilitySet::SETUID | CapabilitySet::SETGID) {
             return None;
@@ -45,10 +51,14 @@ impl SubordinateIds {
         self.users.count.min(self.groups.count)
     }
 
+    /// The number that a user of a sandbox has for the agent.
+    pub fn user_outside(self, user: u32) -> Option<u32> {
+        self.users.outside(user)
+    }
+
     /// The number that a group of a sandbox has for the agent.
     pub fn group_outside(self, group: u32) -> Option<u32> {
-        let Map { own, first, count } = self.groups;
-        (group <= count).then(|| group.checked_sub(1).map_or(own, |offset| first + offset))
+        self.groups.outside(group)
     }
 
     /// Maps the ids of the user namespace that a shim has just made.

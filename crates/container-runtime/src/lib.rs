@@ -13,7 +13,7 @@
 //! * the data of the shim: `output`, [`attach_sessions`], [`logs`];
 //! * the properties of a container: [`container_dir`], [`sandbox`], [`cgroups`], [`privileges`], [`ids`], [`network`];
 //! * tools that know no containers: [`processes`], [`marks`], [`mounts`], [`files`], [`streams`], [`terminal`], [`archive`],
-//!   [`hostname`], [`open_files`], [`errors`], `environment`, `spawner`.
+//!   [`hostname`], [`open_files`], [`errors`], `environment`, `mount_namespace`, `spawner`.
 
 pub mod archive;
 pub mod attach_sessions;
@@ -33,6 +33,7 @@ pub mod ids;
 mod lock_file;
 pub mod logs;
 pub mod marks;
+mod mount_namespace;
 pub mod mounts;
 pub mod network;
 pub mod open_files;

@@ -72,6 +72,17 @@ pub(crate) fn drop_capabilities(dropped: CapabilitySet) -> io::Result<()> {
     Ok(())
 }
 
+/// Gives up the capabilities that a program would not get from this process.
+pub(crate) fn keep_bounding_set() -> io::Result<()> {
+    let mut sets = rustix::thread::capabilities(None)?;
+    let all = (0..u64::BITS).map(|bit| CapabilitySet::from_bits_retain(1 << bit));
+    let bounding: CapabilitySet =
+        all.filter(|one| rustix::thread::capability_is_in_bounding_set(*one) == Ok(true)).collect();
+    sets.effective &= bounding;
+    sets.permitted &= bounding;
+    Ok(rustix::thread::set_capabilities(None, sets)?)
+}
+
 /// Programs open `/dev/stdout` anew, which only the owner of a pipe or a terminal may.
 fn give_streams(user: Uid) {
     for stream in [rustix::stdio::stdin(), rustix::stdio::stdout(), rustix::stdio::stderr()] {

@@ -407,7 +407,10 @@ impl ContainerRuntime {
     }
 
     fn ids_for(&self, spec: &RunSpec) -> Option<SubordinateIds> {
-        self.subordinate_ids(spec.sandbox.as_ref().map(|sandbox| sandbox.kind))
+        // A user namespace that is joined has its ids already.
+        self.subordinate_ids(
+            spec.sandbox.as_ref().filter(|sandbox| sandbox.processes_of.is_none()).map(|sandbox| sandbox.kind),
+        )
     }
 
     /// The program that knows the hidden verbs.

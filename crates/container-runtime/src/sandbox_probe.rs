@@ -71,6 +71,10 @@ async fn try_kind(runtime: &ContainerRuntime, dir: &Path, number: usize, kind: S
     std::fs::create_dir_all(&volume).map_err(|error| format!("making {}: {error}", volume.display()))?;
     let target = "/var/lib/holdfast-probe/volume";
     let sandbox = Sandbox {
+        layers: Vec::new(),
+        stop_signal: None,
+        has_own_settings: false,
+        processes_of: None,
         kind,
         hostname: HOSTNAME.to_owned(),
         files: BTreeMap::from([("/etc/hosts".into(), String::new())]),

@@ -29,6 +29,7 @@ use crate::environment;
 use crate::errors::{FAILED_CODE, complain};
 use crate::files;
 use crate::marks::CONTAINER_DIR_VARIABLE;
+use crate::mount_namespace::MountNamespace;
 use crate::output::{ContainerStreams, Output};
 use crate::processes::{self, Disposition, Identity};
 use crate::sandbox;
@@ -73,8 +74,12 @@ fn shim(dir: &Path, must_wait: bool) -> io::Result<()> {
     // The network can be changed only from this user namespace. If nothing but pods is left of a cluster, its next launcher
     // finds the namespace among the open files of a shim.
     let _user_namespace = run.has_own_network.then(|| File::open("/proc/self/ns/user")).transpose()?;
+    // A layer is not removed while it is locked.
+    let layers =
+        run.sandbox.iter().flat_map(|sandbox| &sandbox.layers).map(File::open).collect::<io::Result<Vec<_>>>()?;
+    layers.iter().try_for_each(File::lock_shared)?;
     if let Some(sandbox) = &run.sandbox {
-        sandbox::prepare_shim(sandbox.kind, run.has_subordinate_ids)
+        sandbox::prepare_shim(sandbox, run.has_subordinate_ids)
             .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", sandbox::ENTERING_NAMESPACES)))?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -94,6 +99,9 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
     let container = start(dir, run, ready, streams)?;
     // A command that enters the container before its sandbox is complete would run on the host.
     Receiver::from_owned_fd(ready_reader.into())?.read_to_end(&mut Vec::new()).await?;
+    // In a shared PID namespace, the other processes of a container outlive its first one. They have its mounts.
+    let is_shared = run.sandbox.as_ref().is_some_and(|sandbox| sandbox.processes_of.is_some());
+    let mounts = is_shared.then(|| MountNamespace::of_sandbox(container.pid)).flatten();
     announce(dir, container)?;
     // The reaction of the container to SIGTERM, once that was sent.
     let mut answer = None;
@@ -119,6 +127,9 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
     };
     let finished_at_ms = Timestamp::now().as_millisecond();
     run.groups.kill_all();
+    while mounts.as_ref().is_some_and(|mounts| 0 < mounts.kill_members()) {
+        tokio::time::sleep(BLOCKED_PAUSE).await;
+    }
     kill_the_rest(&mut child_changed).await;
     let drained = async {
         while output.is_open() {
@@ -140,18 +151,19 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
     Ok(ExitStatus { code, signal, finished_at_ms, message, is_out_of_memory })
 }
 
-/// Sends SIGTERM to the container's first process, unless that has been done. The process itself must end its children.
+/// Sends SIGTERM, or the signal of its image, to the container's first process, unless that has been done. The process itself must end its children.
 /// If it does not handle SIGTERM, it is killed.
 ///
 /// For a PID 1, the kernel ignores SIGTERM by default, instead of ending the process. So to wait for the whole grace
 /// would only take time.
 fn ask_to_end(run: &RunFile, container: Identity, is_told: bool) -> io::Result<Disposition> {
-    let does =
-        if run.sandbox.is_some() { processes::disposition(container.pid, Signal::TERM) } else { Disposition::Own };
+    let signal =
+        run.sandbox.as_ref().and_then(|sandbox| Signal::from_named_raw(sandbox.stop_signal?)).unwrap_or(Signal::TERM);
+    let does = if run.sandbox.is_some() { processes::disposition(container.pid, signal) } else { Disposition::Own };
     if does == Disposition::Default {
         container.signal(Signal::KILL)?;
     } else if !is_told {
-        container.signal(Signal::TERM)?;
+        container.signal(signal)?;
     }
     Ok(does)
 }

@@ -195,7 +195,7 @@ mod tests {
             ports: vec![8080],
             ..Endpoint::default()
         };
-        let port = ServicePort { name: "http".into(), port: 80, protocol: "TCP".into(), target: None };
+        let port = ServicePort { name: "http".into(), port: 80, protocol: "TCP".into(), target: None, node_port: 0 };
         let pods =
             (0..3).map(|ordinal| (domain::id::Name::from(format!("web-{ordinal}")), endpoint(ordinal))).collect();
         let service = Arc::new(NamedService { address: 0, ports: vec![port], pods });

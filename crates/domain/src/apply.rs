@@ -13,7 +13,7 @@ use crate::object::{
     Attachment, Binding, Claim, Deletion, Growth, Hold, LeftBehind, Meta, Pod, PodClaim, PodEnd, PodStatus, Set,
     TemplateRevision, Volume, VolumePhase,
 };
-use crate::spec::{Labels, SetSpec};
+use crate::spec::{Labels, NamedClaim, SetSpec, Template};
 use crate::state::{PodKeys, State};
 use mutants::{Mutant, is_on};
 use std::sync::{Arc, LazyLock};
@@ -80,6 +80,7 @@ impl State {
             | Event::RolloutCompleted { .. }
             | Event::RevisionForgotten { .. } => self.apply_set(event),
             Event::PodCreated { .. }
+            | Event::BarePodCreated { .. }
             | Event::PodBound { .. }
             | Event::PodUnplaced { .. }
             | Event::PodReported { .. }
@@ -205,6 +206,7 @@ impl State {
 
     fn apply_pod(&mut self, event: &Event) {
         match event {
+            Event::BarePodCreated { pod, template } => self.create_bare_pod(pod, template),
             Event::PodCreated { set, ordinal, revision, claims } => self.create_pod(set, *ordinal, revision, claims),
             Event::PodBound { pod, node, address } => self.bind_pod(pod, node, *address),
             Event::PodUnplaced { pod, why } => self.pod_mut(pod, None, |p, _| p.unplaced = Some(Arc::new(why.clone()))),
@@ -280,6 +282,23 @@ impl State {
         });
         self.index.add_pod(&key, &pod);
         self.pods.insert(key, Arc::new(pod));
+    }
+
+    fn create_bare_pod(&mut self, key: &Key, template: &Arc<Template>) {
+        let claim = |named: &NamedClaim| PodClaim {
+            volume: named.volume.clone(),
+            claim: Key { namespace: key.namespace.clone(), name: named.claim.clone() },
+        };
+        let pod = Pod {
+            meta: self.new_meta(&template.labels, &template.annotations),
+            incarnation: Incarnation::default().next(),
+            template: Arc::clone(template),
+            claims: template.volumes.iter().map(claim).collect(),
+            finalizers: template.finalizers.clone(),
+            ..Pod::default()
+        };
+        self.index.add_pod(key, &pod);
+        self.pods.insert(key.clone(), Arc::new(pod));
     }
 
     fn adopt_pod(&mut self, key: &Key, uid: Uid, owner: Uid, revision: &RevisionName) {

@@ -6,7 +6,7 @@ use crate::event::Registration;
 use crate::id::{BootId, ClassName, Incarnation, Key, Name, NodeName, RequestId, Revision, ServerId, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::PodStatus;
-use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, ServiceSpec, SetSpec, VolumeSpec};
+use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, ServiceSpec, SetSpec, Template, VolumeSpec};
 use std::sync::Arc;
 
 /// A request with its actor.
@@ -40,6 +40,8 @@ pub enum Command {
     PauseRollout { set: Key, is_paused: bool },
     /// Delete a set; `orphan` leaves its pods.
     DeleteSet { set: Key, orphan: bool },
+    /// Creates a bare pod, or changes its labels, annotations and finalizers: those of the template.
+    ApplyPod { pod: Key, template: Arc<Template> },
     /// Delete a pod; with `uid`, as people see it, only the very pod that has it.
     DeletePod { pod: Key, grace_ms: Option<u64>, force: bool, uid: Option<Name> },
     /// Stop a pod as far as disruption budgets allow it.

@@ -125,9 +125,15 @@ impl Template {
     }
 
     fn config_refs(&self) -> impl Iterator<Item = &ConfigRef> {
-        let volumes = self.local_volumes.iter().filter_map(|volume| match &volume.source {
-            LocalSource::Config { config, .. } => Some(config),
-            LocalSource::EmptyDir { .. } | LocalSource::Fields { .. } => None,
+        let volumes = self.local_volumes.iter().flat_map(|volume| {
+            let (one, several) = match &volume.source {
+                LocalSource::Config { config, .. } => (Some(config), &[][..]),
+                LocalSource::Projected { sources, .. } => (None, &sources[..]),
+                LocalSource::EmptyDir { .. } | LocalSource::Fields { .. } | LocalSource::HostPath { .. } => {
+                    (None, &[][..])
+                }
+            };
+            one.into_iter().chain(several.iter().filter_map(|source| source.config.as_ref()))
         });
         volumes.chain(self.every_container().flat_map(Container::configs))
     }

@@ -12,7 +12,9 @@ use crate::level::EventLevel;
 use crate::object::{PodClaim, PodStatus, Unplaced};
 use crate::object_kind::ObjectKind;
 use crate::roll_call::Memory;
-use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, VolumeSpec};
+use crate::spec::{
+    BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, Template, VolumeSpec,
+};
 use std::sync::Arc;
 
 /// The actor of the requests of users.
@@ -92,6 +94,8 @@ pub enum Event {
 
     /// A pod was made, not yet placed. Its template is the one that its set keeps under `revision`.
     PodCreated { set: Key, ordinal: Ordinal, revision: RevisionName, claims: Vec<PodClaim> },
+    /// A user made a pod that belongs to no set.
+    BarePodCreated { pod: Key, template: Arc<Template> },
     /// A node was chosen.
     PodBound { pod: Key, node: NodeName, address: u32 },
     /// No node fits now.
@@ -351,6 +355,7 @@ impl Event {
             | Self::RevisionTargeted { set, .. }
             | Self::RolloutCompleted { set, .. }
             | Self::RevisionForgotten { set, .. } => (Kind::StatefulSet, set.clone()),
+            Self::BarePodCreated { pod, .. } => (Kind::Pod, pod.clone()),
             Self::PodCreated { set, ordinal, .. } => (Kind::Pod, set.pod(*ordinal)),
             Self::PodBound { pod, .. }
             | Self::PodUnplaced { pod, .. }

@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod address;
+pub mod affinity;
 pub mod agent;
 mod applied;
 mod apply;

@@ -118,6 +118,12 @@ pub struct Pod {
 }
 
 impl Pod {
+    /// Whether a user has made it, and not a set.
+    #[must_use]
+    pub fn is_bare(&self) -> bool {
+        self.set.as_str().is_empty()
+    }
+
     /// Running, ready and not held.
     #[must_use]
     pub fn is_ready(&self) -> bool {
@@ -202,6 +208,10 @@ impl PodStatus {
 
 /// The reason of a container that ends again and again, as Kubernetes calls it.
 pub const CRASHING: &str = "CrashLoopBackOff";
+/// The reason of a container of a bare pod that has ended for good with exit code 0.
+pub const COMPLETED: &str = "Completed";
+/// The same with another exit code.
+pub const FAILED: &str = "Error";
 
 /// How far a pod is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -462,6 +472,12 @@ pub struct Node {
 impl Node {
     /// The key of [`Self::info`] for the address that the node is reached at.
     pub const INFO_ADDRESS: &str = "address";
+
+    /// Whether its agent is of version 0.1.0.
+    #[must_use]
+    pub fn has_first_agent(&self) -> bool {
+        self.info.get(&"agentVersion".into()).is_some_and(|version| version.as_str() == "0.1.0")
+    }
 
     /// The labels that its agent gives.
     pub fn given_labels(&self) -> impl Iterator<Item = (&Name, &Name)> {

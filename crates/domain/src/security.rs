@@ -47,6 +47,22 @@ pub const CAPABILITIES: [&str; 41] = [
     "BPF",
     "CHECKPOINT_RESTORE",
 ];
+/// The capabilities of root in a sandbox.
+pub const CONTAINER_CAPABILITIES: [&str; 13] = [
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "KILL",
+    "NET_BIND_SERVICE",
+    "NET_RAW",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+];
 /// The word for all capabilities.
 pub const ALL_CAPABILITIES: &str = "ALL";
 
@@ -80,4 +96,8 @@ pub struct ContainerSecurity {
     pub allows_escalation: Option<bool>,
     /// Capabilities that even root does not have: some of [`CAPABILITIES`], or [`ALL_CAPABILITIES`].
     pub dropped_capabilities: Vec<Name>,
+    /// Capabilities that are not dropped after all. Only those of [`CONTAINER_CAPABILITIES`] can be had.
+    pub added_capabilities: Vec<Name>,
+    /// Whether it gets a copy of `/proc/sys` that takes writes. It gets no other privilege.
+    pub is_privileged: bool,
 }

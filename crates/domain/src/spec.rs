@@ -1,6 +1,7 @@
 //! The specifications of sets, templates, claims, volumes and classes. They are plain data, which the crate `api` has
 //! checked.
 
+use crate::affinity::{NodeTerm, PodTerm};
 use crate::config::ConfigRef;
 use crate::id::{ClassName, Key, Name, NodeName, Ordinal};
 pub use crate::labels::Labels;
@@ -164,6 +165,44 @@ pub struct Template {
     pub security: PodSecurity,
     /// The finalizers of each pod.
     pub finalizers: Vec<Name>,
+    /// Nodes that it needs or prefers.
+    pub node_affinity: Vec<NodeTerm>,
+    /// Pods that it seeks or avoids, where `anti_affinity` cannot say it.
+    pub pod_affinity: Vec<PodTerm>,
+    /// Whether it has the network of its node.
+    pub has_node_network: bool,
+    /// Whether its containers see each other's processes.
+    pub shares_processes: bool,
+    /// Further entries of `/etc/hosts`.
+    pub host_aliases: Vec<HostAlias>,
+    /// Which of its containers start again after their end. Only bare pods have a choice.
+    pub restart: RestartPolicy,
+    /// Fields without effect.
+    pub kept: KeptFields,
+}
+
+/// Fields of a manifest that have no effect here: the path of each, and its value as JSON. They are stored and shown, and never read.
+pub type KeptFields = Labels;
+
+/// Which containers start again after their end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestartPolicy {
+    /// All.
+    #[default]
+    Always,
+    /// Those whose exit code is not 0.
+    OnFailure,
+    /// None.
+    Never,
+}
+
+/// An entry of `/etc/hosts`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostAlias {
+    /// The address.
+    pub address: Name,
+    /// Its names.
+    pub names: Vec<Name>,
 }
 
 impl Template {
@@ -182,6 +221,45 @@ impl Template {
             && are_same_containers(&self.init_containers, &other.init_containers)
             && self.security == other.security
             && self.finalizers == other.finalizers
+            && self.node_affinity == other.node_affinity
+            && self.pod_affinity == other.pod_affinity
+            && self.has_node_network == other.has_node_network
+            && self.shares_processes == other.shares_processes
+            && self.host_aliases == other.host_aliases
+            && self.restart == other.restart
+            && self.kept == other.kept
+    }
+
+    /// The ports of its node that a pod takes, with their protocols.
+    pub fn host_ports(&self) -> impl Iterator<Item = (u32, &Name)> {
+        let ports = self.every_container().flat_map(|container| &container.ports);
+        let taken = ports.map(|port| (if self.has_node_network { port.port } else { port.host_port }, &port.protocol));
+        taken.filter(|(number, _)| *number != 0)
+    }
+
+    /// Whether an agent of version 0.1.0 would run the pod in another way, or not at all.
+    #[must_use]
+    pub fn needs_new_agent(&self) -> bool {
+        let is_new_volume = |volume: &LocalVolume| {
+            matches!(volume.source, LocalSource::HostPath { .. } | LocalSource::Projected { .. })
+        };
+        self.has_node_network
+            || self.shares_processes
+            || !self.host_aliases.is_empty()
+            || self.restart != RestartPolicy::Always
+            || self.local_volumes.iter().any(is_new_volume)
+            || self.every_container().any(Container::needs_new_agent)
+    }
+
+    /// The most that the containers and volumes of a pod may store on its node; `None` unless each container has a limit.
+    #[must_use]
+    pub fn storage_limit_bytes(&self) -> Option<u64> {
+        let mut lasting = self.init_containers.iter().filter(|container| container.is_sidecar).chain(&self.containers);
+        let add = |sum: u64, container: &Container| {
+            (0 < container.storage_limit_bytes).then(|| sum.saturating_add(container.storage_limit_bytes))
+        };
+        let sum = lasting.try_fold(0, add).filter(|sum| 0 < *sum)?;
+        Some(self.init_containers.iter().map(|container| container.storage_limit_bytes).fold(sum, u64::max))
     }
 
     /// Removes the names that probes and hooks have for ports, and keeps the numbers. Servers of version 0.1 do not know them.
@@ -256,6 +334,31 @@ pub enum LocalSource {
         /// The files' mode.
         mode: u32,
     },
+    /// A directory or a file of the node, which stays there after the pod.
+    HostPath {
+        /// Its absolute path on the node.
+        path: String,
+        /// Its type as manifests write it, such as `DirectoryOrCreate`, or empty.
+        kind: Name,
+    },
+    /// The files of several sources.
+    Projected {
+        /// The sources; a later file replaces an earlier one of the same name.
+        sources: Vec<Projection>,
+        /// The files' mode.
+        mode: u32,
+    },
+}
+
+/// One source of a projected volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Projection {
+    /// A config map or a secret.
+    pub config: Option<ConfigRef>,
+    /// Which of its keys; empty is all, each by its own name.
+    pub items: Vec<KeyFile>,
+    /// Facts of the pod.
+    pub fields: Vec<FieldFile>,
 }
 
 impl Default for LocalSource {
@@ -331,9 +434,27 @@ pub struct Container {
     pub has_terminal: bool,
     /// Its security settings.
     pub security: ContainerSecurity,
+    /// Its request of `ephemeral-storage`. Nodes reserve none.
+    pub storage_request_bytes: u64,
+    /// Its limit of `ephemeral-storage`; zero is no limit.
+    pub storage_limit_bytes: u64,
 }
 
 impl Container {
+    fn needs_new_agent(&self) -> bool {
+        let probes = [&self.readiness, &self.liveness, &self.startup].into_iter().flatten().map(|probe| &probe.http);
+        let hooks = [&self.post_start, &self.pre_stop].into_iter().flatten().filter_map(|hook| match hook {
+            Hook::HttpGet { http, .. } => Some(http),
+            Hook::Exec(_) | Hook::Sleep { .. } => None,
+        });
+        probes.chain(hooks).any(|http| *http != HttpOptions::default())
+            || self.ports.iter().any(|port| port.host_port != 0)
+            || self.mounts.iter().any(|mount| mount.has_variables)
+            || self.security.is_privileged
+            || !self.security.added_capabilities.is_empty()
+            || self.storage_limit_bytes != 0
+    }
+
     fn forget_port_names(&mut self) {
         let probes = [&mut self.readiness, &mut self.liveness, &mut self.startup].into_iter().flatten();
         probes.for_each(|probe| probe.port_name = Name::default());
@@ -372,6 +493,8 @@ pub enum Hook {
         host: String,
         /// The port's name, if the user gave it instead of the number.
         port_name: Name,
+        /// The rest of the request.
+        http: HttpOptions,
     },
     /// Waits.
     Sleep {
@@ -438,6 +561,10 @@ pub struct Port {
     pub port: u32,
     /// `TCP` or `UDP`.
     pub protocol: Name,
+    /// The port of the node that leads to it, or 0.
+    pub host_port: u32,
+    /// The address at which the machine has `host_port`, or empty.
+    pub host_ip: Name,
 }
 
 /// Where a volume appears in a container.
@@ -451,6 +578,8 @@ pub struct Mount {
     pub read_only: bool,
     /// The part of the volume that appears, or empty for all of it.
     pub sub_path: String,
+    /// Whether `$(NAME)` in `sub_path` stands for a variable of the container.
+    pub has_variables: bool,
 }
 
 /// Processor and memory.
@@ -508,6 +637,26 @@ pub struct Probe {
     /// The name of the port in `action`, if the user gave it instead of the number. It stays when the ports of the container
     /// change.
     pub port_name: Name,
+    /// The rest of the request, if `action` is one.
+    pub http: HttpOptions,
+}
+
+/// The parts of an HTTP request besides its port and its path.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HttpOptions {
+    /// Whether it uses TLS. The certificate is not checked.
+    pub has_tls: bool,
+    /// Its headers.
+    pub headers: Vec<Header>,
+}
+
+/// A header of an HTTP request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Header {
+    /// Its name.
+    pub name: Name,
+    /// Its value.
+    pub value: String,
 }
 
 /// The action of a probe or a hook.
@@ -601,6 +750,8 @@ pub struct ClaimSpec {
     pub volume: Option<Name>,
     /// Labels that a static volume must have.
     pub selector: Labels,
+    /// Fields without effect.
+    pub kept: KeptFields,
 }
 
 /// Ways a volume may be used.
@@ -671,6 +822,10 @@ pub struct VolumeSpec {
     pub nodes: Vec<NodeName>,
     /// The claim that it is kept for.
     pub claim: Option<Key>,
+    /// The nodes on which pods may use it; empty is all.
+    pub node_affinity: Vec<NodeTerm>,
+    /// Fields without effect.
+    pub kept: KeptFields,
 }
 
 /// How volumes of a class come to be.
@@ -688,6 +843,8 @@ pub struct ClassSpec {
     pub is_default: bool,
     /// For the driver.
     pub parameters: Labels,
+    /// Fields without effect.
+    pub kept: KeptFields,
 }
 
 /// A name for pods: headless, or with an address of its own.
@@ -701,6 +858,22 @@ pub struct ServiceSpec {
     pub publish_not_ready: bool,
     /// Whether it has an address of its own (`ClusterIP`), rather than being a name for its pods' (headless).
     pub has_address: bool,
+    /// How it is reached from outside.
+    pub exposure: Exposure,
+    /// Fields without effect.
+    pub kept: KeptFields,
+}
+
+/// How a service is reached from outside: its type.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Exposure {
+    /// Only at its own address.
+    #[default]
+    ClusterIp,
+    /// Also at a port of every node.
+    NodePort,
+    /// The same; its own address counts as that of a load balancer.
+    LoadBalancer,
 }
 
 /// A port of a service.
@@ -714,6 +887,8 @@ pub struct ServicePort {
     pub protocol: Name,
     /// The pods' port behind it; `None`: the same number.
     pub target: Option<TargetPort>,
+    /// The port of the nodes that leads to it. 0: none, or in a request any free one.
+    pub node_port: u32,
 }
 
 /// A port of pods.

@@ -71,6 +71,8 @@ pub(crate) struct Index {
     pub(crate) pods_by_config: OrdMap<(ConfigKind, Key), OrdSet<Key>>,
     /// Pods without a node.
     pub(crate) unplaced: OrdSet<Key>,
+    /// Those of them with a required term about the zones of other pods.
+    pub(crate) zone_bound: OrdSet<Key>,
     /// Pods that are ready and not available yet.
     pub(crate) ready_unavailable: OrdSet<Key>,
     /// Pods that were ready, and are not ready now.
@@ -99,6 +101,7 @@ pub(crate) struct PodKeys {
     node: Option<(NodeName, u32)>,
     is_ready_unavailable: bool,
     is_failing: bool,
+    is_zone_bound: bool,
 }
 
 impl PodKeys {
@@ -109,6 +112,7 @@ impl PodKeys {
             node: pod.binding.as_ref().map(|binding| (binding.node.clone(), binding.address)),
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),
+            is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none()),
         }
     }
 }
@@ -386,6 +390,9 @@ impl Index {
             }
             None => {
                 self.unplaced.insert(key.clone());
+                if keys.is_zone_bound {
+                    self.zone_bound.insert(key.clone());
+                }
             }
         }
         if keys.is_ready_unavailable {
@@ -407,6 +414,7 @@ impl Index {
             }
             None => {
                 self.unplaced.remove(key);
+                self.zone_bound.remove(key);
             }
         }
         if keys.is_ready_unavailable {

@@ -30,6 +30,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         // An object's identity is the revision that made it.
         Event::SetCreated { .. }
         | Event::PodCreated { .. }
+        | Event::BarePodCreated { .. }
         | Event::ClaimCreated { .. }
         | Event::VolumeCreated { .. } => Some(Uid(revision.0)),
         Event::SetUpdated { set, .. }

@@ -108,6 +108,15 @@ pub(crate) enum Verb {
     ///
     /// All manifests are checked before the first is applied.
     Apply(Apply),
+    /// Create new objects from manifests, or a config map or a secret.
+    Create(crate::commands::create::Create),
+    /// Print the objects of a kustomization, as `apply -k` reads them.
+    Kustomize(crate::commands::kustomize::Kustomize),
+    /// Run a bare pod, which belongs to no set and is never made anew.
+    Run(crate::commands::run::Run),
+    /// Load, list and remove the container images of this machine.
+    #[command(subcommand)]
+    Image(crate::commands::image::Image),
     /// List objects.
     Get(Get),
     /// Show the details and the events of objects.

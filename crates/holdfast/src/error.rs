@@ -89,6 +89,11 @@ impl CliError {
         self.cause == Cause::NotFound
     }
 
+    /// Whether the servers have refused the content of a request.
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.failure == Failure::Refused && self.cause == Cause::Other
+    }
+
     /// Whether another client has changed the object meanwhile.
     pub(crate) fn is_conflict(&self) -> bool {
         self.cause == Cause::Conflict

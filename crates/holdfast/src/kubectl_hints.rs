@@ -9,13 +9,10 @@ const VERBS: &[(&str, &str)] = &[
     ("autoscale", "holdfast scale sts/NAME --replicas=COUNT"),
     ("cluster-info", "holdfast status"),
     ("config", "holdfast clusters lists the local clusters; --cluster DIR or HOLDFAST_CLUSTER chooses one"),
-    ("create", "holdfast apply -f FILE creates objects, and changes existing ones"),
     ("debug", "holdfast exec -it POD -- sh"),
     ("explain", "proto/holdfast/v1/objects.proto explains each field"),
     ("expose", "holdfast apply -f FILE, with a Service in it"),
-    ("kustomize", "kustomize build DIR | holdfast apply -f -"),
     ("replace", "holdfast apply -f FILE"),
-    ("run", "holdfast apply -f FILE, with a StatefulSet in it"),
     ("taint", "set the taints of a node with holdfast agent --taint"),
     ("top", "holdfast describe pvc NAME shows the used space of a volume"),
     ("version", "holdfast --version"),
@@ -23,10 +20,6 @@ const VERBS: &[(&str, &str)] = &[
 
 /// Flags of kubectl that Holdfast does not have.
 const FLAGS: &[(&str, &str)] = &[
-    ("-k", "kustomize build DIR | holdfast apply -f -"),
-    ("--kustomize", "kustomize build DIR | holdfast apply -f -"),
-    ("-R", "give each directory its own -f"),
-    ("--recursive", "give each directory its own -f"),
     ("--context", "choose the cluster with holdfast --cluster DIR or the variable HOLDFAST_CLUSTER"),
     ("--kubeconfig", "choose the cluster with holdfast --cluster DIR or the variable HOLDFAST_CLUSTER"),
 ];

@@ -27,14 +27,17 @@ mod args;
 mod assignments;
 mod bench;
 mod commands;
+mod conflicts;
 mod daemon;
 mod deletion;
 mod error;
 mod help;
 mod kinds;
 mod kubectl_hints;
+mod kustomize;
 mod local;
 mod manifests;
+mod missing_images;
 mod options;
 mod output;
 #[cfg(test)]
@@ -82,6 +85,9 @@ pub fn main() -> ExitCode {
         && let Err(error) = agent.join_network()
     {
         return format.fail(&error);
+    }
+    if let Verb::Image(verb) = &cli.verb {
+        return commands::image::run(verb).map_or_else(|error| format.fail(&error), |()| ExitCode::SUCCESS);
     }
     let last_line = match cli.verb {
         Verb::Server(_) => Some("the server has stopped"),
@@ -193,6 +199,7 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
     let id = cli.request_id.as_ref();
     let done = match cli.verb {
         Verb::Exec(args) => return commands::exec::run(&Client::new(&address), &args, namespace).await,
+        Verb::Run(args) => return commands::run::run(&address, &args, namespace, id).await,
         Verb::Attach(args) => return commands::attach::run(&Client::new(&address), &args, namespace).await,
         Verb::Server(args) => commands::server::run(&args).await,
         Verb::Up(args) => Box::pin(commands::up::run(&args, &address, given_namespace)).await,
@@ -205,7 +212,10 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
         Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
         Verb::Token(verb) => commands::token::run(&Client::new(&address), &verb, id).await,
         Verb::Fault(fault) => commands::fault::run(&address, &fault, namespace).await,
-        Verb::Apply(args) => commands::apply::run(&Client::new(&address), &args, given_namespace, id).await,
+        Verb::Apply(args) => commands::apply::run(&address, &args, given_namespace, id).await,
+        Verb::Create(args) => commands::create::run(&address, &args, given_namespace, id).await,
+        Verb::Kustomize(args) => commands::kustomize::run(&args),
+        Verb::Image(_) => unreachable!("invariant: it has run before any thread existed"),
         Verb::Get(args) => commands::get::run(&Client::new(&address), &args, namespace).await,
         Verb::Describe(args) => commands::describe::run(&address, &args, namespace).await,
         Verb::Delete(args) => commands::delete::run(&Client::new(&address), &args, given_namespace, id).await,

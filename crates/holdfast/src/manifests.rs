@@ -1,4 +1,4 @@
-//! Reads manifests: from files, directories and standard input, and the built-in storage classes. Patches are read by the
+//! Reads manifests: from files, directories, kustomizations and standard input, and the built-in storage classes. Patches are read by the
 //! same rules.
 
 use std::fs::File;
@@ -6,9 +6,12 @@ use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use api::manifest::{self, Document, ManifestError, Object};
+use clap::Args;
 use serde_json::Value;
 
 use crate::error::CliError;
+use crate::kustomize;
+use crate::output::print;
 
 /// The storage classes of a new cluster.
 pub(crate) const STORAGE_CLASSES: &str = include_str!("../../../cluster-config/storage-classes.yaml");
@@ -29,34 +32,117 @@ impl Manifest {
     pub(crate) fn object(&self) -> &Object {
         &self.document.object
     }
+
+    /// A sentence about a field, after its file, line and column.
+    pub(crate) fn located(&self, path: &str, sentence: &str) -> String {
+        let place = self.document.place(path);
+        format!("{}:{}:{}: {sentence}", self.file, place.line, place.column)
+    }
+
+    /// The mistakes in its values that can be found without a cluster.
+    pub(crate) fn findings(&self) -> Vec<String> {
+        let findings = api::convert::findings(self.object());
+        findings.iter().map(|finding| self.located(&finding.path, &finding.to_string())).collect()
+    }
 }
 
-/// Reads all documents of all files. The error has the mistakes of all of them.
-pub(crate) fn read_files<P: AsRef<Path>>(files: &[P], namespace: Option<&str>) -> Result<Vec<Manifest>, CliError> {
-    let (mut given, mut mistakes) = (Vec::new(), Vec::new());
-    let mut hint = None;
-    for file in &list_files(files)? {
-        let (name, text) = read_text(file)?;
-        match manifest::parse(&name, &text) {
-            Ok(documents) => {
-                given.extend(documents.into_iter().map(|document| Manifest { file: name.clone(), document }));
-            }
-            Err(errors) => {
-                for error in errors {
-                    mistakes.push(error.to_string());
-                    hint = hint.or(error.hint);
-                }
-            }
+/// The flags that name manifests.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct Sources {
+    /// Manifest, directory of manifests, or - for standard input; can be repeated.
+    #[arg(short, long = "filename", value_name = "FILE", value_delimiter = ',')]
+    pub(crate) files: Vec<PathBuf>,
+    /// Read the directories below those of -f, too.
+    #[arg(short = 'R', long, requires = "files")]
+    pub(crate) recursive: bool,
+    /// Directory with a kustomization.yaml.
+    #[arg(short, long, value_name = "DIR", conflicts_with = "files")]
+    pub(crate) kustomize: Option<PathBuf>,
+}
+
+/// The content of all files.
+#[derive(Debug, Default)]
+pub(crate) struct Manifests {
+    pub(crate) objects: Vec<Manifest>,
+    /// A line for each object of a kind that Holdfast lacks.
+    skipped: Vec<String>,
+    /// A line for each field and object without effect.
+    warnings: Vec<String>,
+}
+
+impl Sources {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.kustomize.is_none()
+    }
+
+    /// Reads all documents of all files. The error has the mistakes of all of them.
+    pub(crate) fn read(&self, namespace: Option<&str>) -> Result<Manifests, CliError> {
+        let built =
+            self.kustomize.iter().map(|dir| Ok((format!("<kustomize {}>", dir.display()), kustomize::build(dir)?)));
+        Manifests::of(
+            list_files(&self.files, self.recursive)?.iter().map(|file| read_text(file)).chain(built),
+            namespace,
+        )
+    }
+}
+
+impl Manifests {
+    /// Reads texts, each with its name for messages.
+    pub(crate) fn of(
+        texts: impl Iterator<Item = Result<(String, String), CliError>>,
+        namespace: Option<&str>,
+    ) -> Result<Self, CliError> {
+        let (mut all, mut mistakes, mut hint) = (Self::default(), Vec::new(), None);
+        for text in texts {
+            let (name, text) = text?;
+            let content = manifest::read(&name, &text);
+            mistakes.extend(content.mistakes.iter().map(ToString::to_string));
+            hint = hint.or_else(|| content.mistakes.into_iter().find_map(|mistake| mistake.hint));
+            all.skipped.extend(content.skipped.iter().map(ToString::to_string));
+            all.warnings.extend(content.warnings.iter().map(ToString::to_string));
+            all.objects.extend(content.documents.into_iter().map(|document| Manifest { file: name.clone(), document }));
         }
+        if !mistakes.is_empty() {
+            mistakes.extend(all.objects.iter().flat_map(Manifest::findings));
+            let check = "correct the manifest, then check it with: holdfast apply --dry-run -f FILE".to_owned();
+            return Err(nothing_changed(mistakes).hint(hint.unwrap_or(check)));
+        }
+        for endpoints in all.objects.extract_if(.., |given| matches!(given.object(), Object::Endpoints(_))) {
+            let name = endpoints.object().name();
+            all.skipped.push(
+                endpoints
+                    .located("", &format!("Endpoints {name:?} is skipped: only the selector of a service finds pods")),
+            );
+        }
+        if let Some(namespace) = namespace {
+            all.objects.iter_mut().for_each(|given| set_namespace(&mut given.document.object, namespace));
+        }
+        Ok(all)
     }
-    if !mistakes.is_empty() {
-        let check = "correct the manifest, then check it with: holdfast apply --dry-run -f FILE".to_owned();
-        return Err(refusal("nothing was changed: ", mistakes).hint(hint.unwrap_or(check)));
+
+    pub(crate) fn print_warnings(&self) {
+        self.warnings.iter().for_each(|line| print::note(format!("warning: {line}")));
     }
-    if let Some(namespace) = namespace {
-        given.iter_mut().for_each(|given| set_namespace(&mut given.document.object, namespace));
+
+    /// Names the skipped objects, for verbs that have done their work without them.
+    pub(crate) fn print_skipped(&self) {
+        self.skipped.iter().for_each(|line| print::note(format!("warning: {line}")));
     }
-    Ok(given)
+
+    /// The error that names the skipped objects, if there are any.
+    pub(crate) fn check_skipped(self) -> Result<(), CliError> {
+        let count = match self.skipped.len() {
+            0 => return Ok(()),
+            1 => "1 object was".to_owned(),
+            count => format!("{count} objects were"),
+        };
+        Err(CliError { details: self.skipped, ..CliError::refused(format!("{count} skipped")) })
+    }
+}
+
+/// The error for manifests with these mistakes.
+pub(crate) fn nothing_changed(mistakes: Vec<String>) -> CliError {
+    refusal("nothing was changed: ", mistakes)
 }
 
 /// Reads a patch or an edited object in YAML or JSON. The name stands for the text in messages.
@@ -93,32 +179,43 @@ pub(crate) fn class_commands() -> Vec<domain::Command> {
 /// Adds the file, line and column to a server's error, which begins with the path of a field.
 pub(crate) fn with_location(given: &Manifest, error: CliError) -> CliError {
     let path = error.message.split([':', ' ']).next().unwrap_or_default();
-    let place = given.document.place(path);
-    let message = format!("{}:{}:{}: {}", given.file, place.line, place.column, error.message);
-    CliError { message, ..error }
+    CliError { message: given.located(path, &error.message), ..error }
 }
 
 /// The given files, with each directory replaced by the manifests in it, sorted by name.
-fn list_files<P: AsRef<Path>>(files: &[P]) -> Result<Vec<PathBuf>, CliError> {
+fn list_files(files: &[PathBuf], is_recursive: bool) -> Result<Vec<PathBuf>, CliError> {
     let mut found = Vec::new();
-    for file in files.iter().map(AsRef::as_ref) {
-        if !file.is_dir() {
-            found.push(file.to_owned());
-            continue;
+    for file in files {
+        let before = found.len();
+        if file.is_dir() {
+            list_directory(file, is_recursive, &mut found)?
+        } else {
+            found.push(file.clone())
         }
-        let failed = |error| CliError::refused(format!("cannot read {}: {error}", file.display()));
-        let entries = std::fs::read_dir(file).map_err(failed)?.collect::<Result<Vec<_>, _>>().map_err(failed)?;
-        let is_manifest = |path: &PathBuf| {
-            path.extension().is_some_and(|extension| ["yaml", "yml", "json"].iter().any(|known| extension == *known))
-        };
-        let mut manifests: Vec<_> = entries.iter().map(std::fs::DirEntry::path).filter(is_manifest).collect();
-        if manifests.is_empty() {
-            return Err(CliError::refused(format!("no .yaml, .yml or .json files found in {}", file.display())));
+        if found.len() == before {
+            let error = CliError::refused(format!("no .yaml, .yml or .json files found in {}", file.display()));
+            return Err(if is_recursive { error } else { error.hint("-R reads the directories below it, too") });
         }
-        manifests.sort();
-        found.extend(manifests);
     }
     Ok(found)
+}
+
+/// Links to directories are not followed, so that no circle is.
+fn list_directory(dir: &Path, is_recursive: bool, found: &mut Vec<PathBuf>) -> Result<(), CliError> {
+    let failed = |error| CliError::refused(format!("cannot read {}: {error}", dir.display()));
+    let mut entries = std::fs::read_dir(dir).map_err(failed)?.collect::<Result<Vec<_>, _>>().map_err(failed)?;
+    entries.sort_by_key(std::fs::DirEntry::file_name);
+    for entry in entries {
+        let (path, is_dir) = (entry.path(), entry.file_type().map_err(failed)?.is_dir());
+        if is_dir && is_recursive {
+            list_directory(&path, true, found)?;
+        } else if !is_dir
+            && path.extension().is_some_and(|extension| ["yaml", "yml", "json"].iter().any(|known| extension == *known))
+        {
+            found.push(path);
+        }
+    }
+    Ok(())
 }
 
 /// Reads a file, or standard input for `-`. Returns its name for messages, and its text.
@@ -129,11 +226,16 @@ pub(crate) fn read_text(file: &Path) -> Result<(String, String), CliError> {
         return Err(CliError::refused(format!("cannot read {name}: expected a file, not a URL"))
             .hint(format!("curl -fsSL {name} | holdfast apply -f -")));
     }
-    let bytes = if name == "-" { read_bytes(std::io::stdin()) } else { File::open(file).and_then(read_bytes) };
+    let bytes = if name == "-" { read_bytes(std::io::stdin()) } else { read_file(file) };
     let name = if name == "-" { "<stdin>".to_owned() } else { name.clone() };
     let text = manifest::decode(bytes.map_err(failed)?);
     let text = text.map_err(|error| CliError::refused(format!("cannot read {name}: {error}")))?;
     Ok((name, text))
+}
+
+/// Reads a file that is not larger than a manifest may be.
+pub(crate) fn read_file(path: &Path) -> std::io::Result<Vec<u8>> {
+    File::open(path).and_then(read_bytes)
 }
 
 fn read_bytes(source: impl Read) -> std::io::Result<Vec<u8>> {
@@ -150,6 +252,7 @@ fn set_namespace(object: &mut Object, namespace: &str) {
     let metadata = match object {
         Object::StatefulSet(object) => &mut object.metadata,
         Object::PersistentVolumeClaim(object) => &mut object.metadata,
+        Object::Pod(object) => &mut object.metadata,
         Object::Service(object) => &mut object.metadata,
         Object::PodDisruptionBudget(object) => &mut object.metadata,
         Object::ConfigMap(object) => &mut object.metadata,

@@ -48,6 +48,9 @@ pub struct PodRecord {
     pub address: Ipv4Addr,
     /// The ports that the machine should reach.
     pub ports: BTreeSet<Port>,
+    /// Whether it runs in the network of its node, which then has its address.
+    #[serde(default)]
+    pub is_on_node: bool,
 }
 
 /// How the machine reaches a port of a pod.

@@ -154,6 +154,10 @@ impl Netlink {
         self.ask(Word::NewAddress(narrow), NLM_F_CREATE)
     }
 
+    pub(crate) fn remove_address(&self, name: &str, address: Ipv4Addr) -> io::Result<()> {
+        unless(Errno::ADDRNOTAVAIL, self.ask(Word::DelAddress(self.address(name, address, 32)?), 0))
+    }
+
     fn address(&self, name: &str, address: Ipv4Addr, bits: u8) -> io::Result<AddressMessage> {
         let mut message = AddressMessage::default();
         message.header.family = AddressFamily::Inet;

@@ -3,15 +3,17 @@
 use std::fs::File;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::addresses::{Addresses, proxied};
+use crate::addresses::{Addresses, private, proxied};
 use crate::directory::{Directory, Holder, PodRecord, USER_NAMESPACE};
 use crate::namespace::{Namespace, Worker, aside, enter};
+use crate::netlink::LOOPBACK;
 use crate::users;
 use crate::wiring::{self, Role, Wire};
 
@@ -60,8 +62,22 @@ impl NodeNetwork {
         Ok(PodNamespace(Arc::new(pod.into_file())))
     }
 
+    /// The address of the node.
+    pub const fn address(&self) -> Ipv4Addr {
+        self.addresses.node(self.number)
+    }
+
+    /// Gives the node the address of a pod that runs in its network. The address is removed with the record of the pod.
+    pub fn share_with_pod(&self, address: Ipv4Addr) -> io::Result<PodNamespace> {
+        wiring::name_router(&self.namespace, address)?;
+        Ok(PodNamespace(Arc::new(self.namespace.as_fd().try_clone_to_owned()?.into())))
+    }
+
     /// Takes over the network of a running pod. It is connected again if the former network of the node was lost.
     pub fn adopt_pod(&self, uid: u64, address: Ipv4Addr, namespace: File) -> io::Result<PodNamespace> {
+        if namespace.metadata()?.ino() == rustix::fs::fstat(self.namespace.as_fd())?.st_ino {
+            return self.share_with_pod(address);
+        }
         let pod = Namespace::of(namespace)?;
         if !self.namespace.netlink().has_link(&link_of(uid)) {
             self.connect(uid, &pod, address)?;
@@ -70,12 +86,19 @@ impl NodeNetwork {
     }
 
     fn connect(&self, uid: u64, pod: &Namespace, address: Ipv4Addr) -> io::Result<()> {
-        let parent = (&self.namespace, self.addresses.node(self.number));
+        let parent = (&self.namespace, self.address());
         Wire { link: &link_of(uid), parent, child: (pod, address) }.connect(self.addresses, Role::Pod)
     }
 
     /// Gives the daemon the record of a pod, or removes it. Afterwards the faults of the pod apply, and its ports are forwarded.
     pub fn publish(&self, uid: u64, record: Option<&PodRecord>) -> io::Result<()> {
+        if record.is_none()
+            && let Some(PodRecord { address, is_on_node: true, .. }) = self.directory.pod((self.number, uid))?
+        {
+            [address, private(address)]
+                .into_iter()
+                .try_for_each(|form| self.namespace.netlink().remove_address(LOOPBACK, form))?;
+        }
         self.directory.set_pod((self.number, uid), record)
     }
 

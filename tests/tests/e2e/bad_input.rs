@@ -19,10 +19,10 @@ const MISTAKES: [(&str, &str, &str); 8] = [
     ("  selector:", "  selector", "8:3: "),
     (
         "    spec:\n      containers:",
-        "    spec:\n      hostNetwork: true\n      containers:",
-        "16:7: `hostNetwork` is known to Kubernetes, not supported here (in spec.template.spec)",
+        "    spec:\n      hostPID: true\n      containers:",
+        "16:7: `hostPID` is not supported here: a pod may not reach the processes of the machine (in spec.template.spec)",
     ),
-    ("mountPath: /usr", "subPathExpr: /usr", "`subPathExpr` is known to Kubernetes, not supported here"),
+    ("mountPath: /usr", "mountPropagation: /usr", "`mountPropagation` is not supported here: "),
 ];
 
 #[test]

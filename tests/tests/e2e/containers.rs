@@ -220,7 +220,8 @@ fn an_unknown_image_is_told_and_can_be_corrected() {
     let spec = |image: &str| format!("      containers:\n      - name: main\n        image: {image}");
     let cluster = cluster_with("tool", &spec("quay.io/acme/tool:1"));
     cluster.wait("the status says so", || cluster.ok(&["get", "pod", "tool-0"]).contains("ImageNotFound"));
-    let message = "image quay.io/acme/tool:1 is not in this node's image catalogue";
+    let message =
+        "image quay.io/acme/tool:1 is neither loaded (holdfast image load FILE) nor in this node's image catalogue";
     assert!(cluster.ok(&["describe", "pod", "tool-0"]).contains(message));
     let logs = cluster.run(&["logs", "tool-0"]);
     assert!(logs.code == Some(1) && logs.stderr.contains("has not started: ImageNotFound"), "{logs:#?}");
@@ -268,7 +269,7 @@ fn a_node_says_what_it_is_and_what_it_can_do() {
     assert_eq!(said.code, Some(0), "{said:#?}");
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").expect("the kernel says its release");
     let wide = cluster.ok(&["get", "nodes", "-o", "wide"]);
-    for part in ["INTERNAL-IP", "OS-IMAGE", "KERNEL-VERSION", "CONTAINER-RUNTIME", "127.0.0.1", kernel.trim()] {
+    for part in ["INTERNAL-IP", "OS-IMAGE", "KERNEL-VERSION", "CONTAINER-RUNTIME", " 127.", kernel.trim()] {
         assert!(wide.contains(part), "{part} is missing:\n{wide}");
     }
     let info = cluster.field("node", "n1", "/status/nodeInfo").expect("the node has told");

@@ -196,6 +196,7 @@ impl Cluster {
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(arguments).env("HOLDFAST_CLUSTER", self.data_dir()).env("NO_COLOR", "1");
+        command.env("HOLDFAST_IMAGE_STORE", self.dir.path().join("images"));
         command.current_dir(self.dir.path()).stdin(Stdio::null());
         if let Some(user) = self.user {
             command.uid(user).gid(user);

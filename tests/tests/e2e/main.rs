@@ -31,6 +31,7 @@ mod names;
 mod network;
 mod nodes;
 mod output;
+mod own_sets;
 mod placement;
 mod pod_networks;
 mod port_forward;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use api::internal::tunnel_frame::Frame;
 use api::internal::{LogsWish, TunnelFrame};
 use api::reason::NOT_STARTED;
-use container_runtime::container_dir::{EXIT_FILE, RUN_FILE, log_path};
+use container_runtime::container_dir::{EXIT_FILE, ExitStatus, RUN_FILE, log_path};
 use container_runtime::files;
 use container_runtime::logs::{LogFollower, LogPosition, LogQuery, has_readers};
 use domain::id::Uid;
@@ -31,7 +31,7 @@ const DELETE_PAUSE: Duration = Duration::from_secs(1);
 const FRAME_BYTES_MAX: usize = 64 * 1024;
 
 /// Sends the log of a container as it is now. If it is followed, new lines are sent, too, also those of later runs,
-/// until the pod is removed from the node.
+/// until the pod is removed from the node or its restart policy allows no further run.
 pub(crate) async fn send_log(
     data_dir: PathBuf,
     pod: u64,
@@ -77,10 +77,16 @@ pub(crate) async fn send_log(
             sender.begin_run(number.saturating_sub(last).saturating_sub(1)).await;
         }
         last = Some(number);
-        if let Err(error) = sender.send_run(dir, number, query).await {
+        if let Err(error) = sender.send_run(dir.clone(), number, query).await {
             return failed(error);
         }
-        if !wish.follow || wish.previous {
+        let is_last = match ExitStatus::read(&dir) {
+            Ok(exit) => {
+                exit.is_some_and(|exit| if exit.code == 0 { wish.ends_at_success } else { wish.ends_at_failure })
+            }
+            Err(error) => return failed(error),
+        };
+        if !wish.follow || wish.previous || is_last {
             return End::good();
         }
         // The limits of the query do not apply to later runs.

@@ -102,8 +102,8 @@ pub(crate) fn usage_bytes(dir: &Path) -> io::Result<u64> {
     while let Some(dir) = todo.pop() {
         let entries = match fs::read_dir(dir) {
             Ok(entries) => entries,
-            // The pod may delete files at the same time.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            // The pod may delete files at the same time, and an overlay has a work directory that nobody may list.
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) => continue,
             Err(error) => return Err(error),
         };
         for entry in entries {

@@ -65,7 +65,8 @@ async fn probes_see_a_web_server_come_and_go() {
     let root = dir.path().to_str().unwrap();
     let args = ["httpd", "--addr", &ip.to_string(), "--port", &port.to_string(), "--root", root];
     let mut server = Workload::start(&dir, &args);
-    let http = |path: &str| Probe::HttpGet { ip, port, path: path.to_owned(), host: None };
+    let http =
+        |path: &str| Probe::HttpGet { ip, port, path: path.to_owned(), http: domain::spec::HttpOptions::default() };
     until("the server", || !server.output().is_empty()).await;
     assert_eq!(check(&http("/")).await, Ok(()));
     assert_eq!(check(&Probe::TcpSocket { ip, port }).await, Ok(()));
@@ -79,7 +80,7 @@ async fn a_silent_server_is_given_up() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let SocketAddr::V4(address) = listener.local_addr().unwrap() else { panic!("asked for IPv4") };
     let (ip, port) = (IpAddr::V4(*address.ip()), address.port());
-    let probe = Probe::HttpGet { ip, port, path: "/".to_owned(), host: None };
+    let probe = Probe::HttpGet { ip, port, path: "/".to_owned(), http: domain::spec::HttpOptions::default() };
     assert!(probe::run(&probe, Duration::from_millis(50)).await.unwrap_err().starts_with("no answer within"));
 }
 

@@ -16,6 +16,10 @@ const ANNOTATION_BYTES_MAX: usize = 256 << 10;
 /// list is compared with them: this is room for a thousand.
 const LABEL_BYTES_MAX: usize = 64 << 10;
 
+/// The maximum size of the fields without effect in a specification, and the most parts in the path of one.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+const KEPT_DEPTH_MAX: usize = 8;
+
 /// A time without an end. Programs write the highest number of seconds for it.
 const FOR_EVER_MS: u64 = u64::MAX;
 
@@ -144,6 +148,22 @@ impl<'a> At<'a> {
             bytes if bytes <= max => Ok(()),
             bytes => Err(self.refuse(format_args!("may have {max} bytes in all, and has {bytes}"))),
         }
+    }
+
+    /// Fields without effect. Only their names and their syntax are checked.
+    pub(super) fn kept(&self, wire: &BTreeMap<String, String>) -> Result<Labels, FieldError> {
+        let at = self.to("keptFields");
+        at.within(KEPT_BYTES_MAX, wire.iter())?;
+        let field = |(path, json): (&String, &String)| {
+            let parts: Vec<&str> = path.split('/').collect();
+            if KEPT_DEPTH_MAX < parts.len() || !parts.last().is_some_and(|last| crate::manifest::is_kept(last)) {
+                return Err(at.refuse(format_args!("{} is no field without effect", crate::text::quoted(path))));
+            }
+            let value: serde_json::Value =
+                serde_json::from_str(json).map_err(|error| at.refuse(format_args!("{path} is not JSON: {error}")))?;
+            Ok((path.as_str().into(), value.to_string().into()))
+        };
+        wire.iter().map(field).collect()
     }
 
     fn pairs(

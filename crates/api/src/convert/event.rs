@@ -101,6 +101,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::RevisionForgotten { .. } => set_sentence(&name, event),
 
         Event::PodCreated { .. }
+        | Event::BarePodCreated { .. }
         | Event::PodBound { .. }
         | Event::PodUnplaced { .. }
         | Event::PodReported { .. }
@@ -188,6 +189,7 @@ fn set_sentence(name: &str, event: &Event) -> String {
 
 fn pod_sentence(name: &str, event: &Event) -> String {
     match event {
+        Event::BarePodCreated { .. } => format!("pod {name} was created without a set"),
         Event::PodCreated { revision, .. } => format!("pod {name} was created at revision {revision}"),
         Event::PodBound { node, address, .. } => {
             format!("pod {name} was assigned to node {node} with the address {}", address_text(*address))
@@ -324,6 +326,7 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::RolloutCompleted { .. }
         | Event::RevisionForgotten { .. } => set_details(event),
         Event::PodCreated { .. }
+        | Event::BarePodCreated { .. }
         | Event::PodBound { .. }
         | Event::PodUnplaced { .. }
         | Event::PodReported { .. }
@@ -547,7 +550,8 @@ fn pod_details(event: &Event) -> Vec<(&'static str, String)> {
             vec![("node", node.to_string()), ("heardAtMs", heard_at_ms.to_string())]
         }
         Event::PodAdopted { revision, .. } => vec![("revision", revision.to_string())],
-        Event::PodBecameAvailable { .. }
+        Event::BarePodCreated { .. }
+        | Event::PodBecameAvailable { .. }
         | Event::PodBecameUnavailable { .. }
         | Event::PodMarked { .. }
         | Event::PodResumed { .. }

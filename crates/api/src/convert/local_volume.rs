@@ -6,43 +6,82 @@ use super::env::{config_ref, field_to_wire, file_field_from_wire, resource_from_
 use crate::quantity::{format_bytes, parse_bytes};
 use crate::v1;
 use domain::config::ConfigKind;
-use domain::spec::{EnvValue, FieldFile, KeyFile, LocalSource, LocalVolume};
+use domain::spec::{EnvValue, FieldFile, KeyFile, LocalSource, LocalVolume, Projection};
 use std::collections::BTreeSet;
 
 const MODE_DEFAULT: u32 = 0o644;
 const MODE_MAX: i32 = 0o777;
+/// More sources than this in a projected volume are refused: each may have 1 MiB.
+const PROJECTIONS_MAX: usize = 100;
 
 /// The source of a volume that ends with its pod; `None` for other volumes.
 pub(super) fn source_from_wire(wire: &v1::Volume, at: At<'_>) -> Result<Option<LocalSource>, FieldError> {
-    let source = match (&wire.empty_dir, &wire.config_map, &wire.secret, &wire.downward_api) {
-        (Some(dir), None, None, None) => empty_dir_from_wire(dir, at.to("emptyDir"))?,
-        (None, Some(map), None, None) => {
-            let at = at.to("configMap");
-            LocalSource::Config {
-                config: config_ref(ConfigKind::ConfigMap, &map.name, map.optional, at)?,
-                items: items_from_wire(&map.items, at)?,
-                mode: mode_or_default(map.default_mode, at)?,
-            }
-        }
-        (None, None, Some(secret), None) => {
-            let at = at.to("secret");
-            LocalSource::Config {
-                config: config_ref(ConfigKind::Secret, &secret.secret_name, secret.optional, at)?,
-                items: items_from_wire(&secret.items, at)?,
-                mode: mode_or_default(secret.default_mode, at)?,
-            }
-        }
-        (None, None, None, Some(fields)) => {
-            let at = at.to("downwardAPI");
-            LocalSource::Fields {
-                items: fields_from_wire(&fields.items, at)?,
-                mode: mode_or_default(fields.default_mode, at)?,
-            }
-        }
-        (None, None, None, None) => return Ok(None),
-        _ => return Err(at.refuse("must have one source only")),
+    let config = |kind, name: &str, is_optional, items: &[v1::KeyToPath], mode, at: At<'_>| {
+        let config = config_ref(kind, name, is_optional, at)?;
+        Ok(LocalSource::Config { config, items: items_from_wire(items, at)?, mode: mode_or_default(mode, at)? })
     };
-    Ok(Some(source))
+    let fields = |wire: &v1::DownwardApiVolumeSource, at: At<'_>| {
+        Ok(LocalSource::Fields {
+            items: fields_from_wire(&wire.items, at)?,
+            mode: mode_or_default(wire.default_mode, at)?,
+        })
+    };
+    let sources = [
+        wire.empty_dir.as_ref().map(|dir| empty_dir_from_wire(dir, at.to("emptyDir"))),
+        wire.config_map.as_ref().map(|map| {
+            config(ConfigKind::ConfigMap, &map.name, map.optional, &map.items, map.default_mode, at.to("configMap"))
+        }),
+        wire.secret.as_ref().map(|one| {
+            config(ConfigKind::Secret, &one.secret_name, one.optional, &one.items, one.default_mode, at.to("secret"))
+        }),
+        wire.downward_api.as_ref().map(|wire| fields(wire, at.to("downwardAPI"))),
+        wire.host_path.as_ref().map(|wire| host_path_from_wire(wire, at.to("hostPath"))),
+        wire.projected.as_ref().map(|wire| projected_from_wire(wire, at.to("projected"))),
+    ];
+    let mut given = sources.into_iter().flatten();
+    match (given.next(), given.next()) {
+        (source, None) => source.transpose(),
+        (_, Some(_)) => Err(at.refuse("must have one source only")),
+    }
+}
+
+fn host_path_from_wire(wire: &v1::HostPathVolumeSource, at: At<'_>) -> Result<LocalSource, FieldError> {
+    let path = at.to("path").not_empty(&wire.path)?;
+    if path.split('/').any(|part| part == "..") {
+        return Err(at.to("path").refuse("must be a path without \"..\""));
+    }
+    let top = path.split('/').find(|part| !["", "."].contains(part));
+    if matches!(wire.r#type.as_str(), "Socket" | "CharDevice" | "BlockDevice")
+        || path.ends_with(".sock")
+        || top == Some("dev")
+    {
+        return Err(at.refuse("a pod gets directories and files of its node, and no sockets or devices of the machine"));
+    }
+    let kinds = ["", "Directory", "DirectoryOrCreate", "File", "FileOrCreate"].map(|kind| (kind, kind));
+    Ok(LocalSource::HostPath { path: path.to_owned(), kind: at.to("type").word(&wire.r#type, &kinds)?.into() })
+}
+
+fn projected_from_wire(wire: &v1::ProjectedVolumeSource, at: At<'_>) -> Result<LocalSource, FieldError> {
+    let source = |(index, wire): (usize, &v1::VolumeProjection)| {
+        let at = at.item("sources", index);
+        let of_config = |kind, wire: &v1::ConfigProjection, at: At<'_>| {
+            let config = Some(config_ref(kind, &wire.name, wire.optional, at)?);
+            Ok(Projection { config, items: items_from_wire(&wire.items, at)?, fields: Vec::new() })
+        };
+        match (&wire.config_map, &wire.secret, &wire.downward_api) {
+            (Some(map), None, None) => of_config(ConfigKind::ConfigMap, map, at.to("configMap")),
+            (None, Some(secret), None) => of_config(ConfigKind::Secret, secret, at.to("secret")),
+            (None, None, Some(wire)) => {
+                Ok(Projection { fields: fields_from_wire(&wire.items, at.to("downwardAPI"))?, ..Projection::default() })
+            }
+            // The token of a service account, which is among the kept fields.
+            (None, None, None) => Ok(Projection::default()),
+            _ => Err(at.refuse("must have one source only")),
+        }
+    };
+    at.to("sources").at_most(PROJECTIONS_MAX, wire.sources.len())?;
+    let sources = wire.sources.iter().enumerate().map(source).collect::<Result<_, _>>()?;
+    Ok(LocalSource::Projected { sources, mode: mode_or_default(wire.default_mode, at)? })
 }
 
 fn empty_dir_from_wire(wire: &v1::EmptyDirVolumeSource, at: At<'_>) -> Result<LocalSource, FieldError> {
@@ -137,8 +176,29 @@ pub(super) fn local_volume_to_wire(volume: &LocalVolume) -> v1::Volume {
             let items = items.iter().map(field_item_to_wire).collect();
             wire.downward_api = Some(v1::DownwardApiVolumeSource { items, default_mode: mode_to_wire(*mode) });
         }
+        LocalSource::HostPath { path, kind } => {
+            wire.host_path = Some(v1::HostPathVolumeSource { path: path.clone(), r#type: kind.to_string() });
+        }
+        LocalSource::Projected { sources, mode } => {
+            let sources = sources.iter().map(projection_to_wire).collect();
+            wire.projected = Some(v1::ProjectedVolumeSource { sources, default_mode: mode_to_wire(*mode) });
+        }
     }
     wire
+}
+
+fn projection_to_wire(source: &Projection) -> v1::VolumeProjection {
+    let of_kind = |kind| {
+        let config = source.config.as_ref().filter(|config| config.kind == kind)?;
+        let items = source.items.iter().map(item_to_wire).collect();
+        Some(v1::ConfigProjection { name: config.name.to_string(), items, optional: config.is_optional })
+    };
+    let items: Vec<_> = source.fields.iter().map(field_item_to_wire).collect();
+    v1::VolumeProjection {
+        config_map: of_kind(ConfigKind::ConfigMap),
+        secret: of_kind(ConfigKind::Secret),
+        downward_api: (!items.is_empty()).then_some(v1::DownwardApiProjection { items }),
+    }
 }
 
 fn item_to_wire(item: &KeyFile) -> v1::KeyToPath {

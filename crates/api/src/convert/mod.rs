@@ -2,11 +2,14 @@
 //! and is valid from then on. These are the rules for single objects; the domain has the rules that depend on other
 //! objects.
 
+mod affinity;
+mod bare_pod;
 mod budget;
 mod check;
 mod config;
 mod env;
 mod event;
+mod findings;
 mod large;
 mod local_volume;
 mod meta;
@@ -21,14 +24,17 @@ mod template;
 mod template_out;
 mod why;
 
+pub use bare_pod::pod_from_wire;
 pub use budget::{budget_from_wire, budget_to_wire};
 pub use check::{FieldError, LAST_APPLIED};
 pub use config::{config_map_from_wire, config_map_to_wire, secret_from_wire, secret_to_wire};
 pub use event::{events_to_wire, sentence};
+pub use findings::findings;
 pub use large::check_if_large;
 pub use meta::{DEFAULT_NAMESPACE, finalizers_of, marks_of, namespace_of};
 pub use node::node_to_wire;
 pub use pod::{address_text, pod_to_wire};
+pub(crate) use security::capability_name;
 pub use service::{WantedService, endpoints_to_wire, service_from_wire, service_to_wire};
 pub use set::{REPLICAS_MAX, replicas_from_wire, set_from_wire, set_onto, set_revisions_to_wire, set_to_wire};
 pub use storage::{

@@ -149,8 +149,9 @@ fn container_to_wire(pod: &Pod, status: &ContainerStatus) -> v1::ContainerStatus
     let ended = status.last_exit.map(|code| ended(code, status.was_out_of_memory));
     let mut init_containers = pod.template.init_containers.iter();
     // An init container that has run to its end does not come back.
-    let is_done = status.last_exit == Some(0)
-        && init_containers.any(|container| container.name == status.name && !container.is_sidecar);
+    let is_init = init_containers.any(|container| container.name == status.name && !container.is_sidecar);
+    let is_final = [domain::object::COMPLETED, domain::object::FAILED].contains(&status.reason.as_str());
+    let is_done = is_final || (status.last_exit == Some(0) && is_init);
     let is_over = match pod.status.phase {
         Phase::Succeeded | Phase::Failed => true,
         Phase::Pending | Phase::Running => is_done,

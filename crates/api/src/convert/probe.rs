@@ -4,7 +4,7 @@ use super::check::{At, FieldError, seconds_to_wire};
 use super::set::number;
 use crate::v1;
 use domain::id::Name;
-use domain::spec::{Hook, Port, Probe, ProbeAction};
+use domain::spec::{Header, Hook, HttpOptions, Port, Probe, ProbeAction};
 
 const PERIOD_SECONDS_DEFAULT: i32 = 10;
 const TIMEOUT_SECONDS_DEFAULT: i32 = 1;
@@ -29,6 +29,7 @@ pub(super) fn probe_from_wire(
     Ok(Some(Probe {
         action,
         port_name,
+        http: wire.http_get.as_ref().map(|get| http_from_wire(get, at.to("httpGet"))).transpose()?.unwrap_or_default(),
         initial_delay_ms: seconds("initialDelaySeconds", wire.initial_delay_seconds)?,
         period_ms: seconds("periodSeconds", period)?,
         timeout_ms: seconds("timeoutSeconds", timeout)?,
@@ -65,9 +66,31 @@ fn command_from_wire(wire: &v1::ExecAction, at: At<'_>) -> Result<Vec<String>, F
 }
 
 fn page_from_wire(wire: &v1::HttpGetAction, ports: &[Port], at: At<'_>) -> Result<(String, (u32, Name)), FieldError> {
-    at.to("scheme").word(&wire.scheme, &[("HTTP", ())])?;
     let path = if wire.path.is_empty() { "/" } else { &wire.path };
     Ok((path.to_owned(), port_from_wire(&wire.port, ports, at.to("port"))?))
+}
+
+fn http_from_wire(wire: &v1::HttpGetAction, at: At<'_>) -> Result<HttpOptions, FieldError> {
+    let header = |(index, wire): (usize, &v1::HttpHeader)| {
+        let at = at.item("httpHeaders", index);
+        if wire.name.is_empty() || !wire.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+            return Err(at.to("name").refuse("must consist of letters, digits and \"-\""));
+        }
+        if wire.value.contains(char::is_control) {
+            return Err(at.to("value").refuse("must be one line of text"));
+        }
+        Ok(Header { name: wire.name.as_str().into(), value: wire.value.clone() })
+    };
+    Ok(HttpOptions {
+        has_tls: at.to("scheme").word(&wire.scheme, &[("HTTP", false), ("HTTPS", true)])?,
+        headers: wire.http_headers.iter().enumerate().map(header).collect::<Result<_, _>>()?,
+    })
+}
+
+fn get_to_wire(path: &str, port: String, http: &HttpOptions) -> v1::HttpGetAction {
+    let header = |header: &Header| v1::HttpHeader { name: header.name.to_string(), value: header.value.clone() };
+    let scheme = if http.has_tls { "HTTPS" } else { "HTTP" }.to_owned();
+    v1::HttpGetAction { path: path.to_owned(), port, scheme, http_headers: http.headers.iter().map(header).collect() }
 }
 
 /// Reads a lifecycle hook of a container.
@@ -81,7 +104,7 @@ pub(super) fn hook_from_wire(
         (Some(exec), None, None) => Hook::Exec(command_from_wire(exec, at.to("exec"))?),
         (None, Some(get), None) => {
             let (path, (port, port_name)) = page_from_wire(get, ports, at.to("httpGet"))?;
-            Hook::HttpGet { path, port, host: String::new(), port_name }
+            Hook::HttpGet { path, port, host: String::new(), port_name, http: http_from_wire(get, at.to("httpGet"))? }
         }
         (None, None, Some(sleep)) => Hook::Sleep { ms: at.to("sleep").to("seconds").seconds(sleep.seconds)? },
         _ => return Err(at.refuse("must have one of exec, httpGet and sleep")),
@@ -93,9 +116,8 @@ pub(super) fn hook_to_wire(hook: &Hook) -> v1::LifecycleHandler {
     let mut wire = v1::LifecycleHandler::default();
     match hook {
         Hook::Exec(command) => wire.exec = Some(v1::ExecAction { command: command.clone() }),
-        Hook::HttpGet { path, port, host: _, port_name } => {
-            let (path, port) = (path.clone(), port_to_wire(*port, port_name));
-            wire.http_get = Some(v1::HttpGetAction { path, port, scheme: "HTTP".to_owned() });
+        Hook::HttpGet { path, port, host: _, port_name, http } => {
+            wire.http_get = Some(get_to_wire(path, port_to_wire(*port, port_name), http));
         }
         Hook::Sleep { ms } => wire.sleep = Some(v1::SleepAction { seconds: seconds_to_wire(*ms) }),
     }
@@ -131,11 +153,7 @@ pub(super) fn probe_to_wire(probe: &Probe) -> v1::Probe {
     match &probe.action {
         ProbeAction::Exec(command) => wire.exec = Some(v1::ExecAction { command: command.clone() }),
         ProbeAction::HttpGet { path, port, host: _ } => {
-            wire.http_get = Some(v1::HttpGetAction {
-                path: path.clone(),
-                port: port_to_wire(*port, &probe.port_name),
-                scheme: "HTTP".to_owned(),
-            });
+            wire.http_get = Some(get_to_wire(path, port_to_wire(*port, &probe.port_name), &probe.http));
         }
         ProbeAction::Grpc { port, service } => {
             wire.grpc = Some(v1::GrpcAction { port: number(*port), service: service.clone() });

@@ -32,12 +32,17 @@ pub(super) fn container_security_from_wire(
     let Some(wire) = wire else { return Ok(ContainerSecurity::default()) };
     let capabilities_at = at.to("capabilities");
     let dropped = wire.capabilities.iter().flat_map(|capabilities| &capabilities.drop).enumerate();
+    let added = wire.capabilities.iter().flat_map(|capabilities| &capabilities.add).enumerate();
     Ok(ContainerSecurity {
         run_as_user: id(wire.run_as_user, at.to("runAsUser"))?,
         run_as_group: id(wire.run_as_group, at.to("runAsGroup"))?,
         run_as_non_root: wire.run_as_non_root,
         has_read_only_root: wire.read_only_root_filesystem,
         allows_escalation: wire.allow_privilege_escalation,
+        is_privileged: wire.privileged,
+        added_capabilities: added
+            .map(|(index, name)| capability(name, capabilities_at.item("add", index)))
+            .collect::<Result<_, _>>()?,
         dropped_capabilities: dropped
             .map(|(index, name)| capability(name, capabilities_at.item("drop", index)))
             .collect::<Result<_, _>>()?,
@@ -53,9 +58,15 @@ fn number(id: i64, at: At<'_>) -> Result<u32, FieldError> {
     if id <= ID_MAX { u32::try_from(id).map_err(|_| refused()) } else { Err(refused()) }
 }
 
+/// The usual spelling of a capability. Runtimes also take `all` and `CAP_NET_RAW`.
+pub(crate) fn capability_name(written: &str) -> String {
+    written.to_uppercase().trim_start_matches("CAP_").to_owned()
+}
+
 fn capability(name: &str, at: At<'_>) -> Result<Name, FieldError> {
-    if name == ALL_CAPABILITIES || CAPABILITIES.contains(&name) {
-        return Ok(name.into());
+    let usual = capability_name(name);
+    if usual == ALL_CAPABILITIES || CAPABILITIES.contains(&usual.as_str()) {
+        return Ok(usual.into());
     }
     let rule = format_args!("must be a capability of Linux such as \"NET_RAW\", or \"ALL\", and is {name:?}");
     Err(at.refuse(rule))
@@ -74,13 +85,15 @@ pub(super) fn pod_security_to_wire(security: &PodSecurity) -> Option<v1::PodSecu
 
 pub(super) fn container_security_to_wire(security: &ContainerSecurity) -> Option<v1::SecurityContext> {
     let drop: Vec<_> = security.dropped_capabilities.iter().map(Name::to_string).collect();
+    let add: Vec<_> = security.added_capabilities.iter().map(Name::to_string).collect();
     let wire = v1::SecurityContext {
+        privileged: security.is_privileged,
         run_as_user: security.run_as_user.map(i64::from),
         run_as_group: security.run_as_group.map(i64::from),
         run_as_non_root: security.run_as_non_root,
         read_only_root_filesystem: security.has_read_only_root,
         allow_privilege_escalation: security.allows_escalation,
-        capabilities: (!drop.is_empty()).then_some(v1::Capabilities { drop }),
+        capabilities: (!drop.is_empty() || !add.is_empty()).then_some(v1::Capabilities { drop, add }),
     };
     (wire != v1::SecurityContext::default()).then_some(wire)
 }

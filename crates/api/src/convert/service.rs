@@ -10,12 +10,14 @@ use domain::State;
 use domain::id::{Key, Name, uid_text};
 use domain::names::{Endpoint, NamedService};
 use domain::object::Service;
-use domain::spec::{Labels, ServicePort, ServiceSpec, TargetPort};
+use domain::spec::{Exposure, Labels, ServicePort, ServiceSpec, TargetPort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 /// More ports than this are refused: every server and every node keeps the ports of each pod behind a service.
 const PORTS_MAX: usize = 1_000;
+const EXPOSURES: [(&str, Exposure); 3] =
+    [("ClusterIP", Exposure::ClusterIp), ("NodePort", Exposure::NodePort), ("LoadBalancer", Exposure::LoadBalancer)];
 
 /// A service as a user requests it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +42,10 @@ pub fn service_from_wire(wire: &v1::Service) -> Result<WantedService, FieldError
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_label)?;
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
-    at.to("type").word(&spec.r#type, &[("ClusterIP", ())])?;
+    let exposure = at.to("type").word(&spec.r#type, &EXPOSURES)?;
+    if exposure != Exposure::ClusterIp && spec.cluster_ip == "None" {
+        return Err(at.to("clusterIP").refuse(format_args!("must not be \"None\" with the type {}", spec.r#type)));
+    }
     let address = match spec.cluster_ip.as_str() {
         "" | "None" => None,
         text => {
@@ -60,7 +65,8 @@ pub fn service_from_wire(wire: &v1::Service) -> Result<WantedService, FieldError
         return Err(at.to("ports").refuse("must not be empty, unless clusterIP is \"None\""));
     }
     let selector = at.to("selector").labels(&spec.selector)?;
-    let spec = ServiceSpec { selector, ports, publish_not_ready: spec.publish_not_ready_addresses, has_address };
+    let (publish_not_ready, kept) = (spec.publish_not_ready_addresses, at.kept(&spec.kept_fields)?);
+    let spec = ServiceSpec { selector, ports, publish_not_ready, has_address, exposure, kept };
     Ok(WantedService { key, labels, annotations, spec, address: address.map(u32::from) })
 }
 
@@ -76,7 +82,8 @@ fn port_from_wire(wire: &v1::ServicePort, at: At<'_>) -> Result<ServicePort, Fie
     };
     // A target port with the number of the port itself is the default.
     let target = target.filter(|target| *target != TargetPort::Number(port));
-    Ok(ServicePort { name, port, protocol: at.to("protocol").protocol(&wire.protocol)?, target })
+    let node_port = if wire.node_port == 0 { 0 } else { at.to("nodePort").port(wire.node_port)? };
+    Ok(ServicePort { name, port, protocol: at.to("protocol").protocol(&wire.protocol)?, target, node_port })
 }
 
 fn target_from_wire(target: &str, at: At<'_>) -> Result<TargetPort, FieldError> {
@@ -93,6 +100,7 @@ pub fn service_to_wire(state: &State, key: &Key, service: &Service) -> v1::Servi
         name: port.name.to_string(),
         protocol: port.protocol.to_string(),
         port: number(port.port),
+        node_port: number(port.node_port),
         target_port: Some(match &port.target {
             None => port.port.to_string(),
             Some(TargetPort::Number(number)) => number.to_string(),
@@ -100,7 +108,10 @@ pub fn service_to_wire(state: &State, key: &Key, service: &Service) -> v1::Servi
         }),
     };
     let cluster_ip = if service.address == 0 { "None".to_owned() } else { address_text(service.address) };
+    let balancer = || v1::LoadBalancerStatus { ingress: vec![v1::LoadBalancerIngress { ip: cluster_ip.clone() }] };
+    let exposure = service.spec.exposure;
     v1::Service {
+        status: (exposure == Exposure::LoadBalancer).then(|| v1::ServiceStatus { load_balancer: Some(balancer()) }),
         api_version: "v1".to_owned(),
         kind: "Service".to_owned(),
         metadata: Some(meta_to_wire(state, key, &service.meta)),
@@ -109,7 +120,8 @@ pub fn service_to_wire(state: &State, key: &Key, service: &Service) -> v1::Servi
             ports: service.spec.ports.iter().map(port).collect(),
             selector: labels_to_wire(&service.spec.selector),
             publish_not_ready_addresses: service.spec.publish_not_ready,
-            r#type: "ClusterIP".to_owned(),
+            r#type: EXPOSURES.iter().filter(|(_, known)| *known == exposure).map(|(word, _)| *word).collect(),
+            kept_fields: labels_to_wire(&service.spec.kept),
         }),
     }
 }

@@ -21,8 +21,6 @@ use std::sync::Arc;
 
 /// More pods than this are refused: the leader looks at all pods of a set whenever one of them changes during a rollout.
 pub const REPLICAS_MAX: u32 = 20_000;
-/// How large a template may be. Nodes hear of all their pods at once, each with its template, and must not be silent meanwhile.
-const TEMPLATE_BYTES_MAX: usize = 256 << 10;
 
 /// More claims than this for each pod are refused: no machine can attach so many volumes for one pod.
 const CLAIM_TEMPLATES_MAX: usize = 100;
@@ -40,16 +38,8 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<(Key, Labels, Labels, Set
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
     let selector = selector_from_wire(spec.selector.as_ref(), at.to("selector"))?;
-    let claim_templates = claim_templates_from_wire(&spec.volume_claim_templates, at)?;
+    let claim_templates = claim_templates_from_wire(&spec.volume_claim_templates, spec.replicas.unwrap_or(1), at)?;
     let names: Vec<_> = claim_templates.iter().map(|claim| claim.name.as_str()).collect();
-    let template_bytes = spec.template.as_ref().map_or(0, prost::Message::encoded_len);
-    if TEMPLATE_BYTES_MAX < template_bytes {
-        let rule = format_args!(
-            "has {template_bytes} bytes, and at most {TEMPLATE_BYTES_MAX} are taken, since every pod carries it: keep what is \
-             large in a ConfigMap or in a volume"
-        );
-        return Err(at.to("template").refuse(rule));
-    }
     let template = template_from_wire(spec.template.as_ref(), &names, at.to("template"))?;
     check_selector(&selector, &template, at)?;
     let start = spec.ordinals.as_ref().map_or(0, |ordinals| ordinals.start);
@@ -120,7 +110,11 @@ fn check_selector(selector: &Labels, template: &Template, at: At<'_>) -> Result<
     }
 }
 
-fn claim_templates_from_wire(wire: &[v1::PersistentVolumeClaim], at: At<'_>) -> Result<Vec<ClaimTemplate>, FieldError> {
+fn claim_templates_from_wire(
+    wire: &[v1::PersistentVolumeClaim],
+    replicas: i32,
+    at: At<'_>,
+) -> Result<Vec<ClaimTemplate>, FieldError> {
     at.to("volumeClaimTemplates").at_most(CLAIM_TEMPLATES_MAX, wire.len())?;
     let mut seen = BTreeSet::new();
     let mut templates = Vec::with_capacity(wire.len());
@@ -132,8 +126,8 @@ fn claim_templates_from_wire(wire: &[v1::PersistentVolumeClaim], at: At<'_>) -> 
         refuse_finalizers(meta, meta_at)?;
         once(&mut seen, &meta.name, meta_at.to("name"))?;
         let spec = claim_spec_from_wire(claim.spec.as_ref(), at.to("spec"))?;
-        if spec.volume.is_some() {
-            return Err(at.to("spec").to("volumeName").refuse("cannot be the same for every pod"));
+        if spec.volume.is_some() && 1 < replicas {
+            return Err(at.to("spec").to("volumeName").refuse("cannot be the same for several pods"));
         }
         let labels = meta_at.to("labels").labels(&meta.labels)?;
         let annotations = meta_at.to("annotations").annotations(&meta.annotations)?;

@@ -1,5 +1,6 @@
 //! Claims, volumes, classes and attachments, both ways.
 
+use super::affinity::{nodes_from_wire, nodes_to_wire};
 use super::check::{At, FieldError, labels_to_wire};
 use super::meta::{
     Marks, all_marks_from_wire, cluster_meta_to_wire, condition, finalizers_from_wire, marks_from_wire, meta_to_wire,
@@ -75,6 +76,7 @@ pub(super) fn claim_spec_from_wire(
             .filter(|bytes| 0 < *bytes)
             .ok_or_else(|| requests_at.to("storage").refuse("is required, and must be above 0"))?,
         volume,
+        kept: at.kept(&wire.kept_fields)?,
         selector: match &wire.selector {
             None => Labels::new(),
             selector => selector_from_wire(selector.as_ref(), at.to("selector"))?,
@@ -130,6 +132,7 @@ pub(super) fn claim_spec_to_wire(spec: &ClaimSpec) -> v1::PersistentVolumeClaimS
         }),
         storage_class_name: spec.class.as_ref().map(ToString::to_string),
         volume_name: spec.volume.as_ref().map(ToString::to_string).unwrap_or_default(),
+        kept_fields: labels_to_wire(&spec.kept),
         selector: (!spec.selector.is_empty()).then(|| v1::LabelSelector {
             match_labels: labels_to_wire(&spec.selector),
             ..v1::LabelSelector::default()
@@ -228,7 +231,11 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<(VolumeName, Labe
         }
     };
     let claim = spec.claim_ref.as_ref().map(|claim| claim_ref_from_wire(claim, at.to("claimRef"))).transpose()?;
+    let (nodes, nodes_at) =
+        (spec.node_affinity.as_ref().and_then(|nodes| nodes.required.as_ref()), at.to("nodeAffinity"));
     let spec = VolumeSpec {
+        node_affinity: nodes_from_wire(nodes, nodes_at.to("required"))?,
+        kept: at.kept(&spec.kept_fields)?,
         capacity_bytes,
         access: access_from_wire(&spec.access_modes, at.to("accessModes"))?,
         class,
@@ -307,6 +314,9 @@ pub fn volume_to_wire(state: &State, name: &VolumeName, volume: &Volume) -> v1::
             persistent_volume_reclaim_policy: reclaim_to_wire(volume.spec.reclaim),
             storage_class_name: volume.spec.class.to_string(),
             claim_ref,
+            node_affinity: nodes_to_wire(&volume.spec.node_affinity)
+                .map(|nodes| v1::VolumeNodeAffinity { required: Some(nodes) }),
+            kept_fields: labels_to_wire(&volume.spec.kept),
             csi: Some(v1::CsiPersistentVolumeSource {
                 driver: volume.spec.driver.to_string(),
                 volume_handle: volume.spec.handle.to_string(),
@@ -346,6 +356,7 @@ pub fn class_from_wire(wire: &v1::StorageClass) -> Result<(ClassName, Labels, La
         may_expand: wire.allow_volume_expansion,
         is_default,
         parameters: parameters.collect(),
+        kept: At::root("class").kept(&wire.kept_fields)?,
     };
     Ok((key.name.as_str().into(), labels, annotations, spec))
 }
@@ -372,6 +383,7 @@ pub fn class_to_wire(state: &State, name: &ClassName, class: &Class) -> v1::Stor
         reclaim_policy: reclaim_to_wire(class.spec.reclaim),
         volume_binding_mode: binding.to_owned(),
         allow_volume_expansion: class.spec.may_expand,
+        kept_fields: labels_to_wire(&class.spec.kept),
     }
 }
 

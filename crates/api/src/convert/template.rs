@@ -1,5 +1,6 @@
 //! Reads pod templates, with their rules.
 
+use super::affinity::affinities_from_wire;
 use super::check::{At, FieldError, once};
 use super::env::{env_from_wire, sources_from_wire};
 use super::local_volume;
@@ -11,7 +12,7 @@ use crate::quantity::{QuantityError, parse_bytes, parse_cpu_milli};
 use crate::v1;
 use domain::id::Name;
 use domain::spec::{
-    AntiAffinity, Container, Labels, LocalVolume, Mount, NamedClaim, Port, Resources, Template, Toleration,
+    Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, Port, Resources, RestartPolicy, Template, Toleration,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,11 +23,34 @@ const CONTAINERS_MAX: usize = 100;
 const VOLUMES_MAX: usize = 1_000;
 /// More tolerations than this are refused: each may be compared with the taints of every node, for every pod.
 const TOLERATIONS_MAX: usize = 100;
-/// More rules than this are refused: each is compared with the pods of every node that may be chosen, for every pod.
-const ANTI_AFFINITY_MAX: usize = 64;
-pub(super) const HOSTNAME_TOPOLOGY: &str = "kubernetes.io/hostname";
+/// More entries of `/etc/hosts` than this are refused: every program reads the file from its beginning.
+const HOST_ALIASES_MAX: usize = 100;
+/// How large a template may be. Nodes hear of all their pods at once, each with its template, and must not be silent meanwhile.
+const TEMPLATE_BYTES_MAX: usize = 256 << 10;
+pub(super) const EPHEMERAL_STORAGE: &str = "ephemeral-storage";
+pub(super) const RESTART_POLICIES: [(&str, RestartPolicy); 3] =
+    [("Always", RestartPolicy::Always), ("OnFailure", RestartPolicy::OnFailure), ("Never", RestartPolicy::Never)];
 const EFFECTS: [(&str, &str); 4] =
     [("", ""), ("NoSchedule", "NoSchedule"), ("PreferNoSchedule", "PreferNoSchedule"), ("NoExecute", "NoExecute")];
+
+/// The maker of a pod.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Owner<'a> {
+    /// A set with the claim templates of these names.
+    Set(&'a [&'a str]),
+    User,
+}
+
+/// Refuses a template that is too large, before any of it is read.
+pub(super) fn check_size(template: &impl prost::Message, at: At<'_>) -> Result<(), FieldError> {
+    match template.encoded_len() {
+        bytes if bytes <= TEMPLATE_BYTES_MAX => Ok(()),
+        bytes => Err(at.refuse(format_args!(
+            "has {bytes} bytes, and at most {TEMPLATE_BYTES_MAX} are taken, since every pod carries it: keep what is large in a \
+             ConfigMap or in a volume"
+        ))),
+    }
+}
 
 /// Reads a template, of a set with the claim templates of these names. Its digest is left to the caller.
 pub(super) fn template_from_wire(
@@ -35,26 +59,54 @@ pub(super) fn template_from_wire(
     at: At<'_>,
 ) -> Result<Template, FieldError> {
     let wire = at.required(wire)?;
-    let empty = v1::ObjectMeta::default();
-    let meta = wire.metadata.as_ref().unwrap_or(&empty);
+    check_size(wire, at)?;
     let (meta_at, at) = (at.to("metadata"), at.to("spec"));
-    let spec = at.required(wire.spec.as_ref())?;
-    at.to("restartPolicy").word(&spec.restart_policy, &[("Always", ())])?;
-    let (volumes, mut local_volumes) = volumes_from_wire(&spec.volumes, at)?;
-    let mountable = Mountable {
-        claims: claims.iter().copied().collect(),
-        volumes: spec.volumes.iter().map(|volume| (volume.name.as_str(), volume)).collect(),
+    pod_template_from_wire(
+        (wire.metadata.as_ref(), meta_at),
+        (at.required(wire.spec.as_ref())?, at),
+        Owner::Set(claims),
+    )
+}
+
+/// The first mistake of each container and each volume, and of the other parts of a pod.
+pub(super) fn findings_in_parts(spec: &v1::PodSpec, claims: &[&str], at: At<'_>) -> Vec<FieldError> {
+    let mountable = Mountable::of(spec, claims);
+    let mut found = Vec::new();
+    for (list, containers) in [("initContainers", &spec.init_containers), ("containers", &spec.containers)] {
+        let containers = containers.iter().take(CONTAINERS_MAX).enumerate();
+        found.extend(
+            containers.filter_map(|(index, one)| container_from_wire(one, &mountable, at.item(list, index)).err()),
+        );
+    }
+    let volumes = spec.volumes.iter().take(VOLUMES_MAX).enumerate();
+    found.extend(
+        volumes.filter_map(|(index, one)| local_volume::source_from_wire(one, at.item("volumes", index)).err()),
+    );
+    found.extend(affinities_from_wire(spec.affinity.as_ref(), at.to("affinity")).err());
+    found.extend(tolerations_from_wire(&spec.tolerations, at).err());
+    found.extend(pod_security_from_wire(spec.security_context.as_ref(), at.to("securityContext")).err());
+    found
+}
+
+/// Reads the metadata and the specification of a pod or a template.
+pub(super) fn pod_template_from_wire(
+    (meta, meta_at): (Option<&v1::ObjectMeta>, At<'_>),
+    (spec, at): (&v1::PodSpec, At<'_>),
+    owner: Owner<'_>,
+) -> Result<Template, FieldError> {
+    let empty = v1::ObjectMeta::default();
+    let meta = meta.unwrap_or(&empty);
+    let (claims, policies) = match owner {
+        Owner::Set(claims) => (claims, &RESTART_POLICIES[..1]),
+        Owner::User => (&[][..], &RESTART_POLICIES[..]),
     };
+    let restart = at.to("restartPolicy").word(&spec.restart_policy, policies)?;
+    let (volumes, mut local_volumes) = volumes_from_wire(&spec.volumes, at)?;
+    let mountable = Mountable::of(spec, claims);
     // A claim template has precedence over a volume of the pod template with the same name.
     local_volumes.retain(|volume| !mountable.claims.contains(volume.name.as_str()));
     let (init_containers, containers) = containers_from_wire(spec, &mountable, at)?;
-    let all = init_containers.iter().chain(&containers);
-    let mounted: BTreeSet<&str> = all.flat_map(|c| &c.mounts).map(|mount| mount.volume.as_str()).collect();
-    if let Some(unused) = claims.iter().position(|claim| !mounted.contains(claim)) {
-        let place = At::root("spec");
-        let rule = format_args!("no container mounts {:?}", claims[unused]);
-        return Err(place.item("volumeClaimTemplates", unused).refuse(rule));
-    }
+    let affinities = affinities_from_wire(spec.affinity.as_ref(), at.to("affinity"))?;
     let grace = spec.termination_grace_period_seconds.unwrap_or(GRACE_SECONDS_DEFAULT);
     Ok(Template {
         hash: 0,
@@ -63,13 +115,20 @@ pub(super) fn template_from_wire(
         containers,
         node_selector: at.to("nodeSelector").labels(&spec.node_selector)?,
         tolerations: tolerations_from_wire(&spec.tolerations, at)?,
-        anti_affinity: anti_affinity_from_wire(spec.affinity.as_ref(), at.to("affinity"))?,
+        anti_affinity: affinities.simple,
         grace_ms: at.to("terminationGracePeriodSeconds").seconds(grace)?,
         volumes,
         local_volumes,
         init_containers,
         security: pod_security_from_wire(spec.security_context.as_ref(), at.to("securityContext"))?,
         finalizers: finalizers_from_wire(&meta.finalizers, meta_at)?,
+        node_affinity: affinities.nodes,
+        pod_affinity: affinities.pods,
+        has_node_network: spec.host_network,
+        shares_processes: spec.share_process_namespace,
+        host_aliases: host_aliases_from_wire(&spec.host_aliases, at)?,
+        restart,
+        kept: at.kept(&spec.kept_fields)?,
     })
 }
 
@@ -79,6 +138,13 @@ struct Mountable<'a> {
     claims: BTreeSet<&'a str>,
     /// The volumes of the template.
     volumes: BTreeMap<&'a str, &'a v1::Volume>,
+}
+
+impl<'a> Mountable<'a> {
+    fn of(spec: &'a v1::PodSpec, claims: &[&'a str]) -> Self {
+        let volumes = spec.volumes.iter().map(|volume| (volume.name.as_str(), volume)).collect();
+        Self { claims: claims.iter().copied().collect(), volumes }
+    }
 }
 
 /// The claims among the volumes, and the others.
@@ -153,7 +219,8 @@ fn container_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'
     let policies = [("Always", ()), ("IfNotPresent", ()), ("Never", ())];
     at.to("imagePullPolicy").word(&wire.image_pull_policy, &policies)?;
     let ports = ports_from_wire(&wire.ports, at)?;
-    let (requests, limits) = resources_from_wire(wire.resources.as_ref(), at.to("resources"))?;
+    let (requests, limits, (storage_request_bytes, storage_limit_bytes)) =
+        resources_from_wire(wire.resources.as_ref(), at.to("resources"))?;
     let watching = |wire: Option<&v1::Probe>, at: At<'_>| {
         let probe = probe_from_wire(wire, &ports, at)?;
         match probe {
@@ -193,6 +260,8 @@ fn container_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'
         has_terminal: wire.tty,
         security: container_security_from_wire(wire.security_context.as_ref(), at.to("securityContext"))?,
         ports,
+        storage_request_bytes,
+        storage_limit_bytes,
         env_from: sources_from_wire(&wire.env_from, at)?,
     })
 }
@@ -213,19 +282,30 @@ fn ports_from_wire(wire: &[v1::ContainerPort], at: At<'_>) -> Result<Vec<Port>, 
             name,
             port: at.to("containerPort").port(port.container_port)?,
             protocol: at.to("protocol").protocol(&port.protocol)?,
+            host_port: if port.host_port == 0 { 0 } else { at.to("hostPort").port(port.host_port)? },
+            host_ip: if port.host_ip.is_empty() {
+                Name::default()
+            } else {
+                address_from_wire(&port.host_ip, at.to("hostIP"))?
+            },
         });
     }
     Ok(ports)
 }
 
+/// The requests, the limits, and the request and the limit of `ephemeral-storage`.
 fn resources_from_wire(
     wire: Option<&v1::ResourceRequirements>,
     at: At<'_>,
-) -> Result<(Resources, Resources), FieldError> {
-    let Some(wire) = wire else { return Ok((Resources::default(), Resources::default())) };
+) -> Result<(Resources, Resources, (u64, u64)), FieldError> {
+    let Some(wire) = wire else { return Ok(Default::default()) };
     for (part, quantities) in [("requests", &wire.requests), ("limits", &wire.limits)] {
-        if let Some(unknown) = quantities.keys().find(|name| !["cpu", "memory"].contains(&name.as_str())) {
-            return Err(at.to(part).refuse(format_args!("must contain only cpu and memory, not {unknown:?}")));
+        let is_missing = |(name, amount): &(&String, &String)| {
+            !["cpu", "memory", EPHEMERAL_STORAGE].contains(&name.as_str()) && parse_bytes(amount) != Ok(0)
+        };
+        if let Some((unknown, _)) = quantities.iter().find(is_missing) {
+            let rule = format_args!("no node has {unknown:?}: there are only cpu, memory and {EPHEMERAL_STORAGE}");
+            return Err(at.to(part).refuse(rule));
         }
     }
     type Parse = fn(&str) -> Result<u64, QuantityError>;
@@ -246,6 +326,7 @@ fn resources_from_wire(
     Ok((
         Resources { cpu_milli: cpu, memory_bytes: memory },
         Resources { cpu_milli: cpu_limit, memory_bytes: memory_limit },
+        read(EPHEMERAL_STORAGE, parse_bytes)?,
     ))
 }
 
@@ -273,18 +354,25 @@ fn mounts_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'_>)
             return Err(at.to("name").refuse(rule));
         }
         let path = at.to("mountPath").not_empty(&mount.mount_path)?;
-        if !path.starts_with('/') || path.split('/').any(|part| part == "..") {
-            return Err(at.to("mountPath").refuse("must be an absolute path without \"..\""));
+        if path.split('/').any(|part| part == "..") {
+            return Err(at.to("mountPath").refuse("must be a path without \"..\""));
         }
         once(&mut seen, path, at.to("mountPath"))?;
         // The source of a volume does not matter if a claim template has the same name.
         let source = volume.and_then(|volume| volume.persistent_volume_claim.as_ref()).filter(|_| !is_claim);
         let read_only = mount.read_only || source.is_some_and(|source| source.read_only);
-        let sub_path = mount.sub_path.clone();
-        if sub_path.starts_with('/') || sub_path.split('/').any(|part| part == "..") {
-            return Err(at.to("subPath").refuse("must be a relative path without \"..\""));
+        let has_variables = !mount.sub_path_expr.is_empty();
+        if has_variables && !mount.sub_path.is_empty() {
+            return Err(at.refuse("must not have both subPath and subPathExpr"));
         }
-        mounts.push(Mount { volume: name.into(), path: path.to_owned(), read_only, sub_path });
+        let (field, sub_path) =
+            if has_variables { ("subPathExpr", &mount.sub_path_expr) } else { ("subPath", &mount.sub_path) };
+        if sub_path.starts_with('/') || sub_path.split('/').any(|part| part == "..") {
+            return Err(at.to(field).refuse("must be a relative path without \"..\""));
+        }
+        // As in Kubernetes, a relative path begins at the root.
+        let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
+        mounts.push(Mount { volume: name.into(), path, read_only, sub_path: sub_path.clone(), has_variables });
     }
     Ok(mounts)
 }
@@ -309,38 +397,19 @@ fn tolerations_from_wire(wire: &[v1::Toleration], at: At<'_>) -> Result<Vec<Tole
     wire.iter().enumerate().map(toleration).collect()
 }
 
-fn anti_affinity_from_wire(wire: Option<&v1::Affinity>, at: At<'_>) -> Result<Vec<AntiAffinity>, FieldError> {
-    let Some(wire) = wire.and_then(|affinity| affinity.pod_anti_affinity.as_ref()) else { return Ok(Vec::new()) };
-    let at = at.to("podAntiAffinity");
-    let required = wire.required_during_scheduling_ignored_during_execution.len();
-    at.at_most(
-        ANTI_AFFINITY_MAX,
-        wire.preferred_during_scheduling_ignored_during_execution.len().saturating_add(required),
-    )?;
-    let mut terms = Vec::new();
-    for (index, term) in wire.required_during_scheduling_ignored_during_execution.iter().enumerate() {
-        let at = at.item("requiredDuringSchedulingIgnoredDuringExecution", index);
-        terms.push(AntiAffinity { labels: affinity_term_from_wire(term, at)?, weight: None });
-    }
-    for (index, term) in wire.preferred_during_scheduling_ignored_during_execution.iter().enumerate() {
-        let at = at.item("preferredDuringSchedulingIgnoredDuringExecution", index);
-        let weight = match u32::try_from(term.weight) {
-            Ok(weight @ 1..=100) => weight,
-            _ => return Err(at.to("weight").refuse(format_args!("must be 1 to 100, and is {}", term.weight))),
-        };
-        let at = at.to("podAffinityTerm");
-        let labels = affinity_term_from_wire(at.required(term.pod_affinity_term.as_ref())?, at)?;
-        terms.push(AntiAffinity { labels, weight: Some(weight) });
-    }
-    Ok(terms)
+fn host_aliases_from_wire(wire: &[v1::HostAlias], at: At<'_>) -> Result<Vec<HostAlias>, FieldError> {
+    at.to("hostAliases").at_most(HOST_ALIASES_MAX, wire.len())?;
+    let alias = |(index, wire): (usize, &v1::HostAlias)| {
+        let at = at.item("hostAliases", index);
+        let names = wire.hostnames.iter().map(|name| at.to("hostnames").name(name, check_subdomain));
+        Ok(HostAlias { address: address_from_wire(&wire.ip, at.to("ip"))?, names: names.collect::<Result<_, _>>()? })
+    };
+    wire.iter().enumerate().map(alias).collect()
 }
 
-fn affinity_term_from_wire(wire: &v1::PodAffinityTerm, at: At<'_>) -> Result<Labels, FieldError> {
-    if wire.topology_key != HOSTNAME_TOPOLOGY {
-        let rule = format_args!("must be {HOSTNAME_TOPOLOGY:?}, and is {:?}", wire.topology_key);
-        return Err(at.to("topologyKey").refuse(rule));
-    }
-    selector_from_wire(wire.label_selector.as_ref(), at.to("labelSelector"))
+fn address_from_wire(wire: &str, at: At<'_>) -> Result<Name, FieldError> {
+    let refused = |_| at.refuse(format_args!("must be an IP address, and is {}", crate::text::quoted(wire)));
+    wire.parse::<std::net::IpAddr>().map(|_| wire.into()).map_err(refused)
 }
 
 /// Reads a selector that must not be empty.

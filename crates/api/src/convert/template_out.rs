@@ -1,15 +1,16 @@
 //! How a pod template is shown.
 
+use super::affinity::affinity_to_wire;
 use super::check::{labels_to_wire, seconds_to_wire};
 use super::env::{env_to_wire, source_to_wire};
 use super::local_volume::local_volume_to_wire;
 use super::probe::{hook_to_wire, probe_to_wire};
 use super::security::{container_security_to_wire, pod_security_to_wire};
 use super::set::number;
-use super::template::HOSTNAME_TOPOLOGY;
+use super::template::{EPHEMERAL_STORAGE, RESTART_POLICIES};
 use crate::quantity::{format_bytes, format_cpu_milli};
 use crate::v1;
-use domain::spec::{AntiAffinity, Container, NamedClaim, Resources, Template, Toleration};
+use domain::spec::{Container, HostAlias, NamedClaim, Resources, Template, Toleration};
 use std::collections::BTreeMap;
 
 pub(super) fn template_to_wire(template: &Template) -> v1::PodTemplateSpec {
@@ -30,9 +31,17 @@ pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
         init_containers: template.init_containers.iter().map(container_to_wire).collect(),
         node_selector: labels_to_wire(&template.node_selector),
         tolerations: template.tolerations.iter().map(toleration_to_wire).collect(),
-        affinity: affinity_to_wire(&template.anti_affinity),
+        affinity: affinity_to_wire(template),
         termination_grace_period_seconds: Some(seconds_to_wire(template.grace_ms)),
-        restart_policy: "Always".to_owned(),
+        restart_policy: RESTART_POLICIES
+            .iter()
+            .filter(|(_, policy)| *policy == template.restart)
+            .map(|(word, _)| *word)
+            .collect(),
+        host_network: template.has_node_network,
+        share_process_namespace: template.shares_processes,
+        host_aliases: template.host_aliases.iter().map(alias_to_wire).collect(),
+        kept_fields: labels_to_wire(&template.kept),
         volumes: template
             .volumes
             .iter()
@@ -42,6 +51,10 @@ pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
         security_context: pod_security_to_wire(&template.security),
         ..v1::PodSpec::default()
     }
+}
+
+fn alias_to_wire(alias: &HostAlias) -> v1::HostAlias {
+    v1::HostAlias { ip: alias.address.to_string(), hostnames: alias.names.iter().map(ToString::to_string).collect() }
 }
 
 fn volume_to_wire(volume: &NamedClaim) -> v1::Volume {
@@ -59,12 +72,15 @@ fn container_to_wire(container: &Container) -> v1::Container {
         name: port.name.to_string(),
         container_port: number(port.port),
         protocol: port.protocol.to_string(),
+        host_port: number(port.host_port),
+        host_ip: port.host_ip.to_string(),
     };
     let mount = |mount: &domain::spec::Mount| v1::VolumeMount {
         name: mount.volume.to_string(),
         mount_path: mount.path.clone(),
         read_only: mount.read_only,
-        sub_path: mount.sub_path.clone(),
+        sub_path: if mount.has_variables { String::new() } else { mount.sub_path.clone() },
+        sub_path_expr: if mount.has_variables { mount.sub_path.clone() } else { String::new() },
     };
     v1::Container {
         name: container.name.to_string(),
@@ -73,7 +89,7 @@ fn container_to_wire(container: &Container) -> v1::Container {
         args: container.args.clone(),
         env: container.env.iter().map(env_to_wire).collect(),
         ports: container.ports.iter().map(port).collect(),
-        resources: resources_to_wire(container.requests, container.limits),
+        resources: resources_to_wire(container),
         volume_mounts: container.mounts.iter().map(mount).collect(),
         readiness_probe: container.readiness.as_ref().map(probe_to_wire),
         liveness_probe: container.liveness.as_ref().map(probe_to_wire),
@@ -98,16 +114,20 @@ fn lifecycle_to_wire(container: &Container) -> Option<v1::Lifecycle> {
     (wire != v1::Lifecycle::default()).then_some(wire)
 }
 
-fn resources_to_wire(requests: Resources, limits: Resources) -> Option<v1::ResourceRequirements> {
-    let wire = v1::ResourceRequirements { requests: quantities(requests), limits: quantities(limits) };
+fn resources_to_wire(container: &Container) -> Option<v1::ResourceRequirements> {
+    let wire = v1::ResourceRequirements {
+        requests: quantities(container.requests, container.storage_request_bytes),
+        limits: quantities(container.limits, container.storage_limit_bytes),
+    };
     (wire != v1::ResourceRequirements::default()).then_some(wire)
 }
 
 /// The quantities that are not zero.
-fn quantities(resources: Resources) -> BTreeMap<String, String> {
+fn quantities(resources: Resources, storage_bytes: u64) -> BTreeMap<String, String> {
     let cpu = (resources.cpu_milli != 0).then(|| ("cpu".to_owned(), format_cpu_milli(resources.cpu_milli)));
     let memory = (resources.memory_bytes != 0).then(|| ("memory".to_owned(), format_bytes(resources.memory_bytes)));
-    cpu.into_iter().chain(memory).collect()
+    let storage = (storage_bytes != 0).then(|| (EPHEMERAL_STORAGE.to_owned(), format_bytes(storage_bytes)));
+    cpu.into_iter().chain(memory).chain(storage).collect()
 }
 
 fn toleration_to_wire(toleration: &Toleration) -> v1::Toleration {
@@ -118,25 +138,4 @@ fn toleration_to_wire(toleration: &Toleration) -> v1::Toleration {
         value: toleration.value.as_ref().map(ToString::to_string).unwrap_or_default(),
         effect: toleration.effect.to_string(),
     }
-}
-
-fn affinity_to_wire(terms: &[AntiAffinity]) -> Option<v1::Affinity> {
-    let mut wire = v1::PodAntiAffinity::default();
-    for AntiAffinity { labels, weight } in terms {
-        let term = v1::PodAffinityTerm {
-            label_selector: Some(v1::LabelSelector {
-                match_labels: labels_to_wire(labels),
-                ..v1::LabelSelector::default()
-            }),
-            topology_key: HOSTNAME_TOPOLOGY.to_owned(),
-        };
-        match weight {
-            None => wire.required_during_scheduling_ignored_during_execution.push(term),
-            Some(weight) => {
-                let weighted = v1::WeightedPodAffinityTerm { weight: number(*weight), pod_affinity_term: Some(term) };
-                wire.preferred_during_scheduling_ignored_during_execution.push(weighted);
-            }
-        }
-    }
-    (!terms.is_empty()).then_some(v1::Affinity { pod_anti_affinity: Some(wire) })
 }

@@ -1,5 +1,6 @@
 //! Fields of Kubernetes that Holdfast does not have, with the values that describe its behaviour anyway. Clusters add
-//! such fields to the objects that they return, so exported manifests are full of them. All other values are refused.
+//! such fields to the objects that they return, so exported manifests are full of them. They are dropped without a
+//! warning, as are empty values and the fields of a status.
 
 use super::known::has_field_elsewhere;
 use super::node::{Node, Value};
@@ -27,7 +28,6 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
             ("dnsPolicy", Text("ClusterFirst")),
             ("enableServiceLinks", Flag(false)),
             ("hostIPC", Flag(false)),
-            ("hostNetwork", Flag(false)),
             ("hostPID", Flag(false)),
             ("preemptionPolicy", Text("PreemptLowerPriority")),
             ("priority", Number(0)),
@@ -35,7 +35,6 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
             ("serviceAccount", Text("default")),
             ("serviceAccountName", Text("default")),
             ("setHostnameAsFQDN", Flag(false)),
-            ("shareProcessNamespace", Flag(false)),
         ],
     ),
     (
@@ -43,12 +42,10 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
         &[("terminationMessagePath", Text("/dev/termination-log")), ("terminationMessagePolicy", Text("File"))],
     ),
     ("PodSecurityContext", &[("fsGroupChangePolicy", Text("OnRootMismatch"))]),
-    ("SecurityContext", &[("privileged", Flag(false)), ("procMount", Text("Default"))]),
-    ("ContainerPort", &[("hostPort", Number(0))]),
+    ("SecurityContext", &[("procMount", Text("Default"))]),
     ("VolumeMount", &[("mountPropagation", Text("None")), ("recursiveReadOnly", Text("Disabled"))]),
     ("PersistentVolumeClaimSpec", &[("volumeMode", Text("Filesystem"))]),
     ("PersistentVolumeSpec", &[("volumeMode", Text("Filesystem"))]),
-    ("Service", &[("status", Anything)]),
     (
         "ServiceSpec",
         &[
@@ -65,7 +62,11 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
 /// Whether an unsupported field has a value that describes the behaviour of Holdfast anyway.
 pub(super) fn is_harmless(message: &str, field: &str, value: &Node) -> bool {
     let fields = HARMLESS.iter().find(|(known, _)| *known == message).map_or(&[][..], |(_, fields)| fields);
-    let is_absent = value.is_null() && has_field_elsewhere(message, field);
+    let is_status = message.ends_with("Status")
+        || ["Condition", "ContainerStateTerminated", "LoadBalancerIngress"].contains(&message);
+    // An empty source of a volume still says which kind of volume it is.
+    let is_empty = value.is_null() || (value.is_empty() && message != "Volume");
+    let is_absent = (is_empty || is_status) && has_field_elsewhere(message, field);
     is_absent || fields.iter().any(|(known, harmless)| *known == field && harmless.is(value))
 }
 
@@ -90,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_harmless_is_refused_with_any_other_value() {
+    fn no_other_value_is_harmless() {
         for (message, fields) in HARMLESS {
             for (field, harmless) in *fields {
                 assert!(has_field_elsewhere(message, field), "{message}.{field}");

@@ -3,7 +3,7 @@
 use super::object::KINDS;
 use crate::text::quoted;
 
-/// Kinds of Kubernetes that are refused by name.
+/// Kinds of Kubernetes that Holdfast lacks.
 const KINDS_ELSEWHERE: &[&str] = &[
     "CronJob",
     "CustomResourceDefinition",
@@ -20,6 +20,7 @@ const KINDS_ELSEWHERE: &[&str] = &[
     "MutatingWebhookConfiguration",
     "Namespace",
     "NetworkPolicy",
+    "PodSecurityPolicy",
     "PodTemplate",
     "PriorityClass",
     "ReplicaSet",
@@ -38,7 +39,7 @@ const KINDS_ELSEWHERE: &[&str] = &[
     "VolumeAttributesClass",
 ];
 
-/// Fields of Kubernetes that are refused by name, per message of `objects.proto`.
+/// Fields of Kubernetes that Holdfast lacks, per message of `objects.proto`.
 pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
     ("ObjectMeta", &["generateName", "managedFields", "selfLink"]),
     ("StatefulSetSelector", &["matchExpressions"]),
@@ -51,9 +52,7 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
             "dnsPolicy",
             "enableServiceLinks",
             "ephemeralContainers",
-            "hostAliases",
             "hostIPC",
-            "hostNetwork",
             "hostPID",
             "hostUsers",
             "hostname",
@@ -73,7 +72,6 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
             "serviceAccount",
             "serviceAccountName",
             "setHostnameAsFQDN",
-            "shareProcessNamespace",
             "subdomain",
             "topologySpreadConstraints",
         ],
@@ -95,22 +93,17 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
             "windowsOptions",
         ],
     ),
-    (
-        "SecurityContext",
-        &["appArmorProfile", "privileged", "procMount", "seLinuxOptions", "seccompProfile", "windowsOptions"],
-    ),
-    ("Capabilities", &["add"]),
+    ("SecurityContext", &["appArmorProfile", "procMount", "seLinuxOptions", "seccompProfile", "windowsOptions"]),
     ("EnvVarSource", &["fileKeyRef"]),
-    ("ContainerPort", &["hostIP", "hostPort"]),
     ("ResourceRequirements", &["claims"]),
-    ("VolumeMount", &["mountPropagation", "recursiveReadOnly", "subPathExpr"]),
+    ("VolumeMount", &["mountPropagation", "recursiveReadOnly"]),
     ("Lifecycle", &["stopSignal"]),
     ("LifecycleHandler", &["tcpSocket"]),
-    ("HttpGetAction", &["host", "httpHeaders"]),
+    ("HttpGetAction", &["host"]),
     ("TcpSocketAction", &["host"]),
     ("Toleration", &["tolerationSeconds"]),
-    ("Affinity", &["nodeAffinity", "podAffinity"]),
-    ("PodAffinityTerm", &["matchLabelKeys", "mismatchLabelKeys", "namespaceSelector", "namespaces"]),
+    ("VolumeProjection", &["clusterTrustBundle", "podCertificate", "serviceAccountToken"]),
+    ("PodAffinityTerm", &["matchLabelKeys", "mismatchLabelKeys"]),
     (
         "Volume",
         &[
@@ -127,13 +120,11 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
             "gcePersistentDisk",
             "gitRepo",
             "glusterfs",
-            "hostPath",
             "image",
             "iscsi",
             "nfs",
             "photonPersistentDisk",
             "portworxVolume",
-            "projected",
             "quobyte",
             "rbd",
             "scaleIO",
@@ -183,7 +174,6 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
             "local",
             "mountOptions",
             "nfs",
-            "nodeAffinity",
             "photonPersistentDisk",
             "portworxVolume",
             "quobyte",
@@ -227,7 +217,9 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
         ],
     ),
     ("NodeSystemInfo", &["kubeProxyVersion", "kubeletVersion", "swap", "systemUUID"]),
-    ("Service", &["status"]),
+    ("ServiceStatus", &["conditions"]),
+    ("LoadBalancerIngress", &["hostname", "ipMode", "ports"]),
+    ("Condition", &["lastProbeTime", "observedGeneration"]),
     (
         "ServiceSpec",
         &[
@@ -248,7 +240,7 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
             "trafficDistribution",
         ],
     ),
-    ("ServicePort", &["appProtocol", "nodePort"]),
+    ("ServicePort", &["appProtocol"]),
     ("VolumeAttachmentSource", &["inlineVolumeSpec"]),
     ("VolumeAttachmentStatus", &["attachmentMetadata"]),
     ("VolumeError", &["errorCode"]),
@@ -276,14 +268,33 @@ pub fn is_kind_elsewhere(kind: &str) -> bool {
     SHORT.contains(&typed.as_str()) || known.any(|known| typed == known || is_plural(&known))
 }
 
-/// The error message for a kind that Holdfast does not have.
+/// Why the pods of a manifest run as well without an object of this kind, if they do.
+pub(super) fn why_needless(kind: &str) -> Option<&'static str> {
+    match kind {
+        "Namespace" => Some("a namespace exists as soon as an object names it"),
+        "ServiceAccount" | "Role" | "RoleBinding" | "ClusterRole" | "ClusterRoleBinding" => {
+            Some("there is no Kubernetes API that it would open")
+        }
+        _ => None,
+    }
+}
+
+/// Whether an object is of a kind that Holdfast lacks, and not a misspelt one of its own.
+pub(super) fn is_foreign(api_version: &str, kind: &str) -> bool {
+    let group = |api_version| str::split_once(api_version, '/').map_or("", |(group, _)| group);
+    let is_own = |known: &super::Kind| known.kind == kind;
+    let is_own_group = KINDS.iter().any(|known| group(known.api_version) == group(api_version));
+    (group(api_version).contains('.') && !is_own_group)
+        || (KINDS_ELSEWHERE.contains(&kind) && !KINDS.iter().any(is_own))
+}
+
+/// Whether a version of an API is a former one of the kind, which no cluster takes any more.
+pub(super) fn is_former_version(api_version: &str, kind: super::Kind) -> bool {
+    kind.api_version.contains('/') && matches!(api_version.strip_prefix(kind.api_version), Some("beta1" | "beta2"))
+}
+
+/// The error message for a kind that neither Holdfast nor Kubernetes has.
 pub(super) fn explain_kind(kind: &str) -> String {
-    if kind == "Namespace" {
-        return "kind \"Namespace\" is not needed here: a namespace exists as soon as an object names it".to_owned();
-    }
-    if KINDS_ELSEWHERE.contains(&kind) {
-        return format!("kind {kind:?} is known to Kubernetes, not supported here");
-    }
     let shown = quoted(kind);
     match closest(kind, KINDS.iter().map(|known| known.kind)) {
         Some(meant) => format!("kind {shown}: did you mean {meant:?}?"),
@@ -335,8 +346,6 @@ mod tests {
     #[test]
     fn kinds_are_explained() {
         let table = [
-            ("Deployment", "kind \"Deployment\" is known to Kubernetes, not supported here"),
-            ("Namespace", "kind \"Namespace\" is not needed here: a namespace exists as soon as an object names it"),
             ("statefulset", "kind \"statefulset\": did you mean \"StatefulSet\"?"),
             ("StatfulSet", "kind \"StatfulSet\": did you mean \"StatefulSet\"?"),
         ];

@@ -155,7 +155,7 @@ impl Suspect<'_> {
 }
 
 /// Blanks that are not blanks in YAML, and that a copy from a web page or a document brings along.
-const fn is_blank_of_web_pages(char: char) -> bool {
+pub(super) const fn is_blank_of_web_pages(char: char) -> bool {
     matches!(char, '\u{a0}' | '\u{202f}' | '\u{3000}')
 }
 

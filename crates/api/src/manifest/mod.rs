@@ -1,8 +1,9 @@
 //! Manifests: objects as users write them, in YAML or JSON, in Kubernetes' shape.
 //!
 //! Every field that is unknown, unsupported or of the wrong type is reported with its position and the likely
-//! intention. All documents are read, and no field is ignored. The conversions check the values.
+//! intention. All documents are read. Fields and kinds without effect here get a warning. The conversions check the values.
 
+mod advice;
 mod default;
 mod encoding;
 mod json;
@@ -12,21 +13,23 @@ mod node;
 mod object;
 mod reader;
 mod syntax;
+mod unsupported;
 mod value;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
 pub use node::Place;
 pub use object::{KINDS, Kind, Object, list_to_json, list_to_yaml, to_json, to_yaml};
-pub use value::parse_value;
+pub(crate) use unsupported::is_kept;
+pub use value::{parse_value, parse_values};
 
 use node::{Node, Value};
 use reader::{Finding, Notes, Reader};
 
-use crate::text::shown;
+use crate::text::{quoted, shown};
 
 /// Beyond this many, mistakes are not told.
 const ERRORS_MAX: usize = 100;
@@ -86,35 +89,56 @@ impl fmt::Display for ManifestError {
     }
 }
 
+/// All that a file contains. Each list is in the order of the file.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Content {
+    /// The objects without mistakes.
+    pub documents: Vec<Document>,
+    /// If there is one, the file must not be used.
+    pub mistakes: Vec<ManifestError>,
+    /// The objects of kinds that Holdfast lacks.
+    pub skipped: Vec<ManifestError>,
+    /// The fields and objects that have no effect; each sentence once.
+    pub warnings: Vec<ManifestError>,
+}
+
 /// Reads all documents of a file.
-///
-/// # Errors
-/// Every mistake of every document, in the order of the file; then no document is returned.
-pub fn parse(file_name: &str, text: &str) -> Result<Vec<Document>, Vec<ManifestError>> {
-    let mut documents = Vec::new();
-    let mut findings = Vec::new();
+#[must_use]
+pub fn read(file_name: &str, text: &str) -> Content {
+    let mut all = Found::default();
     for chunk in syntax::split(text) {
         let mut found = Found::default();
         let (nodes, mended) = syntax::read(&chunk.text);
-        found.findings.extend(mended);
         nodes.iter().filter(|node| !node.is_null()).for_each(|node| found.read(node));
+        found.findings.extend(mended);
         found.shift(chunk.lines_before);
-        documents.extend(found.documents);
-        findings.extend(found.findings);
+        all.documents.extend(found.documents);
+        all.findings.extend(found.findings);
+        all.skipped.extend(found.skipped);
+        all.warnings.extend(found.warnings);
     }
-    if documents.is_empty() && findings.is_empty() {
-        let place = Place { line: 1, column: 1 };
-        findings.push(Finding {
-            place,
-            path: String::new(),
-            message: "the file contains no object".to_owned(),
-            hint: None,
-        });
+    let Found { documents, mut findings, skipped, mut warnings } = all;
+    if documents.is_empty() && findings.is_empty() && skipped.is_empty() && warnings.is_empty() {
+        findings.push(Finding::at(Place { line: 1, column: 1 }, "the file contains no object".to_owned()));
     }
-    if findings.is_empty() {
-        return Ok(documents);
+    if !findings.is_empty()
+        && let Some(cause) = syntax::damage_by_copying(text)
+    {
+        findings.push(cause);
     }
-    Err(errors(file_name, findings))
+    let mut seen = BTreeSet::new();
+    warnings.retain(|warning| seen.insert(warning.message.clone()));
+    let skipped = skipped.into_iter().map(|finding| located(file_name, finding)).collect();
+    Content { documents, mistakes: errors(file_name, findings), skipped, warnings: errors(file_name, warnings) }
+}
+
+/// Reads a file all of whose objects are needed.
+///
+/// # Errors
+/// Every mistake, or else every object of a kind that Holdfast lacks.
+pub fn parse(file_name: &str, text: &str) -> Result<Vec<Document>, Vec<ManifestError>> {
+    let Content { documents, mistakes, skipped, .. } = read(file_name, text);
+    [mistakes, skipped].into_iter().find(|errors| !errors.is_empty()).map_or(Ok(documents), Err)
 }
 
 /// Reads an object that was changed as JSON, with the same checks as a manifest.
@@ -125,6 +149,7 @@ pub fn parse_json(value: &serde_json::Value) -> Result<Object, Vec<ManifestError
     let mut found = Found::default();
     let node = Node::of_json(value);
     found.read(&node);
+    found.findings.append(&mut found.skipped);
     if found.findings.is_empty() && found.documents.len() != 1 {
         found.note(&node, "", format!("expected one object, not {}", found.documents.len()));
     }
@@ -151,6 +176,8 @@ fn located(file_name: &str, finding: Finding) -> ManifestError {
 struct Found {
     documents: Vec<Document>,
     findings: Vec<Finding>,
+    skipped: Vec<Finding>,
+    warnings: Vec<Finding>,
 }
 
 impl Found {
@@ -175,6 +202,9 @@ impl Found {
         {
             return self.read_list(node, entries);
         }
+        if known::is_foreign(node.text("apiVersion").unwrap_or_default(), kind) {
+            return self.leave_out(node, kind);
+        }
         let kind = match KINDS.iter().find(|known| known.kind == *kind) {
             Some(known) => *known,
             None => {
@@ -187,8 +217,24 @@ impl Found {
                 }
             }
         };
-        self.check_api_version(node, kind);
-        self.read_object(node, kind);
+        let known_mistakes = self.findings.len();
+        let is_former = self.check_api_version(node, kind);
+        let document = self.read_object(node, kind, is_former);
+        self.documents.extend(document.filter(|_| self.findings.len() == known_mistakes));
+    }
+
+    /// Notes an object of a kind that Holdfast lacks.
+    fn leave_out(&mut self, node: &Node, kind: &str) {
+        let name = node.entry("metadata").and_then(|(_, metadata)| metadata.text("name")).unwrap_or_default();
+        let (object, version) =
+            (format!("{} {}", shown(kind), quoted(name)), node.text("apiVersion").unwrap_or_default());
+        match known::why_needless(kind) {
+            Some(reason) => self.warnings.push(Finding::at(node.place, format!("{object} is not needed: {reason}"))),
+            None => {
+                let message = format!("{object} is skipped: Holdfast does not have this kind of {}", shown(version));
+                self.skipped.push(Finding::at(node.place, message));
+            }
+        }
     }
 
     fn note_missing_kind(&mut self, node: &Node, entries: &[(Node, Node)]) {
@@ -202,8 +248,14 @@ impl Found {
         }
     }
 
-    fn check_api_version(&mut self, node: &Node, kind: Kind) {
+    /// Returns whether it is a former version.
+    fn check_api_version(&mut self, node: &Node, kind: Kind) -> bool {
         let wanted = kind.api_version;
+        if let Some(former) = node.text("apiVersion").filter(|given| known::is_former_version(given, kind)) {
+            let message = format!("{former} is read as {wanted}; Kubernetes does not take it any more");
+            self.warnings.push(Finding::at(node.place, message));
+            return true;
+        }
         match node.entry("apiVersion") {
             Some((_, given)) if matches!(&given.value, Value::Text(text) if text == wanted) => {}
             Some((_, given)) => {
@@ -212,6 +264,7 @@ impl Found {
             }
             None => self.note(node, "apiVersion", format!("`apiVersion` is missing: `apiVersion: {wanted}`")),
         }
+        false
     }
 
     fn read_list(&mut self, node: &Node, entries: &[(Node, Node)]) {
@@ -230,17 +283,33 @@ impl Found {
         }
     }
 
-    fn read_object(&mut self, node: &Node, kind: Kind) {
+    fn read_object(&mut self, node: &Node, kind: Kind, is_former: bool) -> Option<Document> {
         let notes = Notes::default();
-        let object = match Object::read(kind.kind, Reader::new(node, String::new(), &notes)) {
-            Ok(object) => object.expect("invariant: every kind in KINDS can be read"),
-            Err(error) => return self.note(node, "", error.to_string()),
-        };
-        self.findings.extend(notes.findings.into_inner());
-        let places: BTreeMap<_, _> = notes.places.into_inner().into_iter().collect();
-        let document = Document { object, line: node.place.line, places };
+        let read = Object::read(kind.kind, Reader::new(node, String::new(), &notes));
+        let read = read.inspect_err(|error| self.note(node, "", error.to_string())).ok()?;
+        let mut object = read.expect("invariant: every kind in KINDS can be read");
+        self.findings.extend(notes.findings.take());
+        for (path, json, warning) in notes.kept.take() {
+            let Some((kept, rest)) = object.kept_fields(&path) else {
+                self.findings.push(Finding::at(warning.place, format!("{} cannot be kept", shown(&path))));
+                continue;
+            };
+            kept.insert(rest.to_owned(), json);
+            self.warnings.push(warning);
+        }
+        if let (true, Object::StatefulSet(set)) = (is_former, &mut object)
+            && let Some(spec) = &mut set.spec
+        {
+            // In former versions, the selector followed from the template.
+            let labels =
+                spec.template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default().labels;
+            spec.selector.get_or_insert(crate::v1::StatefulSetSelector { match_labels: labels });
+        }
+        let document = Document { object, line: node.place.line, places: notes.places.take().into_iter().collect() };
+        let advice = advice::advice(&document.object).into_iter();
+        self.warnings.extend(advice.map(|(path, sentence)| Finding::at(document.place(&path), sentence)));
         self.check_template(&document);
-        self.documents.push(document);
+        Some(document)
     }
 
     /// A pod may have a node, which its set's template may not ask for.
@@ -249,14 +318,14 @@ impl Found {
         if matches!(document.object, Object::StatefulSet(_))
             && let Some(place) = document.places.get(path)
         {
-            let message = "`nodeName` is known to Kubernetes, not supported here".to_owned();
+            let message = "`nodeName` is not supported here: use a nodeSelector for kubernetes.io/hostname".to_owned();
             self.findings.push(Finding { place: *place, path: path.to_owned(), message, hint: None });
         }
     }
 
     /// Moves everything down, to where the document stands in its file.
     fn shift(&mut self, lines: u64) {
-        for finding in &mut self.findings {
+        for finding in self.findings.iter_mut().chain(&mut self.skipped).chain(&mut self.warnings) {
             finding.place.line += lines;
         }
         for document in &mut self.documents {

@@ -97,6 +97,23 @@ impl Node {
         matches!(self.value, Value::Null)
     }
 
+    /// Whether it is nothing, or a text, a list or a map without content.
+    pub(super) fn is_empty(&self) -> bool {
+        match &self.value {
+            Value::Null => true,
+            Value::Text(text) => text.is_empty(),
+            Value::List(items) => items.is_empty(),
+            Value::Map(entries) => entries.is_empty(),
+            Value::Bool(_) | Value::Integer(_) | Value::Float(_) => false,
+        }
+    }
+
+    /// The value of an entry, if it is a text.
+    pub(super) fn text(&self, key: &str) -> Option<&str> {
+        let Value::Text(text) = &self.entry(key)?.1.value else { return None };
+        Some(text)
+    }
+
     /// Whether it is a list or a map.
     pub(super) const fn has_parts(&self) -> bool {
         matches!(self.value, Value::List(_) | Value::Map(_))

@@ -1,7 +1,9 @@
 //! The objects that a manifest may hold, their kinds, and how they are written. Never checks them.
 
+use std::collections::BTreeMap;
+
 use serde::ser::Error as _;
-use serde::{Deserialize as _, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::v1;
 
@@ -46,7 +48,7 @@ macro_rules! objects {
             /// Reads an object of the kind.
             pub(super) fn read<'de, D: Deserializer<'de>>(kind: &str, deserializer: D) -> Result<Option<Self>, D::Error> {
                 match kind {
-                    $($kind => <$message>::deserialize(deserializer).map(|object| Some(object.into())),)*
+                    $($kind => <$message as Deserialize>::deserialize(deserializer).map(|object| Some(object.into())),)*
                     _ => Ok(None),
                 }
             }
@@ -62,7 +64,7 @@ macro_rules! objects {
 
         impl Serialize for Object {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                match self { $(Self::$variant(object) => object.serialize(serializer),)* }
+                match self { $(Self::$variant(object) => Serialize::serialize(object, serializer),)* }
             }
         }
     };
@@ -100,6 +102,52 @@ objects! {
 }
 
 impl Object {
+    /// The `kept_fields` that hold a field with this path from the top of the object, and the rest of the path.
+    pub(super) fn kept_fields<'p>(&mut self, path: &'p str) -> Option<(&mut BTreeMap<String, String>, &'p str)> {
+        let in_spec = path.strip_prefix("spec/");
+        Some(match self {
+            Self::StatefulSet(set) => {
+                let (spec, path) = (set.spec.as_mut()?, in_spec?);
+                if let Some(rest) = path.strip_prefix("template/spec/") {
+                    return Some((&mut spec.template.as_mut()?.spec.as_mut()?.kept_fields, rest));
+                }
+                let (index, rest) = path.strip_prefix("volumeClaimTemplates/")?.split_once("/spec/")?;
+                (
+                    &mut spec.volume_claim_templates.get_mut(index.parse::<usize>().ok()?)?.spec.as_mut()?.kept_fields,
+                    rest,
+                )
+            }
+            Self::ControllerRevision(revision) => {
+                let template = revision.data.as_mut()?.spec.as_mut()?.template.as_mut()?;
+                (&mut template.spec.as_mut()?.kept_fields, path.strip_prefix("data/spec/template/spec/")?)
+            }
+            Self::Pod(pod) => (&mut pod.spec.as_mut()?.kept_fields, in_spec?),
+            Self::PersistentVolumeClaim(claim) => (&mut claim.spec.as_mut()?.kept_fields, in_spec?),
+            Self::PersistentVolume(volume) => (&mut volume.spec.as_mut()?.kept_fields, in_spec?),
+            Self::Service(service) => (&mut service.spec.as_mut()?.kept_fields, in_spec?),
+            Self::StorageClass(class) => (&mut class.kept_fields, path),
+            Self::Node(_)
+            | Self::Endpoints(_)
+            | Self::ConfigMap(_)
+            | Self::Secret(_)
+            | Self::PodDisruptionBudget(_)
+            | Self::VolumeAttachment(_)
+            | Self::Event(_) => return None,
+        })
+    }
+
+    /// The specification of its pods, if it is a set or a pod, and the path of that.
+    #[must_use]
+    pub fn pod_spec(&self) -> Option<(&v1::PodSpec, &'static str)> {
+        match self {
+            Self::StatefulSet(set) => {
+                Some((set.spec.as_ref()?.template.as_ref()?.spec.as_ref()?, "spec.template.spec"))
+            }
+            Self::Pod(pod) => Some((pod.spec.as_ref()?, "spec")),
+            _ => None,
+        }
+    }
+
     /// Its name, or "".
     #[must_use]
     pub fn name(&self) -> &str {

@@ -13,6 +13,8 @@ use super::ERRORS_MAX;
 use super::default::is_harmless;
 use super::known::{closest, has_field_elsewhere};
 use super::node::{Node, Place, Value};
+use super::unsupported::{Treatment, treatment};
+use super::value::to_json;
 use crate::text::shown;
 
 /// Something wrong at a place.
@@ -24,12 +26,33 @@ pub(super) struct Finding {
     pub(super) hint: Option<String>,
 }
 
+impl Finding {
+    /// One that concerns no particular field.
+    pub(super) const fn at(place: Place, message: String) -> Self {
+        Self { place, path: String::new(), message, hint: None }
+    }
+}
+
 /// The errors found so far.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     pub(super) findings: RefCell<Vec<Finding>>,
     /// Where every field stands.
     pub(super) places: RefCell<Vec<(String, Place)>>,
+    /// The fields without effect: the path of each from the top of the object (`crate::kept`), its JSON, and a warning.
+    pub(super) kept: RefCell<Vec<(String, String, Finding)>>,
+    /// The parts of that path for the value that is being read.
+    trail: RefCell<Vec<String>>,
+}
+
+impl Notes {
+    /// Reads a part of a list or of a map.
+    fn within<T>(&self, part: String, read: impl FnOnce() -> T) -> T {
+        self.trail.borrow_mut().push(part);
+        let value = read();
+        self.trail.borrow_mut().pop();
+        value
+    }
 }
 
 /// Reads one value.
@@ -65,17 +88,31 @@ impl<'a> Reader<'a> {
         self.note(self.node.place, self.path.clone(), message, hint);
     }
 
-    fn note_unknown_field(&self, key: &Node, name: &str, message: &str, fields: &[&'static str]) {
-        let path = child_path(&self.path, name);
+    fn keep(&self, entry: &Entry<'_>, reason: &str) {
+        let json = to_json(entry.value, &mut self.notes.findings.borrow_mut()).to_string();
+        let path = self.notes.within(entry.name.clone(), || self.notes.trail.borrow().join("/"));
+        let message = format!("`{}` is kept, and has no effect: {reason}", entry.name);
+        let warning = Finding::at(entry.key.place, message);
+        self.notes.kept.borrow_mut().push((path, json, warning));
+    }
+
+    fn note_unknown_field(&self, entry: &Entry<'_>, message: &str, fields: &[&'static str]) {
+        let Entry { key, name, path, value } = entry;
         let text = if has_field_elsewhere(message, name) {
-            format!("`{name}` is known to Kubernetes, not supported here")
+            match treatment(message, name, value) {
+                Some(Treatment::Keep(reason)) => return self.keep(entry, reason),
+                Some(Treatment::Refuse(reason)) => format!("`{name}` is not supported here: {reason}"),
+                None => format!("`{name}` is known to Kubernetes, not supported here"),
+            }
+        } else if name.contains(super::mend::is_blank_of_web_pages) {
+            "the line has a no-break space: YAML takes only ordinary spaces".to_owned()
         } else {
             match closest(name, fields.iter().copied()) {
                 Some(meant) => format!("unknown field `{}`, did you mean `{meant}`?", shown(name)),
                 None => format!("unknown field `{}`", shown(name)),
             }
         };
-        self.note(key.place, path, text, None);
+        self.note(key.place, path.clone(), text, None);
     }
 
     /// An integer within bounds, or 0 with a note.
@@ -149,7 +186,8 @@ pub(super) fn child_path(path: &str, name: &str) -> String {
 
 /// The last part of a path, for messages.
 fn field_of(path: &str) -> String {
-    match path.rsplit('.').next() {
+    let key = path.strip_suffix("\"]").and_then(|path| path.rsplit_once("[\"")).map(|(_, key)| key);
+    match key.or_else(|| path.rsplit('.').next()) {
         Some("") | None => "the document".to_owned(),
         Some(field) => format!("`{}`", shown(field)),
     }
@@ -191,11 +229,16 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let Value::Bool(flag) = self.node.value else {
-            self.note_wrong_type("true or false");
-            return visitor.visit_bool(false);
-        };
-        visitor.visit_bool(flag)
+        visitor.visit_bool(match &self.node.value {
+            Value::Bool(flag) => *flag,
+            // Kubernetes reads YAML 1.1.
+            Value::Text(word) if ["yes", "on"].contains(&word.to_lowercase().as_str()) => true,
+            Value::Text(word) if ["no", "off"].contains(&word.to_lowercase().as_str()) => false,
+            _ => {
+                self.note_wrong_type("true or false");
+                false
+            }
+        })
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -244,7 +287,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         entries.retain(|entry| {
             let is_known = fields.contains(&entry.name.as_str());
             if !is_known && !is_harmless(name, &entry.name, entry.value) {
-                self.note_unknown_field(entry.key, &entry.name, name, fields);
+                self.note_unknown_field(entry, name, fields);
             }
             // As in Kubernetes, a field without a value is an absent field.
             is_known && !entry.value.is_null()
@@ -271,13 +314,14 @@ impl<'de> SeqAccess<'de> for Items<'_> {
         let Some((index, node)) = self.items.next() else { return Ok(None) };
         let path = format!("{}[{index}]", self.path);
         self.notes.places.borrow_mut().push((path.clone(), node.place));
-        seed.deserialize(Reader::new(node, path, self.notes)).map(Some)
+        let part = node.text("name").filter(|name| !name.is_empty()).map_or_else(|| index.to_string(), str::to_owned);
+        self.notes.within(part, || seed.deserialize(Reader::new(node, path, self.notes)).map(Some))
     }
 }
 
 struct Entries<'a> {
     entries: std::vec::IntoIter<Entry<'a>>,
-    value: Option<(String, &'a Node)>,
+    value: Option<(String, String, &'a Node)>,
     notes: &'a Notes,
 }
 
@@ -286,13 +330,14 @@ impl<'de> MapAccess<'de> for Entries<'_> {
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
         let Some(entry) = self.entries.next() else { return Ok(None) };
-        self.value = Some((entry.path, entry.value));
+        self.value = Some((entry.name.clone(), entry.path, entry.value));
         let key: StringDeserializer<Error> = entry.name.into_deserializer();
         seed.deserialize(key).map(Some)
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
-        let (path, node) = self.value.take().ok_or_else(|| Error::custom("a value was asked for before its key"))?;
-        seed.deserialize(Reader::new(node, path, self.notes))
+        let (name, path, node) =
+            self.value.take().ok_or_else(|| Error::custom("a value was asked for before its key"))?;
+        self.notes.within(name, || seed.deserialize(Reader::new(node, path, self.notes)))
     }
 }

@@ -52,6 +52,21 @@ pub(super) fn split(text: &str) -> Vec<Chunk> {
     chunks
 }
 
+/// The likely cause of mistakes in a text that was copied from a web page or a chat. Nobody sees some of these characters.
+pub(super) fn damage_by_copying(text: &str) -> Option<Finding> {
+    text.lines().zip(1..).find_map(|(line, number)| {
+        let at = |column: usize| Place { line: number, column: column as u64 + 1 };
+        if line.starts_with("```") {
+            return Some(Finding::at(at(0), "the line is the fence (```) of a block of code: remove it".to_owned()));
+        }
+        let is_separator = |(_, char): &(usize, char)| matches!(char, '\u{85}' | '\u{2028}' | '\u{2029}');
+        let (column, char) = line.chars().enumerate().find(is_separator)?;
+        let message =
+            format!("the line has the separator U+{:04X}: YAML takes only ordinary line ends", u32::from(char));
+        Some(Finding::at(at(column), message))
+    })
+}
+
 pub(super) fn says_something(line: &str) -> bool {
     let line = line.trim();
     !line.is_empty() && !line.starts_with('#')

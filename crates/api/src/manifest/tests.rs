@@ -195,7 +195,7 @@ fn json_is_spelled_as_kubernetes_does() {
 }
 
 /// Mistakes: the valid text, the text that replaces it, and the expected message.
-const MISTAKES: [(&str, &str, &str); 22] = [
+const MISTAKES: [(&str, &str, &str); 23] = [
     ("replicas: 3", "replica: 3", "f.yaml:7:3: unknown field `replica`, did you mean `replicas`? (in spec)"),
     ("replicas: 3", "colour: red", "f.yaml:7:3: unknown field `colour` (in spec)"),
     ("replicas: 3", "replicas: three", "f.yaml:7:13: `replicas` must be a number, not the string \"three\" (in spec)"),
@@ -223,23 +223,23 @@ const MISTAKES: [(&str, &str, &str); 22] = [
     ),
     (
         "  selector:\n    matchLabels:",
-        "  selector:\n    matchExpressions: []\n    matchLabels:",
-        "f.yaml:9:5: `matchExpressions` is known to Kubernetes, not supported here (in spec.selector)",
+        "  selector:\n    matchExpressions: [{key: a, operator: Exists}]\n    matchLabels:",
+        "f.yaml:9:5: `matchExpressions` is not supported here: a set selects its pods by matchLabels (in spec.selector)",
     ),
     (
         "      containers:",
-        "      ephemeralContainers: []\n      containers:",
-        "f.yaml:21:7: `ephemeralContainers` is known to Kubernetes, not supported here (in spec.template.spec)",
+        "      ephemeralContainers: [{name: a}]\n      containers:",
+        "f.yaml:21:7: `ephemeralContainers` is not supported here: use holdfast exec (in spec.template.spec)",
     ),
     (
         "      containers:",
         "      nodeName: n1\n      containers:",
-        "f.yaml:21:17: `nodeName` is known to Kubernetes, not supported here (in spec.template.spec)",
+        "f.yaml:21:17: `nodeName` is not supported here: use a nodeSelector for kubernetes.io/hostname (in spec.template.spec)",
     ),
     (
         "mountPath:",
-        "subPathExpr: x\n          mountPath:",
-        "f.yaml:47:11: `subPathExpr` is known to Kubernetes, not supported here (in spec.template.spec.containers[0].volumeMounts[0])",
+        "mountPropagation: Bidirectional\n          mountPath:",
+        "f.yaml:47:11: `mountPropagation` is not supported here: a volume has no mounts below it, and a container cannot make any (in spec.template.spec.containers[0].volumeMounts[0])",
     ),
     ("serviceName: web", "serviceName: web\n  serviceName: web", "f.yaml:7:3: duplicate field `serviceName` (in spec)"),
     (
@@ -258,7 +258,12 @@ const MISTAKES: [(&str, &str, &str); 22] = [
     (
         "kind: StatefulSet",
         "kind: Deployment",
-        "f.yaml:2:7: kind \"Deployment\" is known to Kubernetes, not supported here",
+        "f.yaml:1:1: Deployment \"web\" is skipped: Holdfast does not have this kind of apps/v1",
+    ),
+    (
+        "spec:\n",
+        "\u{a0}\u{a0}a: 1\nspec:\n",
+        "f.yaml:5:1: the line has a no-break space: YAML takes only ordinary spaces",
     ),
     ("kind: StatefulSet", "kind: 5", "f.yaml:2:7: `kind` must be a string, not the number 5"),
     ("kind: StatefulSet", "kind StatefulSet", "f.yaml:2:1: `kind` needs a colon: `kind: StatefulSet`"),
@@ -372,19 +377,16 @@ fn fields_that_are_refused_by_name_are_none_of_ours() {
     }
 }
 
-/// A field of Kubernetes that Holdfast does not have is refused by its name, in every part of a set.
+/// A field of Kubernetes that Holdfast does not have is kept or refused by its name, with a reason, in every part of a set.
 #[test]
-fn every_field_of_a_set_that_is_not_there_is_refused_by_its_name() {
+fn every_field_of_a_set_that_is_not_there_is_kept_or_refused_with_a_reason() {
     let places = [
         ("StatefulSetSelector", "/spec/selector"),
         ("PodSpec", "/spec/template/spec"),
         ("PodSecurityContext", "/spec/template/spec/securityContext"),
-        ("Affinity", "/spec/template/spec/affinity"),
         ("Toleration", "/spec/template/spec/tolerations/0"),
         ("Container", "/spec/template/spec/containers/0"),
         ("SecurityContext", "/spec/template/spec/containers/0/securityContext"),
-        ("Capabilities", "/spec/template/spec/containers/0/securityContext/capabilities"),
-        ("ContainerPort", "/spec/template/spec/containers/0/ports/0"),
         ("VolumeMount", "/spec/template/spec/containers/0/volumeMounts/0"),
         ("Volume", "/spec/template/spec/volumes/0"),
         ("PersistentVolumeClaimSpec", "/spec/volumeClaimTemplates/0/spec"),
@@ -404,10 +406,12 @@ fn every_field_of_a_set_that_is_not_there_is_refused_by_its_name() {
         let (_, fields) = known::FIELDS_ELSEWHERE.iter().find(|(known, _)| *known == message).unwrap();
         for field in *fields {
             let mut set = set.clone();
-            set.pointer_mut(place).unwrap()[*field] = serde_json::json!({});
-            let said = errors(&set.to_string());
-            let refusal = format!("`{field}` is known to Kubernetes, not supported here");
-            assert!(said.iter().any(|error| error.contains(&refusal)), "{place}/{field}: {said:?}");
+            set.pointer_mut(place).unwrap()[*field] = serde_json::json!({"some": "value"});
+            let Content { mistakes, warnings, .. } = read("f.yaml", &set.to_string());
+            let is_refused =
+                mistakes.iter().any(|error| error.to_string().contains(&format!("`{field}` is not supported here: ")));
+            let is_kept = warnings.iter().any(|warning| warning.to_string().contains(field));
+            assert!(is_refused != is_kept, "{place}/{field}: {mistakes:?} {warnings:?}");
         }
     }
 }
@@ -438,6 +442,7 @@ spec:
         securityContext: {privileged: false}
         terminationMessagePath: /dev/termination-log
         terminationMessagePolicy: File
+        volumeMounts: [{mountPath: /data, name: data}]
       dnsPolicy: ClusterFirst
       hostNetwork: false
       restartPolicy: Always
@@ -469,19 +474,19 @@ status: {loadBalancer: {}}
 "#;
 
 #[test]
-fn what_another_cluster_gave_out_is_accepted_and_any_other_value_is_refused() {
+fn what_another_cluster_gave_out_is_accepted_and_other_values_are_named() {
     assert_eq!(parse("f.yaml", GIVEN_OUT).map(|documents| documents.len()), Ok(2));
+    assert_eq!(read("f.yaml", GIVEN_OUT).warnings, []);
     let table = [
-        ("privileged: false", "privileged: true"),
-        ("dnsPolicy: ClusterFirst", "dnsPolicy: Default"),
-        ("hostNetwork: false", "hostNetwork: true"),
-        ("terminationMessagePolicy: File", "terminationMessagePolicy: FallbackToLogsOnError"),
-        ("volumeMode: Filesystem", "volumeMode: Block"),
-        ("ipFamilies: [IPv4]", "ipFamilies: [IPv4, IPv6]"),
-        ("sessionAffinity: None", "sessionAffinity: ClientIP"),
+        ("dnsPolicy: ClusterFirst", "dnsPolicy: Default", (0, 1)),
+        ("dnsPolicy: ClusterFirst", "dnsPolicy: None", (1, 0)),
+        ("terminationMessagePolicy: File", "terminationMessagePolicy: FallbackToLogsOnError", (0, 1)),
+        ("volumeMode: Filesystem", "volumeMode: Block", (1, 0)),
+        ("ipFamilies: [IPv4]", "ipFamilies: [IPv4, IPv6]", (0, 1)),
+        ("sessionAffinity: None", "sessionAffinity: ClientIP", (0, 1)),
     ];
-    for (from, to) in table {
-        let said = errors(&GIVEN_OUT.replacen(from, to, 1));
-        assert!(matches!(&said[..], [one] if one.contains("is known to Kubernetes")), "{to}: {said:?}");
+    for (from, to, expected) in table {
+        let Content { mistakes, warnings, .. } = read("f.yaml", &GIVEN_OUT.replacen(from, to, 1));
+        assert_eq!((mistakes.len(), warnings.len()), expected, "{to}: {mistakes:?} {warnings:?}");
     }
 }

@@ -12,15 +12,7 @@ use crate::text::shown;
 /// # Errors
 /// Every mistake, in the order of the text.
 pub fn parse_value(name: &str, text: &str) -> Result<Json, Vec<ManifestError>> {
-    let mut findings = Vec::new();
-    let mut values = Vec::new();
-    for chunk in syntax::split(text) {
-        let (nodes, mended) = syntax::read(&chunk.text);
-        let mut found = mended;
-        values.extend(nodes.iter().map(|node| (to_json(node, &mut found), node.place, chunk.lines_before)));
-        found.iter_mut().for_each(|finding| finding.place.line += chunk.lines_before);
-        findings.extend(found);
-    }
+    let (mut values, mut findings) = read_values(text);
     if findings.is_empty() && values.len() != 1 {
         let place = values.get(1).map_or(Place { line: 1, column: 1 }, |(_, place, lines_before)| Place {
             line: place.line + lines_before,
@@ -35,7 +27,31 @@ pub fn parse_value(name: &str, text: &str) -> Result<Json, Vec<ManifestError>> {
     }
 }
 
-fn to_json(node: &Node, findings: &mut Vec<Finding>) -> Json {
+/// Reads all documents of a text as they are, without looking at their kinds.
+///
+/// # Errors
+/// Every mistake, in the order of the text.
+pub fn parse_values(name: &str, text: &str) -> Result<Vec<Json>, Vec<ManifestError>> {
+    let (values, findings) = read_values(text);
+    let values = values.into_iter().map(|(value, ..)| value).filter(|value| !value.is_null());
+    if findings.is_empty() { Ok(values.collect()) } else { Err(errors(name, findings)) }
+}
+
+/// Each value with its place in its document, and the number of lines before that.
+fn read_values(text: &str) -> (Vec<(Json, Place, u64)>, Vec<Finding>) {
+    let mut findings = Vec::new();
+    let mut values = Vec::new();
+    for chunk in syntax::split(text) {
+        let (nodes, mended) = syntax::read(&chunk.text);
+        let mut found = mended;
+        values.extend(nodes.iter().map(|node| (to_json(node, &mut found), node.place, chunk.lines_before)));
+        found.iter_mut().for_each(|finding| finding.place.line += chunk.lines_before);
+        findings.extend(found);
+    }
+    (values, findings)
+}
+
+pub(super) fn to_json(node: &Node, findings: &mut Vec<Finding>) -> Json {
     match &node.value {
         Value::Null => Json::Null,
         Value::Bool(flag) => Json::Bool(*flag),

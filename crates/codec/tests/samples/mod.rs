@@ -2,6 +2,7 @@
 
 use domain::access::Role;
 use domain::address::AddressRange;
+use domain::affinity::{NodeTerm, Operator, PodTerm, Requirement};
 use domain::agent::{
     AssignedConfig, AssignedPod, AssignedVolume, Assignment, AssignmentChange, FromAgent, LedgerChange, ToAgent,
     VolumeRemoval,
@@ -19,6 +20,7 @@ use domain::spec::{
     NamedClaim, PodManagement, Port, Probe, ProbeAction, Reclaim, Resources, Retention, ServicePort, ServiceSpec,
     SetSpec, Taint, TargetPort, Template, Toleration, UpdateStrategy, VolumeSpec,
 };
+use domain::spec::{Exposure, Header, HostAlias, HttpOptions, KeptFields, Projection, RestartPolicy};
 use domain::{EventLevel, State};
 use std::sync::Arc;
 
@@ -43,6 +45,7 @@ fn probe(action: ProbeAction) -> Probe {
         failure_threshold: 3,
         grace_ms: None,
         port_name: "".into(),
+        http: HttpOptions::default(),
     }
 }
 
@@ -58,7 +61,7 @@ fn containers() -> Vec<Container> {
             EnvVar { name: "COLOUR".into(), value: EnvValue::Text("blue".to_owned()) },
             EnvVar { name: "POD".into(), value: EnvValue::Field("metadata.name".to_owned()) },
         ],
-        ports: vec![Port { name: "http".into(), port: 8080, protocol: "TCP".into() }],
+        ports: vec![Port { name: "http".into(), port: 8080, protocol: "TCP".into(), host_ip: "".into(), host_port: 0 }],
         requests: Resources { cpu_milli: 250, memory_bytes: 64 << 20 },
         limits: Resources { cpu_milli: 500, memory_bytes: 128 << 20 },
         mounts: vec![Mount { volume: "www".into(), path: "/data".to_owned(), read_only: true, ..Mount::default() }],
@@ -102,8 +105,13 @@ fn newer_template() -> Template {
     let container = &mut template.containers[0];
     container.startup =
         Some(Probe { grace_ms: Some(0), ..probe(ProbeAction::Grpc { port: 9_090, service: "s".to_owned() }) });
-    container.post_start =
-        Some(Hook::HttpGet { path: "/up".to_owned(), port: 8_080, host: "h".to_owned(), port_name: "".into() });
+    container.post_start = Some(Hook::HttpGet {
+        path: "/up".to_owned(),
+        port: 8_080,
+        host: "h".to_owned(),
+        port_name: "".into(),
+        http: HttpOptions::default(),
+    });
     container.pre_stop = Some(Hook::Exec(words(&["sync"])));
     container.mounts[0].sub_path = "html".to_owned();
     container.env_from = vec![EnvFrom { prefix: "APP_".to_owned(), config: optional.clone() }];
@@ -130,6 +138,8 @@ fn newer_template() -> Template {
         has_read_only_root: Some(true),
         allows_escalation: Some(false),
         dropped_capabilities: vec!["NET_RAW".into(), "ALL".into()],
+        added_capabilities: Vec::new(),
+        is_privileged: false,
     };
     template.init_containers = vec![Container { name: "init".into(), ..Container::default() }, sidecar];
     let local = |name: &str, source| LocalVolume { name: name.into(), source };
@@ -141,6 +151,77 @@ fn newer_template() -> Template {
         local("about", LocalSource::Fields { items: vec![field_file], mode: 0o644 }),
     ];
     template
+}
+
+fn node_term() -> NodeTerm {
+    let condition = |key: &str, operator| Requirement { key: key.into(), operator, values: vec!["1".into()] };
+    let operators = [Operator::NotIn, Operator::Exists, Operator::DoesNotExist, Operator::Above, Operator::Below];
+    NodeTerm {
+        labels: operators.map(|operator| condition("zone", operator)).into(),
+        names: vec![condition("metadata.name", Operator::In)],
+        weight: Some(7),
+    }
+}
+
+/// A template with the fields that event level 1 added.
+fn level_one_template() -> Template {
+    let mut template = template();
+    let container = &mut template.containers[0];
+    let http = HttpOptions { has_tls: true, headers: vec![Header { name: "Accept".into(), value: "*/*".to_owned() }] };
+    container.startup = container.readiness.clone().map(|probe| Probe { http: http.clone(), ..probe });
+    container.pre_stop =
+        Some(Hook::HttpGet { path: "/".to_owned(), port: 8_080, host: String::new(), port_name: "".into(), http });
+    (container.ports[0].host_port, container.ports[0].host_ip) = (8_081, "127.0.0.1".into());
+    container.mounts[0].has_variables = true;
+    (container.storage_request_bytes, container.storage_limit_bytes) = (1 << 20, 1 << 30);
+    (container.security.added_capabilities, container.security.is_privileged) = (vec!["CHOWN".into()], true);
+    let projection = Projection {
+        config: Some(ConfigRef { kind: ConfigKind::Secret, name: "keys".into(), is_optional: true }),
+        items: vec![KeyFile { key: "key".into(), path: "key".to_owned(), mode: None }],
+        fields: vec![FieldFile {
+            path: "pod".to_owned(),
+            value: EnvValue::Field("metadata.name".to_owned()),
+            mode: None,
+        }],
+    };
+    let sources = [
+        ("logs", LocalSource::HostPath { path: "/var/log".to_owned(), kind: "Directory".into() }),
+        ("all", LocalSource::Projected { sources: vec![projection], mode: 0o440 }),
+    ];
+    let pod_term = PodTerm {
+        labels: labels(&[("app", "web")]),
+        conditions: node_term().labels,
+        namespaces: vec!["other".into()],
+        is_in_all_namespaces: true,
+        topology: "zone".into(),
+        is_avoided: true,
+        weight: Some(9),
+    };
+    Template {
+        local_volumes: sources.map(|(name, source)| LocalVolume { name: name.into(), source }).into(),
+        node_affinity: vec![node_term()],
+        pod_affinity: vec![pod_term],
+        has_node_network: true,
+        shares_processes: true,
+        host_aliases: vec![HostAlias { address: "127.0.0.2".into(), names: vec!["old.example".into()] }],
+        restart: RestartPolicy::OnFailure,
+        kept: labels(&[("priorityClassName", "\"high\"")]),
+        ..template
+    }
+}
+
+/// Events with the fields that event level 1 added.
+fn level_one_events() -> Vec<Event> {
+    let kept = labels(&[("mountOptions", "[\"hard\"]")]);
+    let mut service = ServiceSpec { exposure: Exposure::NodePort, kept: kept.clone(), ..service_spec_with_address() };
+    service.ports[0].node_port = 30_080;
+    let volume = VolumeSpec { node_affinity: vec![node_term()], kept: kept.clone(), ..volume_spec() };
+    let (labels, annotations) = (Labels::new(), Labels::new());
+    vec![
+        Event::BarePodCreated { pod: pod(), template: Arc::new(level_one_template()) },
+        Event::VolumeCreated { volume: "pv-1".into(), labels: Labels::new(), spec: volume, annotations: Labels::new() },
+        Event::ServiceApplied { service: set(), labels, annotations, spec: service, address: 0x7f70_0002 },
+    ]
 }
 
 fn config_spec() -> ConfigSpec {
@@ -159,6 +240,7 @@ fn claim_spec() -> ClaimSpec {
         request_bytes: 1 << 30,
         volume: Some("pv-1".into()),
         selector: labels(&[("kind", "ssd")]),
+        kept: KeptFields::new(),
     }
 }
 
@@ -195,8 +277,13 @@ fn spec_with_names() -> SetSpec {
     let mut template = newer_template();
     let container = &mut template.containers[0];
     container.liveness = Some(Probe { port_name: "http".into(), ..probe(ProbeAction::TcpSocket { port: 8_080 }) });
-    container.pre_stop =
-        Some(Hook::HttpGet { path: "/".to_owned(), port: 8_080, host: String::new(), port_name: "http".into() });
+    container.pre_stop = Some(Hook::HttpGet {
+        path: "/".to_owned(),
+        port: 8_080,
+        host: String::new(),
+        port_name: "http".into(),
+        http: HttpOptions::default(),
+    });
     SetSpec { template: Arc::new(template), ..newer_set_spec() }
 }
 
@@ -218,6 +305,8 @@ fn volume_spec() -> VolumeSpec {
         reclaim: Reclaim::Retain,
         nodes: vec!["n1".into()],
         claim: Some(Key::new("default", "www-web-2")),
+        kept: KeptFields::new(),
+        node_affinity: Vec::new(),
     }
 }
 
@@ -229,20 +318,29 @@ fn class_spec() -> ClassSpec {
         may_expand: true,
         is_default: true,
         parameters: labels(&[("type", "ssd")]),
+        kept: KeptFields::new(),
     }
 }
 
 fn service_spec() -> ServiceSpec {
     ServiceSpec {
         selector: labels(&[("app", "web")]),
-        ports: vec![ServicePort { name: "http".into(), port: 80, protocol: "TCP".into(), target: None }],
+        ports: vec![ServicePort { name: "http".into(), port: 80, protocol: "TCP".into(), target: None, node_port: 0 }],
         publish_not_ready: true,
         has_address: false,
+        exposure: Exposure::ClusterIp,
+        kept: KeptFields::new(),
     }
 }
 
 fn service_spec_with_address() -> ServiceSpec {
-    let port = |port, target| ServicePort { name: "p".into(), port, protocol: "UDP".into(), target: Some(target) };
+    let port = |port, target| ServicePort {
+        name: "p".into(),
+        port,
+        protocol: "UDP".into(),
+        target: Some(target),
+        node_port: 0,
+    };
     ServiceSpec {
         ports: vec![port(80, TargetPort::Number(8080)), port(81, TargetPort::Named("http".into()))],
         has_address: true,
@@ -344,6 +442,7 @@ pub(crate) fn events() -> Vec<Event> {
         server_events(),
         access_events(),
         roll_call_events(),
+        level_one_events(),
     ]
     .concat()
 }
@@ -597,6 +696,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::DeleteSet { set: set(), orphan: true },
         Command::UndoRollout { set: set(), to: Some(0) },
         Command::PauseRollout { set: set(), is_paused: true },
+        Command::ApplyPod { pod: pod(), template: Arc::new(level_one_template()) },
         Command::EvictPod { pod: pod(), grace_ms: Some(0), uid: Some("c-12".into()) },
         Command::MarkPod {
             pod: pod(),

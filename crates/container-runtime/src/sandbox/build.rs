@@ -16,7 +16,7 @@ use rustix::thread::{CapabilitySet, UnshareFlags};
 use thiserror::Error;
 
 use super::root::{self, Host, Own, Plan, Step};
-use super::{LAYERS_DIR, ROOT_DIR, RootKind, Sandbox, below};
+use super::{LAYERS_DIR, ROOT_DIR, RootKind, Sandbox, below, image_root, settings};
 use crate::mounts::{MountPoint, mount_points};
 use crate::privileges;
 
@@ -24,6 +24,8 @@ use crate::privileges;
 const MEMORY_LAYER_BYTES_MAX: u64 = 512 << 20;
 /// The maximum size of `/dev/shm`.
 const SHARED_MEMORY_BYTES_MAX: u64 = 64 << 20;
+/// The maximum size of a copy of `/proc/sys`.
+const SETTINGS_BYTES_MAX: u64 = 16 << 20;
 const DEVICES: [&str; 6] = ["full", "null", "random", "tty", "urandom", "zero"];
 /// Parts of /proc through which root could change the machine.
 const MACHINE_SETTINGS: [&str; 5] = ["bus", "fs", "irq", "sys", "sysrq-trigger"];
@@ -71,13 +73,28 @@ pub(crate) fn build(dir: &Path, sandbox: &Sandbox) -> Result<(), SandboxError> {
     rustix::mount::mount_change("/", propagation).doing(|| "separating mounts".to_owned())?;
     let mounts = mount_points().doing(|| "reading the host's mounts".to_owned())?;
     let host = Host { root: "/".into(), mounts };
-    let plan = root::plan(&host, sandbox).doing(|| "planning the root".to_owned())?;
-    let builder = Builder { dir, sandbox, plan: &plan, host: &host, root: dir.join(ROOT_DIR) };
-    builder.assemble()?;
+    let (layers, root) = (dir.join(LAYERS_DIR), dir.join(ROOT_DIR));
+    for dir in [&layers, &root] {
+        make_dirs(dir, 0o755).doing(|| format!("making {}", dir.display()))?;
+    }
+    match sandbox.kind.root {
+        RootKind::Overlay => {}
+        RootKind::OverlayInMemory => mount_memory(&layers, MEMORY_LAYER_BYTES_MAX, 0o755)?,
+        RootKind::Bind => mount_memory(&root, MEMORY_LAYER_BYTES_MAX, 0o755)?,
+    }
+    let plan = match sandbox.layers.is_empty() {
+        true => root::plan(&host, sandbox).doing(|| "planning the root".to_owned())?,
+        false => image_root::assemble(sandbox, &layers, &root).doing(|| "mounting the image".to_owned())?,
+    };
+    let builder = Builder { dir, sandbox, plan: &plan, host: &host, root };
+    if sandbox.layers.is_empty() {
+        builder.assemble()?;
+    }
     let own_mounts = builder.open_own_mounts()?;
     builder.add_volumes()?;
     builder.add_shared_files()?;
     builder.add_proc_and_sys()?;
+    builder.add_settings()?;
     builder.add_devices()?;
     for mounted in own_mounts {
         make_read_only(&by_descriptor(&mounted)).doing(|| "making the root read-only".to_owned())?;
@@ -116,16 +133,6 @@ impl Builder<'_> {
 
     fn assemble(&self) -> Result<(), SandboxError> {
         let layers = self.dir.join(LAYERS_DIR);
-        for dir in [&layers, &self.root] {
-            make_dirs(dir, 0o755).doing(|| format!("making {}", dir.display()))?;
-        }
-        match self.sandbox.kind.root {
-            RootKind::Overlay => {}
-            RootKind::OverlayInMemory => mount_memory(&layers, MEMORY_LAYER_BYTES_MAX, 0o755)?,
-            RootKind::Bind => {
-                mount_memory(&self.root, MEMORY_LAYER_BYTES_MAX, 0o755)?;
-            }
-        }
         for (number, step) in self.plan.steps.iter().enumerate() {
             match step {
                 Step::Overlay { path, is_over_host } => {
@@ -294,6 +301,15 @@ impl Builder<'_> {
         Ok(())
     }
 
+    fn add_settings(&self) -> Result<(), SandboxError> {
+        if !self.sandbox.has_own_settings {
+            return Ok(());
+        }
+        let own = self.root.join("proc/sys");
+        mount_memory(&own, SETTINGS_BYTES_MAX, 0o755)?;
+        settings::copy(Path::new("/proc/sys"), &own, 0).doing(|| "copying /proc/sys".to_owned())
+    }
+
     fn add_devices(&self) -> Result<(), SandboxError> {
         let dev = self.root.join("dev");
         mount_memory(&dev, 1 << 20, 0o755)?;
@@ -365,7 +381,7 @@ fn make_own(path: &Path, own: &Own, opaque_attribute: Option<&str>) -> Result<()
 }
 
 /// Creates a directory and its parents. The last one gets this mode, independent of the umask.
-fn make_dirs(path: &Path, mode: u32) -> io::Result<()> {
+pub(super) fn make_dirs(path: &Path, mode: u32) -> io::Result<()> {
     match DirBuilder::new().mode(0o755).create(path) {
         Ok(()) => fs::set_permissions(path, fs::Permissions::from_mode(mode)),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
@@ -436,7 +452,7 @@ fn walk_beneath(root: &OwnedFd, path: &Path, makes_missing: bool) -> io::Result<
 }
 
 /// Commas and colons separate options and layers.
-fn escape(path: &Path, options: &mut Vec<u8>) {
+pub(super) fn escape(path: &Path, options: &mut Vec<u8>) {
     for &byte in path.as_os_str().as_bytes() {
         if matches!(byte, b',' | b':' | b'\\') {
             options.push(b'\\');

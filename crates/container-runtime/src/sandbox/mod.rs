@@ -4,17 +4,23 @@
 //! A sandbox is built in two steps. The shim enters the user namespace (if it is not root) and creates the PID
 //! namespace. Its child, the first process in there, creates the other namespaces, builds the root directory, and
 //! becomes the container's process. That process is PID 1, as in Kubernetes without a shared process namespace: it must
-//! reap orphans, and all other processes end with it. Containers share only their network.
+//! reap orphans, and all other processes end with it. Containers share only their network, unless a sandbox joins
+//! the PID namespace of another one.
 
 mod build;
+mod image_root;
 mod root;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 
-use rustix::thread::UnshareFlags;
+use rustix::thread::{ThreadNameSpaceType, UnshareFlags};
 use serde::{Deserialize, Serialize};
+
+use crate::processes::Identity;
 
 pub(crate) use build::{build, drop_capabilities};
 
@@ -86,6 +92,18 @@ pub struct Sandbox {
     /// Whether only volumes can be written.
     #[serde(default)]
     pub is_root_read_only: bool,
+    /// The layers of an image, lowest first, all in one directory. They take the place of the host's files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub layers: Vec<PathBuf>,
+    /// The signal that asks the container to end, if it is not SIGTERM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop_signal: Option<i32>,
+    /// Whether `/proc/sys` is a copy that takes writes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_settings: bool,
+    /// The first process of another sandbox, whose user and PID namespaces this one joins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processes_of: Option<Identity>,
 }
 
 impl SandboxKind {
@@ -105,7 +123,14 @@ impl SandboxKind {
 }
 
 /// Takes the calling process, which must have one thread only, to where it can start a sandbox's first process.
-pub(crate) fn prepare_shim(kind: SandboxKind, has_subordinate_ids: bool) -> std::io::Result<()> {
+pub(crate) fn prepare_shim(sandbox: &Sandbox, has_subordinate_ids: bool) -> std::io::Result<()> {
+    let kind = sandbox.kind;
+    if let Some(first) = sandbox.processes_of {
+        let first = first.open()?.ok_or_else(|| std::io::Error::other("the first process of the pod has ended"))?;
+        let mut shared = ThreadNameSpaceType::PROCESS_ID;
+        shared.set(ThreadNameSpaceType::USER, kind.has_user_namespace);
+        return Ok(rustix::thread::move_into_thread_name_spaces(first.as_fd(), shared)?);
+    }
     let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
     unshare(kind.of_shim())?;
     if has_subordinate_ids {

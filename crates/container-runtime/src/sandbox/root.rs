@@ -209,7 +209,7 @@ fn own_paths(host: &Host, sandbox: &Sandbox) -> OwnPaths {
 }
 
 /// A link of the host in the file's place is replaced, not followed.
-fn resolve_file(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> PathBuf {
+pub(super) fn resolve_file(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> PathBuf {
     let parent = resolve(host, own, path.parent().unwrap_or(Path::new("/")));
     path.file_name().map_or_else(|| parent.clone(), |name| parent.join(name))
 }
@@ -232,7 +232,7 @@ fn add(host: &Host, own: &mut BTreeMap<PathBuf, Own>, path: &Path, kind: Own) {
 }
 
 /// Where a path leads once the host's symbolic links are followed as far as the sandbox will have them.
-fn resolve(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> PathBuf {
+pub(super) fn resolve(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> PathBuf {
     let parts = |path: &Path| path.components().map(|part| part.as_os_str().to_owned()).collect::<VecDeque<OsString>>();
     let mut todo = parts(path);
     let mut resolved = PathBuf::from("/");
@@ -250,12 +250,16 @@ fn resolve(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Path) -> PathBuf {
             }
             Some(Component::CurDir | Component::Prefix(_)) | None => continue,
         }
-        if is_private(own, &resolved) || LINKS_MAX <= links {
+        if is_private(own, &resolved) {
             continue;
         }
         if let Ok(target) = fs::read_link(host.at(&resolved)) {
             links += 1;
             resolved.pop();
+            // The link is dropped, and not kept: the kernel would follow it out of the root.
+            if LINKS_MAX < links {
+                continue;
+            }
             for part in parts(&target).into_iter().rev() {
                 todo.push_front(part);
             }
@@ -373,6 +377,10 @@ mod tests {
             is_read_only: false,
         };
         Sandbox {
+            layers: Vec::new(),
+            stop_signal: None,
+            has_own_settings: false,
+            processes_of: None,
             kind: SandboxKind { has_user_namespace, root },
             hostname: "web-0".to_owned(),
             files: BTreeMap::from([("/etc/hosts".into(), "127.0.0.1 localhost\n".to_owned())]),

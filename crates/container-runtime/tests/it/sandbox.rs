@@ -61,6 +61,10 @@ impl Sandboxed {
         ];
         let file = |path: &str, text: &str| (path.into(), text.to_owned());
         let sandbox = Sandbox {
+            layers: Vec::new(),
+            stop_signal: None,
+            has_own_settings: false,
+            processes_of: None,
             kind: self.kind,
             hostname: "web-0".to_owned(),
             files: BTreeMap::from([file("/etc/hosts", "127.64.0.1 web-0\n"), file("/run/holdfast/own.conf", "own\n")]),

@@ -5,6 +5,7 @@ mod access;
 mod agent_texts;
 mod config;
 mod node;
+mod node_ports;
 mod pod;
 mod roll_call;
 mod server;
@@ -42,6 +43,7 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
         Command::UndoRollout { set, to } => set::undo(state, set, *to),
         Command::PauseRollout { set, is_paused } => set::pause(state, set, *is_paused),
         Command::DeleteSet { set, orphan } => set::delete(state, set, *orphan),
+        Command::ApplyPod { pod, template } => pod::apply(state, pod, template),
         Command::DeletePod { pod, grace_ms, force, uid } => pod::delete(state, pod, *grace_ms, *force, uid.as_ref()),
         Command::EvictPod { pod, grace_ms, uid } => pod::evict(state, pod, *grace_ms, uid.as_ref()),
         Command::MarkPod { pod, labels, annotations, finalizers } => {
@@ -136,9 +138,10 @@ fn target(state: &State, command: &Command) -> Option<(&'static str, String, Opt
         | Command::UndoRollout { set, .. }
         | Command::PauseRollout { set, .. }
         | Command::DeleteSet { set, .. } => named("statefulset", set, state.sets.get(set).map(|s| &s.meta)),
-        Command::DeletePod { pod, .. } | Command::EvictPod { pod, .. } | Command::MarkPod { pod, .. } => {
-            named("pod", pod, state.pods.get(pod).map(|p| &p.meta))
-        }
+        Command::ApplyPod { pod, .. }
+        | Command::DeletePod { pod, .. }
+        | Command::EvictPod { pod, .. }
+        | Command::MarkPod { pod, .. } => named("pod", pod, state.pods.get(pod).map(|p| &p.meta)),
         Command::ApplyBudget { budget, .. } | Command::DeleteBudget { budget } => {
             named("poddisruptionbudget", budget, state.budgets.get(budget).map(|b| &b.meta))
         }

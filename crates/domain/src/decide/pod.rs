@@ -1,4 +1,4 @@
-//! Decides the commands of users about pods: deletion, eviction, labels, annotations and finalizers.
+//! Decides the commands of users about pods: bare pods, deletion, eviction, labels, annotations and finalizers.
 
 use super::{Decision, not_found, removal};
 use crate::budget::{budget_state, budgets_of};
@@ -6,7 +6,7 @@ use crate::command::Rejection;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
 use crate::object::{Phase, Pod};
-use crate::spec::Labels;
+use crate::spec::{Labels, Template};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::sync::Arc;
@@ -21,6 +21,22 @@ fn find<'a>(state: &'a State, key: &Key, uid: Option<&Name>) -> Result<&'a Arc<P
         }
         None => Ok(pod),
     }
+}
+
+/// Creates a bare pod. Of an existing one, only labels, annotations and finalizers can change.
+pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decision {
+    let Some(pod) = state.pods.get(key) else {
+        return Ok(vec![Event::BarePodCreated { pod: key.clone(), template: Arc::clone(template) }]);
+    };
+    let invalid = |field, rule| Err(Rejection::Invalid { kind: "pod", name: key.name.to_string(), field, rule });
+    if !pod.is_bare() {
+        return invalid("metadata.name", format!("is that of a pod of statefulset {}", pod.set));
+    }
+    let Template { labels, annotations, finalizers, .. } = (*pod.template).clone();
+    if !pod.template.means_same(&Template { labels, annotations, finalizers, ..(**template).clone() }) {
+        return invalid("spec", "may not be changed: delete the pod and make it anew".to_owned());
+    }
+    mark(state, key, &template.labels, &template.annotations, &template.finalizers)
 }
 
 pub(super) fn delete(state: &State, key: &Key, grace_ms: Option<u64>, force: bool, uid: Option<&Name>) -> Decision {

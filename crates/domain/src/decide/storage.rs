@@ -219,7 +219,7 @@ pub(super) fn apply_service(
     spec: &ServiceSpec,
     wanted: Option<u32>,
 ) -> Decision {
-    let old = state.services.get(key);
+    let (old, spec) = (state.services.get(key), &super::node_ports::assign(state, key, spec)?);
     if let Some(old) = old
         && (old.spec.has_address != spec.has_address || wanted.is_some_and(|wanted| wanted != old.address))
     {

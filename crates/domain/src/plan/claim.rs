@@ -79,6 +79,8 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
         reclaim: class.spec.reclaim,
         nodes: Vec::new(),
         claim: Some(key.clone()),
+        node_affinity: Vec::new(),
+        kept: crate::spec::KeptFields::new(),
     };
     vec![
         Event::VolumeCreated { volume: volume.clone(), labels: Labels::new(), spec, annotations: Labels::new() },

@@ -13,6 +13,7 @@ mod set_stuck;
 mod touched;
 pub(crate) mod turn;
 mod waits;
+mod zones;
 
 pub(crate) use assignment::assigned;
 pub use assignment::{Assignments, assignment};

@@ -1,6 +1,8 @@
 //! Chooses a node for a pod: filters and scores the nodes in one pass. Among equals, the lowest name wins, so every
 //! leader would choose the same node.
 
+use super::zones::{Verdict, Zones};
+use crate::affinity::{NodeTerm, node_label};
 use crate::draft::{class_of, display_name};
 use crate::driver;
 use crate::event::Event;
@@ -15,12 +17,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The score of a node, most important part first: pods of the same set, violated soft anti-affinity, soft taints,
-/// load.
-type Score = (Reverse<u32>, Reverse<u32>, Reverse<usize>, Reverse<u64>);
-
-/// The label with the name of a node.
-const HOSTNAME: &str = "kubernetes.io/hostname";
+/// The score of a node, most important part first: unmet preferences for nodes and zones, pods of the same set, violated soft
+/// anti-affinity, soft taints, load.
+type Score = (Reverse<u32>, Reverse<u32>, Reverse<u32>, Reverse<usize>, Reverse<u64>);
 
 /// The results of earlier searches. The pods of a set are alike, so a search for each of thousands would look at the
 /// same nodes and have the same result. Every event goes through [`note`](Self::note), which forgets the results that
@@ -30,6 +29,7 @@ pub(crate) struct Memo {
     /// The template whose rules `avoidance` is about.
     template: Option<Arc<Template>>,
     avoidance: BTreeMap<NodeName, Avoidance>,
+    zones: Option<Zones>,
     refused: Option<Refused>,
     /// How many nodes and pods were looked at since the last [`take_work`](Self::take_work).
     work: u64,
@@ -42,6 +42,8 @@ struct Avoidance {
     is_required: bool,
     /// The sum of the weights of the other rules that have such a pod.
     weight: u32,
+    /// The node has a pod with one of the same host ports.
+    has_port_taken: bool,
 }
 
 /// A pod that no node can run, and the reasons.
@@ -60,15 +62,17 @@ impl Memo {
             // None of these makes room, or changes a pod that has a node.
             Event::PodUnplaced { .. }
             | Event::PodCreated { .. }
+            | Event::BarePodCreated { .. }
             | Event::ClaimCreated { .. }
             | Event::ClaimBound { .. }
             | Event::VolumeCreated { .. }
             | Event::AttachmentRequested { .. } => {}
-            Event::PodBound { node, .. } => {
+            Event::PodBound { pod, node, .. } => {
+                self.zones.iter_mut().for_each(|zones| zones.placed.push(pod.clone()));
                 self.avoidance.remove(node);
                 self.refused = None;
             }
-            _ => (self.refused, self.avoidance) = (None, BTreeMap::new()),
+            _ => (self.refused, self.zones, self.avoidance) = (None, None, BTreeMap::new()),
         }
     }
 
@@ -81,7 +85,7 @@ impl Memo {
     /// a large cluster would take too long.
     fn avoidance(&mut self, search: &Search<'_>, node: &NodeName) -> Avoidance {
         let rules = &search.pod.template.anti_affinity;
-        if rules.is_empty() {
+        if rules.is_empty() && search.host_ports.is_empty() {
             return Avoidance::default();
         }
         if !self.template.as_ref().is_some_and(|template| Arc::ptr_eq(template, &search.pod.template)) {
@@ -90,10 +94,12 @@ impl Memo {
         if let Some(known) = self.avoidance.get(node) {
             return *known;
         }
-        let others = search.state.pods_on(node).filter(|(key, _)| *key != search.key);
-        let others: Vec<_> = others.filter(|(key, _)| key.namespace == search.key.namespace).collect();
-        self.work += (others.len() * rules.len()) as u64;
-        let mut found = Avoidance::default();
+        let mut others: Vec<_> = search.state.pods_on(node).filter(|(key, _)| *key != search.key).collect();
+        self.work += (others.len() * rules.len().max(1)) as u64;
+        let takes_port = |pod: &Pod| pod.template.host_ports().any(|port| search.host_ports.contains(&port));
+        let has_port_taken = !search.host_ports.is_empty() && others.iter().any(|(_, pod)| takes_port(pod));
+        let mut found = Avoidance { has_port_taken, ..Avoidance::default() };
+        others.retain(|(key, _)| key.namespace == search.key.namespace);
         for rule in rules {
             let has_labels =
                 |pod: &Pod| rule.labels.iter().all(|(label, value)| pod.meta.labels.get(label) == Some(value));
@@ -121,14 +127,16 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
     }
     let mut reasons: BTreeMap<Cow<'static, str>, u32> = BTreeMap::new();
     let mut best = None;
+    memo.work += Zones::update(&mut memo.zones, state, key, pod);
     for (name, node) in state.nodes_by_load() {
         memo.work += 1;
         let avoidance = memo.avoidance(&search, name);
-        if let Some(reason) = search.refusal(name, node, avoidance) {
+        let verdict = memo.zones.as_ref().map(|zones| zones.judge(pod, name, node)).unwrap_or_default();
+        if let Some(reason) = search.refusal(name, node, avoidance, verdict) {
             *reasons.entry(reason).or_default() += 1;
             continue;
         }
-        let score = search.score(name, node, avoidance);
+        let score = search.score(name, node, avoidance, verdict);
         // The emptier of two equal nodes is better, and all following nodes are fuller.
         if search.is_best_possible(&score) {
             return Ok(name.clone());
@@ -138,7 +146,8 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
     best.map(|(_, Reverse(name))| name).ok_or_else(|| {
         let named = reasons.into_iter().map(|(reason, count)| (Name::from(reason.as_ref()), count));
         let why = Unplaced { node_count, reasons: named.collect() };
-        memo.refused = search.has_free_volumes().then(|| search.refused(&why));
+        // The result of a term may depend on the labels of the pod itself.
+        memo.refused = (search.has_free_volumes() && memo.zones.is_none()).then(|| search.refused(&why));
         why
     })
 }
@@ -185,6 +194,8 @@ struct Search<'a> {
     key: &'a Key,
     pod: &'a Pod,
     requests: Resources,
+    host_ports: BTreeSet<(u32, &'a Name)>,
+    needs_new_agent: bool,
     /// The number of pods that each node has of the same set.
     siblings: Option<&'a OrdMap<NodeName, u32>>,
     /// The lowest of these numbers over all nodes.
@@ -207,12 +218,16 @@ impl<'a> Search<'a> {
             let provisioner = class_of(state, claim.spec.class.as_ref()).map(|(_, class)| &class.spec.provisioner);
             drivers.extend(provisioner.filter(|driver| driver.as_str() != driver::NO_PROVISIONER));
         }
-        Self { state, key, pod, requests: pod.template.requests(), siblings, siblings_min, volumes, drivers }
+        let (requests, host_ports) = (pod.template.requests(), pod.template.host_ports().collect());
+        let needs_new_agent = pod.template.needs_new_agent();
+        Self { state, key, pod, requests, host_ports, needs_new_agent, siblings, siblings_min, volumes, drivers }
     }
 
     /// Whether every node can have the volumes of the pod, as far as it has their drivers.
     fn has_free_volumes(&self) -> bool {
-        self.volumes.iter().all(|volume| volume.spec.nodes.is_empty() && volume.attachments.is_empty())
+        self.volumes.iter().all(|volume| {
+            volume.spec.nodes.is_empty() && volume.spec.node_affinity.is_empty() && volume.attachments.is_empty()
+        })
     }
 
     fn refused(&self, why: &Unplaced) -> Refused {
@@ -233,7 +248,13 @@ impl<'a> Search<'a> {
     }
 
     /// Why a node cannot run the pod. This runs for each pod and node, so constant texts are not allocated.
-    fn refusal(&self, name: &NodeName, node: &Node, avoidance: Avoidance) -> Option<Cow<'static, str>> {
+    fn refusal(
+        &self,
+        name: &NodeName,
+        node: &Node,
+        avoidance: Avoidance,
+        verdict: Verdict,
+    ) -> Option<Cow<'static, str>> {
         if node.unreachable.is_some() && !is_on(Mutant::SilentNodeChosen) {
             return Some("node is unreachable".into());
         }
@@ -247,19 +268,28 @@ impl<'a> Search<'a> {
             return Some("node still ends pods of a former assignment".into());
         }
         let template = &self.pod.template;
-        let has = |label: &Name, value: &Name| match node.meta.labels.get(label) {
-            Some(found) => found == value,
-            None => label.as_str() == HOSTNAME && value.as_str() == name.as_str(),
-        };
+        if self.needs_new_agent && node.has_first_agent() {
+            return Some("node has an agent of version 0.1.0, which lacks a feature of the pod".into());
+        }
+        let has = |label: &Name, value: &Name| node_label(name, &node.meta.labels, label) == Some(value.as_str());
         if !template.node_selector.iter().all(|(label, value)| has(label, value)) {
             return Some("node does not match the pod's node selector".into());
+        }
+        if !NodeTerm::allow(&template.node_affinity, name, &node.meta.labels) {
+            return Some("node does not match the pod's node affinity".into());
         }
         if let Some(taint) = node.taints.iter().find(|t| t.effect.as_str() != "PreferNoSchedule" && !self.tolerates(t))
         {
             return Some(format!("node has untolerated taint {{{}: {}}}", taint.key, taint.value).into());
         }
-        if avoidance.is_required {
+        if avoidance.is_required || verdict.has_forbidden_neighbour {
             return Some("node does not satisfy the pod's anti-affinity rules".into());
+        }
+        if verdict.lacks_neighbour {
+            return Some("node does not satisfy the pod's affinity rules".into());
+        }
+        if avoidance.has_port_taken {
+            return Some("node has a pod with the same host port".into());
         }
         if node.capacity.cpu_milli < node.reserved.plus(self.requests).cpu_milli {
             return Some("insufficient cpu".into());
@@ -278,7 +308,8 @@ impl<'a> Search<'a> {
             return Some(refusal.into());
         }
         for volume in &self.volumes {
-            if !volume.spec.nodes.is_empty() && !volume.spec.nodes.contains(node) {
+            let is_listed = volume.spec.nodes.is_empty() || volume.spec.nodes.contains(node);
+            if !is_listed || !NodeTerm::allow(&volume.spec.node_affinity, node, &record.meta.labels) {
                 return Some("node cannot reach the pod's volume".into());
             }
             let is_elsewhere = volume.attachments.keys().any(|other| other != node);
@@ -297,18 +328,19 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// The score of a node; higher is better. Prefers nodes with few pods of the same set, then those without violated
-    /// preferences, then those without soft taints, then the emptiest.
-    fn score(&self, name: &NodeName, node: &Node, avoidance: Avoidance) -> Score {
+    /// The score of a node; higher is better.
+    fn score(&self, name: &NodeName, node: &Node, avoidance: Avoidance, verdict: Verdict) -> Score {
         debug_assert!(self.state.nodes.contains_key(name), "candidates come from the state");
         let siblings = self.siblings.and_then(|counts| counts.get(name)).copied().unwrap_or(0);
         let soft = node.taints.iter().filter(|t| t.effect.as_str() == "PreferNoSchedule" && !self.tolerates(t)).count();
-        (Reverse(siblings), Reverse(avoidance.weight), Reverse(soft), Reverse(load(node)))
+        let unmet = self.pod.template.node_affinity.iter().filter(|term| !term.matches(name, &node.meta.labels));
+        let unmet = verdict.dislike + unmet.filter_map(|term| term.weight).sum::<u32>();
+        (Reverse(unmet), Reverse(siblings), Reverse(avoidance.weight), Reverse(soft), Reverse(load(node)))
     }
 
     /// Whether only an emptier node could have a better score.
     fn is_best_possible(&self, score: &Score) -> bool {
-        let (Reverse(siblings), Reverse(dislike), Reverse(soft), _) = score;
-        *siblings <= self.siblings_min && *dislike == 0 && *soft == 0
+        let (Reverse(unmet), Reverse(siblings), Reverse(dislike), Reverse(soft), _) = score;
+        *unmet == 0 && *siblings <= self.siblings_min && *dislike == 0 && *soft == 0
     }
 }

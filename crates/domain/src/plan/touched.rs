@@ -135,6 +135,7 @@ impl Touched {
             | Event::RolloutCompleted { .. }
             | Event::RevisionForgotten { .. }
             | Event::PodCreated { .. }
+| Event::BarePodCreated { .. }
             | Event::PodUnplaced { .. }
             | Event::PodReported { .. }
             | Event::PodBecameAvailable { .. }

@@ -38,6 +38,8 @@ pub(crate) enum Awaited {
     Expansion,
     /// Which nodes take pods, and the room on them.
     Nodes,
+    /// The zones of the pods that have a node.
+    Zones,
     /// The volume drivers of the nodes.
     Drivers,
     /// The event level: planners skip the rules that need a higher one, because some servers do not know them.
@@ -70,6 +72,8 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::RolloutCompleted { set, .. }
         | Event::RevisionForgotten { set, .. } => changes.push(Awaited::Set(set.clone())),
         Event::PodCreated { set, ordinal, .. } => changes.push(Awaited::Pod(set.pod(*ordinal))),
+        Event::BarePodCreated { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
+        Event::PodBound { .. } => changes.extend((!state.index.zone_bound.is_empty()).then_some(Awaited::Zones)),
         Event::PodReported { pod, .. }
         | Event::PodBecameAvailable { pod, .. }
         | Event::PodBecameUnavailable { pod, .. }
@@ -109,9 +113,8 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::RollCallBegan { .. }
         | Event::RollCallEnded { .. }
         | Event::NodeRemoved { .. } => changes.push(Awaited::Nodes),
-        // A pod that gets a node, and a volume that gets a claim or a node, only take something away from others.
-        Event::PodBound { .. }
-        | Event::PodUnplaced { .. }
+        // A volume that gets a claim or a node only takes something away from others.
+        Event::PodUnplaced { .. }
         | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
             | Event::VolumeStorageKept { .. }
@@ -168,7 +171,10 @@ fn note_class(state: &State, class: &ClassName, spec: &ClassSpec, changes: &mut 
 /// Adds the things that the end of a pod changes.
 fn note_end(state: &State, key: &Key, changes: &mut Vec<Awaited>) {
     let Some(pod) = state.pods.get(key) else { return };
-    let set = pod.set_key(key);
+    // A bare pod may have taken the name of a set's pod.
+    let stem = key.name.as_str().rsplit_once('-').filter(|_| pod.is_bare());
+    let set =
+        stem.map_or_else(|| pod.set_key(key), |(stem, _)| Key { namespace: key.namespace.clone(), name: stem.into() });
     changes.extend(state.sets.contains_key(&set).then_some(Awaited::Set(set)));
     changes.extend(pod.claims.iter().map(|pod_claim| Awaited::Users(pod_claim.claim.clone())));
     // Only a pod that was bound to a node leaves room for others.
@@ -200,6 +206,7 @@ impl Dirty {
             Awaited::Health(pod) => self.wake_pod_and_set(state, &pod, |record| waits_for_health(state, &pod, record)),
             Awaited::Labels(pod) => {
                 self.wake_pod_and_set(state, &pod, |_| true);
+                self.wake(state, Awaited::Zones);
                 self.pods.extend(state.unplaced().filter(|other| avoids_others(state, other, &pod.namespace)).cloned());
             }
             Awaited::Claim(claim) => {
@@ -238,6 +245,7 @@ impl Dirty {
                 self.sets.extend(has_claims.map(|(key, _)| key.clone()));
             }
             Awaited::Nodes => self.pods.extend(state.unplaced().cloned()),
+            Awaited::Zones => state.index.zone_bound.iter().for_each(|pod| self.wake_pod(state, pod)),
             Awaited::Drivers => self.claims.extend(state.unbound_claims().cloned()),
             Awaited::Level => *self = Self::all(state),
         }

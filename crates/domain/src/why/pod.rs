@@ -46,12 +46,10 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
     let node = &binding.node;
     let logs = read_logs(key, pod);
     if is_over(pod) {
+        let future = if pod.is_bare() { "stays until it is deleted" } else { "will be replaced in its turn" };
         return Explanation {
             reason: Reason::Ended,
-            sentence: format!(
-                "pod {name} has ended on node {node}, and will be replaced in its turn: {}",
-                words_of(pod)
-            ),
+            sentence: format!("pod {name} has ended on node {node}, and {future}: {}", words_of(pod)),
             blocking: Some((ObjectKind::Pod, key.clone())),
             since_ms: Some(pod.unready_since_ms()),
             exits: vec![logs.unwrap_or(Exit::ReadLogs(key.clone(), None)), Exit::DeletePod(key.clone())],
@@ -145,7 +143,8 @@ fn read_logs(key: &Key, pod: &Pod) -> Option<Exit> {
 
 /// Whether a pod is ready and available, and is to stay so.
 pub(super) fn is_as_wanted(pod: &Pod) -> bool {
-    pod.is_ready() && pod.is_available && pod.deletion.is_none() && pod.end.is_none()
+    let has_succeeded = pod.is_bare() && pod.status.phase == crate::object::Phase::Succeeded && pod.hold.is_none();
+    (has_succeeded || pod.is_ready() && pod.is_available) && pod.deletion.is_none() && pod.end.is_none()
 }
 
 /// Why most nodes refuse a pod, without the names of its claims.

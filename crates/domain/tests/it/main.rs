@@ -2,6 +2,8 @@
 //! compiled faster than many.
 
 mod access;
+mod affinity;
+mod bare_pods;
 mod continuation;
 mod eviction;
 mod finalizers;
@@ -10,6 +12,7 @@ mod invariants;
 mod leaving;
 mod limits;
 mod names;
+mod node_ports;
 mod precondition;
 mod refusal;
 mod roll_call;

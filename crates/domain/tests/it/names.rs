@@ -50,7 +50,7 @@ fn service(name: &str, spec: ServiceSpec) -> Command {
 }
 
 fn port(name: &str, port: u32, target: Option<TargetPort>) -> ServicePort {
-    ServicePort { name: name.into(), port, protocol: "TCP".into(), target }
+    ServicePort { name: name.into(), port, protocol: "TCP".into(), target, node_port: 0 }
 }
 
 fn web() -> ServiceSpec {
@@ -65,7 +65,8 @@ fn web() -> ServiceSpec {
 fn pods(replicas: u32) -> SetSpec {
     let mut spec = set(replicas);
     let template = Arc::make_mut(&mut spec.template);
-    template.containers[0].ports = vec![Port { name: "http".into(), port: 8080, protocol: "TCP".into() }];
+    template.containers[0].ports =
+        vec![Port { name: "http".into(), port: 8080, protocol: "TCP".into(), host_ip: "".into(), host_port: 0 }];
     spec.policy = domain::spec::PodManagement::Parallel;
     spec
 }

@@ -14,7 +14,7 @@ use super::Common;
 use super::machine::Usage;
 use super::report::{Cell, Rows};
 use crate::commands::agent::Runtime;
-use crate::commands::apply::apply_all;
+use crate::commands::apply::{Report, apply_all};
 use crate::error::CliError;
 use crate::manifests::{STORAGE_CLASSES, read_classes};
 
@@ -73,7 +73,7 @@ impl Local {
         let client = Client::new(&ClusterAddress::Directory(data_dir.clone()));
         let local = Self { data_dir, client, started_in, is_over: false };
         let classes = read_classes(STORAGE_CLASSES);
-        apply_all(&local.client, &classes, &ApplyOptions::default(), false).await?;
+        apply_all(&local.client, &classes, &ApplyOptions::default(), Report::Nothing).await?;
         Ok(local)
     }
 

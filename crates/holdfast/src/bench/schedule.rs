@@ -14,7 +14,7 @@ use super::cluster::Cluster;
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::commands::apply::apply_all;
+use crate::commands::apply::{self, apply_all};
 use crate::error::CliError;
 use crate::manifests::{STORAGE_CLASSES, read_classes};
 
@@ -75,7 +75,7 @@ pub(super) async fn run(args: &Schedule, given: Option<&str>) -> Result<Report, 
 pub(super) async fn fill(cluster: &Cluster, wish: &Wish) -> Result<(Duration, Seen), CliError> {
     let client = cluster.client();
     let options = ApplyOptions::default();
-    apply_all(client, &read_classes(STORAGE_CLASSES), &options, false).await?;
+    apply_all(client, &read_classes(STORAGE_CLASSES), &options, apply::Report::Nothing).await?;
     let sets: String = (0..wish.sets).map(|number| set(wish, number)).collect();
     let parsed = manifest::parse("bench.yaml", &sets);
     let documents =

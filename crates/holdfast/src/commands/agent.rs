@@ -54,6 +54,9 @@ pub(crate) struct Agent {
     /// Image catalogue [default: built in].
     #[arg(long, value_name = "FILE")]
     images: Option<PathBuf>,
+    /// Run a stand-in for every image that is neither loaded nor in the catalogue.
+    #[arg(long)]
+    stand_in: bool,
     /// Address of a server; can be repeated. The agent learns the others from it, and remembers them. With the id of the
     /// server, the agent prefers this address to the advertised one.
     #[arg(long = "server", value_name = "[ID=]HOST:PORT", value_parser = server)]
@@ -134,6 +137,7 @@ impl Agent {
         config.boot_id.clone_from(&self.boot_id);
         config.machine_id.clone_from(&self.machine_id);
         config.images.clone_from(&self.images);
+        config.has_stand_in = self.stand_in;
         config.hidden.clone_from(&self.hidden);
         config.runtime = self.runtime.into();
         config.labels = self.labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect();

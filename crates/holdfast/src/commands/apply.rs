@@ -1,7 +1,6 @@
 //! `apply`: creates and changes objects as manifests say. All manifests are checked before the first is applied.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use api::convert::LAST_APPLIED;
@@ -11,26 +10,36 @@ use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
-use client::{Client, Resource, read};
+use client::{Client, ClusterAddress, Resource, read};
 use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::commands::why;
 use crate::error::CliError;
-use crate::manifests::{Manifest, read_files, with_location};
+use crate::manifests::{Manifest, Sources, nothing_changed, with_location};
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print;
 use crate::stored_object::CONFLICTS_MAX;
+use crate::{conflicts, missing_images};
 
 /// The pause between two reads of a set that is becoming ready.
 const READ_PAUSE_MS: u64 = 100;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("files", |files| files.required_unless_present("kustomize")))]
 pub(crate) struct Apply {
-    /// Manifest, directory of manifests, or - for standard input; can be repeated.
-    #[arg(short, long = "filename", value_name = "FILE", required = true, value_delimiter = ',')]
-    pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) sources: Sources,
+    /// Refuse to change a field that another command or client has changed since the last apply.
+    #[arg(long)]
+    server_side: bool,
+    /// With --server-side: change such fields all the same.
+    #[arg(long, requires = "server_side")]
+    force_conflicts: bool,
+    /// Accepted as by kubectl; all applies count as those of one manager.
+    #[arg(long, value_name = "NAME")]
+    field_manager: Option<String>,
     /// Check the manifests and change nothing; `client` and `server` both check on a server.
     #[arg(long, num_args = 0..=1, require_equals = true, default_value = "none", default_missing_value = "server",
         hide_default_value = true, value_enum)]
@@ -53,12 +62,14 @@ pub(crate) enum DryRun {
 
 /// Applies manifests.
 pub(crate) async fn run(
-    client: &Client,
+    address: &ClusterAddress,
     args: &Apply,
     namespace: Option<&str>,
     request_id: Option<&String>,
 ) -> Result<(), CliError> {
-    let given = read_files(&args.files, namespace)?;
+    let (client, manifests) = (&Client::new(address), args.sources.read(namespace)?);
+    let given = &manifests.objects;
+    manifests.print_warnings();
     if request_id.is_some() && given.len() != 1 {
         return Err(CliError::usage(format!(
             "--request-id repeats one change: expected one object, not {}",
@@ -67,18 +78,33 @@ pub(crate) async fn run(
     }
     let is_dry = args.dry_run != DryRun::None;
     let options = ApplyOptions { dry_run: is_dry, request_id: request_id.cloned(), ..ApplyOptions::default() };
-    let sets = apply_all(client, &given, &options, true).await?;
+    if args.server_side && !args.force_conflicts {
+        conflicts::refuse(client, given).await?;
+    }
+    let report = if args.server_side { Report::ServerSide } else { Report::Changes };
+    let sets = apply_all(client, given, &options, report).await?;
+    missing_images::warn(address, given).await;
     if args.wait && !is_dry {
         for (namespace, name) in sets {
             wait_ready(client, &namespace, &name, args.timeout).await?;
         }
     }
-    Ok(())
+    manifests.check_skipped()
+}
+
+/// The line that is printed for each object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Report {
+    Nothing,
+    /// Whether it was created, configured or unchanged.
+    Changes,
+    /// The word of `kubectl apply --server-side`.
+    ServerSide,
 }
 
 /// Merges a manifest into the object as it is now.
-fn merge(given: &Manifest, live: Option<&Object>) -> Result<Object, CliError> {
-    let mut new = serde_json::to_value(given.object())?;
+pub(crate) fn merge(given: &Object, live: Option<&Object>) -> Result<Object, CliError> {
+    let mut new = serde_json::to_value(given)?;
     if let Some(Value::Object(annotations)) = new.pointer_mut("/metadata/annotations") {
         annotations.remove(LAST_APPLIED);
     }
@@ -114,7 +140,7 @@ pub(crate) async fn apply_one(
         let before = objects::find(client, resource, object.namespace(), object.name()).await?;
         let version = before.as_ref().and_then(Object::metadata).map(|metadata| metadata.resource_version.parse().ok());
         let options = ApplyOptions { expected_revision: version.unwrap_or(Some(0)), ..options.clone() };
-        match objects::apply(client, merge(given, before.as_ref())?, &options).await {
+        match objects::apply(client, merge(object, before.as_ref())?, &options).await {
             Err(error) if error.is_conflict() && conflicts < CONFLICTS_MAX => conflicts += 1,
             result => {
                 let (after, warnings) = result?;
@@ -129,12 +155,16 @@ pub(crate) async fn apply_all(
     client: &Client,
     given: &[Manifest],
     options: &ApplyOptions,
-    is_shown: bool,
+    report: Report,
 ) -> Result<Vec<(String, String)>, CliError> {
+    let (check, mut refused) = (ApplyOptions { dry_run: true, ..ApplyOptions::default() }, Vec::new());
     for given in given {
-        let check = ApplyOptions { dry_run: true, ..ApplyOptions::default() };
-        apply_one(client, given, &check).await.map_err(|error| with_location(given, error))?;
+        match apply_one(client, given, &check).await {
+            Err(error) if error.is_refusal() => refused.push((given, with_location(given, error))),
+            checked => drop(checked.map_err(|error| with_location(given, error))?),
+        }
     }
+    refuse_all(refused)?;
     let mut sets = Vec::new();
     for given in given {
         let object = given.object();
@@ -145,13 +175,17 @@ pub(crate) async fn apply_all(
             print::note(format!("warning: {warning}"));
         }
         let word = match before {
+            _ if report == Report::ServerSide => "serverside-applied",
             None => "created",
             Some(before) if without_server_fields(&before)? == without_server_fields(&after)? => "unchanged",
             Some(_) => "configured",
         };
         let suffix = if options.dry_run { " (dry run)" } else { "" };
-        if is_shown {
+        if report != Report::Nothing {
             print::line(format!("{}/{} {word}{suffix}", resource.qualified_name(), object.name()));
+            if !options.dry_run {
+                print_node_ports(&after);
+            }
         }
         if resource == Resource::StatefulSet {
             sets.push((object.namespace().to_owned(), object.name().to_owned()));
@@ -160,10 +194,37 @@ pub(crate) async fn apply_all(
     Ok(sets)
 }
 
-fn applicable(object: &Object) -> Result<Resource, CliError> {
+/// The error with all mistakes of the manifests that the servers have refused. A server names only the first one of each.
+pub(crate) fn refuse_all(mut refused: Vec<(&Manifest, CliError)>) -> Result<(), CliError> {
+    let mistakes_of = |(given, error): &(&Manifest, CliError)| match given.findings() {
+        findings if findings.first() == Some(&error.message) => findings,
+        _ => vec![error.message.clone()],
+    };
+    let mistakes: Vec<String> = refused.iter().flat_map(mistakes_of).collect();
+    match refused.pop() {
+        None => Ok(()),
+        Some((_, only)) if mistakes.len() == 1 => Err(only),
+        Some(_) => Err(nothing_changed(mistakes)),
+    }
+}
+
+/// Says at which ports of the nodes a service is reached.
+pub(crate) fn print_node_ports(object: &Object) {
+    let Object::Service(service) = object else { return };
+    for port in service.spec.iter().flat_map(|spec| &spec.ports).filter(|port| port.node_port != 0) {
+        print::note(format!(
+            "port {} of service/{} is port {} of every node",
+            port.port,
+            object.name(),
+            port.node_port
+        ));
+    }
+}
+
+pub(crate) fn applicable(object: &Object) -> Result<Resource, CliError> {
     let kind = object.kind().kind;
     match Resource::of_kind(kind) {
-        Some(Resource::Pod | Resource::Node | Resource::Attachment | Resource::Event | Resource::Revision) | None => {
+        Some(Resource::Node | Resource::Attachment | Resource::Event | Resource::Revision) | None => {
             Err(client::Error::NotApplicable(kind).into())
         }
         Some(resource) => Ok(resource),
@@ -171,7 +232,7 @@ fn applicable(object: &Object) -> Result<Resource, CliError> {
 }
 
 /// The fields that a user sets, without those that the server adds.
-fn without_server_fields(object: &Object) -> Result<Value, CliError> {
+pub(crate) fn without_server_fields(object: &Object) -> Result<Value, CliError> {
     let mut value = serde_json::to_value(object)?;
     if let Value::Object(fields) = &mut value {
         fields.remove("status");

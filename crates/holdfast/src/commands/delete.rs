@@ -1,6 +1,5 @@
 //! `delete`: deletes objects, and waits until they are gone if that is asked for.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use api::manifest::Object;
@@ -12,7 +11,7 @@ use tokio::time::Instant;
 use crate::commands::why;
 use crate::deletion::PendingDeletion;
 use crate::error::CliError;
-use crate::manifests::read_files;
+use crate::manifests::Sources;
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print;
@@ -20,14 +19,13 @@ use crate::request_id::check_single_change;
 use crate::targets::{self, Selection};
 
 #[derive(Debug, Args)]
+#[command(mut_group("Sources", |sources| sources.conflicts_with_all(["targets", "all", "selector"])))]
 pub(crate) struct Delete {
     /// The objects: KIND NAME… or KIND/NAME….
-    #[arg(required_unless_present = "files")]
+    #[arg(required_unless_present_any = ["files", "kustomize"])]
     pub(crate) targets: Vec<String>,
-    /// Delete the objects of this manifest or directory of manifests; can be repeated.
-    #[arg(short, long = "filename", value_name = "FILE", conflicts_with_all = ["targets", "all", "selector"],
-        value_delimiter = ',')]
-    pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) sources: Sources,
     #[command(flatten)]
     pub(crate) selection: Selection,
     /// Seconds for each pod to stop [default: that of the pod].
@@ -141,9 +139,10 @@ async fn named_objects(
     args: &Delete,
     namespace: Option<&str>,
 ) -> Result<Vec<(Resource, String, String)>, CliError> {
-    if !args.files.is_empty() {
-        let given = read_files(&args.files, namespace)?;
-        let objects = given.iter().filter_map(|given| {
+    if !args.sources.is_empty() {
+        let given = args.sources.read(namespace)?;
+        given.print_skipped();
+        let objects = given.objects.iter().filter_map(|given| {
             let object = given.object();
             let resource = Resource::of_kind(object.kind().kind)?;
             Some((resource, object.namespace().to_owned(), object.name().to_owned()))

@@ -1,7 +1,6 @@
 //! `diff`: prints what `apply` would change, as unified diffs of YAML.
 
 use std::ops::Range;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::convert::LAST_APPLIED;
@@ -14,7 +13,7 @@ use similar::{Algorithm, DiffTag, capture_diff_slices_deadline, group_diff_ops};
 
 use crate::commands::apply::apply_one;
 use crate::error::CliError;
-use crate::manifests::{read_files, with_location};
+use crate::manifests::{Sources, with_location};
 use crate::output::print;
 
 /// How many equal lines are printed around a difference.
@@ -24,16 +23,18 @@ const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 /// The flags of `diff`.
 #[derive(Debug, Args)]
+#[command(mut_arg("files", |files| files.required_unless_present("kustomize")))]
 pub(crate) struct Diff {
-    /// Manifest, directory of manifests, or - for standard input; can be repeated.
-    #[arg(short, long = "filename", value_name = "FILE", required = true, value_delimiter = ',')]
-    files: Vec<PathBuf>,
+    #[command(flatten)]
+    sources: Sources,
 }
 
 /// Prints the differences. If there are any, the result is an error without a message, for the exit code.
 pub(crate) async fn run(client: &Client, args: &Diff, namespace: Option<&str>) -> Result<(), CliError> {
     let mut is_same = true;
-    for given in read_files(&args.files, namespace)? {
+    let manifests = args.sources.read(namespace)?;
+    manifests.print_skipped();
+    for given in manifests.objects {
         let object = given.object();
         let options = ApplyOptions { dry_run: true, ..ApplyOptions::default() };
         let (live, merged, _) =

@@ -18,11 +18,11 @@ use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
 use local_cluster::{Answer, ClusterFile, NetworkChoice, Request, Running, Status, UpOptions, shell_word};
 
 use crate::commands::agent::Runtime;
-use crate::commands::apply::{apply_all, wait_ready};
+use crate::commands::apply::{Report, apply_all, wait_ready};
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
 use crate::local::local_dir;
-use crate::manifests::{Manifest, STORAGE_CLASSES, read_classes, read_files};
+use crate::manifests::{Manifest, STORAGE_CLASSES, Sources, read_classes};
 use crate::output::print;
 use crate::terminal;
 
@@ -51,6 +51,9 @@ pub(crate) struct Up {
     /// Image catalogue [default: built in].
     #[arg(long, value_name = "FILE")]
     images: Option<PathBuf>,
+    /// Run a stand-in for every image that is neither loaded nor in the catalogue.
+    #[arg(long)]
+    stand_in: bool,
     /// How the agents run containers [default: auto].
     #[arg(long, value_enum)]
     runtime: Option<Runtime>,
@@ -81,6 +84,7 @@ impl Up {
             ("--servers", self.servers.is_some()),
             ("--agents", self.agents.is_some()),
             ("--images", self.images.is_some()),
+            ("--stand-in", self.stand_in),
             ("--runtime", self.runtime.is_some()),
             ("--network", self.network.is_some()),
             ("--server-argument", !self.server_arguments.is_empty()),
@@ -120,7 +124,10 @@ impl From<Network> for NetworkChoice {
 pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&str>) -> Result<(), CliError> {
     let data_dir = data_dir(args.data_dir.as_ref(), address)?;
     // Errors in the manifests are reported before anything is started.
-    let given = read_files(&args.files, namespace)?;
+    let manifests = Sources { files: args.files.clone(), ..Sources::default() }.read(namespace)?;
+    manifests.print_warnings();
+    manifests.print_skipped();
+    let given = manifests.objects;
     // With --new-cluster, the directory may be a copy, which no other command accepts.
     if !args.files.is_empty() && !args.new_cluster && local_cluster::is_running(data_dir)? {
         return apply_to_running(args, data_dir, &given).await;
@@ -134,7 +141,11 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         network: args.network.map(Into::into),
         executable: None,
         server_arguments: args.server_arguments.clone(),
-        agent_arguments: runtime.into_iter().chain(args.agent_arguments.iter().cloned()).collect(),
+        agent_arguments: runtime
+            .into_iter()
+            .chain(args.stand_in.then(|| "--stand-in".into()))
+            .chain(args.agent_arguments.iter().cloned())
+            .collect(),
         new_cluster: args.new_cluster,
     };
     if args.detach {
@@ -191,7 +202,7 @@ async fn apply_to_running(args: &Up, data_dir: &Path, given: &[Manifest]) -> Res
     let status = local_cluster::status_when_ready(data_dir, READY_MS_MAX).await?;
     warn_of_ended_processes(&status);
     let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
-    let sets = apply_manifests(&client, given).await?;
+    let sets = apply_manifests(&client, data_dir, given).await?;
     let (_, nodes) = objects::list(&client, Resource::Node, "", "").await?;
     next_steps::print(&client, data_dir, &sets, &nodes).await?;
     next_steps::print_down(data_dir);
@@ -210,8 +221,8 @@ async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<
             missing.push(class);
         }
     }
-    apply_all(client, &missing, &ApplyOptions::default(), false).await?;
-    let sets = apply_manifests(client, given).await?;
+    apply_all(client, &missing, &ApplyOptions::default(), Report::Nothing).await?;
+    let sets = apply_manifests(client, data_dir, given).await?;
     next_steps::print(client, data_dir, &sets, &nodes).await
 }
 
@@ -254,8 +265,13 @@ pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliErr
 }
 
 /// Applies the manifests, and waits until their sets are ready. Returns the namespaces and names of these sets.
-async fn apply_manifests(client: &Client, given: &[Manifest]) -> Result<Vec<(String, String)>, CliError> {
-    let sets = apply_all(client, given, &ApplyOptions::default(), true).await?;
+async fn apply_manifests(
+    client: &Client,
+    data_dir: &Path,
+    given: &[Manifest],
+) -> Result<Vec<(String, String)>, CliError> {
+    let sets = apply_all(client, given, &ApplyOptions::default(), Report::Changes).await?;
+    crate::missing_images::warn(&ClusterAddress::Directory(data_dir.to_owned()), given).await;
     if !sets.is_empty() {
         let (_, all) = objects::list(client, Resource::StatefulSet, "", "").await?;
         let is_given = |set: &Object| sets.iter().any(|(space, name)| space == set.namespace() && name == set.name());

@@ -247,9 +247,13 @@ fn set_cells(set: &v1::StatefulSet, age: String) -> (Vec<String>, Vec<String>) {
 fn service_cells(service: &v1::Service, age: String) -> (Vec<String>, Vec<String>) {
     let spec = service.spec.clone().unwrap_or_default();
     let or = |text: String, other: &str| if text.is_empty() { other.to_owned() } else { text };
-    let port = |port: &v1::ServicePort| format!("{}/{}", port.port, or(port.protocol.clone(), "TCP"));
+    let port = |port: &v1::ServicePort| {
+        let on_node = if port.node_port == 0 { String::new() } else { format!(":{}", port.node_port) };
+        format!("{}{on_node}/{}", port.port, or(port.protocol.clone(), "TCP"))
+    };
+    let external = if spec.r#type == "LoadBalancer" { spec.cluster_ip.clone() } else { NONE.to_owned() };
     let ports = spec.ports.iter().map(port).collect::<Vec<_>>().join(",");
-    let narrow = vec![or(spec.r#type, "ClusterIP"), or(spec.cluster_ip, "None"), NONE.to_owned(), ports, age];
+    let narrow = vec![or(spec.r#type, "ClusterIP"), or(spec.cluster_ip, "None"), external, ports, age];
     (narrow, vec![pairs(&spec.selector)])
 }
 

@@ -14,7 +14,6 @@ use crate::commands::fault::fault_request;
 use crate::commands::member::Member;
 use crate::commands::rollout::Rollout;
 use crate::commands::set::Set;
-use crate::manifests::read_files;
 use crate::output::print;
 use crate::scenario::Step;
 use crate::targets::{PodTarget, Targets};
@@ -126,10 +125,10 @@ impl Inventory {
                 }
             }
             Verb::Apply(apply) => {
-                let is_stdin = apply.files.iter().any(|file| file.as_os_str() == "-");
-                let manifests = (!is_stdin).then(|| read_files(&apply.files, cli.namespace.as_deref()));
+                let is_stdin = apply.sources.files.iter().any(|file| file.as_os_str() == "-");
+                let manifests = (!is_stdin).then(|| apply.sources.read(cli.namespace.as_deref()));
                 match manifests {
-                    Some(Ok(manifests)) => manifests.iter().for_each(|given| self.note_object(given.object())),
+                    Some(Ok(manifests)) => manifests.objects.iter().for_each(|given| self.note_object(given.object())),
                     // An earlier step may write the file. If none does, this step reports the error.
                     Some(Err(_)) | None => self.is_open = true,
                 }

@@ -295,6 +295,18 @@ impl TryFrom<&api::v1::RolloutUndoRequest> for Change {
     }
 }
 
+impl TryFrom<&api::v1::ApplyPodRequest> for Change {
+    type Error = Status;
+
+    fn try_from(request: &api::v1::ApplyPodRequest) -> Result<Self, Status> {
+        let (pod, template) =
+            api::convert::pod_from_wire(given(request.object.as_ref())?).map_err(|error| refused(&error))?;
+        let command = Command::ApplyPod { pod, template: Arc::new(template) };
+        let change = Self::new(&request.request_id, request.expected_revision, command)?;
+        Ok(Self { is_dry_run: request.dry_run, ..change })
+    }
+}
+
 impl TryFrom<&api::v1::ApplyBudgetRequest> for Change {
     type Error = Status;
 

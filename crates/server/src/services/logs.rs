@@ -10,6 +10,7 @@ use api::v1::{LogGap, LogsReply, LogsRequest};
 use domain::State;
 use domain::id::Key;
 use domain::object::Pod;
+use domain::spec::RestartPolicy;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,6 +24,12 @@ pub(super) async fn logs(
 ) -> Result<ReceiverStream<Result<LogsReply, Status>>, Status> {
     let wish = wish(request)?;
     let found = stream::find(api, [&request.namespace, &request.name], &request.container, until).await?;
+    let restart = found.state.pods.get(&found.key).map(|pod| pod.template.restart).unwrap_or_default();
+    let wish = LogsWish {
+        ends_at_success: restart != RestartPolicy::Always,
+        ends_at_failure: restart == RestartPolicy::Never,
+        ..wish
+    };
     let mut tunnel = found.open(api, What::Logs(wish), until).await?;
     let (replies, stream) = mpsc::channel(FRAMES_MAX);
     let explain = move |why: Status| match status::reason(&why) {
@@ -72,7 +79,7 @@ fn wish(request: &LogsRequest) -> Result<LogsWish, Status> {
         ));
     }
     let (follow, previous, timestamps) = (request.follow, request.previous, request.timestamps);
-    Ok(LogsWish { follow, previous, tail_lines, since_ms, since_time_ms, timestamps, after })
+    Ok(LogsWish { follow, previous, tail_lines, since_ms, since_time_ms, timestamps, after, ..LogsWish::default() })
 }
 
 pub(super) fn container_of(key: &Key, pod: &Pod, wanted: &str) -> Result<String, Status> {

@@ -9,9 +9,9 @@ use crate::forward::deadline;
 use crate::status;
 use api::convert::pod_to_wire;
 use api::v1::{
-    AttachReply, AttachRequest, CopyReply, CopyRequest, DeletePodRequest, DeleteReply, EvictPodRequest, ExecReply,
-    ExecRequest, GetRequest, ListPodsReply, ListRequest, LogsReply, LogsRequest, MarkRequest, PodReply,
-    PortForwardReply, PortForwardRequest, pods_server,
+    ApplyPodRequest, AttachReply, AttachRequest, CopyReply, CopyRequest, DeletePodRequest, DeleteReply,
+    EvictPodRequest, ExecReply, ExecRequest, GetRequest, ListPodsReply, ListRequest, LogsReply, LogsRequest,
+    MarkRequest, PodReply, PortForwardReply, PortForwardRequest, pods_server,
 };
 use tonic::{Request, Response, Status, Streaming};
 
@@ -43,7 +43,8 @@ impl pods_server::Pods for Pods {
         let shown = state.pods.iter().filter(|(key, pod)| filter.shows(key, &pod.meta.labels));
         let shown = shown.map(|(key, pod)| {
             // By name alone, web-10 would come before web-2.
-            let (name, number) = (pod.set.as_str(), pod.ordinal.0.into());
+            let (name, number) =
+                if pod.is_bare() { (key.name.as_str(), u64::MAX) } else { (pod.set.as_str(), pod.ordinal.0.into()) };
             (Position { namespace: key.namespace.as_str(), name, number }, (key, pod))
         });
         let Page { items, continue_token } = filter.page(shown, |(key, pod)| pod_to_wire(&state, key, pod));
@@ -65,6 +66,14 @@ impl pods_server::Pods for Pods {
         let done = self.0.carry_out(Change::try_from(&request), caller, until).await?;
         let is_gone = done.state.pods.get(&key).is_none_or(|pod| pod.deletion.is_none());
         Ok(Response::new(delete_reply(&done, is_gone)))
+    }
+
+    async fn apply(&self, request: Request<ApplyPodRequest>) -> Result<Response<PodReply>, Status> {
+        let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
+        let done = self.0.carry_out(Change::try_from(&request), caller, until).await?;
+        let key = super::key_of_object(request.object.as_ref().and_then(|object| object.metadata.as_ref()))?;
+        let object = done.state.pods.get(&key).map(|pod| pod_to_wire(&done.state, &key, pod));
+        Ok(Response::new(PodReply { revision: done.revision.0, object }))
     }
 
     async fn mark(&self, request: Request<MarkRequest>) -> Result<Response<PodReply>, Status> {

@@ -5,7 +5,7 @@
 mod crashes;
 mod fallback;
 mod faults;
-mod outside;
+pub(crate) mod outside;
 mod reaching;
 
 use std::path::Path;
@@ -15,28 +15,28 @@ use crate::harness::Cluster;
 use crate::sandbox::NOBODY;
 use crate::sets::set;
 
-const PYTHON: &str = "/usr/bin/python3";
-const PEER: &str = include_str!("peer.py");
+pub(crate) const PYTHON: &str = "/usr/bin/python3";
+pub(crate) const PEER: &str = include_str!("peer.py");
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 
 /// Prints the reason if a condition of a test is not met.
-fn requires(is_met: bool, reason: &str) -> bool {
+pub(crate) fn requires(is_met: bool, reason: &str) -> bool {
     if !is_met {
         println!("left out: {reason}");
     }
     is_met
 }
 
-fn has_python() -> bool {
+pub(crate) fn has_python() -> bool {
     requires(Path::new(PYTHON).exists(), "python3 is not installed")
 }
 
-fn is_root() -> bool {
+pub(crate) fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
 
 /// Starts a cluster; `None` if the machine allows no networks or no sandboxes.
-fn started(cluster: Cluster) -> Option<Cluster> {
+pub(crate) fn started(cluster: Cluster) -> Option<Cluster> {
     let said = cluster.try_up();
     assert_eq!(said.code, Some(0), "{said:#?}");
     let is_refused = ["pods share this machine's network", "without sandboxes, because"]
@@ -91,14 +91,14 @@ spec: {{selector: {{statefulset.kubernetes.io/pod-name: web-1}}, publishNotReady
 }
 
 /// The output of `peer.py` in a pod.
-fn peer(cluster: &Cluster, pod: &str, words: &str) -> String {
+pub(crate) fn peer(cluster: &Cluster, pod: &str, words: &str) -> String {
     let arguments: Vec<&str> = ["exec", pod, "--", PYTHON, "-Sc", PEER].into_iter().chain(words.split(' ')).collect();
     let said = cluster.run(&arguments);
     format!("{}{}", said.stdout.trim(), said.stderr)
 }
 
 /// The output of `peer.py` on this machine.
-fn peer_here(words: &str) -> String {
+pub(crate) fn peer_here(words: &str) -> String {
     let output =
         Command::new(PYTHON).args(["-Sc", PEER]).args(words.split([' ', ':'])).output().expect("python starts");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()

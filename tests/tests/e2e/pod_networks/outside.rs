@@ -36,13 +36,14 @@ impl Drop for Machine {
     }
 }
 
-fn on_machine(runtime: &str, test: impl Fn(&Cluster)) {
+/// Runs a test with the cluster of an ordinary user who has subordinate ids.
+pub(crate) fn on_machine(flags: &[&str], test: impl Fn(&Cluster)) {
     if !requires(is_root(), "only root can make the machine") || !has_python() {
         return;
     }
     // Declared first, so that it ends after the cluster.
     let mut machine;
-    let mut cluster = Cluster::prepared(&[&SMALL[..], &[runtime]].concat());
+    let mut cluster = Cluster::prepared(flags);
     let dir = cluster.working_dir().to_owned();
     std::os::unix::fs::chown(&dir, Some(NOBODY), Some(NOBODY)).expect("root can give it away");
     let mut command = Command::new("unshare");
@@ -58,7 +59,7 @@ fn on_machine(runtime: &str, test: impl Fn(&Cluster)) {
 #[test]
 fn pods_reach_other_addresses_and_learn_the_real_result() {
     for runtime in ["--runtime=auto", "--runtime=process"] {
-        on_machine(runtime, |cluster| {
+        on_machine(&[&SMALL[..], &[runtime]].concat(), |cluster| {
             apply_peers(cluster, 1, "");
             cluster.wait_ready(&["web-0"]);
             let localhost =
@@ -84,7 +85,7 @@ fn with_subordinate_ids_pods_run_as_other_users_and_their_files_are_purged() {
     if !requires(Path::new("/usr/bin/newuidmap").exists(), "uidmap is not installed") {
         return;
     }
-    on_machine("--runtime=auto", |cluster| {
+    on_machine(&SMALL, |cluster| {
         apply_peers(cluster, 1, AS_999);
         cluster.wait_ready(&["web-0"]);
         let script = "mkdir -m 700 /data/own && touch /data/own/file && stat -c %u:%g /data/own && id -g";

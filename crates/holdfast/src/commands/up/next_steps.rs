@@ -131,6 +131,8 @@ mod tests {
             name: name.to_owned(),
             container_port,
             protocol: protocol.to_owned(),
+            host_ip: "".into(),
+            host_port: 0,
         };
         let container = v1::Container { ports: ports.iter().map(port).collect(), ..v1::Container::default() };
         let metadata =

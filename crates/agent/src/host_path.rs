@@ -1,0 +1,50 @@
+//! `hostPath` volumes. The nodes of a local cluster share a machine, so each node has its own tree of host paths, in its data
+//! directory. A pod cannot change files of the machine.
+
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Component, Path, PathBuf};
+
+use crate::local_volume;
+
+/// Pods mount these to have the time zone and the authorities of the machine. They get the real ones, read-only.
+const OF_MACHINE: [&str; 5] =
+    ["/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo", "/etc/ssl/certs", "/usr/share/ca-certificates"];
+/// All containers may write, whichever user they run as.
+const DIR_MODE: u32 = 0o777;
+const FILE_MODE: u32 = 0o666;
+
+/// The place of a host path.
+#[derive(Debug)]
+pub(crate) struct HostPath {
+    /// A directory that no pod can replace.
+    pub(crate) top: PathBuf,
+    /// The path below it.
+    pub(crate) part: PathBuf,
+    pub(crate) is_of_machine: bool,
+}
+
+/// Finds a host path, and creates it if it is to be a file. A directory is created when it is mounted.
+pub(crate) fn find(data_dir: &Path, path: &str, kind: &str) -> io::Result<HostPath> {
+    if OF_MACHINE.iter().any(|shown| Path::new(path).starts_with(shown))
+        && let Ok(real) = fs::canonicalize(path)
+        && let Some((top, name)) = real.parent().zip(real.file_name())
+    {
+        return Ok(HostPath { top: top.to_owned(), part: name.into(), is_of_machine: true });
+    }
+    let top = data_dir.join("host-paths");
+    fs::create_dir_all(&top)?;
+    fs::set_permissions(&top, Permissions::from_mode(DIR_MODE))?;
+    let part: PathBuf = Path::new(path).components().filter(|part| matches!(part, Component::Normal(_))).collect();
+    if let Some((parent, name)) = part.parent().zip(part.file_name())
+        && (kind.starts_with("File") || OF_MACHINE[..2].contains(&path))
+        && let Some(dir) = local_volume::part(&top, &parent.to_string_lossy(), false)?
+    {
+        match File::create_new(dir.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            made => made?.set_permissions(Permissions::from_mode(FILE_MODE))?,
+        }
+    }
+    Ok(HostPath { top, part, is_of_machine: false })
+}

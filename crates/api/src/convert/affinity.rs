@@ -1,0 +1,257 @@
+//! The affinities of pods and volumes, both ways.
+
+use super::check::{At, FieldError, labels_to_wire};
+use super::set::number;
+use super::template::selector_from_wire;
+use crate::name::{check_label, check_label_key};
+use crate::v1;
+use domain::affinity::{HOSTNAME, NodeTerm, Operator, PodTerm, Requirement};
+use domain::spec::{AntiAffinity, Template};
+
+/// More terms than this in one rule, or conditions in one term, are refused: each is compared with every node, for every pod.
+const TERMS_MAX: usize = 64;
+/// More values than this in a condition are refused.
+const VALUES_MAX: usize = 1_000;
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+/// The only field of a node that a term can name.
+const NAME_FIELD: &str = "metadata.name";
+/// The last two are for nodes only.
+const OPERATORS: [(&str, Operator); 6] = [
+    ("In", Operator::In),
+    ("NotIn", Operator::NotIn),
+    ("Exists", Operator::Exists),
+    ("DoesNotExist", Operator::DoesNotExist),
+    ("Gt", Operator::Above),
+    ("Lt", Operator::Below),
+];
+
+/// The rules of a template.
+#[derive(Debug, Default)]
+pub(super) struct Affinities {
+    pub(super) nodes: Vec<NodeTerm>,
+    pub(super) pods: Vec<PodTerm>,
+    /// The terms that keep a pod from the nodes of pods with certain labels. They keep the form that version 0.1.0 stores.
+    pub(super) simple: Vec<AntiAffinity>,
+}
+
+pub(super) fn affinities_from_wire(wire: Option<&v1::Affinity>, at: At<'_>) -> Result<Affinities, FieldError> {
+    let mut all = Affinities::default();
+    let Some(wire) = wire else { return Ok(all) };
+    if let Some(nodes) = &wire.node_affinity {
+        let (at, preferred) = (at.to("nodeAffinity"), &nodes.preferred_during_scheduling_ignored_during_execution);
+        all.nodes =
+            nodes_from_wire(nodes.required_during_scheduling_ignored_during_execution.as_ref(), at.to(REQUIRED))?;
+        at.to(PREFERRED).at_most(TERMS_MAX, preferred.len())?;
+        for (index, term) in preferred.iter().enumerate() {
+            let at = at.item(PREFERRED, index);
+            let (weight, at) = (weight_from_wire(term.weight, at)?, at.to("preference"));
+            all.nodes.push(node_term_from_wire(at.required(term.preference.as_ref())?, Some(weight), at)?);
+        }
+    }
+    if let Some(rule) = &wire.pod_anti_affinity {
+        let preferred = &rule.preferred_during_scheduling_ignored_during_execution;
+        all.add(&rule.required_during_scheduling_ignored_during_execution, preferred, true, at.to("podAntiAffinity"))?;
+    }
+    if let Some(rule) = &wire.pod_affinity {
+        let preferred = &rule.preferred_during_scheduling_ignored_during_execution;
+        all.add(&rule.required_during_scheduling_ignored_during_execution, preferred, false, at.to("podAffinity"))?;
+    }
+    Ok(all)
+}
+
+impl Affinities {
+    fn add(
+        &mut self,
+        required: &[v1::PodAffinityTerm],
+        preferred: &[v1::WeightedPodAffinityTerm],
+        is_avoided: bool,
+        at: At<'_>,
+    ) -> Result<(), FieldError> {
+        at.at_most(TERMS_MAX, required.len().saturating_add(preferred.len()))?;
+        let mut add = |wire: &v1::PodAffinityTerm, weight, at: At<'_>| {
+            let is_near =
+                wire.topology_key == HOSTNAME && wire.namespaces.is_empty() && wire.namespace_selector.is_none();
+            match selector_from_wire(wire.label_selector.as_ref(), at) {
+                Ok(labels) if is_avoided && is_near => self.simple.push(AntiAffinity { labels, weight }),
+                Ok(_) | Err(_) => self.pods.push(PodTerm { is_avoided, weight, ..pod_term_from_wire(wire, at)? }),
+            }
+            Ok::<_, FieldError>(())
+        };
+        for (index, term) in required.iter().enumerate() {
+            add(term, None, at.item(REQUIRED, index))?;
+        }
+        for (index, term) in preferred.iter().enumerate() {
+            let at = at.item(PREFERRED, index);
+            let (weight, at) = (weight_from_wire(term.weight, at)?, at.to("podAffinityTerm"));
+            add(at.required(term.pod_affinity_term.as_ref())?, Some(weight), at)?;
+        }
+        Ok(())
+    }
+}
+
+fn weight_from_wire(weight: i32, at: At<'_>) -> Result<u32, FieldError> {
+    match u32::try_from(weight) {
+        Ok(weight @ 1..=100) => Ok(weight),
+        _ => Err(at.to("weight").refuse(format_args!("must be 1 to 100, and is {weight}"))),
+    }
+}
+
+fn pod_term_from_wire(wire: &v1::PodAffinityTerm, at: At<'_>) -> Result<PodTerm, FieldError> {
+    if wire.namespace_selector.as_ref().is_some_and(|selector| *selector != v1::LabelSelector::default()) {
+        return Err(at
+            .to("namespaceSelector")
+            .refuse("must be empty, because namespaces have no labels: use namespaces"));
+    }
+    at.to("namespaces").at_most(VALUES_MAX, wire.namespaces.len())?;
+    let selector_at = at.to("labelSelector");
+    let selector = selector_at.required(wire.label_selector.as_ref())?;
+    Ok(PodTerm {
+        labels: selector_at.to("matchLabels").labels(&selector.match_labels)?,
+        conditions: conditions_from_wire(
+            &selector.match_expressions,
+            &OPERATORS[..4],
+            "matchExpressions",
+            selector_at,
+        )?,
+        namespaces: wire
+            .namespaces
+            .iter()
+            .map(|name| at.to("namespaces").name(name, check_label))
+            .collect::<Result<_, _>>()?,
+        is_in_all_namespaces: wire.namespace_selector.is_some(),
+        topology: at.to("topologyKey").name(&wire.topology_key, check_label_key)?,
+        ..PodTerm::default()
+    })
+}
+
+/// Reads the terms of which a node must meet one.
+pub(super) fn nodes_from_wire(wire: Option<&v1::NodeSelector>, at: At<'_>) -> Result<Vec<NodeTerm>, FieldError> {
+    let Some(v1::NodeSelector { node_selector_terms: terms }) = wire else { return Ok(Vec::new()) };
+    if terms.is_empty() {
+        return Err(at.to("nodeSelectorTerms").refuse("must hold at least one"));
+    }
+    at.to("nodeSelectorTerms").at_most(TERMS_MAX, terms.len())?;
+    terms
+        .iter()
+        .enumerate()
+        .map(|(index, term)| node_term_from_wire(term, None, at.item("nodeSelectorTerms", index)))
+        .collect()
+}
+
+fn node_term_from_wire(wire: &v1::NodeSelectorTerm, weight: Option<u32>, at: At<'_>) -> Result<NodeTerm, FieldError> {
+    if wire.match_fields.iter().any(|field| field.key != NAME_FIELD) {
+        return Err(at.to("matchFields").refuse(format_args!("may name only {NAME_FIELD}")));
+    }
+    Ok(NodeTerm {
+        labels: conditions_from_wire(&wire.match_expressions, &OPERATORS, "matchExpressions", at)?,
+        names: conditions_from_wire(&wire.match_fields, &OPERATORS[..2], "matchFields", at)?,
+        weight,
+    })
+}
+
+fn conditions_from_wire(
+    wire: &[v1::LabelSelectorRequirement],
+    operators: &[(&str, Operator)],
+    field: &str,
+    at: At<'_>,
+) -> Result<Vec<Requirement>, FieldError> {
+    at.to(field).at_most(TERMS_MAX, wire.len())?;
+    let condition = |(index, wire): (usize, &v1::LabelSelectorRequirement)| {
+        let at = at.item(field, index);
+        let operator = at.to("operator").word(at.to("operator").not_empty(&wire.operator)?, operators)?;
+        at.to("values").at_most(VALUES_MAX, wire.values.len())?;
+        let (is_right, rule) = match (operator, &wire.values[..]) {
+            (Operator::In | Operator::NotIn, values) => (!values.is_empty(), "must hold at least one"),
+            (Operator::Exists | Operator::DoesNotExist, values) => (values.is_empty(), "must be empty"),
+            (Operator::Above | Operator::Below, values) => {
+                (matches!(values, [one] if one.parse::<i64>().is_ok()), "must hold one whole number")
+            }
+        };
+        if !is_right {
+            return Err(at.to("values").refuse(format_args!("{rule} with the operator {}", wire.operator)));
+        }
+        let values = wire.values.iter().map(|value| value.as_str().into()).collect();
+        Ok(Requirement { key: at.to("key").name(&wire.key, check_label_key)?, operator, values })
+    };
+    wire.iter().enumerate().map(condition).collect()
+}
+
+pub(super) fn affinity_to_wire(template: &Template) -> Option<v1::Affinity> {
+    let simple = template.anti_affinity.iter().map(|AntiAffinity { labels, weight }| PodTerm {
+        labels: labels.clone(),
+        topology: HOSTNAME.into(),
+        is_avoided: true,
+        weight: *weight,
+        ..PodTerm::default()
+    });
+    let mut wire = v1::Affinity::default();
+    for term in simple.chain(template.pod_affinity.iter().cloned()) {
+        let (required, preferred) = if term.is_avoided {
+            let rule = wire.pod_anti_affinity.get_or_insert_default();
+            (
+                &mut rule.required_during_scheduling_ignored_during_execution,
+                &mut rule.preferred_during_scheduling_ignored_during_execution,
+            )
+        } else {
+            let rule = wire.pod_affinity.get_or_insert_default();
+            (
+                &mut rule.required_during_scheduling_ignored_during_execution,
+                &mut rule.preferred_during_scheduling_ignored_during_execution,
+            )
+        };
+        let written = pod_term_to_wire(&term);
+        match term.weight.map(number) {
+            None => required.push(written),
+            Some(weight) => preferred.push(v1::WeightedPodAffinityTerm { weight, pod_affinity_term: Some(written) }),
+        }
+    }
+    let preferred = |term: &NodeTerm| {
+        Some(v1::PreferredSchedulingTerm { weight: number(term.weight?), preference: Some(node_term_to_wire(term)) })
+    };
+    wire.node_affinity = (!template.node_affinity.is_empty()).then(|| v1::NodeAffinity {
+        required_during_scheduling_ignored_during_execution: nodes_to_wire(&template.node_affinity),
+        preferred_during_scheduling_ignored_during_execution: template
+            .node_affinity
+            .iter()
+            .filter_map(preferred)
+            .collect(),
+    });
+    (wire != v1::Affinity::default()).then_some(wire)
+}
+
+/// Writes the required terms.
+pub(super) fn nodes_to_wire(terms: &[NodeTerm]) -> Option<v1::NodeSelector> {
+    let required: Vec<_> = terms.iter().filter(|term| term.weight.is_none()).map(node_term_to_wire).collect();
+    (!required.is_empty()).then_some(v1::NodeSelector { node_selector_terms: required })
+}
+
+fn node_term_to_wire(term: &NodeTerm) -> v1::NodeSelectorTerm {
+    v1::NodeSelectorTerm {
+        match_expressions: conditions_to_wire(&term.labels),
+        match_fields: conditions_to_wire(&term.names),
+    }
+}
+
+fn pod_term_to_wire(term: &PodTerm) -> v1::PodAffinityTerm {
+    let (match_labels, match_expressions) = (labels_to_wire(&term.labels), conditions_to_wire(&term.conditions));
+    v1::PodAffinityTerm {
+        label_selector: Some(v1::LabelSelector { match_labels, match_expressions }),
+        topology_key: term.topology.to_string(),
+        namespaces: term.namespaces.iter().map(ToString::to_string).collect(),
+        namespace_selector: term.is_in_all_namespaces.then(v1::LabelSelector::default),
+    }
+}
+
+fn conditions_to_wire(conditions: &[Requirement]) -> Vec<v1::LabelSelectorRequirement> {
+    let condition = |condition: &Requirement| v1::LabelSelectorRequirement {
+        key: condition.key.to_string(),
+        operator: OPERATORS
+            .iter()
+            .filter(|(_, operator)| *operator == condition.operator)
+            .map(|(word, _)| *word)
+            .collect(),
+        values: condition.values.iter().map(ToString::to_string).collect(),
+    };
+    conditions.iter().map(condition).collect()
+}

@@ -1,0 +1,24 @@
+//! Reads a pod that a user makes, and that belongs to no set.
+
+use super::check::{At, FieldError};
+use super::meta::all_marks_from_wire;
+use super::template::{Owner, check_size, pod_template_from_wire};
+use crate::name::check_label;
+use crate::v1;
+use codec::template_hash;
+use domain::id::Key;
+use domain::spec::Template;
+
+/// Reads a bare pod. Its labels, annotations and finalizers are those of the template. `spec.nodeName` is not read: the server sets it.
+///
+/// # Errors
+/// The first field that breaks a rule.
+pub fn pod_from_wire(wire: &v1::Pod) -> Result<(Key, Template), FieldError> {
+    let key = all_marks_from_wire(wire.metadata.as_ref(), check_label)?.key;
+    let at = At::root("spec");
+    let spec = at.required(wire.spec.as_ref())?;
+    check_size(spec, at)?;
+    let mut template = pod_template_from_wire((wire.metadata.as_ref(), At::root("metadata")), (spec, at), Owner::User)?;
+    template.hash = template_hash(&template);
+    Ok((key, template))
+}

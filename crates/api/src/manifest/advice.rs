@@ -1,0 +1,46 @@
+//! Warnings about fields that Holdfast has, but that do less here than in Kubernetes.
+
+use domain::security::CONTAINER_CAPABILITIES;
+
+use super::object::Object;
+
+/// The path of each such field of an object, and a sentence.
+pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
+    let Some((spec, top)) = object.pod_spec() else { return Vec::new() };
+    let mut advice = Vec::new();
+    for (list, containers) in [("initContainers", &spec.init_containers), ("containers", &spec.containers)] {
+        for (index, container) in containers.iter().enumerate() {
+            let mut add =
+                |field: &str, sentence: String| advice.push((format!("{top}.{list}[{index}].{field}"), sentence));
+            let security = container.security_context.clone().unwrap_or_default();
+            if security.privileged {
+                let sentence =
+                    "`privileged` gives a container only a copy of /proc/sys, which takes writes and changes nothing";
+                add("securityContext.privileged", sentence.to_owned());
+            }
+            let added = security.capabilities.unwrap_or_default().add;
+            let is_withheld =
+                |name: &&str| !CONTAINER_CAPABILITIES.contains(&crate::convert::capability_name(name).as_str());
+            let withheld: Vec<&str> = added.iter().map(String::as_str).filter(is_withheld).collect();
+            if !withheld.is_empty() {
+                let sentence =
+                    format!("containers get no capabilities that concern the machine: {}", withheld.join(", "));
+                add("securityContext.capabilities.add", sentence);
+            }
+            if container.ports.iter().any(|port| port.host_port != 0 && port.protocol == "UDP") && !spec.host_network {
+                add("ports", "a `hostPort` for UDP is reserved on the node, and leads nowhere".to_owned());
+            }
+        }
+    }
+    let Object::StatefulSet(set) = object else { return advice };
+    let mounts: Vec<_> =
+        spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts).collect();
+    for (index, claim) in set.spec.iter().flat_map(|spec| &spec.volume_claim_templates).enumerate() {
+        if let Some(unused) = claim.metadata.as_ref().filter(|meta| mounts.iter().all(|mount| mount.name != meta.name))
+        {
+            let sentence = format!("no container mounts the claim template {}", crate::text::quoted(&unused.name));
+            advice.push((format!("spec.volumeClaimTemplates[{index}]"), sentence));
+        }
+    }
+    advice
+}

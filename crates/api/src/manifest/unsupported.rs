@@ -1,0 +1,155 @@
+//! The treatment of fields that Kubernetes has and Holdfast does not. A field without effect on the program is kept, with a warning.
+//! A field that changes how the program runs is refused, with the reason.
+
+use super::node::{Node, Value};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Treatment {
+    /// With the reason why it has no effect.
+    Keep(&'static str),
+    /// With the reason why it is not supported.
+    Refuse(&'static str),
+}
+
+use Treatment::{Keep, Refuse};
+
+const PROFILES: Treatment = Keep("containers get no security profiles");
+const OWN_STORAGE: Treatment = Keep("an empty directory of Holdfast's storage takes the place of this storage");
+const NO_DRIVER: Treatment = Refuse("no node has this storage; use a claim or an emptyDir");
+
+/// Sources that both pods and persistent volumes can have.
+const STORAGE: &str = "awsElasticBlockStore azureDisk azureFile cephfs cinder fc flexVolume flocker gcePersistentDisk glusterfs iscsi \
+                       nfs photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos vsphereVolume";
+
+/// Messages of `objects.proto`, and their fields; both separated by spaces.
+const TREATMENTS: &[(&str, &str, Treatment)] = &[
+    ("ObjectMeta", "generateName", Refuse("give the object a name")),
+    ("StatefulSetSelector", "matchExpressions", Refuse("a set selects its pods by matchLabels")),
+    (
+        "PodSpec",
+        "serviceAccount serviceAccountName automountServiceAccountToken",
+        Keep("there is no Kubernetes API that an account would open"),
+    ),
+    (
+        "VolumeProjection",
+        "serviceAccountToken",
+        Keep("there is no Kubernetes API that the token would open, so its file is missing"),
+    ),
+    ("PodSpec", "imagePullSecrets", Keep("no image is pulled")),
+    ("PodSpec", "priority priorityClassName preemptionPolicy", Keep("no pod drives another one out")),
+    ("PodSpec", "schedulerName", Keep("there is one scheduler")),
+    ("PodSpec", "runtimeClassName os overhead hostUsers", Keep("a node runs all pods in the same way")),
+    ("PodSpec", "topologySpreadConstraints", Keep("the pods of a set are always spread over the nodes")),
+    ("PodSpec", "enableServiceLinks", Keep("pods find services by name, and get no variables for them")),
+    ("PodSpec", "hostname subdomain", Keep("a pod has its own name as host name, below the service of its set")),
+    ("PodSpec", "dnsPolicy dnsConfig", Keep("every pod resolves the names of the cluster and those of the machine")),
+    ("PodSpec", "hostPID hostIPC", Refuse("a pod may not reach the processes of the machine")),
+    ("PodSpec", "setHostnameAsFQDN hostnameOverride", Refuse("a pod has its own name as host name")),
+    ("PodSpec", "readinessGates schedulingGates", Refuse("no controller is there to open a gate")),
+    ("PodSpec", "activeDeadlineSeconds", Refuse("no pod is ended by time")),
+    ("PodSpec", "ephemeralContainers", Refuse("use holdfast exec")),
+    ("PodSpec", "resources", Refuse("give each container its resources")),
+    ("PodSpec ResourceRequirements", "resourceClaims claims", Refuse("no node has devices")),
+    (
+        "Container",
+        "terminationMessagePath terminationMessagePolicy",
+        Keep("holdfast logs --previous shows the end of a container"),
+    ),
+    ("Container", "resizePolicy", Keep("new resources always replace the pod")),
+    ("Container", "restartPolicyRules", Refuse("the restartPolicy of the pod applies to all exit codes")),
+    (
+        "Container PersistentVolumeClaimSpec PersistentVolumeSpec",
+        "volumeDevices volumeMode",
+        Refuse("every volume is a file system"),
+    ),
+    (
+        "PodSecurityContext SecurityContext",
+        "appArmorProfile seLinuxOptions seLinuxChangePolicy seccompProfile windowsOptions",
+        PROFILES,
+    ),
+    (
+        "PodSecurityContext",
+        "fsGroupChangePolicy",
+        Keep("the files of a volume change their group only if its root has another one"),
+    ),
+    ("PodSecurityContext", "supplementalGroupsPolicy", Keep("a container has only the groups that its manifest names")),
+    ("PodSecurityContext", "sysctls", Refuse("a pod cannot change settings of the kernel")),
+    ("SecurityContext", "procMount", Refuse("every container has the same kind of /proc")),
+    (
+        "VolumeMount",
+        "mountPropagation recursiveReadOnly",
+        Refuse("a volume has no mounts below it, and a container cannot make any"),
+    ),
+    ("HttpGetAction TcpSocketAction", "host", Keep("probes and hooks call the address of the pod")),
+    ("Lifecycle", "stopSignal", Refuse("a container is stopped with SIGTERM, or with the signal that its image names")),
+    ("Toleration", "tolerationSeconds", Keep("no pod is evicted by time")),
+    ("PodAffinityTerm", "matchLabelKeys mismatchLabelKeys", Refuse("write the values into labelSelector")),
+    ("Volume", STORAGE, NO_DRIVER),
+    ("Volume", "csi ephemeral gitRepo image", NO_DRIVER),
+    ("PersistentVolumeClaimSpec", "dataSource dataSourceRef", Refuse("a new volume is always empty")),
+    ("PersistentVolumeClaimSpec PersistentVolumeSpec", "volumeAttributesClassName", Keep("drivers have no attributes")),
+    ("PersistentVolumeSpec", STORAGE, OWN_STORAGE),
+    ("PersistentVolumeSpec", "hostPath local", OWN_STORAGE),
+    ("PersistentVolumeSpec StorageClass", "mountOptions", Keep("each driver chooses its own options")),
+    ("StorageClass", "allowedTopologies", Keep("a volume can be used on every node that has its driver")),
+    (
+        "CsiPersistentVolumeSource",
+        "controllerExpandSecretRef controllerPublishSecretRef fsType nodeExpandSecretRef nodePublishSecretRef nodeStageSecretRef \
+         volumeAttributes",
+        Keep("drivers have no attributes"),
+    ),
+    ("CsiPersistentVolumeSource", "readOnly", Refuse("set readOnly where the volume is mounted")),
+    (
+        "ServiceSpec",
+        "allocateLoadBalancerNodePorts externalIPs healthCheckNodePort loadBalancerClass loadBalancerIP loadBalancerSourceRanges",
+        Keep("a service is reached at its own address and at its node ports"),
+    ),
+    (
+        "ServiceSpec",
+        "externalTrafficPolicy internalTrafficPolicy trafficDistribution sessionAffinity sessionAffinityConfig",
+        Keep("connections go to all ready pods in turn"),
+    ),
+    ("ServiceSpec", "ipFamilies ipFamilyPolicy", Keep("services have IPv4 addresses")),
+    ("ServiceSpec", "externalName", Refuse("names of the cluster lead only to pods")),
+    ("ServicePort", "appProtocol", Keep("connections are passed on unchanged")),
+];
+
+/// The treatment of a field with this value, if it has one.
+pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Treatment> {
+    let is = |wanted: &[&str]| matches!(&value.value, Value::Text(text) if wanted.contains(&text.as_str()));
+    let has = |part| value.entry(part).is_some_and(|(_, part)| !part.is_empty());
+    let (.., treatment) =
+        TREATMENTS.iter().find(|(messages, fields, _)| lists(messages, message) && lists(fields, field))?;
+    Some(match field {
+        "dnsPolicy" if is(&["None"]) => Refuse("every pod asks the DNS server of its node"),
+        "dnsConfig" if has("nameservers") || has("searches") => {
+            Refuse("every pod asks the DNS server of its node, with the search list of its namespace")
+        }
+        "host" if !is(&["localhost", "127.0.0.1", "0.0.0.0"]) => Refuse("probes and hooks call only their own pod"),
+        _ => *treatment,
+    })
+}
+
+/// Whether some message keeps a field of this name.
+pub(crate) fn is_kept(field: &str) -> bool {
+    TREATMENTS.iter().any(|(_, fields, treatment)| matches!(treatment, Keep(_)) && lists(fields, field))
+}
+
+fn lists(words: &str, word: &str) -> bool {
+    words.split(' ').any(|listed| listed == word)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::known::has_field_elsewhere;
+    use super::*;
+
+    #[test]
+    fn every_treated_field_is_one_that_holdfast_lacks() {
+        for (messages, fields, _) in TREATMENTS {
+            for field in fields.split(' ') {
+                assert!(messages.split(' ').any(|message| has_field_elsewhere(message, field)), "{messages}: {field}");
+            }
+        }
+    }
+}

@@ -1,0 +1,102 @@
+use super::*;
+
+const SET: &str = "apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  serviceName: db
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers:
+      - {name: db, image: 'redis:6', envFrom: [{configMapRef: {name: settings}}, {secretRef: {name: keys}}]}
+      - {name: side, image: redis-exporter}
+---
+{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {clusterIP: None}}
+";
+
+fn built(overlay: &str) -> anyhow::Result<Vec<Value>> {
+    let dir = tempfile::tempdir().unwrap();
+    let base = "resources: [set.yaml]\nnamePrefix: a-\nconfigMapGenerator: [{name: settings, literals: [MODE=base, 'HTML=<b>']}]\n";
+    for (name, text) in [("base/kustomization.yaml", base), ("base/set.yaml", SET), ("top/kustomization.yaml", overlay)]
+    {
+        let path = dir.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+    values("built", &build(&dir.path().join("top"))?)
+}
+
+#[test]
+fn an_overlay_changes_its_base_and_references_follow_the_names() {
+    let objects = built(
+        "resources: [../base]
+namespace: shop
+nameSuffix: -b
+commonLabels: {stage: test}
+images: [{name: redis, newTag: '7'}]
+replicas: [{name: db, count: 3}]
+configMapGenerator: [{name: settings, behavior: merge, literals: [MODE=top]}]
+secretGenerator: [{name: keys, literals: ['KEY=\"0644\"']}]
+patches:
+- patch: '{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {template: {spec: {containers: [{name: db, args: [fast]}]}}}}'
+- {target: {kind: Stateful.*, labelSelector: '!tier'}, patch: '[{op: add, path: /spec/minReadySeconds, value: 5}]'}
+",
+    )
+    .unwrap();
+    let [service, settings, keys, set] = &objects[..] else { panic!("{objects:#?}") };
+    // The suffixes are those of `kubectl kustomize`.
+    assert_eq!(
+        [&settings["metadata"]["name"], &keys["metadata"]["name"]],
+        ["a-settings-b-5f42ghdtfh", "keys-b-hmd59gkdfg"]
+    );
+    assert_eq!(
+        (&settings["data"], &keys["data"]),
+        (&json!({"MODE": "top", "HTML": "<b>"}), &json!({"KEY": "MDY0NA=="}))
+    );
+    assert_eq!(service["spec"]["selector"], json!({"stage": "test"}));
+    assert_eq!(set["metadata"], json!({"name": "a-db-b", "namespace": "shop", "labels": {"stage": "test"}}));
+    let sources = json!([{"configMapRef": {"name": settings["metadata"]["name"]}}, {"secretRef": {"name": keys["metadata"]["name"]}}]);
+    let containers = json!([{"name": "db", "image": "redis:7", "args": ["fast"], "envFrom": sources}, {"name": "side", "image": "redis-exporter"}]);
+    let labels = json!({"app": "db", "stage": "test"});
+    let template = json!({"metadata": {"labels": labels}, "spec": {"containers": containers}});
+    let spec = json!({"serviceName": "a-db-b", "replicas": 3, "minReadySeconds": 5, "selector": {"matchLabels": labels}, "template": template});
+    assert_eq!(set["spec"], spec);
+}
+
+#[test]
+fn a_configuration_names_more_fields_that_follow_a_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let route = "---\n{apiVersion: a/v1, kind: Route, metadata: {name: r}, spec: {to: [{name: db}], from: {name: db}}}";
+    for (name, text) in [
+        ("kustomization.yaml", "{resources: [all.yaml], namePrefix: a-, configurations: [more.yaml]}"),
+        ("more.yaml", "nameReference: [{kind: Service, fieldSpecs: [{kind: Route, path: spec/to/name}]}]"),
+        ("all.yaml", &format!("{SET}{route}")),
+    ] {
+        std::fs::write(dir.path().join(name), text).unwrap();
+    }
+    let objects = values("built", &build(dir.path()).unwrap()).unwrap();
+    assert_eq!(objects[1]["spec"], json!({"to": [{"name": "a-db"}], "from": {"name": "db"}}));
+}
+
+#[test]
+fn mistakes_are_refused_with_their_file_and_their_cause() {
+    for (overlay, expected) in [
+        ("helmCharts: [{name: db}]", "unknown field `helmCharts`"),
+        ("resources: [.]", "in a circle"),
+        ("resources: ['https://example.com/base']", "is remote"),
+        ("resources: [../base/set.yaml]", "is not in or below"),
+        ("secretGenerator: [{name: a, files: [/etc/passwd]}]", "is not in or below"),
+        ("{resources: [../base], configMapGenerator: [{name: settings}]}", "exists already"),
+        ("{resources: [../base], patches: [{patch: '{kind: Pod, metadata: {name: x}}'}]}", "there is no Pod \"x\""),
+        (
+            "{resources: [../base], patches: [{target: {}, patch: '[{op: remove, path: /metadata}]'}]}",
+            "no `metadata.name`",
+        ),
+        ("{resources: [../base], replicas: [{name: web, count: 1}]}", "there is no set"),
+    ] {
+        let error = format!("{:#}", built(overlay).unwrap_err());
+        assert!(error.contains("kustomization.yaml: ") && error.contains(expected), "{overlay}: {error}");
+    }
+}

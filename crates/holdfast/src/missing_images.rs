@@ -1,0 +1,48 @@
+//! Names the images of manifests that a local cluster does not have, before a pod waits for them.
+
+use std::collections::BTreeSet;
+
+use agent::image::Catalogue;
+use api::manifest::Object;
+use client::{Client, ClusterAddress, Resource, objects};
+use images::Store;
+use local_cluster::{ClusterFile, Layout};
+
+use crate::local::local_dir;
+use crate::manifests::Manifest;
+use crate::output::print;
+
+/// Prints a note for each missing image. The images of another cluster, or of another user, are not known here.
+pub(crate) async fn warn(address: &ClusterAddress, given: &[Manifest]) {
+    let (Some(catalogue), store) = (catalogue_of(address), Store::of_user()) else { return };
+    let specs = given.iter().filter_map(|given| given.object().pod_spec());
+    let containers = specs.flat_map(|(spec, _)| spec.init_containers.iter().chain(&spec.containers));
+    let missing = containers
+        .filter(|one| !catalogue.knows(&one.image) && store.find(&one.image).is_ok_and(|found| found.is_none()));
+    let missing: BTreeSet<(&str, bool)> = missing.map(|one| (one.image.as_str(), one.command.is_empty())).collect();
+    if missing.is_empty() || has_stand_in(&Client::new(address)).await {
+        return;
+    }
+    for (image, waits) in &missing {
+        let effect =
+            if *waits { "its containers wait for it" } else { "the command of its container runs on this machine" };
+        print::note(format!("image {image} is not loaded: {effect}"));
+    }
+    print::note(
+        "load an image with `docker save IMAGE | holdfast image load -`, or run stand-ins with `holdfast up --stand-in`",
+    );
+}
+
+fn catalogue_of(address: &ClusterAddress) -> Option<Catalogue> {
+    let file = ClusterFile::read(&Layout::open(local_dir(address).ok()?).ok()?).ok()??;
+    file.images.map_or_else(|| Some(Catalogue::builtin()), |path| Catalogue::load(&path).ok())
+}
+
+async fn has_stand_in(client: &Client) -> bool {
+    let has_it = |node: &Object| {
+        let Object::Node(node) = node else { return false };
+        let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
+        info.and_then(|info| info.features.get("stand-in")).is_some_and(|said| said == "on")
+    };
+    objects::list(client, Resource::Node, "", "").await.is_ok_and(|(_, nodes)| nodes.iter().any(has_it))
+}

@@ -1,0 +1,220 @@
+//! Finds the images in an OCI layout, or in the output of `docker save` or `skopeo copy`, as an archive or as a directory.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Component, Path, PathBuf};
+
+use ring::digest::{SHA256, digest};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tar::{Archive, EntryType};
+
+use crate::layer::{decompressed, hex};
+use crate::{doing, invalid};
+
+/// The maximum size of an index, a manifest or a configuration.
+const JSON_BYTES_MAX: u64 = 4 << 20;
+/// How deeply indexes may name indexes.
+const DEPTH_MAX: usize = 4;
+/// The most files in an archive, and so the most images.
+const FILES_MAX: usize = 10_000;
+
+/// The files of a source.
+#[derive(Debug)]
+pub(crate) enum Source {
+    Directory(PathBuf),
+    /// The place of each file of an archive, by its name there.
+    Spooled(BTreeMap<PathBuf, PathBuf>),
+}
+
+/// An image in a source.
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub(crate) names: Vec<String>,
+    /// The digests by which registries know it.
+    pub(crate) digests: Vec<String>,
+    pub(crate) id: String,
+    pub(crate) config: Config,
+    /// The files of its layers, lowest first.
+    pub(crate) layers: Vec<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Config {
+    pub(crate) architecture: String,
+    pub(crate) os: String,
+    pub(crate) config: Option<Settings>,
+    pub(crate) rootfs: RootFs,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct Settings {
+    pub(crate) user: String,
+    pub(crate) env: Option<Vec<String>>,
+    pub(crate) entrypoint: Option<Vec<String>>,
+    pub(crate) cmd: Option<Vec<String>>,
+    pub(crate) working_dir: String,
+    pub(crate) stop_signal: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct RootFs {
+    pub(crate) diff_ids: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct DockerImage {
+    config: String,
+    repo_tags: Option<Vec<String>>,
+    layers: Vec<String>,
+}
+
+/// An index, or the manifest of one image.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Manifest {
+    manifests: Vec<Descriptor>,
+    config: Option<Descriptor>,
+    layers: Vec<Descriptor>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Descriptor {
+    digest: String,
+    annotations: BTreeMap<String, String>,
+    platform: Option<Config>,
+}
+
+impl Config {
+    /// Whether its programs run on this machine.
+    pub(crate) fn is_native(&self) -> bool {
+        let own = match std::env::consts::ARCH {
+            "x86_64" => "amd64",
+            "aarch64" => "arm64",
+            other => other,
+        };
+        self.os == "linux" && self.architecture == own
+    }
+}
+
+/// A name without `.` and `..`.
+fn plain(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::Normal(name) => plain.push(name),
+            Component::ParentDir => drop(plain.pop()),
+            Component::RootDir | Component::CurDir | Component::Prefix(_) => {}
+        }
+    }
+    plain
+}
+
+impl Source {
+    /// Copies the files of an archive into a directory, because its index may come last.
+    pub(crate) fn spool(input: impl Read, into: &Path) -> io::Result<Self> {
+        let (mut files, mut links) = (BTreeMap::new(), Vec::new());
+        for (number, entry) in Archive::new(decompressed(input)?).entries()?.enumerate() {
+            let mut entry = entry.map_err(doing("it is no whole tar archive"))?;
+            let (name, target) = (plain(&entry.path()?), entry.link_name()?.unwrap_or_default().into_owned());
+            match entry.header().entry_type() {
+                _ if FILES_MAX <= number => return Err(invalid(format_args!("it has more than {FILES_MAX} files"))),
+                EntryType::Regular => {
+                    let place = into.join(number.to_string());
+                    io::copy(&mut entry, &mut File::create(&place)?)?;
+                    files.insert(name, place);
+                }
+                EntryType::Symlink => links.push((plain(&name.with_file_name(target)), name)),
+                EntryType::Link => links.push((plain(&target), name)),
+                _ => {}
+            }
+        }
+        for (target, name) in links {
+            files.extend(files.get(&target).cloned().map(|place| (name, place)));
+        }
+        Ok(Self::Spooled(files))
+    }
+
+    pub(crate) fn open(&self, name: &str) -> io::Result<File> {
+        let place = match self {
+            Self::Directory(dir) => {
+                Some(dir.join(plain(Path::new(name)))).filter(|path| fs::metadata(path).is_ok_and(|it| it.is_file()))
+            }
+            Self::Spooled(files) => files.get(&plain(Path::new(name))).cloned(),
+        };
+        File::open(place.ok_or_else(|| invalid(format_args!("it has no file {name}")))?)
+    }
+
+    /// A file as JSON, and its SHA-256.
+    fn json<T: DeserializeOwned>(&self, name: &str) -> io::Result<(T, String)> {
+        let mut bytes = Vec::new();
+        self.open(name)?.take(JSON_BYTES_MAX).read_to_end(&mut bytes)?;
+        let value = serde_json::from_slice(&bytes).map_err(|error| invalid(format_args!("reading {name}: {error}")))?;
+        Ok((value, hex(digest(&SHA256, &bytes))))
+    }
+
+    /// The file of a blob. `skopeo copy` puts those of a directory at its top.
+    fn blob(&self, descriptor: &Descriptor) -> String {
+        let name = format!("blobs/{}", descriptor.digest.replace(':', "/"));
+        if self.open("index.json").is_ok() { name } else { descriptor.digest.trim_start_matches("sha256:").to_owned() }
+    }
+
+    pub(crate) fn images(&self) -> io::Result<Vec<Found>> {
+        if self.open("manifest.json").is_err() {
+            self.open("index.json").map_err(|_| invalid("it has neither manifest.json nor index.json: expected the output of docker save or skopeo copy, or an OCI layout"))?;
+            return self.of_index();
+        }
+        if let Ok((manifest @ Manifest { config: Some(_), .. }, own)) = self.json("manifest.json") {
+            return Ok(vec![self.of_manifest(&manifest, vec![format!("sha256:{own}")])?]);
+        }
+        // Newer versions of Docker write an index, too. It is needed for nothing but its digests.
+        let indexed = self.of_index().unwrap_or_default();
+        let found = |image: DockerImage| {
+            let (config, id) = self.json(&image.config)?;
+            let digests = indexed.iter().filter(|same| same.id == id).flat_map(|same| same.digests.clone()).collect();
+            Ok(Found { names: image.repo_tags.unwrap_or_default(), digests, id, config, layers: image.layers })
+        };
+        self.json::<Vec<DockerImage>>("manifest.json")?.0.into_iter().map(found).collect()
+    }
+
+    fn of_index(&self) -> io::Result<Vec<Found>> {
+        let (index, _) = self.json::<Manifest>("index.json")?;
+        let is_wanted = |entry: &&Descriptor| entry.platform.as_ref().is_none_or(Config::is_native);
+        let found = |entry: &Descriptor| {
+            let annotation = |key: &str| entry.annotations.get(key).cloned();
+            // The second one is often only a tag.
+            let reference = annotation("org.opencontainers.image.ref.name").filter(|name| name.contains([':', '/']));
+            let names = annotation("io.containerd.image.name").or(reference).into_iter().collect();
+            let (mut manifest, mut digests) = (self.json::<Manifest>(&self.blob(entry))?.0, vec![entry.digest.clone()]);
+            while manifest.config.is_none() && digests.len() < DEPTH_MAX {
+                let inner = manifest
+                    .manifests
+                    .iter()
+                    .find(is_wanted)
+                    .ok_or_else(|| invalid("it has no image for this machine"))?;
+                digests.push(inner.digest.clone());
+                manifest = self.json(&self.blob(inner))?.0;
+            }
+            Ok(Found { names, ..self.of_manifest(&manifest, digests)? })
+        };
+        index.manifests.iter().filter(is_wanted).map(found).collect()
+    }
+
+    fn of_manifest(&self, manifest: &Manifest, digests: Vec<String>) -> io::Result<Found> {
+        let config = manifest.config.as_ref().ok_or_else(|| invalid("a manifest names no configuration"))?;
+        let (config, id) = self.json(&self.blob(config))?;
+        Ok(Found {
+            names: Vec::new(),
+            digests,
+            id,
+            config,
+            layers: manifest.layers.iter().map(|layer| self.blob(layer)).collect(),
+        })
+    }
+}

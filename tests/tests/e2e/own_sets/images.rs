@@ -1,0 +1,88 @@
+//! Images from archives, and stand-ins for those that are missing.
+
+use serde_json::json;
+
+use super::*;
+use crate::harness::SMALL;
+
+fn shell_image(name: &str, is_oci: bool) -> serde_json::Value {
+    let start = "#!/bin/sh\ntrap 'echo asked > /srv/data/end; exit' INT\necho \"$@ $GREETING $PWD\"\nwhile :; do sleep 0.1; done\n";
+    let lower = json!({
+        "programs": ["/bin/sh", "/bin/sleep", "/bin/cat", "/bin/ls"],
+        "files": {"/etc/gone": "", "/opt/old": "", "/start": start},
+        "links": {"/data": "/srv/data", "/etc/hosts": "/../../../../../../../../../tmp/no-file-of-the-machine"},
+    });
+    let upper = json!({"files": {"/etc/.wh.gone": "", "/opt/.wh..wh..opq": "", "/opt/new": name}});
+    let config = json!({"Entrypoint": ["/start"], "Cmd": ["usual"], "Env": ["GREETING=$hi"], "WorkingDir": "/opt", "StopSignal": "SIGINT"});
+    json!({"name": name, "oci": is_oci, "config": config, "layers": [lower, upper]})
+}
+
+const SHELL_SET: &str = "      containers: [{name: main, image: 'docker.io/library/shell:1', volumeMounts: [{name: data, mountPath: /data}]}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 16Mi}}}";
+
+#[test]
+fn a_loaded_image_is_the_root_of_its_containers() {
+    as_user_and_root(&SMALL, |cluster| {
+        cluster.file("set.yaml", &set("db", 1, SHELL_SET));
+        let said = cluster.run(&["apply", "--dry-run", "-f", "set.yaml"]);
+        assert!(
+            said.stderr.contains("shell:1 is not loaded") && said.stderr.contains("holdfast image load"),
+            "{said:#?}"
+        );
+        make_image(cluster, "one.tar", &shell_image("shell:1", false));
+        make_image(cluster, "two.tar", &shell_image("example.com/shell:2", true));
+        assert_eq!(
+            ok(cluster, "image load one.tar") + &ok(cluster, "image load two.tar"),
+            "image/shell:1 loaded\nimage/example.com/shell:2 loaded\n"
+        );
+        let layers =
+            || std::fs::read_dir(cluster.working_dir().join("images/layers")).expect("the store exists").count();
+        assert_eq!((ok(cluster, "image ls").lines().count(), layers()), (3, 3), "the lower layer is stored once");
+
+        ok(cluster, "apply --wait -f set.yaml");
+        cluster.wait("it has started as its image says", || ok(cluster, "logs db-0") == "usual $hi /opt\n");
+        let seen = sh(
+            cluster,
+            "db-0",
+            "ls /opt /usr/bin/python3 /etc/gone 2>/dev/null; echo own > /opt/new; cat /etc/hostname",
+        );
+        assert_eq!(seen, "/opt:\nnew\ndb-0");
+        ok(cluster, "cp set.yaml db-0:/data/copy");
+        replace(cluster, "db-0");
+        assert_eq!(sh(cluster, "db-0", "cat /data/end /opt/new; echo; ls /srv/data"), "asked\nshell:1\ncopy\nend");
+
+        ok(cluster, "image rm shell:1 example.com/shell:2");
+        assert_eq!(
+            (sh(cluster, "db-0", "cat /opt/new").as_str(), layers()),
+            ("shell:1", 2),
+            "a running container keeps its layers"
+        );
+        let archive = cluster.working_dir().join("one.tar");
+        let mut bytes = std::fs::read(&archive).expect("it was written");
+        bytes[20_000] ^= 1;
+        for (damaged, expected) in [
+            (&bytes[..], "is damaged"),
+            (&bytes[..30_000], "cannot load one.tar"),
+            (&[0; 1024], "neither manifest.json"),
+        ] {
+            std::fs::write(&archive, damaged).expect("it can be replaced");
+            assert!(cluster.refused(&["image", "load", "one.tar"]).contains(expected), "{expected}");
+        }
+        assert_eq!(ok(cluster, "image ls"), "");
+    });
+}
+
+#[test]
+fn a_stand_in_runs_for_any_other_image() {
+    let cluster = Cluster::up_with(&[&SMALL[..], &["--stand-in"]].concat());
+    let pod = SHELL_SET.replace("image:", "command: [absent], readinessProbe: {exec: {command: [absent]}}, image:");
+    let first = "      securityContext: {runAsUser: 1234}\n      initContainers: [{name: first, image: other, command: [absent]}]\n";
+    cluster.file("set.yaml", &set("db", 1, &format!("{first}{pod}")));
+    assert!(!cluster.run(&["apply", "-f", "set.yaml"]).stderr.contains("is not loaded"));
+    cluster.wait_ready(&["db-0"]);
+    let (uid, file) =
+        (cluster.uid("db-0"), cluster.volume_of("data-db-0").expect("it has a volume").join("stand-in.log"));
+    cluster.wait("it writes to its volume", || std::fs::read_to_string(&file).is_ok_and(|text| text.starts_with(&uid)));
+}
