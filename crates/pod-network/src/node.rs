@@ -5,7 +5,8 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
 
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
@@ -25,6 +26,8 @@ pub struct NodeNetwork {
     pub worker: Worker,
     number: u8,
     directory: Directory,
+    /// Makes the namespace of the next pod in advance, which takes the kernel more than a millisecond.
+    spare: Mutex<Option<JoinHandle<io::Result<Namespace>>>>,
 }
 
 /// The network namespace of a pod. The kernel removes it and its wire when nothing refers to it any more.
@@ -52,13 +55,30 @@ impl NodeNetwork {
         }
         users::join(held.get(&USER_NAMESPACE).ok_or_else(missing)?)?;
         let namespace = Namespace::of(held.remove(&number).ok_or_else(missing)?)?;
-        Ok(Self { addresses, worker: Worker::start(&namespace)?, namespace, number, directory })
+        Ok(Self {
+            addresses,
+            worker: Worker::start(&namespace)?,
+            namespace,
+            number,
+            directory,
+            spare: Mutex::default(),
+        })
     }
 
     /// Makes the network of a pod.
     pub fn add_pod(&self, uid: u64, address: Ipv4Addr) -> io::Result<PodNamespace> {
-        let pod = wiring::create(Role::Pod)?;
+        let create = || wiring::create(Role::Pod);
+        let spare = || self.spare.lock().unwrap_or_else(PoisonError::into_inner);
+        let prepared = spare().take();
+        let pod = match prepared.map(JoinHandle::join) {
+            Some(Ok(Ok(pod))) => pod,
+            // The cause of a failure may have passed; if not, this returns it.
+            Some(_) | None => create()?,
+        };
         self.connect(uid, &pod, address)?;
+        if let empty @ None = &mut *spare() {
+            *empty = Some(thread::Builder::new().name("spare-network".to_owned()).spawn(create)?);
+        }
         Ok(PodNamespace(Arc::new(pod.into_file())))
     }
 
