@@ -21,7 +21,7 @@ mod stateful_sets;
 mod storage;
 mod stream;
 mod tokens;
-mod too_large;
+pub(crate) mod too_large;
 
 use crate::ServerConfig;
 use crate::access::Guard;
@@ -107,7 +107,7 @@ impl Api {
 /// Adds all public services.
 pub(crate) fn add_all(routes: Routes, api: &Api, guard: &Guard) -> Routes {
     let (api, guard) = (|| api.clone(), guard.clone());
-    let mut routes = routes
+    routes
         .add_service(v1::stateful_sets_server::StatefulSetsServer::new(stateful_sets::StatefulSets(api())))
         .add_service(v1::pods_server::PodsServer::new(pods::Pods(api())))
         .add_service(v1::storage_server::StorageServer::new(storage::Storage(api())))
@@ -118,10 +118,7 @@ pub(crate) fn add_all(routes: Routes, api: &Api, guard: &Guard) -> Routes {
         .add_service(v1::cluster_server::ClusterServer::new(cluster::Cluster(api())))
         .add_service(v1::history_server::HistoryServer::new(history::History(api())))
         .add_service(v1::backups_server::BackupsServer::new(backups::Backups::new(api(), guard.clone())))
-        .add_service(v1::tokens_server::TokensServer::new(tokens::Tokens::new(api(), guard)));
-    let router = std::mem::take(routes.axum_router_mut());
-    *routes.axum_router_mut() = router.layer(axum::middleware::map_response(too_large::explain));
-    routes
+        .add_service(v1::tokens_server::TokensServer::new(tokens::Tokens::new(api(), guard)))
 }
 
 fn name_of(name: &str) -> Result<&str, Status> {

@@ -2,14 +2,15 @@
 //! the code `OUT_OF_RANGE`, which means here that events are not available any more.
 
 use crate::status;
-use axum::response::Response;
+use tonic::body::Body;
+use tonic::codegen::http::Response;
 use tonic::{Code, Status};
 
 /// The beginning of the library's message, which then has the size of the request and the limit.
 const TOO_LARGE: &str = "Error, decoded message length too large";
 
 /// Replaces such an answer.
-pub(super) async fn explain(response: Response) -> Response {
+pub(crate) fn explain(response: Response<Body>) -> Response<Body> {
     let is_out_of_range = response.headers().get("grpc-status").is_some_and(|code| *code == "11");
     if !is_out_of_range {
         return response;
@@ -32,17 +33,17 @@ fn named(found: &Status) -> Option<Status> {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn only_a_request_that_is_too_large_gets_another_error() {
-        let answer = async |status: Status| {
-            let response = explain(status.into_http()).await;
+    #[test]
+    fn only_a_request_that_is_too_large_gets_another_error() {
+        let answer = |status: Status| {
+            let response = explain(status.into_http());
             Status::from_header_map(response.headers()).expect("it is an error")
         };
         let library = format!("{TOO_LARGE}: found 5242900 bytes, the limit is: 4194304 bytes");
-        let named = answer(Status::out_of_range(library)).await;
+        let named = answer(Status::out_of_range(library));
         assert_eq!((named.code(), status::reason(&named)), (Code::ResourceExhausted, "RequestTooLarge"));
         assert_eq!(named.message(), "request: may have 4194304 bytes, and has 5242900");
-        let compacted = answer(Status::out_of_range("compacted")).await;
+        let compacted = answer(Status::out_of_range("compacted"));
         assert_eq!((compacted.code(), compacted.message()), (Code::OutOfRange, "compacted"));
     }
 }
