@@ -156,6 +156,9 @@ fn a_claim_whose_class_or_driver_is_missing_names_it() {
     let said = cluster.run(&["apply", "-f", &with_class("fast", "fast-disks").display().to_string()]);
     let missing = "storage class fast-disks does not exist (the existing ones are: csi-fs-sc, loop, standard)";
     assert!(said.code == Some(0) && said.stderr.contains(missing), "{said:#?}");
+    let advised = said.stderr.split('\'').nth(1).expect("the warning has the manifest of the class");
+    let advised = cluster.file("advised.yaml", advised).display().to_string();
+    assert!(cluster.ok(&["apply", "--dry-run", "-f", &advised]).contains("fast-disks created"));
     cluster.wait("the claim is made", || phase(&cluster, "pvc", "data-fast-0") == "Pending");
     for command in [["why", "pod/fast-0"], ["why", "pvc/data-fast-0"], ["describe", "pvc/data-fast-0"]] {
         let said = cluster.ok(&command);

@@ -2,7 +2,7 @@
 
 use super::{Exit, Explanation, Reason, listed};
 use crate::draft::{class_of, class_or_default, display_name};
-use crate::driver::{self, DRIVER_LOOP, NO_PROVISIONER};
+use crate::driver::{self, DRIVER_DIR, DRIVER_LOOP, NO_PROVISIONER};
 use crate::id::{ClassName, Key, Name, VolumeName};
 use crate::object::{Claim, Class, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
@@ -167,5 +167,12 @@ pub fn missing_classes(state: &State, spec: &SetSpec) -> Vec<String> {
         !class.as_str().is_empty() && !state.classes.contains_key(*class) && !has_volumes()
     };
     let missing: BTreeSet<&ClassName> = named.filter(is_missing).collect();
-    missing.into_iter().map(|class| missing_class(state, class)).collect()
+    let warning = |class| {
+        format!(
+            "{}; to create it: echo '{{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {{name: \"{class}\"}}, \
+             provisioner: {DRIVER_DIR}}}' | holdfast apply -f -",
+            missing_class(state, class)
+        )
+    };
+    missing.into_iter().map(warning).collect()
 }
