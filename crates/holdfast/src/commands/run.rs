@@ -123,7 +123,6 @@ async fn show(client: &Client, args: &Run, namespace: &str) -> Result<u8, CliErr
     };
     let status = begun.await.map_err(late)??;
     if args.stdin && exit_code(&status).is_none() {
-        print::note("If you see no prompt, press Enter.");
         attach::run(client, &arguments(&[name, if args.tty { "-it" } else { "-i" }])?, namespace).await?;
     } else {
         logs::run(client, &arguments(&[name, "--follow"])?, namespace).await?;

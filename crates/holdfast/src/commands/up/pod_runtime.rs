@@ -8,7 +8,7 @@ use container_runtime::sandbox::{ENTERING_NAMESPACES, RootKind, SandboxKind};
 const SANDBOX: &str = "sandbox";
 /// The feature that tells which network the pods of a node have.
 const NETWORK: &str = "network";
-/// The state of the feature [`SANDBOX`] after `--runtime=process`.
+/// The state of a feature that an option has left off, such as [`SANDBOX`] after `--runtime=process`.
 const NOT_WANTED: &str = "off: not wanted";
 
 /// Describes how pods run on a node with these features.
@@ -17,7 +17,8 @@ pub(super) fn sentences(node: &str, features: &BTreeMap<String, String>) -> Vec<
     if features.get(NETWORK).is_some_and(|state| state.starts_with("the machine's")) {
         lines.push("pods have their own addresses but share the ports of this machine (see --network)".to_owned());
     }
-    let is_off = |(feature, state): &(&String, &String)| *feature != SANDBOX && state.starts_with("off");
+    let is_off =
+        |(feature, state): &(&String, &String)| *feature != SANDBOX && state.starts_with("off") && *state != NOT_WANTED;
     let off: Vec<&str> = features.iter().filter(is_off).map(|(feature, _)| feature.as_str()).collect();
     if !off.is_empty() {
         lines.push(format!(
@@ -86,7 +87,12 @@ mod tests {
 
     #[test]
     fn features_that_are_off_are_listed() {
-        let features = [("sandbox", "on: overlay"), ("network", "the machine's: x"), ("cpu-limits", "off: no cgroups")];
+        let features = [
+            ("sandbox", "on: overlay"),
+            ("network", "the machine's: x"),
+            ("cpu-limits", "off: no cgroups"),
+            ("stand-in", NOT_WANTED),
+        ];
         let features = features.map(|(name, state)| (name.to_owned(), state.to_owned())).into();
         let said = sentences("n1", &features);
         assert!(said[1].contains("share the ports") && said[2].contains("machine: cpu-limits (holdfast"), "{said:?}");
