@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use images::Store;
 
 use super::Common;
 use super::load::Latencies;
@@ -14,6 +15,7 @@ use crate::commands::agent::Runtime;
 use crate::error::CliError;
 
 const SET: &str = "started";
+const IDLE_IMAGE: &str = "pause";
 /// The first pods of a cluster are not measured, because the caches are still empty.
 const WARM_UP_PODS: u32 = 3;
 
@@ -25,6 +27,9 @@ pub(crate) struct Start {
     /// Number of pods to start in each runtime.
     #[arg(long, value_name = "COUNT", default_value_t = 50)]
     pods: u32,
+    /// Run this loaded image in the sandboxes; its program must keep running.
+    #[arg(long, value_name = "NAME")]
+    image: Option<String>,
 }
 
 /// One runtime under measurement.
@@ -44,8 +49,8 @@ impl Side {
 
     /// Adds a pod to the set, and returns the time from its binding until it is ready. Without a probe, a running pod
     /// is ready.
-    async fn start_pod(&mut self, ordinal: u32) -> Result<Duration, CliError> {
-        self.local.apply(&idle_set(SET, ordinal + 1, "OrderedReady", "pause")).await?;
+    async fn start_pod(&mut self, ordinal: u32, image: &str) -> Result<Duration, CliError> {
+        self.local.apply(&idle_set(SET, ordinal + 1, "OrderedReady", image)).await?;
         let pod = format!("{SET}-{ordinal}");
         let bound_at = self.events.until("PodBound", &pod).await?;
         Ok(self.events.until("PodBecameAvailable", &pod).await? - bound_at)
@@ -54,12 +59,16 @@ impl Side {
 
 /// Both clusters run at the same time and take turns, so that other work of the machine affects both alike.
 pub(super) async fn run(args: &Start) -> Result<Report, CliError> {
+    let image = args.image.as_deref().unwrap_or(IDLE_IMAGE);
+    if args.image.is_some() && !Store::of_user().find(image).is_ok_and(|found| found.is_some()) {
+        return Err(CliError::refused(format!("image {image} is not loaded")).hint("holdfast image ls"));
+    }
     let machine = Machine::look(&args.common.scratch)?;
     let mut process = Side::start(&args.common, Runtime::Process).await?;
     let mut sandbox = Side::start(&args.common, Runtime::Sandbox).await?;
     for ordinal in 0..WARM_UP_PODS + args.pods {
-        for side in [&mut process, &mut sandbox] {
-            let took = side.start_pod(ordinal).await?;
+        for (side, image) in [(&mut process, IDLE_IMAGE), (&mut sandbox, image)] {
+            let took = side.start_pod(ordinal, image).await?;
             if WARM_UP_PODS <= ordinal {
                 side.times.add(took);
             }

@@ -53,6 +53,8 @@ fn a_loaded_image_is_the_root_of_its_containers() {
         replace(cluster, "db-0");
         assert_eq!(sh(cluster, "db-0", "cat /data/end /opt/new; echo; ls /srv/data"), "asked\nshell:1\ncopy\nend");
 
+        assert!(cluster.refused(&["bench", "start", "--image", "absent"]).contains("image absent is not loaded"));
+
         ok(cluster, "image rm shell:1 example.com/shell:2");
         assert_eq!(
             (sh(cluster, "db-0", "cat /opt/new").as_str(), layers()),
