@@ -28,6 +28,7 @@ const SEARCH_PAUSE_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct PodNetwork {
     pub(crate) namespace: PodNamespace,
+    node: Arc<NodeNetwork>,
     /// Dropped before `starts`, so that the record stays when the agent ends.
     publisher: JoinSet<()>,
     starts: mpsc::Sender<()>,
@@ -72,6 +73,7 @@ impl PodNetwork {
             listeners.into_iter().map(|listener| context.names.serve(listener, Ipv4Addr::UNSPECIFIED.into()));
         Ok(Some(Self {
             namespace,
+            node: Arc::clone(&work.node),
             starts,
             publisher: JoinSet::from_iter([work.run(started)]),
             _resolvers: resolvers.collect(),
@@ -88,6 +90,7 @@ impl PodNetwork {
     pub(crate) async fn close(mut self) {
         drop(self.starts);
         self.publisher.join_next().await;
+        self.node.release(self.namespace);
     }
 }
 

@@ -427,9 +427,18 @@ impl PodTask {
             container.wait_until_ended().await;
         }
         self.host_ports = None;
-        if let Some(network) = self.network.take() {
-            network.close().await;
-        }
+        let network = self.network.take();
+        let closing = async {
+            if let Some(network) = network {
+                network.close().await;
+            }
+        };
+        tokio::join!(closing, self.remove_until_done());
+        tracing::info!(pod = %self.uid, "cleaned");
+        self.context.send_input(Input::PodCleaned { uid: self.uid }).await;
+    }
+
+    async fn remove_until_done(&mut self) {
         let mut said = String::new();
         loop {
             pod_cleanup::kill_pod(&self.dir).await;
@@ -442,8 +451,6 @@ impl PodTask {
             }
             tokio::time::sleep(CLEAN_PAUSE).await;
         }
-        tracing::info!(pod = %self.uid, "cleaned");
-        self.context.send_input(Input::PodCleaned { uid: self.uid }).await;
     }
 
     /// Removes the volumes first, then the directory: while the directory exists, the next agent knows that the pod

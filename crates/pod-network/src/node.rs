@@ -5,8 +5,9 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream};
@@ -18,6 +19,10 @@ use crate::netlink::LOOPBACK;
 use crate::users;
 use crate::wiring::{self, Role, Wire};
 
+/// How long the networks of ended pods are collected before they are released. While the kernel removes networks, no wire can
+/// be laid, and it removes many about as quickly as one.
+const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
+
 /// The network of a node. Its agent stays in that of the machine, and enters this one with single threads.
 #[derive(Debug)]
 pub struct NodeNetwork {
@@ -28,6 +33,8 @@ pub struct NodeNetwork {
     directory: Directory,
     /// Makes the namespace of the next pod in advance, which takes the kernel more than a millisecond.
     spare: Mutex<Option<JoinHandle<io::Result<Namespace>>>>,
+    /// The networks of pods that have ended within the last [`REMOVAL_PAUSE`].
+    ended: Arc<Mutex<Vec<PodNamespace>>>,
 }
 
 /// The network namespace of a pod. The kernel removes it and its wire when nothing refers to it any more.
@@ -62,13 +69,14 @@ impl NodeNetwork {
             number,
             directory,
             spare: Mutex::default(),
+            ended: Arc::default(),
         })
     }
 
     /// Makes the network of a pod.
     pub fn add_pod(&self, uid: u64, address: Ipv4Addr) -> io::Result<PodNamespace> {
         let create = || wiring::create(Role::Pod);
-        let spare = || self.spare.lock().unwrap_or_else(PoisonError::into_inner);
+        let spare = || crate::lock(&self.spare);
         let prepared = spare().take();
         let pod = match prepared.map(JoinHandle::join) {
             Some(Ok(Ok(pod))) => pod,
@@ -80,6 +88,19 @@ impl NodeNetwork {
             *empty = Some(thread::Builder::new().name("spare-network".to_owned()).spawn(create)?);
         }
         Ok(PodNamespace(Arc::new(pod.into_file())))
+    }
+
+    /// Releases the network of a pod that has ended, together with those that end soon after it. Must be called in a runtime.
+    pub fn release(&self, pod: PodNamespace) {
+        let mut ended = crate::lock(&self.ended);
+        ended.push(pod);
+        if ended.len() == 1 {
+            let ended = Arc::clone(&self.ended);
+            tokio::spawn(async move {
+                tokio::time::sleep(REMOVAL_PAUSE).await;
+                crate::lock(&ended).clear();
+            });
+        }
     }
 
     /// The address of the node.
