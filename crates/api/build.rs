@@ -114,6 +114,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bytes(".holdfast.internal")
         .client_mod_attribute(".", "#[cfg(feature = \"grpc\")]")
         .server_mod_attribute(".", "#[cfg(feature = \"grpc\")]");
+    // Every change in a stream has the size of the largest kind, unless that is boxed.
+    for kind in ["stateful_set", "claim", "volume"] {
+        builder = builder.boxed(format!(".holdfast.v1.CommitRequest.mutation.apply_{kind}"));
+    }
     builder = read_and_written_as_kubernetes_does(builder, objects)?;
     for message in PRINTED {
         builder = builder.message_attribute(format!(".holdfast.v1.{message}"), derive_with("camelCase"));

@@ -189,7 +189,7 @@ impl Control {
     /// Processes all inputs that arrived since the last step as one group: one proposal, one record, one sync, and one
     /// read index for all reads. `now_ms` is monotonic; `wall_ms` counts from 1970.
     #[must_use]
-    pub fn step(&mut self, now_ms: u64, wall_ms: u64, inputs: Vec<Input>) -> Vec<Output> {
+    pub fn step(&mut self, now_ms: u64, wall_ms: u64, inputs: impl IntoIterator<Item = Input>) -> Vec<Output> {
         let elapsed_ms = now_ms.saturating_sub(self.at.now_ms);
         self.at = Moment { now_ms, wall_ms };
         if let Some(leader) = &mut self.leader
@@ -210,6 +210,12 @@ impl Control {
             self.out.push(Output::Compacted { index });
         }
         std::mem::take(&mut self.out)
+    }
+
+    /// Takes back the emptied outputs of a step, so that the next step does not need new memory.
+    pub fn reuse(&mut self, outputs: Vec<Output>) {
+        assert!(outputs.is_empty() && self.out.is_empty(), "an output would be lost or repeated");
+        self.out = outputs;
     }
 
     fn on_input(&mut self, input: Input) {

@@ -154,10 +154,10 @@ impl Engine {
     }
 
     async fn run_steps(&mut self) -> Result<(), ServerError> {
-        let (mut received, mut waiting) = (Vec::new(), VecDeque::new());
+        let (mut received, mut waiting, mut inputs) = (Vec::new(), VecDeque::new(), Vec::new());
         let mut tick_at = tokio::time::Instant::now() + self.tick;
         loop {
-            let mut inputs = std::mem::take(&mut self.own_inputs);
+            inputs.append(&mut self.own_inputs);
             // Inputs that resulted from executing outputs must not wait for a message to arrive.
             let has_work = !inputs.is_empty() || !waiting.is_empty();
             if !has_work {
@@ -213,20 +213,24 @@ impl Engine {
                     other => inputs.push(self.register(other)),
                 }
             }
-            self.step(inputs, pods).await?;
+            self.step(&mut inputs, pods).await?;
         }
     }
 
     /// Gives the core its inputs, which concern so many pods, and executes its outputs.
-    async fn step(&mut self, inputs: Vec<Input>, pods: usize) -> Result<(), ServerError> {
+    async fn step(&mut self, inputs: &mut Vec<Input>, pods: usize) -> Result<(), ServerError> {
         self.outboxes.follow_announcements();
         let (began_at, count) = (Instant::now(), inputs.len());
-        self.observer.before_step(began_at, &inputs);
-        let outputs = self.control.step(self.now_ms(), wall_ms(), inputs);
+        self.observer.before_step(began_at, inputs);
+        let mut outputs = self.control.step(self.now_ms(), wall_ms(), inputs.drain(..));
         let decided_in = began_at.elapsed();
-        for output in outputs {
+        for output in outputs.drain(..) {
             self.execute(output).await?;
         }
+        // Both lists keep their memory, because the kernel takes long to supply new pages.
+        inputs.shrink_to(STEP_INPUTS_MAX);
+        outputs.shrink_to(2 * STEP_INPUTS_MAX);
+        self.control.reuse(outputs);
         self.publish_status();
         self.send_answers();
         self.yield_to_connections().await;

@@ -136,7 +136,7 @@ mod tests {
         for tick in 1..=TICKS {
             let leads = control.status().leader == Some(id);
             let inputs = [Some(Input::Tick), if leads { call.take() } else { None }];
-            for output in control.step(tick * TICK_MS, tick * TICK_MS, inputs.into_iter().flatten().collect()) {
+            for output in control.step(tick * TICK_MS, tick * TICK_MS, inputs.into_iter().flatten()) {
                 if let Output::Persist { record, .. } = output {
                     store.log.append(&record).unwrap();
                 }

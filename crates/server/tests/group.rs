@@ -548,7 +548,7 @@ async fn a_watcher_hears_everything_once_and_in_order() {
     let mut cluster = ClusterClient::new(group.channel(leader));
     let requests: Vec<_> = (0..40)
         .map(|n| CommitRequest {
-            mutation: Some(Mutation::ApplyStatefulSet(apply(&format!("set-{n}"), Some(0), &format!("r{n}")))),
+            mutation: Some(Mutation::ApplyStatefulSet(apply(&format!("set-{n}"), Some(0), &format!("r{n}")).into())),
         })
         .collect();
     let mut replies = cluster.commit(tokio_stream::iter(requests)).await.unwrap().into_inner();

@@ -159,13 +159,13 @@ fn reply_to(request_id: String, result: Result<u64, Status>) -> CommitReply {
 
 fn change_of(mutation: Option<&Mutation>) -> Result<Change, Status> {
     match mutation.ok_or_else(|| status::invalid("mutation", "must be given"))? {
-        Mutation::ApplyStatefulSet(request) => Change::try_from(request),
+        Mutation::ApplyStatefulSet(request) => Change::try_from(&**request),
         Mutation::ScaleStatefulSet(request) => Change::try_from(request),
         Mutation::DeleteStatefulSet(request) => Change::try_from(request),
         Mutation::DeletePod(request) => Change::try_from(request),
-        Mutation::ApplyClaim(request) => Change::try_from(request),
+        Mutation::ApplyClaim(request) => Change::try_from(&**request),
         Mutation::DeleteClaim(request) => Change::delete(Deleted::Claim, request),
-        Mutation::ApplyVolume(request) => Change::try_from(request),
+        Mutation::ApplyVolume(request) => Change::try_from(&**request),
         Mutation::DeleteVolume(request) => Change::delete(Deleted::Volume, request),
         Mutation::ApplyClass(request) => Change::try_from(request),
         Mutation::DeleteClass(request) => Change::delete(Deleted::Class, request),
