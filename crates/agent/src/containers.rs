@@ -17,6 +17,7 @@ use container_runtime::runtime::{Adoption, Handle, RunSpec, RuntimeError, Waitin
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::{Name, Uid};
 use domain::spec::{self, ProbeAction};
+use instruments::Observation;
 use pod_network::listeners::Protocol;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -143,6 +144,14 @@ pub(crate) async fn start(
         },
     };
     tracing::info!(pod = %pod.pod, container = %name, pid = handle.container.pid, runs = record.runs, "started");
+    instruments::observe(|| Observation::Started {
+        at_ms: instruments::true_ms(),
+        node: context.node.to_string(),
+        pod: pod.pod.to_string(),
+        uid: pod.uid.0,
+        container: name.to_string(),
+        dir: dir.clone(),
+    });
     context
         .send_input(Input::ContainerStarted {
             uid: pod.uid,
@@ -177,7 +186,10 @@ pub(crate) async fn adopt(
                 let container = Container::watch(context, uid, Name::new(name), address, handle);
                 (LiveContainerState::Running { pid, ran_ms }, former_exit(pod_dir, name, attempt), Some(container))
             }
-            Ok(Adoption::Ended(status)) => (LiveContainerState::Ended, Some(status), None),
+            Ok(Adoption::Ended(status)) => {
+                observe_end(&dir, &status);
+                (LiveContainerState::Ended, Some(status), None)
+            }
             // No container was started there: the attempt has not been made yet.
             Ok(Adoption::Absent) => continue,
             Err(error) => {
@@ -204,6 +216,10 @@ pub(crate) async fn adopt(
         return Some((found, container));
     }
     None
+}
+
+fn observe_end(dir: &Path, status: &ExitStatus) {
+    instruments::observe(|| Observation::Ended { at_ms: status.finished_at_ms.cast_unsigned(), dir: dir.to_owned() });
 }
 
 /// How the attempt before this one ended, if its directory is still there.
@@ -319,6 +335,7 @@ async fn watch_until_exit(
             ExitStatus::killed("it could not be watched")
         }
     };
+    observe_end(&handle.dir, &status);
     let mut message = status.message.unwrap_or_default();
     if message.is_empty() && status.code != 0 && graces.borrow().is_none() {
         let find = move |pod_dir: &Path| {

@@ -172,6 +172,17 @@ impl Client {
         Ok(client)
     }
 
+    /// A client of a server that is reached through this channel, such as one in the same process. It is for calls that need
+    /// no connection of their own.
+    ///
+    /// # Errors
+    /// If `name`, which stands in errors, is no valid host name.
+    pub fn through(channel: tonic::transport::Channel, name: &str) -> Result<Self, Error> {
+        let (caller, channel) = (Caller::default(), Channel::new(channel, access::dial::Credentials::default()));
+        let servers = Ok(vec![Server { address: name.to_owned(), door: caller.door(name)?, channel }]);
+        Ok(Self { inner: Arc::new(Inner { caller, servers, preferred: AtomicUsize::new(0) }) })
+    }
+
     fn with(caller: Caller, addresses: Result<Vec<String>, Error>) -> Self {
         let server = |address| Server::new(&caller, address);
         let servers = addresses.and_then(|addresses| addresses.into_iter().map(server).collect());

@@ -22,7 +22,7 @@ mod wire;
 pub use error::{ConsensusError, RecordError};
 pub use interface::{Config, ELECTION_TICKS, HEARTBEAT_TICKS, Input, Output};
 pub use members::{ChangeRefused, MemberChange, Members};
-pub use recovery::{Recovered, WholeLog, first_record};
+pub use recovery::{Recovered, Tail, WholeLog, first_record};
 pub use replica::Replica;
 pub use retention::Retention;
 pub use store::SnapshotMeta;

@@ -63,6 +63,15 @@ pub struct WholeLog {
     pub payloads: Vec<Bytes>,
 }
 
+/// The end of a log, which is not known to be committed.
+#[derive(Clone, Debug)]
+pub struct Tail<T> {
+    /// The term of its last entry.
+    pub term: u64,
+    /// Its content.
+    pub items: Vec<T>,
+}
+
 impl Recovered {
     /// The payloads of all committed entries after the snapshot, oldest first, for tools that only read the log. A
     /// replica would return the same payloads in the same order.
@@ -72,6 +81,20 @@ impl Recovered {
     pub fn committed_payloads(self) -> Result<Vec<Bytes>, ConsensusError> {
         let store = self.fold(Vec::new())?.store;
         Ok(store.payloads_up_to(store.hard_state().commit))
+    }
+
+    /// The same, and the later payloads with their term, if the leader that has sent them is the last one that this replica knows.
+    /// Those that a majority has in this way are committed, although no record says so yet.
+    ///
+    /// # Errors
+    /// As [`Self::committed_payloads`].
+    pub fn payloads_with_tail(self) -> Result<(Vec<Bytes>, Option<Tail<Bytes>>), ConsensusError> {
+        let store = self.fold(Vec::new())?.store;
+        let (term, committed) = (store.hard_state().term, store.payloads_up_to(store.hard_state().commit));
+        let is_current = store.term_at(store.last()).is_some_and(|last_term| last_term == term);
+        let tail =
+            is_current.then(|| Tail { term, items: store.payloads_up_to(store.last()).split_off(committed.len()) });
+        Ok((committed, tail))
     }
 
     /// The log with the entries that are not known to be committed. The members that are lost may have committed them.

@@ -76,6 +76,9 @@ pub(crate) struct Cli {
     /// token itself) do the same.
     #[arg(long, global = true, help_heading = GLOBAL, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
+    /// Read a kept run, or a copy of a data directory, in place of a running cluster.
+    #[arg(long, global = true, help_heading = GLOBAL, value_name = "DIR")]
+    pub(crate) past: Option<PathBuf>,
     #[command(subcommand)]
     pub(crate) verb: Verb,
 }
@@ -180,6 +183,16 @@ pub(crate) enum Verb {
     /// Inject faults into the local cluster, and end them.
     #[command(subcommand)]
     Fault(Fault),
+    /// Serve a live page of the cluster, with buttons for faults.
+    ///
+    /// It listens on a free port of 127.0.0.1 until Ctrl-C. Whoever has its address, which has a key, can inject faults.
+    Page(crate::commands::page::Page),
+    /// Show what has changed between two moments of the past.
+    Changes(crate::commands::changes::Changes),
+    /// Check a kept run, or the log of a local cluster, again.
+    Judge(crate::commands::judge::Judge),
+    /// Show when other schedulers would have started a second copy.
+    Compare(crate::commands::compare::Compare),
     /// Measure the speed of a cluster and its use of resources.
     ///
     /// Every measurement starts a cluster of its own. `commit`, `schedule` and `watch` can also measure a running one: name it

@@ -6,6 +6,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::ValueEnum;
+use instruments::{DiskFault, Imposed};
+use journal::Hindrance;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
@@ -118,6 +120,30 @@ pub(crate) fn termination_signal() -> Result<impl Future<Output = ()>, CliError>
         };
         tracing::info!(signal, "stopping");
     })
+}
+
+/// In a local cluster, lets the disk and the clock of this process have the faults that the launcher imposes, from now on.
+pub(crate) fn follow_imposed_faults() -> Result<(), CliError> {
+    let Some(path) = instruments::own_path() else { return Ok(()) };
+    let mut changed = listen(SignalKind::from_raw(rustix::process::Signal::URG.as_raw()))?;
+    let follow = move || match Imposed::read(&path) {
+        Ok(Imposed { disk, clock_ahead_ms }) => {
+            monitoring::clock::set_ahead(clock_ahead_ms);
+            journal::hinder_disks(disk.map(|fault| match fault {
+                DiskFault::Full => Hindrance::Full,
+                DiskFault::Failing => Hindrance::Failing,
+                DiskFault::Slow { sync_ms } => Hindrance::Slow(std::time::Duration::from_millis(sync_ms)),
+            }));
+        }
+        Err(error) => tracing::warn!(%error, "reading the faults of this process"),
+    };
+    follow();
+    tokio::spawn(async move {
+        while changed.recv().await.is_some() {
+            follow();
+        }
+    });
+    Ok(())
 }
 
 pub(crate) fn listen(kind: SignalKind) -> Result<tokio::signal::unix::Signal, CliError> {

@@ -6,13 +6,10 @@ use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use crate::args::{Cli, GLOBAL};
 
 /// The groups, and the verbs of each.
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Cluster",
-        &[
-            "up", "down", "recover", "backup", "clusters", "status", "fault", "member", "token", "cordon", "uncordon",
-            "drain",
-        ],
+        &["up", "down", "recover", "backup", "clusters", "status", "member", "token", "cordon", "uncordon", "drain"],
     ),
     (
         "Objects",
@@ -38,8 +35,9 @@ const GROUPS: [(&str, &[&str]); 5] = [
         ],
     ),
     ("Pods", &["logs", "exec", "cp", "port-forward", "attach", "run", "image"]),
+    ("Experiments", &["fault", "page", "changes", "compare", "judge", "sim"]),
     ("Servers and agents", &["server", "agent"]),
-    ("Measurements and tools", &["bench", "sim", "completion", "man"]),
+    ("Measurements and tools", &["bench", "completion", "man"]),
 ];
 
 /// The width of the column with the names of the verbs.

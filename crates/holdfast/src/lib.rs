@@ -5,9 +5,11 @@
 //!   that carries it out.
 //! * The crate `client` finds and calls the servers.
 //! * `output/` has the tables and the other forms of output.
-//! * `bench/`, `scenario/` and `sim/` measure clusters, break them, and simulate them.
+//! * `bench/`, `scenario/` and `sim/` measure clusters, break them, and simulate them. `past/` reads what they leave behind,
+//!   and `report/` shows it.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::process::ExitCode;
 
@@ -22,6 +24,7 @@ use crate::error::CliError;
 use crate::local::hint_if_unreachable;
 use crate::options::Options;
 use crate::output::print;
+use crate::past::view::View;
 
 mod args;
 mod assignments;
@@ -40,10 +43,13 @@ mod manifests;
 mod missing_images;
 mod options;
 mod output;
+mod past;
 #[cfg(test)]
 mod released;
+mod report;
 mod request_id;
 mod scenario;
+mod selectors;
 mod sim;
 mod stored_object;
 mod targets;
@@ -65,6 +71,7 @@ pub fn main() -> ExitCode {
     let child: Option<fn(Vec<OsString>) -> ExitCode> = match arguments.next().as_ref().and_then(|verb| verb.to_str()) {
         Some("workload") => Some(run_workload),
         Some("network-daemon") => Some(commands::network_daemon::run),
+        Some(scenario::beside::VERB) => Some(scenario::beside::run),
         Some("bench-peer") => Some(bench::peer::run),
         Some(verb) => container_runtime::hidden_verb(verb),
         None => None,
@@ -128,6 +135,9 @@ pub fn main() -> ExitCode {
 fn parse(mut arguments: Vec<OsString>, options: Options) -> Result<Cli, ExitCode> {
     let format = options.log_format();
     arguments.extend(options.added_arguments().map_err(|error| format.fail(&error))?);
+    if let Ok(words) = arguments.iter().cloned().map(OsString::into_string).collect() {
+        arguments = selectors::join_words(words).into_iter().map(Into::into).collect();
+    }
     help::parse(arguments).map_err(|error| {
         let text = error.to_string();
         let (details, hint) = (options.places_in(&text), kubectl_hints::hint(&error));
@@ -188,10 +198,52 @@ fn address_for(verb: &Verb, given: Option<&str>) -> Result<ClusterAddress, CliEr
     }
 }
 
+/// Whether a verb works on the past, too.
+const fn reads_past(verb: &Verb) -> bool {
+    matches!(
+        verb,
+        Verb::Get(_)
+            | Verb::Describe(_)
+            | Verb::Why(_)
+            | Verb::Events(_)
+            | Verb::Changes(_)
+            | Verb::Judge(_)
+            | Verb::Compare(_)
+            | Verb::Page(_)
+    )
+}
+
+/// Carries out one of those verbs, and refuses all others.
+async fn read(cli: Cli) -> Result<(), CliError> {
+    let (past, given_namespace) = (cli.past.as_ref(), cli.namespace.as_deref());
+    let address =
+        if past.is_some() { ClusterAddress::parse(None) } else { ClusterAddress::find(cli.cluster.as_deref())? };
+    let namespace = given_namespace.unwrap_or("default");
+    let view = |at| View::open(&address, past, at);
+    let dir = |named: Option<&PathBuf>| past::directory(named.or(past), &address);
+    let done = match &cli.verb {
+        Verb::Get(args) => commands::get::run(&view(args.at)?, args, namespace).await,
+        Verb::Describe(args) => commands::describe::run(&view(args.at)?, &address, args, namespace).await,
+        Verb::Why(args) => commands::why::run(&view(args.at)?, args, given_namespace).await,
+        Verb::Events(args) => commands::events::run(&address, past, args, given_namespace).await,
+        Verb::Changes(args) => commands::changes::run(&dir(None)?, args),
+        Verb::Judge(args) => commands::judge::run(&dir(args.dir.as_ref())?),
+        Verb::Compare(args) => commands::compare::run(&dir(args.dir.as_ref())?, args),
+        Verb::Page(args) => commands::page::run(&address, past, args).await,
+        _ => Err(CliError::usage(
+            "the past can only be read: --past works with get, describe, why, events, changes, judge, compare and page",
+        )),
+    };
+    done.map_err(|error| hint_if_unreachable(error, &address))
+}
+
 /// Carries out one verb. The exit code is 0, or that of the command that `exec` ran.
 async fn run(cli: Cli) -> Result<u8, CliError> {
-    if let Some(file) = cli.token_file {
+    if let Some(file) = cli.token_file.clone() {
         client::use_token_file(file);
+    }
+    if cli.past.is_some() || reads_past(&cli.verb) {
+        return Box::pin(read(cli)).await.map(|()| 0);
     }
     let address = address_for(&cli.verb, cli.cluster.as_deref())?;
     let given_namespace = cli.namespace.as_deref();
@@ -211,13 +263,11 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
         Verb::Member(verb) => commands::member::run(&address, &verb, id).await,
         Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
         Verb::Token(verb) => commands::token::run(&Client::new(&address), &verb, id).await,
-        Verb::Fault(fault) => commands::fault::run(&address, &fault, namespace).await,
+        Verb::Fault(fault) => commands::fault::run(&address, &fault, namespace, cli.cluster.is_some()).await,
         Verb::Apply(args) => commands::apply::run(&address, &args, given_namespace, id).await,
         Verb::Create(args) => commands::create::run(&address, &args, given_namespace, id).await,
         Verb::Kustomize(args) => commands::kustomize::run(&args),
         Verb::Image(_) => unreachable!("invariant: it has run before any thread existed"),
-        Verb::Get(args) => commands::get::run(&Client::new(&address), &args, namespace).await,
-        Verb::Describe(args) => commands::describe::run(&address, &args, namespace).await,
         Verb::Delete(args) => commands::delete::run(&Client::new(&address), &args, given_namespace, id).await,
         Verb::Scale(args) => commands::scale::run(&Client::new(&address), &args, namespace, id).await,
         Verb::Set(set) => commands::set::run(&Client::new(&address), &set, namespace, id).await,
@@ -236,8 +286,6 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
         Verb::Cp(args) => commands::cp::run(&Client::new(&address), &args, namespace).await,
         Verb::PortForward(args) => commands::port_forward::run(Client::new(&address), &args, namespace).await,
         Verb::Wait(args) => commands::wait::run(&Client::new(&address), &args, namespace).await,
-        Verb::Why(args) => commands::why::run(&Client::new(&address), &args, given_namespace).await,
-        Verb::Events(args) => commands::events::run(&Client::new(&address), &args, given_namespace).await,
         Verb::Cordon(args) => commands::cordon::run(&Client::new(&address), &args.nodes, true, id).await,
         Verb::Uncordon(args) => commands::cordon::run(&Client::new(&address), &args.nodes, false, id).await,
         Verb::Bench(bench) => Box::pin(bench::run(&bench, cli.cluster.as_deref())).await,
@@ -253,6 +301,7 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
             Ok(())
         }
         Verb::Man(args) => commands::man::run(&args),
+        other => unreachable!("invariant: {other:?} can read the past"),
     };
     done.map(|()| 0).map_err(|error| hint_if_unreachable(error, &address))
 }

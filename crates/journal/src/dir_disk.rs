@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-use crate::{DirLock, Disk};
+use crate::kept::Kept;
+use crate::{DirLock, Disk, hindrance};
 
 /// Files beginning with a dot are not part of the disk's content.
 const PREPARED_FILE: &str = ".prepared";
@@ -29,6 +30,7 @@ pub struct DirDisk {
     dir: File,
     handles: BTreeMap<String, Handle>,
     preparing: Option<Preparing>,
+    kept: Option<Kept>,
     _lock: DirLock,
 }
 
@@ -58,7 +60,7 @@ impl DirDisk {
         }
         let dir = File::open(&path)?;
         let lock = DirLock::take(&path, dir.try_clone()?)?;
-        Ok(Self { path, dir, handles: BTreeMap::new(), preparing: None, _lock: lock })
+        Ok(Self { path, dir, handles: BTreeMap::new(), preparing: None, kept: None, _lock: lock })
     }
 
     /// The same for a directory that is for its owner alone. If others could read it until now, they no longer can.
@@ -69,6 +71,12 @@ impl DirDisk {
             disk.dir.set_permissions(Permissions::from_mode(permissions.mode() & !OTHERS))?;
         }
         Ok(disk)
+    }
+
+    /// From now on, the newest removed segments or snapshots are kept in [`KEPT_DIR`](crate::KEPT_DIR), up to this size.
+    pub fn keeping(mut self, bytes_max: u64) -> io::Result<Self> {
+        self.kept = Some(Kept::open(&self.path, &self.list()?, bytes_max)?);
+        Ok(self)
     }
 
     /// The directory.
@@ -131,6 +139,7 @@ impl Disk for DirDisk {
     }
 
     fn create(&mut self, name: &str, len: u64) -> io::Result<()> {
+        hindrance::before_write()?;
         self.handles.remove(name);
         if self.take_prepared(name, len)? {
             return self.handle(name).map(|_| ());
@@ -142,12 +151,14 @@ impl Disk for DirDisk {
     }
 
     fn write_at(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        hindrance::before_write()?;
         let handle = self.handle(name)?;
         handle.has_unsynced = true;
         handle.file.write_all_at(bytes, offset)
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
+        hindrance::before_sync()?;
         let handle = self.handle(name)?;
         handle.file.sync_data()?;
         handle.has_unsynced = false;
@@ -165,7 +176,15 @@ impl Disk for DirDisk {
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
         self.handles.remove(name);
-        fs::remove_file(self.path_of(name))
+        let path = self.path_of(name);
+        let Some(kept) = &self.kept else { return fs::remove_file(path) };
+        // The past is no reason to stop a server.
+        let warn = |error: &io::Error| tracing::warn!(%error, file = name, "keeping the past");
+        if kept.take(&path, name).inspect_err(warn).unwrap_or(false) {
+            kept.remove_oldest().err().iter().for_each(warn);
+            return Ok(());
+        }
+        fs::remove_file(path)
     }
 
     fn sync_dir(&mut self) -> io::Result<()> {

@@ -91,7 +91,14 @@ pub enum Request {
         /// Heals by itself after this time.
         for_ms: Option<u64>,
     },
-    /// Ends partitions, delays and losses: those of the target, or all.
+    /// Begins a fault of any kind.
+    Begin {
+        /// The fault.
+        fault: FaultKind,
+        /// It ends by itself after this time.
+        for_ms: Option<u64>,
+    },
+    /// Ends the faults that do not stop a process: those of the target, or all.
     Heal {
         /// The process, or all.
         #[serde(default)]
@@ -133,7 +140,7 @@ pub enum Request {
         /// The process.
         target: ProcessName,
     },
-    /// Ends partitions, delays and pauses. Killed processes are not restarted.
+    /// Ends all faults, except that killed processes are not restarted.
     Clear,
     /// Starts a new server, which asks the others to add it.
     AddServer,
@@ -151,8 +158,25 @@ pub enum Request {
 }
 
 impl Request {
-    /// The fault of links that this request begins, and its duration.
-    pub fn link_fault(&self) -> Option<(FaultKind, Option<u64>)> {
+    /// The request that begins a fault. Launchers of earlier versions know it, if they know the fault.
+    pub fn begin(fault: FaultKind, for_ms: Option<u64>) -> Self {
+        match (fault, for_ms) {
+            (FaultKind::Partition { target, from, direction }, _) => {
+                Self::Partition { target, from, direction, for_ms }
+            }
+            (FaultKind::Delay { target, from, direction, delay_ms, jitter_ms }, _) => {
+                Self::Delay { target, from, direction, delay_ms, jitter_ms, for_ms }
+            }
+            (FaultKind::Pause { target }, _) => Self::Pause { target, for_ms },
+            (FaultKind::Kill { target }, None) => Self::Kill { target },
+            (FaultKind::Shutdown { target }, None) => Self::Shutdown { target },
+            (FaultKind::Restart { target, new_boot }, _) => Self::Restart { target, new_boot },
+            (fault, _) => Self::Begin { fault, for_ms },
+        }
+    }
+
+    /// The fault that this request begins, and its duration.
+    pub fn fault(&self) -> Option<(FaultKind, Option<u64>)> {
         Some(match self.clone() {
             Self::Partition { target, from, direction, for_ms } => {
                 (FaultKind::Partition { target, from, direction }, for_ms)
@@ -163,15 +187,29 @@ impl Request {
             Self::Loss { target, from, direction, permille, for_ms } => {
                 (FaultKind::Loss { target, from, direction, permille }, for_ms)
             }
+            Self::Begin { fault, for_ms } => (fault, for_ms),
+            Self::Pause { target, for_ms } => (FaultKind::Pause { target }, for_ms),
+            Self::Kill { target } => (FaultKind::Kill { target }, None),
+            Self::Shutdown { target } => (FaultKind::Shutdown { target }, None),
+            Self::Restart { target, new_boot } => (FaultKind::Restart { target, new_boot }, None),
             _ => return None,
         })
     }
 
     /// All processes and pods of that fault.
     pub fn endpoints(&self) -> Vec<Endpoint> {
-        let links = self.link_fault().and_then(|(kind, _)| kind.on_links());
-        links.map(|links| [vec![links.target], links.others].concat()).unwrap_or_default()
+        self.fault().map(|(kind, _)| kind.endpoints()).unwrap_or_default()
     }
+}
+
+/// A line that is sent to the launcher.
+#[derive(Serialize, Deserialize)]
+struct Signed {
+    #[serde(flatten)]
+    request: Request,
+    /// Who asks, for the list of faults.
+    #[serde(default)]
+    by: String,
 }
 
 /// An answer of the launcher.
@@ -291,6 +329,7 @@ pub enum ProcessState {
 #[derive(Debug)]
 pub struct Control {
     stream: BufReader<UnixStream>,
+    by: String,
 }
 
 impl Control {
@@ -322,7 +361,13 @@ impl Control {
     pub(crate) async fn connect_to(file: &ClusterFile) -> anyhow::Result<Self> {
         let path = &file.control_socket;
         let stream = UnixStream::connect(path).await.with_context(|| format!("connecting to {}", path.display()))?;
-        Ok(Self { stream: BufReader::new(stream) })
+        Ok(Self { stream: BufReader::new(stream), by: String::new() })
+    }
+
+    /// Names who asks for the faults of this connection [default: the number of the user].
+    #[must_use]
+    pub fn by(self, by: impl Into<String>) -> Self {
+        Self { by: by.into(), ..self }
     }
 
     /// Sends a request, and returns the answer. A refusal is an error ([`Refused`]).
@@ -343,7 +388,7 @@ impl Control {
 
     pub(crate) async fn ask_within(&mut self, request: &Request, within_ms: u64) -> anyhow::Result<Answer> {
         let asking = async {
-            let mut line = serde_json::to_vec(request)?;
+            let mut line = serde_json::to_vec(&Signed { request: request.clone(), by: self.by.clone() })?;
             line.push(b'\n');
             self.stream.write_all(&line).await?;
             let mut answer = String::new();
@@ -367,6 +412,7 @@ fn is_forbidden(error: &anyhow::Error) -> bool {
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) request: Request,
+    pub(crate) by: String,
     pub(crate) answer: oneshot::Sender<Answer>,
 }
 
@@ -455,9 +501,10 @@ async fn answer_all(stream: UnixStream, asked: mpsc::Sender<Asked>) -> io::Resul
             return Ok(());
         }
         let answer = match serde_json::from_str(&line) {
-            Ok(request) => {
+            Ok(Signed { request, by }) => {
                 let (answer, answered) = oneshot::channel();
-                if asked.send(Asked { request, answer }).await.is_err() {
+                let by = if by.is_empty() { format!("user/{caller}") } else { by };
+                if asked.send(Asked { request, by, answer }).await.is_err() {
                     return Ok(());
                 }
                 let Ok(answer) = answered.await else { return Ok(()) };

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use api::quantity::format_bytes;
+use instruments::DiskFault;
 use pod_network::faults::{self, Harm};
 use serde::{Deserialize, Serialize};
 
@@ -105,6 +107,71 @@ pub enum FaultKind {
         /// The share of lost packets, in thousandths.
         permille: u32,
     },
+    /// Links of the target carry little.
+    Bandwidth {
+        /// The process or pod whose links are meant.
+        target: Endpoint,
+        /// Only the links to these; empty means all.
+        from: Vec<Endpoint>,
+        /// The direction, seen from the target.
+        direction: Direction,
+        /// The most that passes each link in a second.
+        bytes_per_s: u64,
+    },
+    /// The links between two groups are cut.
+    Split {
+        /// One group.
+        side: Vec<ProcessName>,
+        /// The other one.
+        others: Vec<ProcessName>,
+    },
+    /// The disk with the log of a server, or with the ledger of an agent, has a fault.
+    Disk {
+        /// The process.
+        target: ProcessName,
+        /// The fault.
+        fault: DiskFault,
+    },
+    /// The wall clock of a server or an agent is wrong.
+    Clock {
+        /// The process.
+        target: ProcessName,
+        /// Negative if it is behind.
+        ahead_ms: i64,
+    },
+    /// A server, an agent or a pod runs only a part of the time.
+    Cpu {
+        /// The process or pod.
+        target: Endpoint,
+        /// That part.
+        percent: u32,
+    },
+    /// The containers of a pod have a lower limit of memory.
+    Memory {
+        /// The pod.
+        target: Endpoint,
+        /// The limit of each container.
+        bytes: u64,
+    },
+    /// All connections of a server or an agent break. This takes no time.
+    Reset {
+        /// The process.
+        target: ProcessName,
+    },
+    /// The containers of a pod are killed. This takes no time.
+    Crash {
+        /// The pod.
+        target: Endpoint,
+        /// Only this one.
+        container: Option<String>,
+    },
+    /// A process is started again. This takes no time.
+    Restart {
+        /// The process.
+        target: ProcessName,
+        /// Whether all processes of the node were killed before.
+        new_boot: bool,
+    },
     /// The process is paused.
     Pause {
         /// The process.
@@ -123,37 +190,62 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// The process or pod that has the fault.
-    pub fn target(&self) -> Endpoint {
+    /// The processes or the pod that have the fault.
+    pub fn targets(&self) -> Vec<Endpoint> {
         match self {
-            Self::Partition { target, .. } | Self::Delay { target, .. } | Self::Loss { target, .. } => target.clone(),
-            Self::Pause { target } | Self::Kill { target } | Self::Shutdown { target } => (*target).into(),
+            Self::Partition { target, .. }
+            | Self::Delay { target, .. }
+            | Self::Loss { target, .. }
+            | Self::Bandwidth { target, .. }
+            | Self::Cpu { target, .. }
+            | Self::Memory { target, .. }
+            | Self::Crash { target, .. } => vec![target.clone()],
+            Self::Split { side, .. } => side.iter().map(|&name| name.into()).collect(),
+            Self::Disk { target, .. }
+            | Self::Clock { target, .. }
+            | Self::Reset { target }
+            | Self::Restart { target, .. }
+            | Self::Pause { target }
+            | Self::Kill { target }
+            | Self::Shutdown { target } => vec![(*target).into()],
         }
     }
 
-    /// The links and the effect of a partition, a delay or a loss.
-    pub fn on_links(&self) -> Option<faults::Fault<Endpoint>> {
+    /// The targets, and the other ends of their links as far as they are named.
+    pub fn endpoints(&self) -> Vec<Endpoint> {
+        let others = self.on_links().into_iter().next().map(|links| links.others);
+        [self.targets(), others.unwrap_or_default()].concat()
+    }
+
+    /// For each target, its links and the effect on them. Empty for faults that are not on links.
+    pub fn on_links(&self) -> Vec<faults::Fault<Endpoint>> {
         let (others, direction, harm) = match self.clone() {
             Self::Partition { from, direction, .. } => (from, direction, Harm::Cut),
+            Self::Split { others, .. } => (others.into_iter().map(Into::into).collect(), Direction::Both, Harm::Cut),
             Self::Delay { from, direction, delay_ms, jitter_ms, .. } => {
                 (from, direction, Harm::Delay { delay_ms, jitter_ms })
             }
             Self::Loss { from, direction, permille, .. } => (from, direction, Harm::Loss { permille }),
-            Self::Pause { .. } | Self::Kill { .. } | Self::Shutdown { .. } => return None,
+            Self::Bandwidth { from, direction, bytes_per_s, .. } => (from, direction, Harm::Narrow { bytes_per_s }),
+            _ => return Vec::new(),
         };
         let (is_in, is_out) = (direction != Direction::Out, direction != Direction::In);
-        Some(faults::Fault { target: self.target(), others, is_in, is_out, harm })
+        let of_target = |target| faults::Fault { target, others: others.clone(), is_in, is_out, harm };
+        self.targets().into_iter().map(of_target).collect()
     }
 
     /// Whether the fault cuts a link between a node and a server, in one direction at least: the node may then be unable to
     /// report to the leader.
     pub fn cuts_from_servers(&self, node: ProcessName) -> bool {
-        let Self::Partition { target, from, .. } = self else { return false };
         let is_server = |end: &Endpoint| matches!(end.process(), Some(ProcessName::Server(_)));
-        if is_server(target) {
-            return from.is_empty() || from.contains(&node.into());
-        }
-        *target == node && (from.is_empty() || from.iter().any(is_server))
+        self.on_links().iter().filter(|links| links.harm == Harm::Cut).any(
+            |faults::Fault { target, others, .. }| {
+                if is_server(target) {
+                    return others.is_empty() || others.contains(&node.into());
+                }
+                *target == node && (others.is_empty() || others.iter().any(is_server))
+            },
+        )
     }
 
     /// Whether this fault takes the place of an older one that is still active.
@@ -178,21 +270,53 @@ impl FaultKind {
             | (
                 Self::Loss { target, from, direction, .. },
                 Self::Loss { target: old_target, from: old_from, direction: old_direction, .. },
+            )
+            | (
+                Self::Bandwidth { target, from, direction, .. },
+                Self::Bandwidth { target: old_target, from: old_from, direction: old_direction, .. },
             ) => {
                 let has_direction = *direction == Direction::Both || direction == old_direction;
                 target == old_target && has_direction && includes(from, old_from)
             }
+            (Self::Split { .. }, _) => self == older,
+            (Self::Disk { .. }, Self::Disk { .. })
+            | (Self::Clock { .. }, Self::Clock { .. })
+            | (Self::Cpu { .. }, Self::Cpu { .. })
+            | (Self::Memory { .. }, Self::Memory { .. }) => self.targets() == older.targets(),
             _ => false,
         }
     }
 
-    /// Whether the fault is on links, so that `heal` ends it.
-    pub fn is_on_links(&self) -> bool {
+    /// The process that does not run as long as the fault lasts. `heal` ends only other faults.
+    pub const fn stopped(&self) -> Option<ProcessName> {
         match self {
-            Self::Partition { .. } | Self::Delay { .. } | Self::Loss { .. } => true,
-            Self::Pause { .. } | Self::Kill { .. } | Self::Shutdown { .. } => false,
+            Self::Pause { target } | Self::Kill { target } | Self::Shutdown { target } => Some(*target),
+            _ => None,
         }
     }
+
+    /// Whether the fault is over as soon as it has happened.
+    pub const fn is_momentary(&self) -> bool {
+        matches!(self, Self::Reset { .. } | Self::Crash { .. } | Self::Restart { .. })
+    }
+
+    /// Whether the fault ends only when its process is started.
+    pub const fn needs_restart(&self) -> bool {
+        matches!(self, Self::Kill { .. } | Self::Shutdown { .. })
+    }
+}
+
+fn joined(names: &[impl ToString]) -> String {
+    names.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// A time in the largest unit of which it is a multiple.
+fn time_text(ms: u64) -> String {
+    let (unit_ms, unit) = [(3_600_000, "h"), (60_000, "min"), (1_000, "s")]
+        .into_iter()
+        .find(|(unit_ms, _)| ms.is_multiple_of(*unit_ms))
+        .unwrap_or((1, "ms"));
+    format!("{} {unit}", ms / unit_ms)
 }
 
 impl fmt::Display for FaultKind {
@@ -201,6 +325,32 @@ impl fmt::Display for FaultKind {
             Self::Pause { target } => return write!(f, "{target} is paused"),
             Self::Kill { target } => return write!(f, "{target} is killed"),
             Self::Shutdown { target } => return write!(f, "{target} is shut down"),
+            Self::Split { side, others } => {
+                return write!(f, "the cluster is split: {} | {}", joined(side), joined(others));
+            }
+            Self::Disk { target, fault } => return write!(f, "the disk of {target} is {fault}"),
+            Self::Clock { target, ahead_ms } => {
+                let side = if *ahead_ms < 0 { "behind" } else { "ahead" };
+                return write!(f, "the clock of {target} is {} {side}", time_text(ahead_ms.unsigned_abs()));
+            }
+            Self::Cpu { target, percent } => return write!(f, "{target} is running {percent}% of the time"),
+            Self::Memory { target, bytes } => {
+                return write!(f, "{target} is limited to {} of memory", format_bytes(*bytes));
+            }
+            Self::Reset { target } => return write!(f, "the connections of {target} are broken"),
+            Self::Crash { target, container: None } => return write!(f, "the containers of {target} are killed"),
+            Self::Crash { target, container: Some(name) } => {
+                return write!(f, "container {name} of {target} is killed");
+            }
+            Self::Restart { target, new_boot: false } => return write!(f, "{target} is started again"),
+            Self::Restart { target, new_boot: true } => {
+                return write!(f, "{target} is started again with a new boot id");
+            }
+            Self::Bandwidth { target, from, direction, bytes_per_s } => {
+                write!(f, "{target} is limited to {} bytes a second", format_bytes(*bytes_per_s))?;
+                f.write_str(if from.is_empty() { "" } else { " to and" })?;
+                (target, from, direction)
+            }
             Self::Partition { target, from, direction } => {
                 write!(f, "{target} is partitioned")?;
                 (target, from, direction)
@@ -217,8 +367,7 @@ impl fmt::Display for FaultKind {
             }
         };
         if !from.is_empty() {
-            let names: Vec<String> = from.iter().map(Endpoint::to_string).collect();
-            write!(f, " from {}", names.join(", "))?;
+            write!(f, " from {}", joined(from))?;
         }
         match direction {
             Direction::Both => Ok(()),
@@ -233,7 +382,7 @@ fn includes(links: &[Endpoint], others: &[Endpoint]) -> bool {
     links.is_empty() || (!others.is_empty() && others.iter().all(|other| links.contains(other)))
 }
 
-/// An active fault.
+/// A fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
     /// Its number, which it keeps as long as it lasts. No other fault of this launcher ever has the same.
@@ -245,4 +394,7 @@ pub struct Fault {
     pub since_ms: u64,
     /// When it ends by itself, in Unix time.
     pub until_ms: Option<u64>,
+    /// Who asked for it, if that is known.
+    #[serde(default)]
+    pub by: String,
 }

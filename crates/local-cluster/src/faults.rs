@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use instruments::Imposed;
 use pod_network::faults::{self, Party};
 
 use crate::Refused;
@@ -16,6 +17,8 @@ use crate::network::End;
 pub struct Faults {
     last_id: u64,
     active: BTreeMap<u64, Fault>,
+    /// Who asks for the next faults.
+    pub by: String,
 }
 
 /// A new fault, and those that it replaced.
@@ -28,13 +31,15 @@ pub struct Begun {
 }
 
 impl Faults {
-    /// Adds a fault, and ends those that it replaces.
+    /// Adds a fault, and ends those that it replaces. A momentary one only gets its number.
     pub fn add(&mut self, kind: FaultKind, now_ms: u64, for_ms: Option<u64>) -> Begun {
         let replaced = self.end(|older| kind.replaces(&older.kind));
         self.last_id += 1;
         let until_ms = for_ms.map(|for_ms| now_ms.saturating_add(for_ms));
-        let fault = Fault { id: self.last_id, kind, since_ms: now_ms, until_ms };
-        self.active.insert(fault.id, fault.clone());
+        let fault = Fault { id: self.last_id, kind, since_ms: now_ms, until_ms, by: self.by.clone() };
+        if !fault.kind.is_momentary() {
+            self.active.insert(fault.id, fault.clone());
+        }
         Begun { fault, replaced }
     }
 
@@ -52,16 +57,17 @@ impl Faults {
         self.end(|fault| fault.until_ms.is_some_and(|until_ms| until_ms <= now_ms))
     }
 
-    /// Ends partitions, delays and losses: those of a process or pod, or all.
+    /// Ends the faults that do not stop a process: those of a process or pod, or all.
     ///
     /// # Errors
     /// The process has none.
     pub fn heal(&mut self, target: Option<&Endpoint>) -> Result<Vec<Fault>, Refused> {
-        let ended =
-            self.end(|fault| fault.kind.is_on_links() && target.is_none_or(|name| fault.kind.target() == *name));
+        let is_meant = |kind: &FaultKind| target.is_none_or(|name| kind.targets().contains(name));
+        let ended = self.end(|fault| fault.kind.stopped().is_none() && is_meant(&fault.kind));
         match target {
             Some(name) if ended.is_empty() => {
-                Err(Refused::new(format!("{name} has no partition or delay")).hint("holdfast fault list"))
+                Err(Refused::new(format!("{name} has no partition or delay, and no other fault that can be healed"))
+                    .hint("holdfast fault list"))
             }
             _ => Ok(ended),
         }
@@ -90,13 +96,26 @@ impl Faults {
         self.active.values().any(|fault| matches!(fault.kind, FaultKind::Pause { target } if target == name))
     }
 
+    /// The faults that a process has to bring about itself.
+    pub(crate) fn imposed_on(&self, name: ProcessName) -> Imposed {
+        let mut imposed = Imposed::default();
+        for fault in self.active.values() {
+            match fault.kind {
+                FaultKind::Disk { target, fault } if target == name => imposed.disk = Some(fault),
+                FaultKind::Clock { target, ahead_ms } if target == name => imposed.clock_ahead_ms = ahead_ms,
+                _ => {}
+            }
+        }
+        imposed
+    }
+
     /// When the next fault ends by itself.
     pub fn next_end_ms(&self) -> Option<u64> {
         self.active.values().filter_map(|fault| fault.until_ms).min()
     }
 
     fn on_links(&self) -> Vec<faults::Fault<Endpoint>> {
-        self.active.values().filter_map(|fault| fault.kind.on_links()).collect()
+        self.active.values().flat_map(|fault| fault.kind.on_links()).collect()
     }
 
     /// The effects of all faults on the link by which `from` connects to `to`.
@@ -213,6 +232,18 @@ mod tests {
     }
 
     #[test]
+    fn a_split_is_one_fault_that_cuts_only_between_its_groups() {
+        let mut faults = Faults::default();
+        let split = FaultKind::Split { side: vec![S1, N1], others: vec![S2, N2] };
+        assert!(split.cuts_from_servers(N1) && split.cuts_from_servers(N2));
+        faults.add(split, 0, None);
+        for (from, to, is_cut) in [(N1, S1, false), (N2, S2, false), (N1, S2, true), (N2, S1, true), (S2, S1, true)] {
+            assert_cut(&faults, from, to, is_cut, is_cut);
+        }
+        assert_eq!(faults.heal(Some(&N1.into())).unwrap().len(), 1);
+    }
+
+    #[test]
     fn faults_add_up_and_end_one_by_one() {
         let mut faults = Faults::default();
         let first = faults.add(partition(N1, &[S1], Direction::Both), 1_000, Some(500)).fault;
@@ -232,7 +263,7 @@ mod tests {
         assert_eq!(faults.end_due(1_499), vec![]);
         assert_eq!(faults.end_due(1_500), vec![first]);
         assert_cut(&faults, N1, S1, false, true);
-        assert_eq!(faults.end(|fault| fault.kind.target() == N1).len(), 2);
+        assert_eq!(faults.end(|fault| fault.kind.targets() == [N1]).len(), 2);
         assert_eq!(faults.effects_on_link(N1, S1), LinkEffects::default());
     }
 
@@ -293,7 +324,7 @@ mod tests {
         let ids = [N1, N2, S1].map(|target| faults.add(partition(target, &[], Direction::Both), 0, None).fault.id);
         faults.heal(Some(&N1.into())).unwrap();
         assert!(faults.heal(Some(&N1.into())).is_err());
-        assert_eq!(faults.find(ids[1]).unwrap().kind.target(), N2);
+        assert_eq!(faults.find(ids[1]).unwrap().kind.targets(), [N2]);
         assert!(faults.find(ids[0]).unwrap_err().message.ends_with("active: 2, 3"));
         let next = faults.add(partition(N1, &[], Direction::Both), 0, None).fault.id;
         assert!(!ids.contains(&next));

@@ -1,7 +1,10 @@
 //! The running launcher: it owns the links, the processes and the faults of one cluster, and carries out requests.
 //! It does not restart a process that ended by itself, except for the network daemon.
 
+mod faults;
 mod link_faults;
+mod pod_faults;
+mod process_faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -13,21 +16,24 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use container_runtime::processes::Identity;
+use instruments::Imposed;
 use journal::DirLock;
 use rustix::process::Signal;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
+use self::pod_faults::Scarcity;
 use crate::access::Access;
 use crate::control::{Answer, Asked, ControlSocket, ProcessState, ProcessStatus, Request, Status};
 use crate::fault::{Fault, FaultKind};
-use crate::faults::{Begun, Faults};
+use crate::faults::Faults;
 use crate::held_port::{self, HeldPort};
-use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName, random_hex};
+use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
 use crate::link::Link;
 use crate::network::Network;
 use crate::pod_networks::PodNetworks;
 use crate::procfs::KILL_MS_MAX;
+use crate::record::FaultRecord;
 use crate::up::{Notice, SERVERS_MAX};
 use crate::{Refused, network, process, stop};
 
@@ -44,6 +50,8 @@ pub(crate) struct Parts {
     pub(crate) access: Access,
     pub(crate) executable: PathBuf,
     pub(crate) server_arguments: Vec<OsString>,
+    /// How many bytes of their past the servers keep together.
+    pub(crate) history_bytes: u64,
     pub(crate) agent_arguments: Vec<OsString>,
     /// The servers that have lost their data. They keep their addresses until they are removed, and are never started.
     pub(crate) lost_servers: BTreeSet<u64>,
@@ -70,6 +78,10 @@ pub(crate) struct Launcher {
     /// The processes of version 0.1.0.
     without_token: BTreeSet<ProcessName>,
     faults: Faults,
+    record: FaultRecord,
+    /// The faults that each process was last told of.
+    imposed: BTreeMap<ProcessName, Imposed>,
+    scarcity: Scarcity,
     clock: Clock,
     exits: mpsc::Receiver<Exit>,
     exit_sender: mpsc::Sender<Exit>,
@@ -134,7 +146,11 @@ impl Launcher {
         let slots = parts.file.names().into_iter().map(|name| (name, slot(name))).collect();
         let (exit_sender, exits) = mpsc::channel(EXITS_MAX);
         let (faults, clock) = (Faults::default(), Clock::start());
+        let record = FaultRecord::open(&parts.layout, clock.now_ms()).context("opening the record of the faults")?;
         let launcher = Self {
+            record,
+            imposed: BTreeMap::new(),
+            scarcity: Scarcity::default(),
             parts,
             own,
             links,
@@ -165,22 +181,21 @@ impl Launcher {
         self.parts.file.names().into_iter().filter(|&name| !is_lost(&self.parts, name)).collect()
     }
 
-    /// Starts the server or agent of this name, which must not run.
-    pub(crate) fn start(&mut self, name: ProcessName) -> anyhow::Result<()> {
-        if is_lost(&self.parts, name) {
-            let text = format!("{name} has lost its data, and must not vote again under its number");
-            return Err(Refused::new(text).hint(format!("holdfast member remove {name}; holdfast member add")).into());
-        }
-        let Parts { layout, access, executable, .. } = &mut self.parts;
-        let is_first_release = process::is_first_release(executable);
+    fn arguments(&mut self, name: ProcessName, is_first_release: bool) -> anyhow::Result<Vec<OsString>> {
+        let Parts { layout, access, .. } = &mut self.parts;
         let credentials = if is_first_release { Vec::new() } else { access.arguments(layout, name)? };
-        let Parts { layout, file, executable, .. } = &self.parts;
+        let Parts { layout, file, .. } = &self.parts;
         let (mut arguments, more) = match name {
             ProcessName::Server(id) => {
                 let listen = *file.servers.get(&id).with_context(|| format!("there is no server {name}"))?;
                 let mut arguments = process::server_arguments(layout, file, id, listen, &self.routes(name));
                 // `up` makes the classes once it knows the drivers of the nodes.
                 arguments.extend((!is_first_release).then(|| "--no-storage-classes".into()));
+                let is_history = |argument: &OsString| argument.as_encoded_bytes().starts_with(b"--history");
+                if !is_first_release && !self.parts.server_arguments.iter().any(is_history) {
+                    arguments
+                        .push(format!("--history={}", self.parts.history_bytes / file.servers.len() as u64).into());
+                }
                 (arguments, &self.parts.server_arguments)
             }
             ProcessName::Node(_) => (process::agent_arguments(layout, file, name)?, &self.parts.agent_arguments),
@@ -189,6 +204,18 @@ impl Launcher {
             arguments.push(format!("--metrics={address}").into());
         }
         arguments.extend(credentials.into_iter().chain(more.iter().cloned()));
+        Ok(arguments)
+    }
+
+    /// Starts the server or agent of this name, which must not run.
+    pub(crate) fn start(&mut self, name: ProcessName) -> anyhow::Result<()> {
+        if is_lost(&self.parts, name) {
+            let text = format!("{name} has lost its data, and must not vote again under its number");
+            return Err(Refused::new(text).hint(format!("holdfast member remove {name}; holdfast member add")).into());
+        }
+        let is_first_release = process::is_first_release(&self.parts.executable);
+        let arguments = self.arguments(name, is_first_release)?;
+        let Parts { layout, executable, .. } = &self.parts;
         if is_first_release {
             self.without_token.insert(name);
         } else {
@@ -208,11 +235,15 @@ impl Launcher {
                 self.notify(Notice::Failed { message });
             }
         }
-        let input = self.input(name);
+        let (input, instruments, imposed) = (self.input(name), layout.instruments(name), self.faults.imposed_on(name));
+        imposed.write(&instruments).with_context(|| format!("writing the faults of {name}"))?;
+        self.imposed.insert(name, imposed);
         let runtime = Handle::current();
         let spawn = || {
             let _inside = runtime.enter();
-            process::spawn(executable, &arguments, &layout.log(name), input, true)
+            let mut command = process::command(executable, &arguments, &layout.log(name))?;
+            command.env(instruments::VARIABLE, &instruments);
+            process::start(command, input, true)
         };
         let (mut child, process) = match &self.network {
             Some(network) => network.within(name, spawn)?,
@@ -228,7 +259,7 @@ impl Launcher {
         if before.is_some_and(|slot| slot.is_ending || slot.exit_status.is_some()) {
             self.notify(Notice::Restarted { name });
         }
-        self.faults.end(|fault| !fault.kind.is_on_links() && fault.kind.target() == name);
+        self.faults.end(|fault| fault.kind.stopped() == Some(name));
         self.parts.file.processes.insert(name, process);
         self.parts.file.write(&self.parts.layout)
     }
@@ -241,10 +272,13 @@ impl Launcher {
                 biased;
                 Some(exit) = self.exits.recv() => self.on_exit(exit),
                 () = needs_daemon(self.parts.pod_networks.as_mut()) => self.restart_daemon().await,
-                () = sleep_ms(until_next_end), if until_next_end.is_some() => self.end_due_faults(),
-                Some(Asked { request, answer }) = asked.recv() => {
+                () = sleep_ms(until_next_end), if until_next_end.is_some() => self.end_due_faults().await,
+                () = self.scarcity.next_turn() => self.impose_scarcity(),
+                Some(Asked { request, by, answer }) = asked.recv() => {
+                    self.faults.by = by;
                     let may_end = matches!(request, Request::Down { .. });
                     let result = self.on_request(request).await;
+                    self.record_ends();
                     let is_end = may_end && result.is_ok();
                     // The client may have disconnected. Its request is carried out all the same.
                     let _ = answer.send(result.unwrap_or_else(refusal));
@@ -253,6 +287,7 @@ impl Launcher {
                     }
                 }
             }
+            self.record_ends();
         }
         control.finish().await;
     }
@@ -282,13 +317,19 @@ impl Launcher {
                 let forwards = self.parts.pod_networks.as_ref().map(|networks| networks.directory.forwards(pod));
                 return Ok(Answer::Forwards { forwards: forwards.transpose()? });
             }
-            Request::Partition { .. } | Request::Delay { .. } | Request::Loss { .. } => self.on_link_fault(&request)?,
+            Request::Partition { .. }
+            | Request::Delay { .. }
+            | Request::Loss { .. }
+            | Request::Begin { .. }
+            | Request::Kill { .. }
+            | Request::Shutdown { .. }
+            | Request::Restart { .. }
+            | Request::Pause { .. } => {
+                let (kind, for_ms) = request.fault().expect("invariant: these requests begin a fault");
+                self.on_begin(kind, for_ms).await?
+            }
             Request::Heal { target } => self.on_heal(target.as_ref())?,
             Request::End { id } => self.on_end(id)?,
-            Request::Kill { target } => self.on_kill(target).await?,
-            Request::Shutdown { target } => self.on_shutdown(target)?,
-            Request::Restart { target, new_boot } => self.on_restart(target, new_boot).await?,
-            Request::Pause { target, for_ms } => self.on_pause(target, for_ms)?,
             Request::Resume { target } => self.on_resume(target)?,
             Request::Clear => self.on_clear()?,
             Request::AddServer => return self.on_add_server().await,
@@ -306,114 +347,6 @@ impl Launcher {
                 self.notify(Notice::Failed { message: format!("{error:#}") });
             }
         }
-    }
-
-    /// Ends a single fault. That of a process that does not run ends when the process is started.
-    fn on_end(&mut self, id: u64) -> anyhow::Result<String> {
-        let fault = self.faults.find(id)?.clone();
-        match fault.kind {
-            FaultKind::Partition { .. } | FaultKind::Delay { .. } | FaultKind::Loss { .. } => {
-                let ended = self.faults.end(|other| other.id == id);
-                self.impose_faults()?;
-                self.announce_ends(&ended);
-            }
-            FaultKind::Pause { target } => self.resume(|name| name == target)?,
-            FaultKind::Kill { target } | FaultKind::Shutdown { target } => {
-                let new_boot = if matches!(fault.kind, FaultKind::Shutdown { .. }) { " --new-boot" } else { "" };
-                return Err(Refused::new(format!("fault {id} ends when {target} is started: {}", fault.kind))
-                    .hint(format!("holdfast fault restart {target}{new_boot}"))
-                    .into());
-            }
-        }
-        Ok(format!("ended 1 fault: {}", fault.kind))
-    }
-
-    async fn on_kill(&mut self, target: ProcessName) -> anyhow::Result<String> {
-        self.running(target)?;
-        self.kill(target).await?;
-        Ok(self.begin(FaultKind::Kill { target }, None))
-    }
-
-    /// Does not wait: the agent ends by itself after its pods.
-    fn on_shutdown(&mut self, target: ProcessName) -> anyhow::Result<String> {
-        let process = self.running(target)?;
-        if matches!(target, ProcessName::Server(_)) {
-            return Err(Refused::new(format!("expected a node, not the server {target}"))
-                .hint(format!("holdfast fault kill {target}"))
-                .into());
-        }
-        let is_shutdown =
-            |fault: &Fault| matches!(fault.kind, FaultKind::Shutdown { target: other } if other == target);
-        if self.faults.list().iter().any(is_shutdown) {
-            return Err(Refused::new(format!("{target} is already being shut down"))
-                .hint(format!("holdfast fault restart {target} --new-boot"))
-                .into());
-        }
-        process.signal(Signal::POWER).with_context(|| format!("shutting down {target}"))?;
-        Ok(self.begin(FaultKind::Shutdown { target }, None))
-    }
-
-    async fn on_restart(&mut self, target: ProcessName, new_boot: bool) -> anyhow::Result<String> {
-        if target.node_number().is_some()
-            && self.parts.pod_networks.is_some()
-            && process::is_first_release(&self.parts.executable)
-        {
-            let refused = Refused::new("an agent of version 0.1.0 cannot run pods that have networks of their own");
-            return Err(refused.hint("holdfast down; holdfast up").into());
-        }
-        if self.slot(target)?.process.is_some() && !(new_boot && matches!(target, ProcessName::Server(_))) {
-            self.kill(target).await?;
-        }
-        if !new_boot {
-            self.start(target)?;
-            return Ok(format!("{target} is started again"));
-        }
-        if matches!(target, ProcessName::Server(_)) {
-            return Err(Refused::new(format!("--new-boot is only for nodes, and {target} is a server"))
-                .hint(format!("holdfast fault restart {target}"))
-                .into());
-        }
-        let (layout, file) = (self.parts.layout.clone(), self.parts.file.clone());
-        tokio::task::spawn_blocking(move || process::kill_node(&layout, &file, target)).await??;
-        // Written before the agent starts, so that no later start uses the boot id whose processes are gone.
-        if let Some(node) = self.parts.file.nodes.get_mut(&target) {
-            node.boot_id = random_hex()?;
-        }
-        self.parts.file.write(&self.parts.layout)?;
-        self.start(target)?;
-        Ok(format!("{target} is started again with a new boot id"))
-    }
-
-    fn on_pause(&mut self, target: ProcessName, for_ms: Option<u64>) -> anyhow::Result<String> {
-        let process = self.running(target)?;
-        if self.faults.is_paused(target) {
-            return Err(Refused::new(format!("{target} is already paused"))
-                .hint(format!("holdfast fault resume {target}"))
-                .into());
-        }
-        process.signal(Signal::STOP).with_context(|| format!("pausing {target}"))?;
-        Ok(self.begin(FaultKind::Pause { target }, for_ms))
-    }
-
-    fn on_resume(&mut self, target: ProcessName) -> anyhow::Result<String> {
-        self.running(target)?;
-        if !self.faults.is_paused(target) {
-            return Err(Refused::new(format!("{target} is not paused")).hint("holdfast fault list").into());
-        }
-        self.resume(|name| name == target)?;
-        Ok(format!("{target} is resumed"))
-    }
-
-    fn on_clear(&mut self) -> anyhow::Result<String> {
-        self.resume(|_| true)?;
-        let ended = self.faults.end(|fault| fault.kind.is_on_links());
-        self.impose_faults()?;
-        self.announce_ends(&ended);
-        let killed: Vec<String> = self.faults.list().iter().map(|fault| fault.kind.target().to_string()).collect();
-        Ok(match killed.as_slice() {
-            [] => "all faults are ended".into(),
-            names => format!("all other faults are ended; to restart: {}", names.join(", ")),
-        })
     }
 
     /// Opens the links of a new server before it starts, so that the others can reach it as soon as they know of it.
@@ -459,7 +392,7 @@ impl Launcher {
         self.held_ports.remove(&id);
         self.slots.remove(&target);
         // Nobody is told that they ended: the server that had them is gone.
-        self.faults.end(|fault| fault.kind.target() == target);
+        self.faults.end(|fault| fault.kind.targets() == [target]);
         self.parts.file.remove_server(id);
         if self.parts.lost_servers.remove(&id) {
             self.parts.file.missing_servers += 1;
@@ -503,6 +436,9 @@ impl Launcher {
 
     async fn on_down(&mut self, purge: bool) -> anyhow::Result<String> {
         self.notify(Notice::Stopping);
+        // Processes that stand still would not end.
+        self.faults.end(|fault| matches!(fault.kind, FaultKind::Cpu { .. }));
+        self.impose_scarcity();
         self.parts.pod_networks = None;
         for slot in self.slots.values_mut() {
             slot.is_ending = true;
@@ -516,6 +452,7 @@ impl Launcher {
             Ok(file)
         })
         .await??;
+        self.faults.end(|_| true);
         Ok("the cluster is stopped".into())
     }
 
@@ -567,55 +504,6 @@ impl Launcher {
         self.faults.end(|fault| matches!(fault.kind, FaultKind::Pause { target } if target == name));
         self.parts.file.processes.remove(&name);
         self.parts.file.write(&self.parts.layout)
-    }
-
-    fn resume(&mut self, fits: impl Fn(ProcessName) -> bool) -> anyhow::Result<()> {
-        for fault in self.faults.list() {
-            if let FaultKind::Pause { target } = fault.kind
-                && fits(target)
-            {
-                if let Some(process) = self.slot(target)?.process {
-                    process.signal(Signal::CONT).with_context(|| format!("resuming {target}"))?;
-                }
-                let ended = self.faults.end(|other| other.id == fault.id);
-                self.announce_ends(&ended);
-            }
-        }
-        Ok(())
-    }
-
-    fn end_due_faults(&mut self) {
-        let ended = self.faults.end_due(self.clock.now_ms());
-        for fault in &ended {
-            if let FaultKind::Pause { target } = fault.kind
-                && let Some(process) = self.slots.get(&target).and_then(|slot| slot.process)
-                && let Err(error) = process.signal(Signal::CONT)
-            {
-                self.notify(Notice::Failed { message: format!("resuming {target}: {error}") });
-            }
-        }
-        if let Err(error) = self.impose_faults() {
-            self.notify(Notice::Failed { message: format!("{error:#}") });
-        }
-        self.announce_ends(&ended);
-    }
-
-    fn begin(&mut self, kind: FaultKind, for_ms: Option<u64>) -> String {
-        let Begun { fault, replaced } = self.faults.add(kind, self.clock.now_ms(), for_ms);
-        let mut message = fault.kind.to_string();
-        if !replaced.is_empty() {
-            let replaced: Vec<String> = replaced.iter().map(|old| format!("{} ({})", old.id, old.kind)).collect();
-            message = format!("{message}; this replaces fault {}", replaced.join(" and fault "));
-        }
-        self.announce_ends(&replaced);
-        self.notify(Notice::FaultBegan { fault });
-        message
-    }
-
-    fn announce_ends(&self, ended: &[Fault]) {
-        for fault in ended {
-            self.notify(Notice::FaultEnded { fault: fault.clone() });
-        }
     }
 
     fn notify(&self, notice: Notice) {

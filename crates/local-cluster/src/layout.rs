@@ -43,7 +43,7 @@ pub enum ProcessName {
 
 impl ProcessName {
     /// The number of a node in the addresses of its pods.
-    pub(crate) fn node_number(self) -> Option<u8> {
+    pub fn node_number(self) -> Option<u8> {
         match self {
             Self::Node(number) => number.try_into().ok(),
             Self::Server(_) => None,
@@ -176,7 +176,7 @@ impl Layout {
 
     /// The directory of the network daemon. An older cluster may share its data directory with files of the user, so the name
     /// is one that these hardly have.
-    pub(crate) fn network(&self) -> PathBuf {
+    pub fn network(&self) -> PathBuf {
         self.root.join(NETWORK_DIR)
     }
 
@@ -237,7 +237,18 @@ impl Layout {
         self.cluster_file().with_extension("json.new")
     }
 
-    fn logs(&self) -> PathBuf {
+    /// The directory of the facts that are recorded for experiments.
+    pub fn records(&self) -> PathBuf {
+        self.logs().join("records")
+    }
+
+    /// The path of the records and the imposed faults of a process, without their extensions.
+    pub(crate) fn instruments(&self, name: ProcessName) -> PathBuf {
+        self.records().join(name.to_string())
+    }
+
+    /// The directory of the logs of all processes.
+    pub fn logs(&self) -> PathBuf {
         self.root.join("logs")
     }
 }

@@ -26,6 +26,7 @@ mod new_cluster;
 mod pod_networks;
 pub mod process;
 mod procfs;
+pub mod record;
 mod recovery;
 mod running;
 mod stop;
@@ -47,8 +48,8 @@ pub use recovery::Recovery;
 pub use running::{RunningCluster, running_clusters};
 pub use stop::{Stopped, down};
 pub use up::{
-    AGENTS_DEFAULT, AGENTS_MAX, Notice, Running, SERVERS_DEFAULT, SERVERS_MAX, UpOptions, is_running,
-    status_when_ready, up, up_detached,
+    AGENTS_DEFAULT, AGENTS_MAX, HISTORY_BYTES_DEFAULT, Notice, Running, SERVERS_DEFAULT, SERVERS_MAX, UpOptions,
+    is_running, status_when_ready, up, up_detached,
 };
 
 /// A refusal that names the next command to try.

@@ -15,7 +15,7 @@ pub use pod_network::faults::Effect;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
@@ -50,6 +50,7 @@ pub struct Link {
     backward: watch::Sender<Effect>,
     /// Whether the process that connects cannot send a token.
     lacks_token: Arc<AtomicBool>,
+    resets: Arc<Notify>,
     task: JoinHandle<()>,
 }
 
@@ -63,8 +64,9 @@ impl Link {
         let lacks_token = Arc::new(AtomicBool::new(false));
         let way =
             Way { upstream, forward: forward_seen, backward: backward_seen, lacks_token: Arc::clone(&lacks_token) };
-        let task = tokio::spawn(serve(listener, way));
-        Ok(Self { address, forward, backward, lacks_token, task })
+        let resets = Arc::new(Notify::new());
+        let task = tokio::spawn(serve(listener, way, Arc::clone(&resets)));
+        Ok(Self { address, forward, backward, lacks_token, resets, task })
     }
 
     /// The address of the proxy.
@@ -78,6 +80,11 @@ impl Link {
             // After a change, the delays of waiting data are drawn again.
             sender.send_if_modified(|old| std::mem::replace(old, effect) != effect);
         }
+    }
+
+    /// Closes all connections. New ones are accepted at once.
+    pub fn reset(&self) {
+        self.resets.notify_one();
     }
 
     /// Says whether the process that connects is too old to send a token. Then new connections have the rights of the
@@ -102,7 +109,7 @@ struct Way {
     lacks_token: Arc<AtomicBool>,
 }
 
-async fn serve(listener: TcpListener, way: Way) {
+async fn serve(listener: TcpListener, way: Way, resets: Arc<Notify>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -113,6 +120,7 @@ async fn serve(listener: TcpListener, way: Way) {
                 Err(_) => tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await,
             },
             Some(_) = connections.join_next() => {}
+            () = resets.notified() => connections.abort_all(),
         }
     }
 }
@@ -200,6 +208,9 @@ async fn carry_direction(
     let write = async move {
         while let Some((sent_at, piece)) = arriving.recv().await {
             until_due(sent_at, &mut effect).await;
+            if let Piece::Bytes(bytes) = &piece {
+                until_passed(bytes.len(), &mut effect).await;
+            }
             until_open(&mut effect).await;
             let written = match piece {
                 Piece::Bytes(bytes) => write_while_open(&mut to, bytes, &mut effect).await,
@@ -252,6 +263,15 @@ async fn until_due(sent_at: Instant, effect: &mut watch::Receiver<Effect>) {
     }
 }
 
+/// Waits as long as so many bytes take on a narrow link, or until it is wider.
+async fn until_passed(len: usize, effect: &mut watch::Receiver<Effect>) {
+    let now = *effect.borrow();
+    if now.bytes_per_s.is_some() {
+        // Either way, the wait is over.
+        let _ = tokio::time::timeout(now.time_for(len), until(effect, |new| new.bytes_per_s != now.bytes_per_s)).await;
+    }
+}
+
 async fn until_open(effect: &mut watch::Receiver<Effect>) {
     until(effect, |effect| !effect.is_cut).await;
 }
@@ -270,7 +290,7 @@ mod tests {
 
     const BOUND: Duration = Duration::from_secs(10);
     const CUT: Effect = Effect { is_cut: true, ..OPEN };
-    const OPEN: Effect = Effect { is_cut: false, delay_ms: 0, jitter_ms: 0, loss_permille: 0 };
+    const OPEN: Effect = Effect { is_cut: false, delay_ms: 0, jitter_ms: 0, loss_permille: 0, bytes_per_s: None };
 
     /// A link with both of its ends in hand.
     struct Fixture {

@@ -15,6 +15,7 @@ use container_runtime::marks::{
     self, CONTAINER_DIR_VARIABLE, NODE_DIR_VARIABLE, NODE_MARK_VARIABLE, node_mark, variable,
 };
 use container_runtime::processes::{self, Identity};
+use instruments::Observation;
 use tokio::process::{Child, Command};
 
 use crate::layout::{ClusterFile, Layout, NETWORK_DIR, ProcessName};
@@ -131,6 +132,9 @@ pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString>
     if let Some(network) = options.network {
         arguments.flag("--network", network.argument());
     }
+    if let Some(bytes) = options.history_bytes {
+        arguments.flag("--history", bytes.to_string());
+    }
     // Joined by `=`, because the values are flags themselves.
     for (flag, values) in
         [("--server-argument=", &options.server_arguments), ("--agent-argument=", &options.agent_arguments)]
@@ -163,13 +167,16 @@ pub fn spawn(
     input: Stdio,
     has_own_group: bool,
 ) -> anyhow::Result<(Child, Identity)> {
-    let mut command = command(executable, arguments, log)?;
+    start(command(executable, arguments, log)?, input, has_own_group)
+}
+
+pub(crate) fn start(mut command: Command, input: Stdio, has_own_group: bool) -> anyhow::Result<(Child, Identity)> {
     command.stdin(input);
     if has_own_group {
         // Ctrl-C on the terminal must reach only the launcher, which then stops the others in order.
         command.process_group(0);
     }
-    let child = command.spawn().with_context(|| format!("starting {}", executable.display()))?;
+    let child = command.spawn().with_context(|| format!("starting {}", command.as_std().get_program().display()))?;
     let process = child.id().and_then(Identity::of_child).context("reading the entry of the process in /proc")?;
     Ok((child, process))
 }
@@ -226,6 +233,7 @@ pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) 
         recorded.contains(&process) || runs_as(layout, name, process) || is_marked(layout, file, name, process)
     })
     .with_context(|| format!("processes of {name} are still running"))?;
+    crate::record::note(layout, &Observation::NodeDied { at_ms: instruments::true_ms(), node: name.to_string() });
     Ok(())
 }
 

@@ -36,6 +36,8 @@ pub const AGENTS_DEFAULT: u64 = 3;
 pub const SERVERS_MAX: usize = 9;
 /// Each agent needs a process, and a proxy to every server.
 pub const AGENTS_MAX: u64 = 200;
+/// How many bytes of their past the servers keep together, unless the options say otherwise.
+pub const HISTORY_BYTES_DEFAULT: u64 = 1 << 30;
 /// How many open files a launcher needs for itself and for requests.
 const OPEN_FILES_BASE: u64 = 64;
 /// How many open files it needs for each link: a listener, and both sides of some connections.
@@ -69,6 +71,8 @@ pub struct UpOptions {
     pub agent_arguments: Vec<OsString>,
     /// Begin a new cluster in a directory that is a copy, or whose servers have all lost their data.
     pub new_cluster: bool,
+    /// How many bytes of their past the servers keep together [default: [`HISTORY_BYTES_DEFAULT`]].
+    pub history_bytes: Option<u64>,
 }
 
 /// Something that happened in a running cluster.
@@ -236,7 +240,7 @@ impl Running {
     pub async fn ask(&self, request: Request) -> anyhow::Result<Answer> {
         let (answer, answered) = oneshot::channel();
         let gone = "the cluster is already stopped";
-        self.asked.send(Asked { request, answer }).await.map_err(|_| Refused::new(gone))?;
+        self.asked.send(Asked { request, by: String::new(), answer }).await.map_err(|_| Refused::new(gone))?;
         match answered.await.map_err(|_| Refused::new(gone))? {
             Answer::Refused { message, hint } => Err(Refused { message, hint }.into()),
             answer => Ok(answer),
@@ -300,6 +304,7 @@ pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::R
         access,
         executable,
         server_arguments: options.server_arguments,
+        history_bytes: options.history_bytes.unwrap_or(HISTORY_BYTES_DEFAULT),
         agent_arguments: options.agent_arguments,
         lost_servers,
         held_ports,

@@ -1,6 +1,7 @@
 //! The difference between two wall clocks. A call with the header [`HEADER`] gets the time of the server in the same header of
 //! its answer. The released program ignores the header.
 
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime};
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Response};
@@ -10,10 +11,17 @@ pub const HEADER: &str = "holdfast-clock-ms";
 /// A larger difference is a problem.
 const OFFSET_SECONDS_MAX: f64 = 1.0;
 
+static AHEAD_MS: AtomicI64 = AtomicI64::new(0);
+
+/// Makes [`wall_ms`] wrong by this much, for experiments.
+pub fn set_ahead(ahead_ms: i64) {
+    AHEAD_MS.store(ahead_ms, Ordering::Relaxed);
+}
+
 /// Milliseconds since 1970.
 pub fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX).saturating_add_signed(AHEAD_MS.load(Ordering::Relaxed))
 }
 
 /// Makes a request ask for the time of the server.

@@ -26,6 +26,7 @@ pub enum Harm {
     Cut,
     Delay { delay_ms: u64, jitter_ms: u64 },
     Loss { permille: u32 },
+    Narrow { bytes_per_s: u64 },
 }
 
 /// A fault between parties of the type `P`.
@@ -61,6 +62,8 @@ pub struct Effect {
     pub jitter_ms: u64,
     /// The share of packets that are lost, in thousandths.
     pub loss_permille: u32,
+    /// The most that passes in a second.
+    pub bytes_per_s: Option<u64>,
 }
 
 impl Effect {
@@ -78,12 +81,19 @@ impl Effect {
                 Harm::Cut => effect.is_cut = true,
                 Harm::Delay { delay_ms, jitter_ms } => (effect.delay_ms, effect.jitter_ms) = (delay_ms, jitter_ms),
                 Harm::Loss { permille } => effect.loss_permille = permille,
+                Harm::Narrow { bytes_per_s } => effect.bytes_per_s = Some(bytes_per_s),
             }
         }
         let (delay_ms, jitter_ms) = (sent.delay_ms, sent.jitter_ms).max((received.delay_ms, received.jitter_ms));
         let loss_permille = sent.loss_permille.max(received.loss_permille);
         let is_cut = sent.is_cut || received.is_cut;
-        Self { is_cut, delay_ms, jitter_ms, loss_permille }
+        let bytes_per_s = sent.bytes_per_s.into_iter().chain(received.bytes_per_s).min();
+        Self { is_cut, delay_ms, jitter_ms, loss_permille, bytes_per_s }
+    }
+
+    /// How long so many bytes occupy the link.
+    pub fn time_for(self, bytes: usize) -> Duration {
+        self.bytes_per_s.map_or(Duration::ZERO, |rate| Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64))
     }
 
     /// Draws the delay of a packet; `None` if it is lost.
@@ -131,7 +141,7 @@ mod tests {
     #[test]
     fn jitter_and_loss_keep_their_bounds() {
         fastrand::seed(1);
-        let effect = Effect { is_cut: false, delay_ms: 50, jitter_ms: 10, loss_permille: 200 };
+        let effect = Effect { is_cut: false, delay_ms: 50, jitter_ms: 10, loss_permille: 200, bytes_per_s: None };
         let delays: Vec<u128> = (0..10_000).filter_map(|_| Some(effect.on_packet()?.as_millis())).collect();
         assert!((7_800..8_200).contains(&delays.len()), "{}", delays.len());
         assert_eq!((delays.iter().min(), delays.iter().max()), (Some(&40), Some(&60)));

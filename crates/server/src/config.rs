@@ -60,6 +60,8 @@ pub struct ServerConfig {
     pub founding_ms: u64,
     /// The size of a journal segment.
     pub segment_bytes_max: u64,
+    /// How many bytes of segments and snapshots are kept after they are no longer needed.
+    pub history_bytes_max: u64,
     /// The addresses of the DNS server.
     pub dns: dns::Listen,
     /// The callers that it serves.
@@ -112,6 +114,7 @@ impl ServerConfig {
             keep_entries: usual.keep_entries,
             founding_ms: control_core::founding::PATIENCE_MS,
             segment_bytes_max: 16 << 20,
+            history_bytes_max: 0,
             dns: dns::Listen::Off,
             access: AccessConfig::default(),
             event_level: usual.event_level,

@@ -12,7 +12,8 @@ pub(crate) type ServerStore = server_store::ServerStore<DirDisk>;
 /// Opens the data directory of a server, and recovers its content.
 pub(crate) fn open_store(config: &ServerConfig) -> Result<(ServerStore, control_core::Recovered), ServerError> {
     let options = Options { segment_bytes_max: config.segment_bytes_max };
-    ServerStore::open(&DataDir(&config.data_dir), owner_of(config), options).map_err(|error| refusal(config, error))
+    let directory = KeepingDir { dir: DataDir(&config.data_dir), history_bytes_max: config.history_bytes_max };
+    ServerStore::open(&directory, owner_of(config), options).map_err(|error| refusal(config, error))
 }
 
 /// The first servers of the group according to the data directory. At the first start, it gets those of the configuration.
@@ -74,6 +75,35 @@ impl Directory for DataDir<'_> {
 
     fn note_torn_tail(&self, torn: &TornTail) {
         tracing::warn!(file = torn.file, offset = torn.offset, bytes = torn.bytes, "removed an interrupted write");
+    }
+}
+
+/// A data directory that keeps its past.
+struct KeepingDir<'a> {
+    dir: DataDir<'a>,
+    history_bytes_max: u64,
+}
+
+impl Directory for KeepingDir<'_> {
+    type Disk = DirDisk;
+
+    fn open(&self, part: Part) -> io::Result<DirDisk> {
+        let disk = self.dir.open(part)?;
+        // The log can be read only from a snapshot on.
+        let for_snapshots = self.history_bytes_max / 4;
+        match part {
+            Part::Journal => disk.keeping(self.history_bytes_max - for_snapshots),
+            Part::Snapshots => disk.keeping(for_snapshots),
+            Part::Top | Part::History => Ok(disk),
+        }
+    }
+
+    fn has_journal(&self) -> bool {
+        self.dir.has_journal()
+    }
+
+    fn note_torn_tail(&self, torn: &TornTail) {
+        self.dir.note_torn_tail(torn);
     }
 }
 

@@ -20,7 +20,7 @@ use server_store::{OwnerFile, ServerLog};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
 /// How many inputs one step takes: enough to share a sync between all waiting calls, and few enough to keep the ticks
@@ -222,7 +222,7 @@ impl Engine {
         self.outboxes.follow_announcements();
         let (began_at, count) = (Instant::now(), inputs.len());
         self.observer.before_step(began_at, inputs);
-        let mut outputs = self.control.step(self.now_ms(), wall_ms(), inputs.drain(..));
+        let mut outputs = self.control.step(self.now_ms(), monitoring::clock::wall_ms(), inputs.drain(..));
         let decided_in = began_at.elapsed();
         for output in outputs.drain(..) {
             self.execute(output).await?;
@@ -433,10 +433,6 @@ fn pods_compared(command: &Command) -> usize {
 
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn wall_ms() -> u64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis)
 }
 
 fn draw_seed() -> Result<u64, ServerError> {

@@ -37,6 +37,7 @@ mod stopped;
 mod tickets;
 mod transport;
 mod tunnels;
+pub mod view;
 mod watchers;
 
 pub use config::{AccessConfig, ServerConfig};

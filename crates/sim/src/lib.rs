@@ -21,6 +21,6 @@ mod shrink;
 pub mod timeline;
 mod world;
 
-pub use run::{Judged, judged, judged_quiet, judged_twice, run};
-pub use shrink::shrink;
+pub use run::{Judged, judged, judged_by, judged_quiet, judged_twice, run, twice};
+pub use shrink::{shrink, shrink_list};
 pub use world::{Ended, SETS, Witness, World};

@@ -3,13 +3,13 @@
 //! Such a history has only the log. It does not show, for example, on which node a process ran, so checkers that need
 //! other facts have nothing to judge.
 
-use crate::checker::{Violation, all};
+use crate::checker::{Violation, all_except};
 use crate::history::{Fact, What};
 use crate::judge::Judge;
-use consensus::{ConsensusError, SnapshotMeta};
+use consensus::{ConsensusError, SnapshotMeta, Tail};
 use domain::id::Revision;
 use domain::{Batch, EventLevel, State};
-use journal::{Disk, HistoryStore, Journal, Options, SnapshotStore};
+use journal::{Disk, HistoryStore, Journal, Options, Seq, Snapshot, SnapshotStore};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -78,6 +78,10 @@ pub struct ServerFiles {
     pub snapshots: Files,
     /// The batches from before the newest snapshot, as far as the server still shows them.
     pub history: Files,
+    /// Segments that the server no longer needs.
+    pub kept_journal: Files,
+    /// The same for snapshots.
+    pub kept_snapshots: Files,
 }
 
 /// The history of a server, as its disk has it.
@@ -91,6 +95,8 @@ pub struct Recording {
     pub end: Arc<State>,
     /// Committed batches that came too late for their base and did nothing.
     pub skipped_count: u64,
+    /// The later batches. A server writes down that a batch is committed only with the next one.
+    pub tail: Option<Tail<Arc<Batch>>>,
 }
 
 /// Why a disk could not be read.
@@ -124,15 +130,45 @@ pub struct Judged {
 
 impl Recording {
     /// Reads the files of a server. The recording begins with the first change of the cluster, or else with `known`, a state
-    /// from the past, or else with the newest snapshot: with the first of these from which on the files have every batch.
+    /// from the past, or with a snapshot: with the earliest of these from which on the files have every batch.
     ///
     /// # Errors
     /// They cannot be read.
     pub fn read(files: ServerFiles, known: Option<&Arc<State>>) -> Result<Self, RecordingError> {
-        let ServerFiles { journal, snapshots, history } = files;
+        let ServerFiles { journal, snapshots, history, mut kept_journal, mut kept_snapshots } = files;
+        // Segments that are no longer needed are removed one by one.
+        kept_journal.0.extend(journal.0.clone());
+        kept_snapshots.0.extend(snapshots.0.clone());
         let snapshot = SnapshotStore::open(snapshots)?.latest()?;
         let (_, recovered) = Journal::open(journal, Options::default())?;
-        let records = recovered.records.into_iter().map(|(_, record)| record).collect();
+        let first = recovered.records.first().map_or(Seq(0), |(seq, _)| *seq);
+        let records: Vec<_> = recovered.records.into_iter().map(|(_, record)| record).collect();
+        let recording = Self::fold(snapshot, records.clone())?;
+        let earlier = read_history(history, recording.start.revision);
+        let recording = recording.begin_earlier(earlier, known);
+        if recording.start.revision == Revision(0) {
+            return Ok(recording);
+        }
+        let older = journal::records_before(&kept_journal, first).unwrap_or_default();
+        drop(kept_journal);
+        let records: Vec<_> = older.into_iter().map(|(_, record)| record).chain(records).collect();
+        Ok(recording.begin_with_kept(kept_snapshots, &records))
+    }
+
+    /// Begins with the oldest snapshot that the records continue, if that is earlier than the present beginning. Kept files are
+    /// no state, so those that cannot be read only make the past shorter.
+    fn begin_with_kept(self, snapshots: Files, records: &[Vec<u8>]) -> Self {
+        let Ok(store) = SnapshotStore::open(snapshots) else { return self };
+        let mut ids = store.list().unwrap_or_default();
+        ids.sort_by_key(|id| id.index);
+        let starts = std::iter::once(None).chain(ids.into_iter().filter_map(|id| store.read(id).ok()).map(Some));
+        let mut longer = starts.filter_map(|start| Self::fold(start, records.to_vec()).ok());
+        let longer =
+            longer.find(|longer| longer.end.revision == self.end.revision && longer.end.at_ms == self.end.at_ms);
+        longer.filter(|longer| longer.start.revision < self.start.revision).unwrap_or(self)
+    }
+
+    fn fold(snapshot: Option<Snapshot>, records: Vec<Vec<u8>>) -> Result<Self, RecordingError> {
         let mut start = State::default();
         let mut meta = None;
         if let Some(found) = snapshot {
@@ -140,7 +176,7 @@ impl Recording {
                 .map_err(|source| RecordingError::Codec("a snapshot", source))?;
             meta = Some(SnapshotMeta { index: found.index, term: found.term, ..SnapshotMeta::default() });
         }
-        let payloads = consensus::Recovered { records, snapshot: meta }.committed_payloads()?;
+        let (payloads, tail) = consensus::Recovered { records, snapshot: meta }.payloads_with_tail()?;
         let mut recording = Self { start: Arc::new(start.clone()), ..Self::default() };
         let mut state = start;
         for payload in payloads {
@@ -154,8 +190,37 @@ impl Recording {
             }
         }
         recording.end = Arc::new(state);
-        let earlier = read_history(history, recording.start.revision);
-        Ok(recording.begin_earlier(earlier, known))
+        recording.tail = tail.map(|Tail { term, items }| {
+            let entries = items.iter().map_while(|payload| codec::decode_entry(payload, EventLevel::NEWEST).ok());
+            Tail { term, items: entries.flatten().map(Arc::new).collect() }
+        });
+        Ok(recording)
+    }
+
+    /// The part after the last batch up to this revision.
+    #[must_use]
+    pub fn after(&self, revision: Revision) -> Self {
+        let (earlier, later) =
+            self.batches.split_at(self.batches.partition_point(|batch| batch.revision() <= revision));
+        let mut start = State::clone(&self.start);
+        for batch in earlier {
+            start.apply_batch(batch);
+        }
+        Self {
+            start: Arc::new(start),
+            batches: later.to_vec(),
+            end: Arc::clone(&self.end),
+            skipped_count: 0,
+            tail: None,
+        }
+    }
+
+    /// The recording of these batches.
+    #[must_use]
+    pub fn of(start: Arc<State>, mut batches: Vec<Arc<Batch>>) -> Self {
+        let (mut end, count) = (State::clone(&start), batches.len());
+        batches.retain(|batch| end.apply_batch(batch));
+        Self { start, skipped_count: (count - batches.len()) as u64, batches, end: Arc::new(end), tail: None }
     }
 
     /// Adds the batches that lead to the present beginning, from the first one on before which the state is known.
@@ -194,12 +259,46 @@ fn read_history(files: Files, end: Revision) -> Vec<Arc<Batch>> {
     newest_first.into_iter().rev().flatten().map(|applied| Arc::new(applied.batch)).collect()
 }
 
+/// Adds to each log those batches of its tail that a majority of the voters has from the same leader: they are committed.
+pub fn complete(servers: &mut [(u64, Recording)]) {
+    let reach = |(server, log): &(u64, Recording)| {
+        let tail = log.tail.as_ref()?;
+        Some((*server, tail.term, tail.items.last().map_or(log.end.revision, |batch| batch.revision())))
+    };
+    let reaches: Vec<(u64, u64, Revision)> = servers.iter().filter_map(reach).collect();
+    for (_, log) in servers {
+        let Some(tail) = log.tail.take() else { continue };
+        let mut end = State::clone(&log.end);
+        for batch in tail.items {
+            let voters = || end.servers.iter().filter(|(_, server)| server.is_voter).map(|(id, _)| id.0);
+            let has_it = |voter: &u64| {
+                reaches
+                    .iter()
+                    .any(|(server, term, last)| server == voter && *term == tail.term && batch.revision() <= *last)
+            };
+            if 2 * voters().filter(has_it).count() <= voters().count() || !end.apply_batch(&batch) {
+                break;
+            }
+            log.batches.push(batch);
+        }
+        log.end = Arc::new(end);
+    }
+}
+
 /// Judges the logs of several servers of one cluster together. Logs that have no revision in common are judged
 /// separately.
 ///
 /// # Errors
 /// A promise was broken.
 pub fn judge(servers: &[(u64, Recording)]) -> Result<Judged, Violation> {
+    judge_except(servers, &[])
+}
+
+/// The same without the checkers that have these names.
+///
+/// # Errors
+/// A promise was broken.
+pub fn judge_except(servers: &[(u64, Recording)], excused: &[String]) -> Result<Judged, Violation> {
     let mut order: Vec<&(u64, Recording)> = servers.iter().collect();
     order.sort_by_key(|(number, recording)| (recording.start.revision, *number));
     let mut judged = Judged::default();
@@ -209,7 +308,7 @@ pub fn judge(servers: &[(u64, Recording)]) -> Result<Judged, Violation> {
         if !meets {
             finish(judge.take(), &mut judged)?;
         }
-        let current = judge.get_or_insert_with(|| Judge::since((*recording.start).clone(), all()));
+        let current = judge.get_or_insert_with(|| Judge::since((*recording.start).clone(), all_except(excused)));
         for fact in recording.facts(*number) {
             current.see(&fact)?;
         }
@@ -305,6 +404,24 @@ mod tests {
             );
             let judged = judge(&[(1, found)]).unwrap();
             assert_eq!(judged.ranges, [(states[expected].revision, whole.end.revision)]);
+        }
+    }
+
+    #[test]
+    fn the_last_batch_counts_if_a_majority_has_it_from_one_leader() {
+        let founding = Command::FoundServers { servers: (1..=3).map(domain::id::ServerId).collect() };
+        let whole = recording([vec![founding], commands()].concat());
+        let (last, earlier) = whole.batches.split_last().unwrap();
+        for (tails, is_committed) in
+            [([(2, 1), (2, 1), (2, 0)], true), ([(2, 1), (2, 0), (2, 0)], false), ([(2, 1), (3, 1), (3, 0)], false)]
+        {
+            let log = |(term, count)| {
+                let tail = Some(Tail { term, items: vec![Arc::clone(last); count] });
+                Recording { tail, ..Recording::of(Arc::default(), earlier.to_vec()) }
+            };
+            let mut servers: Vec<_> = (1..).zip(tails.map(log)).collect();
+            complete(&mut servers);
+            assert_eq!(servers[0].1.end.revision == whole.end.revision, is_committed, "{tails:?}");
         }
     }
 

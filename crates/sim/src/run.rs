@@ -43,7 +43,9 @@ pub fn judged_quiet(scenario: &Scenario, steadiness: checker::SteadyLeader) -> J
     judged_by(checkers, scenario, |_| {})
 }
 
-fn judged_by(checkers: Vec<Box<dyn Checker>>, scenario: &Scenario, mut also: impl FnMut(&Fact)) -> Judged {
+/// Runs a scenario before these checkers.
+#[must_use]
+pub fn judged_by(checkers: Vec<Box<dyn Checker>>, scenario: &Scenario, mut also: impl FnMut(&Fact)) -> Judged {
     let mut judge = Judge::new(checkers);
     let mut witness = |fact: &Fact| {
         also(fact);
@@ -57,9 +59,14 @@ fn judged_by(checkers: Vec<Box<dyn Checker>>, scenario: &Scenario, mut also: imp
 /// the seed.
 #[must_use]
 pub fn judged_twice(scenario: &Scenario) -> Judged {
-    let mut judged = judged(scenario, |_| {});
+    twice(|| judged(scenario, |_| {}))
+}
+
+/// The same for any way to run a scenario.
+pub fn twice(run: impl Fn() -> Judged) -> Judged {
+    let mut judged = run();
     if judged.ended.violation.is_none() {
-        let again = self::judged(scenario, |_| {}).ended;
+        let again = run().ended;
         if again.digest != judged.ended.digest {
             let message = format!("the digests are {:016x} and {:016x}", judged.ended.digest, again.digest);
             judged.ended.violation = Some(Violation { checker: "same-again", at_ms: again.at_ms, message });

@@ -2,7 +2,9 @@
 //! shrinker.
 
 use domain::EventLevel;
+use domain::spec::{BudgetSpec, SetSpec};
 use std::fmt;
+use std::sync::Arc;
 
 /// A run, before it is run. The same scenario gives the same run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -234,6 +236,13 @@ pub enum Deed {
     SetClock { target: Process, ahead_ms: i64 },
     /// A process of some pod ends by itself.
     CrashPod { pick: u64 },
+    /// The processes of the pods with this name are killed.
+    CrashNamedPod { pod: String },
+    /// From now on, a client repeats its requests as the command line does, instead of after random times. With `server`, it
+    /// uses only this one.
+    Steady { client: u64, server: Option<u64> },
+    /// From now on, a client counts up in a config map of its own: at this interval, unless it still waits for an answer.
+    Count { client: u64, every_ms: u64 },
     /// No readiness probe succeeds, because all pods need something that is away.
     FailProbes,
     /// Readiness probes succeed again.
@@ -275,11 +284,13 @@ impl Deed {
             Self::RestoreBackup => "restored backup",
             Self::PutAllDirectoriesBack => "old directories",
             Self::SetClock { .. } => "clock jump",
-            Self::CrashPod { .. } => "pod crash",
+            Self::CrashPod { .. } | Self::CrashNamedPod { .. } => "pod crash",
             Self::FailProbes => "failing probes",
             Self::Impersonate { .. } => "stranger",
             Self::ChangeOptions { .. } => "wrong options",
             Self::MendProbes
+            | Self::Steady { .. }
+            | Self::Count { .. }
             | Self::Heal { .. }
             | Self::EndPartition { .. }
             | Self::EndDelay { .. }
@@ -308,6 +319,12 @@ pub enum Operation {
     ApplyBudget { set: String },
     /// Apply a set: its replicas, and which of its templates.
     Apply { set: String, replicas: u32, flavor: u32 },
+    /// Apply a set with the settings and claims of a manifest. Its pods have a simulated container in place of their own.
+    ApplyLike { set: String, spec: Arc<SetSpec> },
+    /// Apply the disruption budget of a manifest.
+    ApplyNamedBudget { budget: String, spec: BudgetSpec },
+    /// Write the number of this request into the config map of the client.
+    Count,
     /// Scale a set.
     Scale { set: String, replicas: u32 },
     /// Scale a set, and stop surplus pods that are not ready at once.

@@ -4,29 +4,33 @@ use crate::scenario::{Scenario, Step};
 
 /// Removes all parts of a scenario without which `fails` still returns true. It calls `fails` often.
 pub fn shrink(scenario: &Scenario, mut fails: impl FnMut(&Scenario) -> bool) -> Scenario {
-    let mut best = scenario.clone();
-    let mut piece = best.steps.len().div_ceil(2).max(1);
-    loop {
-        let has_shrunk = leave_out(&mut best, piece, &mut fails);
-        if piece == 1 && !has_shrunk {
-            break;
-        }
-        if !has_shrunk || best.steps.len() < piece {
-            piece = piece.div_ceil(2).max(1);
-        }
-    }
+    let with = |steps: &[Step]| Scenario { setup: scenario.setup.clone(), steps: steps.to_vec() };
+    let mut best = with(&shrink_list(scenario.steps.clone(), |steps| fails(&with(steps))));
     end_earlier(&mut best, &mut fails);
     best
 }
 
-/// Tries to leave out each piece of so many steps, from the end.
-fn leave_out(best: &mut Scenario, piece: usize, fails: &mut impl FnMut(&Scenario) -> bool) -> bool {
+/// Removes all items without which `fails` still returns true.
+pub fn shrink_list<T: Clone>(mut best: Vec<T>, mut fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
+    let mut piece = best.len().div_ceil(2).max(1);
+    loop {
+        let has_shrunk = leave_out(&mut best, piece, &mut fails);
+        if piece == 1 && !has_shrunk {
+            return best;
+        }
+        if !has_shrunk || best.len() < piece {
+            piece = piece.div_ceil(2).max(1);
+        }
+    }
+}
+
+/// Tries to leave out each piece of so many items, from the end.
+fn leave_out<T: Clone>(best: &mut Vec<T>, piece: usize, fails: &mut impl FnMut(&[T]) -> bool) -> bool {
     let mut has_shrunk = false;
-    let mut end = best.steps.len();
+    let mut end = best.len();
     while 0 < end {
         let start = end.saturating_sub(piece);
-        let kept: Vec<Step> = best.steps[..start].iter().chain(&best.steps[end..]).cloned().collect();
-        let candidate = Scenario { steps: kept, ..best.clone() };
+        let candidate = [&best[..start], &best[end..]].concat();
         if fails(&candidate) {
             *best = candidate;
             has_shrunk = true;

@@ -14,6 +14,7 @@ mod copy;
 mod deployment;
 mod durability;
 mod exec;
+mod experiments;
 mod finalizers;
 mod harness;
 mod identity;

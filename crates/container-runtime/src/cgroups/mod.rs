@@ -98,6 +98,31 @@ impl Groups {
         }
     }
 
+    /// Whether one of them bounds the memory.
+    #[must_use]
+    pub const fn has_memory(&self) -> bool {
+        self.memory.is_some()
+    }
+
+    /// Lowers the limit of the memory. Returns how to restore it; `None` if no group bounds the memory.
+    pub fn squeeze(&self, bytes: u64) -> io::Result<Option<FormerLimit>> {
+        let Some((dir, version)) = &self.memory else { return Ok(None) };
+        let path = dir.join(match version {
+            Version::One => "memory.limit_in_bytes",
+            Version::Two => "memory.max",
+        });
+        let text = fs::read_to_string(&path)?;
+        if text.trim().parse().is_ok_and(|former: u64| former <= bytes) {
+            return Ok(Some(FormerLimit { path, text }));
+        }
+        match write(&path, &bytes.to_string()) {
+            // The container uses more. Version 2 kills it for that, and version 1 only refuses the limit.
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => self.kill_all(),
+            written => written?,
+        }
+        Ok(Some(FormerLimit { path, text }))
+    }
+
     /// How many processes the kernel has killed because the container used more memory than it may.
     pub(crate) fn memory_kills(&self) -> u64 {
         let Some((dir, version)) = &self.memory else { return 0 };
@@ -122,6 +147,23 @@ impl Groups {
         let left = self.dirs.iter().find(|dir| dir.exists());
         let left = left.map_or_else(String::new, |dir| dir.display().to_string());
         Err(io::Error::new(io::ErrorKind::ResourceBusy, format!("control group {left} does not become empty")))
+    }
+}
+
+/// The limit of a container's memory before it was lowered.
+#[derive(Debug)]
+pub struct FormerLimit {
+    path: PathBuf,
+    text: String,
+}
+
+impl FormerLimit {
+    /// Restores it, unless the container has ended.
+    pub fn restore(&self) -> io::Result<()> {
+        match write(&self.path, &self.text) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            written => written,
+        }
     }
 }
 

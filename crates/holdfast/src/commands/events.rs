@@ -1,14 +1,19 @@
 //! `events`: shows the event log.
 
+use std::path::PathBuf;
+
 use api::manifest;
 use api::v1;
 use clap::Args;
-use client::{Client, Watch, whole_history};
+use client::{ClusterAddress, Resource, Watch, whole_history};
 
 use crate::error::CliError;
 use crate::output::Output;
 use crate::output::columns::events_table;
 use crate::output::print;
+use crate::past;
+use crate::past::moment::{Moment, Range};
+use crate::past::view::{At, View};
 use crate::targets::Targets;
 
 #[derive(Debug, Args)]
@@ -25,6 +30,15 @@ pub(crate) struct Events {
     /// Print only the events that this caller asked for, such as token/anna, node/n1 or user/1000.
     #[arg(long, value_name = "CALLER")]
     by: Option<String>,
+    /// Print only the events between two moments, as --at takes them: +14s..+17s, 300..327.
+    #[arg(long, value_name = "FROM..TO", allow_hyphen_values = true, conflicts_with_all = ["since", "watch"])]
+    between: Option<Range>,
+    /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'.
+    #[arg(long = "type", value_name = "TYPES", value_delimiter = ',')]
+    types: Vec<String>,
+    /// Leave out the events of these kinds of objects, such as configmaps.
+    #[arg(long = "not", value_name = "KINDS", value_delimiter = ',', value_parser = parse_kind)]
+    left_out: Vec<Resource>,
     /// Print the events of all namespaces.
     #[arg(short = 'A', long)]
     all_namespaces: bool,
@@ -33,11 +47,60 @@ pub(crate) struct Events {
     output: Option<Output>,
 }
 
+fn parse_kind(word: &str) -> Result<Resource, String> {
+    Resource::of_word(word).ok_or_else(|| "expected a kind, such as configmaps".to_owned())
+}
+
+/// Whether a text is the pattern, with any letters for each `*` in that.
+fn is_match(pattern: &str, text: &str) -> bool {
+    let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
+    let mut pieces = pattern.split('*');
+    let rest = text.strip_prefix(pieces.next().unwrap_or_default());
+    let Some(last) = pieces.next_back() else { return rest == Some("") };
+    let rest = rest.and_then(|rest| pieces.try_fold(rest, |rest, piece| Some(rest.split_once(piece)?.1)));
+    rest.is_some_and(|rest| rest.ends_with(last))
+}
+
+impl Events {
+    /// The server to ask, the revision after which events are wanted, and the last one.
+    fn open(&self, address: &ClusterAddress, past: Option<&PathBuf>) -> Result<(View, Option<u64>, u64), CliError> {
+        let revision = |moment: Option<Moment>| {
+            moment.map(|moment| if let Moment::Revision(number) = moment { Ok(number) } else { Err(()) }).transpose()
+        };
+        let Some(range) = self.between else {
+            return Ok((View::open(address, past, At { at: None })?, self.since, u64::MAX));
+        };
+        if let (ClusterAddress::Servers(_), None, Ok(from), Ok(to)) =
+            (address, past, revision(range.from), revision(range.to))
+        {
+            return Ok((View::present(address), from, to.unwrap_or(u64::MAX)));
+        }
+        let trace = past::read(&past::directory(past, address)?)?;
+        let (from, to) = trace.find_range(range)?;
+        let since = revision(range.from).ok().flatten().unwrap_or_else(|| trace.state_after(from.count).revision.0);
+        Ok((View::of(&trace, to)?, Some(since), revision(range.to).ok().flatten().unwrap_or(u64::MAX)))
+    }
+
+    fn wants(&self, event: &v1::Event) -> bool {
+        // Servers of older versions ignore the caller in the request.
+        self.by.as_ref().is_none_or(|by| event.caller == *by)
+            && (self.types.is_empty() || self.types.iter().any(|pattern| is_match(pattern, &event.r#type)))
+            && self.left_out.iter().all(|resource| resource.kind() != event.kind)
+    }
+}
+
 /// Prints the event log.
-pub(crate) async fn run(client: &Client, args: &Events, namespace: Option<&str>) -> Result<(), CliError> {
+pub(crate) async fn run(
+    address: &ClusterAddress,
+    past: Option<&PathBuf>,
+    args: &Events,
+    namespace: Option<&str>,
+) -> Result<(), CliError> {
+    let (view, since, upto) = args.open(address, past)?;
+    let client = view.client_for(args.watch)?;
     let mut request = whole_history();
-    request.from_oldest = args.since.is_none();
-    request.since_revision = args.since;
+    request.from_oldest = since.is_none();
+    request.since_revision = since;
     request.until_now = !args.watch;
     if !args.all_namespaces {
         request.namespace = namespace.unwrap_or_default().to_owned();
@@ -62,14 +125,12 @@ pub(crate) async fn run(client: &Client, args: &Events, namespace: Option<&str>)
     let mut is_first = true;
     let mut widths = Vec::new();
     let mut pending = Vec::new();
-    let mut is_beginning = args.since.is_none();
+    let mut is_beginning = since.is_none() && !view.is_past;
     while let Some(reply) = watch.next().await? {
         if std::mem::take(&mut is_beginning) && reply.revision != 0 {
             print::note(format!("events up to revision {} are no longer available", reply.revision));
         }
-        // Servers of older versions ignore the caller in the request.
-        let is_wanted = |event: &v1::Event| args.by.as_ref().is_none_or(|by| event.caller == *by);
-        pending.extend(reply.events.into_iter().filter(is_wanted));
+        pending.extend(reply.events.into_iter().filter(|event| event.revision <= upto && args.wants(event)));
         if args.watch {
             show_events(&pending, args.output, &mut widths, &mut is_first)?;
             pending.clear();
@@ -123,4 +184,24 @@ fn show_events(
     }
     *is_first = false;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_star_stands_for_any_letters() {
+        for (pattern, expected) in [
+            ("PodHeld", true),
+            ("pod*", true),
+            ("*Held", true),
+            ("P*d*d", true),
+            ("*", true),
+            ("Pod", false),
+            ("PodH*Held", false),
+        ] {
+            assert_eq!(is_match(pattern, "PodHeld"), expected, "{pattern}");
+        }
+    }
 }

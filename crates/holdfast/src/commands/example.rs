@@ -20,6 +20,8 @@ enum Name {
     Web,
     /// A pod that shows when two of its processes write to one volume.
     Tickets,
+    /// Three pods that write to their volumes all the time.
+    Ledger,
     /// Three members of etcd.
     Etcd,
     /// Three memcached servers without volumes.
@@ -39,6 +41,7 @@ impl Name {
         match self {
             Self::Web => include_str!("../../../../cluster-config/examples/web.yaml"),
             Self::Tickets => include_str!("../../../../cluster-config/examples/tickets.yaml"),
+            Self::Ledger => include_str!("../../../../cluster-config/examples/ledger.yaml"),
             Self::Etcd => include_str!("../../../../cluster-config/examples/etcd.yaml"),
             Self::Memcached => include_str!("../../../../cluster-config/examples/memcached.yaml"),
             Self::Nginx => include_str!("../../../../cluster-config/examples/nginx.yaml"),
@@ -47,6 +50,11 @@ impl Name {
             Self::Zookeeper => include_str!("../../../../cluster-config/examples/zookeeper.yaml"),
         }
     }
+}
+
+/// The manifest of the example with this name.
+pub(crate) fn manifest_of(name: &str) -> Option<&'static str> {
+    Name::from_str(name, false).ok().map(Name::manifest)
 }
 
 /// Prints the manifest.

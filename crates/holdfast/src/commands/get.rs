@@ -18,6 +18,7 @@ use crate::output::filter::{self, FieldSelector};
 use crate::output::jsonpath::{Path, outside_of_brackets};
 use crate::output::print::{self, NONE, Table};
 use crate::output::template::Template;
+use crate::past::view::{At, View};
 use crate::targets::Targets;
 
 #[derive(Debug, Args)]
@@ -56,6 +57,8 @@ pub(crate) struct Get {
     /// Print no header.
     #[arg(long)]
     no_headers: bool,
+    #[command(flatten)]
+    pub(crate) at: At,
 }
 
 /// How objects are printed.
@@ -121,7 +124,8 @@ impl Found {
 }
 
 /// Lists objects.
-pub(crate) async fn run(client: &Client, args: &Get, namespace: &str) -> Result<(), CliError> {
+pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), CliError> {
+    let client = view.client_for(args.watch || args.watch_only)?;
     let targets = Targets::parse(&args.targets)?;
     let namespace = if args.all_namespaces { "" } else { namespace };
     let (revision, mut found, missing) = find(client, &targets, namespace, &args.selector).await?;

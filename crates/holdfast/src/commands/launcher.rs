@@ -22,6 +22,8 @@ pub(crate) struct Launcher {
     images: Option<PathBuf>,
     #[arg(long, value_enum)]
     network: Option<Network>,
+    #[arg(long)]
+    history: Option<u64>,
     #[arg(long = "server-argument", allow_hyphen_values = true)]
     server_arguments: Vec<OsString>,
     #[arg(long = "agent-argument", allow_hyphen_values = true)]
@@ -41,6 +43,7 @@ pub(crate) async fn run(args: Launcher) -> Result<(), CliError> {
         agent_arguments: args.agent_arguments,
         // The command that started this launcher has done it.
         new_cluster: false,
+        history_bytes: args.history,
     };
     let mut running = local_cluster::up(options, print_progress).await?;
     if let Err(error) = wait_until_ready(&mut running).await {

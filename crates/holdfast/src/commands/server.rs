@@ -105,6 +105,9 @@ pub(crate) struct Server {
     /// Maximum size of a journal segment.
     #[arg(long, value_name = "BYTES")]
     segment_bytes_max: Option<u64>,
+    /// Keep this much of the log and the snapshots that are no longer needed, such as 300Mi.
+    #[arg(long, value_name = "SIZE", value_parser = crate::output::parse_size)]
+    history: Option<u64>,
     /// Address of the DNS server of this server. `auto` chooses one in 127.53.0.0/16, with port 53 if that is permitted.
     #[arg(long, value_name = "auto|off|HOST:PORT", default_value = "auto")]
     dns: DnsFlag,
@@ -175,6 +178,7 @@ impl Server {
         set(&mut config.snapshot_bytes, self.snapshot_bytes);
         set(&mut config.keep_entries, self.keep_entries);
         set(&mut config.segment_bytes_max, self.segment_bytes_max);
+        set(&mut config.history_bytes_max, self.history);
         config.access = server::AccessConfig {
             authority: self.authority.clone(),
             trusted_users: self.trusted_users.clone(),
@@ -191,6 +195,7 @@ pub(crate) async fn run(args: &Server) -> Result<(), CliError> {
     let config = args.config()?;
     tracing::info!(name = args.name, cluster = args.cluster_id, "server begins");
     let shutdown = termination_signal()?;
+    crate::daemon::follow_imposed_faults()?;
     let served = Box::pin(server::serve(config, shutdown)).await;
     served.map_err(|error| {
         let failure = match error.exit_code() {

@@ -31,9 +31,9 @@ const CSI_CLASS: &str = "name: csi-fs-sc";
 /// The feature of nodes that can mount disk images as volumes.
 const IMAGES_FEATURE: &str = "volumes-loop";
 /// How long a cluster may take to start.
-const READY_MS_MAX: u64 = 60_000;
+pub(crate) const READY_MS_MAX: u64 = 60_000;
 /// How long the sets of `up -f` may take to become ready.
-const SETS_READY_MS_MAX: u64 = 120_000;
+pub(crate) const SETS_READY_MS_MAX: u64 = 120_000;
 /// How long one call to a starting cluster may take.
 const PROBE_MS_MAX: u64 = 500;
 
@@ -60,6 +60,9 @@ pub(crate) struct Up {
     /// Network of the pods [default: as at the last start, or auto].
     #[arg(long, value_enum)]
     network: Option<Network>,
+    /// Room for the past of the cluster, which `--at` reads; the servers share it [default: 1Gi].
+    #[arg(long, value_name = "SIZE", value_parser = crate::output::parse_size)]
+    history: Option<u64>,
     /// Pass another argument to every server; can be repeated.
     #[arg(long = "server-argument", value_name = "ARG", allow_hyphen_values = true)]
     server_arguments: Vec<OsString>,
@@ -87,6 +90,7 @@ impl Up {
             ("--stand-in", self.stand_in),
             ("--runtime", self.runtime.is_some()),
             ("--network", self.network.is_some()),
+            ("--history", self.history.is_some()),
             ("--server-argument", !self.server_arguments.is_empty()),
             ("--agent-argument", !self.agent_arguments.is_empty()),
             ("--new-cluster", self.new_cluster),
@@ -147,6 +151,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
             .chain(args.agent_arguments.iter().cloned())
             .collect(),
         new_cluster: args.new_cluster,
+        history_bytes: args.history,
     };
     if args.detach {
         let status = local_cluster::up_detached(options, print_progress, READY_MS_MAX).await?;
@@ -212,8 +217,15 @@ async fn apply_to_running(args: &Up, data_dir: &Path, given: &[Manifest]) -> Res
 /// Prepares a cluster that has just started: describes how its pods run, creates the storage classes that are missing, and
 /// applies the manifests.
 async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<(), CliError> {
-    let (_, nodes) = objects::list(client, Resource::Node, "", "").await?;
+    let nodes = create_classes(client).await?;
     describe_runtime(&nodes).iter().for_each(print::note);
+    let sets = apply_manifests(client, data_dir, given).await?;
+    next_steps::print(client, data_dir, &sets, &nodes).await
+}
+
+/// Creates the built-in storage classes that are missing. Returns the nodes.
+pub(crate) async fn create_classes(client: &Client) -> Result<Vec<Object>, CliError> {
+    let (_, nodes) = objects::list(client, Resource::Node, "", "").await?;
     let mut missing = Vec::new();
     for class in read_classes(&storage_classes(&nodes)) {
         // A class that exists may have been changed, and stays as it is.
@@ -222,8 +234,7 @@ async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<
         }
     }
     apply_all(client, &missing, &ApplyOptions::default(), Report::Nothing).await?;
-    let sets = apply_manifests(client, data_dir, given).await?;
-    next_steps::print(client, data_dir, &sets, &nodes).await
+    Ok(nodes)
 }
 
 /// The data directory: that of the flag, or that of `--cluster`.

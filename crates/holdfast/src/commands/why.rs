@@ -11,6 +11,7 @@ use crate::error::CliError;
 use crate::output::duration;
 use crate::output::namespace;
 use crate::output::print::{self, Table, section};
+use crate::past::view::{At, View};
 use crate::targets::Targets;
 
 /// How many problems are listed: a small terminal shows them all.
@@ -23,18 +24,22 @@ pub(crate) struct Why {
     /// problems].
     #[arg(num_args = 1..=2)]
     target: Vec<String>,
+    #[command(flatten)]
+    pub(crate) at: At,
 }
 
 /// Explains an object, or lists all problems if none is named.
-pub(crate) async fn run(client: &Client, args: &Why, namespace: Option<&str>) -> Result<(), CliError> {
+pub(crate) async fn run(view: &View, args: &Why, namespace: Option<&str>) -> Result<(), CliError> {
+    let client = &view.client;
     match args.target.is_empty() {
-        true => list_problems(client, namespace.unwrap_or_default()).await,
+        true => list_problems(view, namespace.unwrap_or_default()).await,
         false => explain(client, args, namespace.unwrap_or("default")).await,
     }
 }
 
 /// Lists what is wrong in the cluster. If anything is, the result is an error without a message, for the exit code.
-async fn list_problems(client: &Client, namespace: &str) -> Result<(), CliError> {
+async fn list_problems(view: &View, namespace: &str) -> Result<(), CliError> {
+    let client = &view.client;
     let request = v1::ListProblemsRequest { namespace: namespace.to_owned(), limit: PROBLEMS_MAX, stale: false };
     let reply = read!(client, HistoryClient.list_problems(request)).map_err(|error| match error {
         client::Error::Status(status) if status.code() == Code::Unimplemented => {
@@ -42,7 +47,11 @@ async fn list_problems(client: &Client, namespace: &str) -> Result<(), CliError>
         }
         error => error.into(),
     })?;
-    let members = read!(client, ClusterClient.list_members(v1::ListMembersRequest { stale: false }))?.members;
+    // The log does not say which servers answered.
+    let members = match view.is_past {
+        true => Vec::new(),
+        false => read!(client, ClusterClient.list_members(v1::ListMembersRequest { stale: false }))?.members,
+    };
     let silent: Vec<_> = members.iter().filter(|member| !member.reachable).collect();
     if silent.is_empty() && reply.items.is_empty() {
         print::sentence("nothing is wrong: all servers, nodes, pods, sets and claims are as they should be");
@@ -114,7 +123,7 @@ pub(crate) fn show_why(reply: &v1::WhyReply) {
     if reply.since_ms != 0 {
         let revision =
             if reply.since_revision == 0 { String::new() } else { format!(", revision {}", reply.since_revision) };
-        let ago = duration::age_at(reply.since_ms, duration::now_ms());
+        let ago = duration::age_at(reply.since_ms, duration::shown_ms());
         print::line(format!("since:      {} ({ago} ago{revision})", api::time::format_ms(reply.since_ms)));
     }
     section("evidence:", reply.evidence.iter().map(String::clone));

@@ -359,7 +359,7 @@ pub(crate) fn events_table(events: &[v1::Event], is_wide: bool) -> Table {
         header.push("CALLER");
     }
     let mut table = Table::new(header);
-    let now_ms = duration::now_ms();
+    let now_ms = duration::shown_ms();
     for event in events {
         let word = match event.kind.as_str() {
             "Token" => "token",

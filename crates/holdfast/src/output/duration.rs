@@ -1,6 +1,6 @@
 //! Lengths of time on the command line and in tables, in kubectl's form: `3m12s`.
 
-use std::sync::Once;
+use std::sync::{Once, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::output::print;
@@ -13,6 +13,18 @@ pub(crate) fn now_ms() -> u64 {
     unix_ms(SystemTime::now())
 }
 
+static SHOWN_MS: OnceLock<u64> = OnceLock::new();
+
+/// The time up to which ages count: the present, or the moment of the past that this process shows.
+pub(crate) fn shown_ms() -> u64 {
+    SHOWN_MS.get().copied().unwrap_or_else(now_ms)
+}
+
+/// From now on, ages count up to this stamp of the cluster.
+pub(crate) fn show_past(at_ms: u64) {
+    SHOWN_MS.get_or_init(|| at_ms);
+}
+
 /// A time in milliseconds since 1970.
 pub(crate) fn unix_ms(time: SystemTime) -> u64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -22,7 +34,7 @@ pub(crate) fn unix_ms(time: SystemTime) -> u64 {
 /// The time since a timestamp of an object.
 pub(crate) fn age(timestamp: &str) -> String {
     match api::time::parse_ms(timestamp) {
-        Ok(at_ms) => age_at(at_ms, now_ms()),
+        Ok(at_ms) => age_at(at_ms, shown_ms()),
         Err(_) => "<unknown>".to_owned(),
     }
 }
@@ -68,6 +80,15 @@ const LONG_UNITS: [(&str, u64); 4] = [("s", 1_000), ("m", 60_000), ("h", 3_600_0
 /// Reads a length of time: 500ms, 60s, 2m, 1h, 1m30s, or plain seconds.
 pub(crate) fn parse_ms(text: &str) -> Result<u64, String> {
     parse(text, &UNITS, "500ms, 60s, 2m or 1h")
+}
+
+/// The same, and seconds with a fraction, as reports write them: 2.5s.
+pub(crate) fn parse_fraction_ms(text: &str) -> Result<u64, String> {
+    let seconds =
+        text.strip_suffix('s').filter(|number| number.contains('.')).and_then(|number| number.parse::<f64>().ok());
+    seconds
+        .filter(|seconds| (0.0..1e9).contains(seconds))
+        .map_or_else(|| parse_ms(text), |seconds| Ok((seconds * 1_000.0).round() as u64))
 }
 
 /// Reads a long time: 60s, 12h, 90d, or plain seconds.

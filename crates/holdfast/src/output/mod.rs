@@ -18,3 +18,8 @@ pub(crate) enum Output {
     Yaml,
     Name,
 }
+
+/// Reads a number of bytes, as manifests write it: 512Mi, 1G.
+pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
+    api::quantity::parse_bytes(text).map_err(|error| error.to_string())
+}

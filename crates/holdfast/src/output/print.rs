@@ -25,8 +25,20 @@ pub(crate) const NONE: &str = "<none>";
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 static FAILURE: OnceLock<String> = OnceLock::new();
 
+tokio::task_local! {
+    static IS_SILENT: ();
+}
+
+/// Carries out a command for its outcome alone, and drops what it writes to standard output.
+pub(crate) async fn silently<T>(command: impl Future<Output = T>) -> T {
+    IS_SILENT.scope((), command).await
+}
+
 /// Writes data, as it is.
 pub(crate) fn data(bytes: &[u8]) {
+    if IS_SILENT.try_with(|()| ()).is_ok() {
+        return;
+    }
     let mut stdout = io::stdout().lock();
     // A closed pipe is not an error: the reader wants no more. Endless verbs stop when `is_closed` says so.
     if let Err(error) = stdout.write_all(bytes).and_then(|()| stdout.flush()) {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use domain::State;
+use journal::KEPT_DIR;
 use local_cluster::{ClusterFile, Layout};
 use sim::recording::{Files, Judged, Recording, ServerFiles, judge};
 
@@ -23,23 +24,21 @@ const READS_MAX: u32 = 3;
 /// # Errors
 /// A log cannot be read, or a checker found a violation.
 pub fn check_history(data_dir: &Path) -> anyhow::Result<Judged> {
-    check_since(data_dir, None)
-}
-
-/// The same. If the servers do not have the whole log any more, the check begins with a state that was read earlier.
-pub(crate) fn check_since(data_dir: &Path, known: Option<&Arc<State>>) -> anyhow::Result<Judged> {
-    judge(&read_all(data_dir, known)?).map_err(|violation| anyhow::anyhow!("{violation}"))
+    judge(&read_logs(data_dir, None)?).map_err(|violation| anyhow::anyhow!("{violation}"))
 }
 
 /// The newest state that the log of a server has.
 pub(crate) fn newest_state(data_dir: &Path) -> anyhow::Result<Arc<State>> {
-    let ends = read_all(data_dir, None)?.into_iter().map(|(_, recording)| recording.end);
+    let ends = read_logs(data_dir, None)?.into_iter().map(|(_, recording)| recording.end);
     Ok(ends.max_by_key(|state| state.revision).unwrap_or_default())
 }
 
-fn read_all(data_dir: &Path, known: Option<&Arc<State>>) -> anyhow::Result<Vec<(u64, Recording)>> {
-    let file = ClusterFile::read(&Layout::open(data_dir)?)?;
-    let members: BTreeSet<u64> = file.into_iter().flat_map(|file| file.servers.into_keys()).collect();
+/// The log of each server. If it does not have the whole log any more, that begins with a state that was read earlier.
+pub(crate) fn read_logs(data_dir: &Path, known: Option<&Arc<State>>) -> anyhow::Result<Vec<(u64, Recording)>> {
+    let layout = Layout::open(data_dir).with_context(|| format!("reading {}", data_dir.display()))?;
+    // The file of a copied directory is refused.
+    let members: Option<BTreeSet<u64>> =
+        ClusterFile::read(&layout).ok().flatten().map(|file| file.servers.into_keys().collect());
     let mut servers = Vec::new();
     for entry in fs::read_dir(data_dir).with_context(|| format!("reading {}", data_dir.display()))? {
         let path = entry?.path();
@@ -50,13 +49,14 @@ fn read_all(data_dir: &Path, known: Option<&Arc<State>>) -> anyhow::Result<Vec<(
             match read_recording(&path, known) {
                 Ok(recording) => servers.push((number, recording)),
                 // It may have been removed because its files are damaged.
-                Err(error) if !members.contains(&number) => {
+                Err(error) if members.as_ref().is_some_and(|members| !members.contains(&number)) => {
                     print::note(format!("warning: the log of the removed server {name} is not checked: {error:#}"));
                 }
                 Err(error) => return Err(error.context(format!("reading the log of {name}"))),
             }
         }
     }
+    sim::recording::complete(&mut servers);
     Ok(servers)
 }
 
@@ -70,7 +70,9 @@ fn read_recording(server: &Path, known: Option<&Arc<State>>) -> anyhow::Result<R
             let journal = read_files(&server.join("journal"))?;
             let snapshots = read_files(&server.join("snapshots"))?;
             let history = read_files(&server.join("history"))?;
-            Ok(Recording::read(ServerFiles { journal, snapshots, history }, known)?)
+            let kept_journal = read_files(&server.join("journal").join(KEPT_DIR))?;
+            let kept_snapshots = read_files(&server.join("snapshots").join(KEPT_DIR))?;
+            Ok(Recording::read(ServerFiles { journal, snapshots, history, kept_journal, kept_snapshots }, known)?)
         };
         match read() {
             Err(_) if read_count < READS_MAX => {}

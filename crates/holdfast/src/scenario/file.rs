@@ -1,18 +1,9 @@
-//! The format of scenario files: command lines with times. `fault run` runs them on a local cluster, and `sim
+//! The format of scenario files, which docs/reference/scenarios.md describes. `fault run` runs them on a local cluster, and `sim
 //! --scenario` in the simulator.
-//!
-//! ```yaml
-//! nodes: 3
-//! sets: {web: 3}
-//! steps:
-//! - {at: 0s, do: fault partition n1 --one-way=out --for=30s}
-//! - {at: 10s, do: scale statefulset web --replicas=5}
-//! rest: 10s
-//! ```
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::Read as _;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use clap::error::ErrorKind;
@@ -21,46 +12,71 @@ use local_cluster::shell_word;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
 
+use super::condition::Asked;
+use super::expectation::{Expectation, FileExpectation};
+use super::load::{FileLoad, LOADS_MAX, Load};
+use super::source::{FILE_BYTES_MAX, Source, Values};
 use crate::args::{Cli, Verb};
 use crate::commands::fault::Fault;
-use crate::error::CliError;
 use crate::output::duration;
+use crate::selectors::{self, Selector, Sight, Sort};
 
 const SERVERS_DEFAULT: u64 = 3;
 const NODES_DEFAULT: u64 = 3;
 /// The pause after the last step, if the file has none.
-const REST_DEFAULT: &str = "10s";
-/// A longer file is refused.
-const FILE_BYTES_MAX: u64 = 1024 * 1024;
+const REST_MS_DEFAULT: u64 = 10_000;
+/// How long a step waits for its `when`, unless it says otherwise.
+const WITHIN_MS_DEFAULT: u64 = 30_000;
 /// A longer error is cut off.
 const ERROR_CHARS_MAX: usize = 1_000;
 /// A file with more steps is refused.
 const STEPS_MAX: usize = 10_000;
+/// The same for expectations, with those of the steady state.
+const EXPECTATIONS_MAX: usize = 1_000;
 
 /// A valid scenario. Before it runs, the cluster is checked for the servers, nodes and sets that it needs.
 #[derive(Debug)]
 pub(crate) struct Scenario {
-    /// The seed of the simulator.
+    pub(crate) about: String,
+    /// The seed of the simulator, and of `any`.
     pub(crate) seed: Option<u64>,
     /// How many servers and nodes there are at the beginning, at least.
     pub(crate) servers: u64,
     pub(crate) nodes: u64,
+    /// Whether a cluster is made for the run, unless the user names one.
+    pub(crate) has_own_cluster: bool,
     /// The sets that are there at the beginning, and how many pods each has in the simulator.
     pub(crate) sets: BTreeMap<String, u32>,
-    /// In the order of their times.
+    /// The manifests that are applied first: files, examples and objects.
+    pub(crate) apply: Vec<serde_json::Value>,
+    /// The parameters that are resolved once, before the first step.
+    pub(crate) picks: Vec<(String, Selector)>,
+    pub(crate) loads: Vec<Load>,
+    /// In the order in which they are carried out.
     pub(crate) steps: Vec<Step>,
-    /// The pause between the end of all faults and the check. The simulator needs none: it waits until nothing changes
-    /// any more.
+    /// With those of the steady state.
+    pub(crate) expectations: Vec<Expectation>,
+    /// The pause between the end of all faults and the check.
     pub(crate) rest_ms: u64,
+    /// The seeds that the simulator runs, and how often a real cluster does.
+    pub(crate) seeds: Option<RangeInclusive<u64>>,
+    pub(crate) times: u32,
 }
 
-/// A command line and its time.
+/// A command line, and when it begins: after the step before it has ended, and all of its own conditions are true.
 #[derive(Debug)]
 pub(crate) struct Step {
     /// Where the file has it.
     pub(crate) place: Place,
+    /// By which expectations refer to it.
+    pub(crate) name: Option<String>,
     /// The time since the start of the scenario.
-    pub(crate) at_ms: u64,
+    pub(crate) at_ms: Option<u64>,
+    /// The time since the end of the step before.
+    pub(crate) after_ms: u64,
+    /// Conditions that are waited for one after another, all within `within_ms`.
+    pub(crate) when: Vec<Asked>,
+    pub(crate) within_ms: u64,
     /// The words of the command line, without the name of the program.
     pub(crate) words: Vec<String>,
     pub(crate) cli: Cli,
@@ -68,10 +84,26 @@ pub(crate) struct Step {
     pub(crate) may_fail: bool,
 }
 
+impl Scenario {
+    /// Resolves `pick`. Several names have commas between them.
+    pub(crate) fn pick(&self, sight: &mut Sight) -> Result<BTreeMap<String, String>, String> {
+        let resolve = |(name, selector): &(String, Selector)| {
+            let found = sight.resolve(selector).map_err(|error| format!("pick: {name}: {error}"))?;
+            Ok((name.clone(), found.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
+        };
+        self.picks.iter().map(resolve).collect()
+    }
+}
+
 impl Step {
     /// The command line as it would be typed into a shell.
     pub(crate) fn text(&self) -> String {
         self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
+    }
+
+    /// The seed for its selectors in one of its repetitions.
+    pub(crate) const fn seed(index: usize, round: u32, seed: u64) -> u64 {
+        seed.wrapping_mul(1_000_003).wrapping_add(index as u64 * 100_003 + round as u64 * 11)
     }
 }
 
@@ -92,22 +124,55 @@ impl fmt::Display for Place {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
+    #[serde(default)]
+    about: String,
     seed: Option<u64>,
-    #[serde(default = "servers_default")]
-    servers: u64,
-    #[serde(default = "nodes_default")]
-    nodes: u64,
+    servers: Option<u64>,
+    nodes: Option<u64>,
+    cluster: Option<FileCluster>,
     #[serde(default)]
     sets: BTreeMap<String, u32>,
+    #[serde(default)]
+    apply: Vec<serde_json::Value>,
+    #[serde(default)]
+    with: BTreeMap<String, String>,
+    #[serde(default)]
+    pick: BTreeMap<String, String>,
+    #[serde(default)]
+    load: Vec<Spanned<FileLoad>>,
+    #[serde(default)]
+    steady: Vec<Spanned<String>>,
     steps: Vec<Spanned<FileStep>>,
-    #[serde(default = "rest_default")]
-    rest: String,
+    #[serde(default)]
+    expect: Vec<Spanned<FileExpectation>>,
+    rest: Option<String>,
+    #[serde(default)]
+    repeat: FileRepeat,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FileCluster {
+    servers: Option<u64>,
+    nodes: Option<u64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FileRepeat {
+    seeds: Option<String>,
+    times: Option<std::num::NonZeroU32>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct FileStep {
-    at: String,
+    name: Option<String>,
+    at: Option<String>,
+    after: Option<String>,
+    /// One condition, or a list of them.
+    when: Option<Words>,
+    within: Option<String>,
     /// A command line without the binary's name.
     #[serde(rename = "do")]
     words: Words,
@@ -122,74 +187,194 @@ enum Words {
     List(Vec<String>),
 }
 
-const fn servers_default() -> u64 {
-    SERVERS_DEFAULT
+/// Reads the texts in the fields of a scenario.
+pub(super) struct Reader<'a> {
+    values: Values,
+    /// The value of `--cluster` for all command lines.
+    cluster: &'a str,
+    /// Built once: it is most of the work for a command line.
+    command: clap::Command,
 }
 
-const fn nodes_default() -> u64 {
-    NODES_DEFAULT
-}
-
-fn rest_default() -> String {
-    REST_DEFAULT.to_owned()
-}
-
-/// Reads a scenario, and parses every command line in it. `cluster` is the value of their `--cluster`.
-pub(crate) fn load(path: &Path, cluster: &str) -> Result<Scenario, CliError> {
-    let unreadable = |error: &dyn fmt::Display| CliError::refused(format!("{}: {error}", path.display()));
-    let mut text = String::new();
-    let file = std::fs::File::open(path).map_err(|error| unreadable(&error))?;
-    file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text).map_err(|error| unreadable(&error))?;
-    parse(&text, cluster).map_err(|error| unreadable(&error))
-}
-
-/// Parses a scenario. An error quotes only the beginning of a long text.
-pub(crate) fn parse(text: &str, cluster: &str) -> Result<Scenario, String> {
-    parse_all(text, cluster).map_err(|error| match error.char_indices().nth(ERROR_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &error[..end]),
-        None => error,
-    })
-}
-
-fn parse_all(text: &str, cluster: &str) -> Result<Scenario, String> {
-    if FILE_BYTES_MAX < text.len() as u64 {
-        return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024));
+impl Reader<'_> {
+    pub(super) fn fill(&self, text: &str) -> String {
+        self.values.fill(text)
     }
-    let options = serde_saphyr::options! { with_snippet: false };
-    let File { seed, servers, nodes, sets, steps, rest } =
-        serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
-    if STEPS_MAX < steps.len() {
-        return Err(format!("steps: a scenario has at most {STEPS_MAX} steps, not {}", steps.len()));
+
+    /// The length of time in a field, if it is given.
+    pub(super) fn time(&self, field: &str, text: Option<&String>) -> Result<Option<u64>, String> {
+        text.map(|text| duration::parse_fraction_ms(&self.fill(text)))
+            .transpose()
+            .map_err(|error| format!("{field}: {error}"))
     }
-    let rest_ms = duration::parse_ms(&rest).map_err(|error| format!("rest: {error}"))?;
-    // Built once: it is most of the work for a command line.
-    let mut command = Cli::command();
-    let mut read: Vec<Step> = Vec::new();
+
+    pub(super) fn words(&self, text: &str) -> Result<Vec<String>, String> {
+        shlex::split(&self.fill(text)).ok_or_else(|| format!("a quote or a backslash is left open in {text:?}"))
+    }
+
+    fn command_line(&mut self, words: &[String]) -> Result<Cli, String> {
+        let words = selectors::join_words(words.to_vec());
+        let all = ["holdfast", "--cluster", self.cluster].into_iter().chain(words.iter().map(String::as_str));
+        let cli =
+            self.command.try_get_matches_from_mut(all).and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
+        cli.map_err(|error| reason(&error))
+    }
+
+    pub(super) fn condition(&mut self, text: &str) -> Result<Asked, String> {
+        let words = self.words(text)?;
+        Asked::new(self.fill(text), self.command_line(&words)?)
+    }
+}
+
+impl Source {
+    /// Parses the scenario, and every command line in it. `cluster` is the value of their `--cluster`. Parameters that are not
+    /// `picked` yet stand for the first server or node. An error quotes only the beginning of a long text.
+    pub(crate) fn parse(&self, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Scenario, String> {
+        self.parse_all(cluster, picked).map_err(|error| match error.char_indices().nth(ERROR_CHARS_MAX) {
+            Some((end, _)) => format!("{}…", &error[..end]),
+            None => error,
+        })
+    }
+
+    fn parse_all(&self, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Scenario, String> {
+        if FILE_BYTES_MAX < self.text.len() as u64 {
+            return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024));
+        }
+        let options = serde_saphyr::options! { with_snippet: false };
+        let file: File = serde_saphyr::from_str_with_options(&self.text, options).map_err(|error| error.to_string())?;
+        file.check_counts()?;
+        let mut values = Values::new(file.with, &self.with)?;
+        let picks = read_picks(file.pick, picked, &mut values)?;
+        let mut reader = Reader { values, cluster, command: Cli::command() };
+        let placed = |field: &str, index: usize, line: u64| format!("line {line}: {field}[{index}]");
+        let mut loads: Vec<Load> = Vec::new();
+        for (index, load) in file.load.into_iter().enumerate() {
+            let place = placed("load", index, load.referenced.line());
+            loads.push(load.value.read(&place, &reader, &loads).map_err(|error| format!("{place}: {error}"))?);
+        }
+        let steps = read_steps(file.steps, &mut reader)?;
+        let mut expectations = Vec::new();
+        for (index, line) in file.steady.into_iter().enumerate() {
+            let place = placed("steady", index, line.referenced.line());
+            expectations.extend(
+                Expectation::steady(&place, &line.value, &mut reader, &loads)
+                    .map_err(|error| format!("{place}: {error}"))?,
+            );
+        }
+        for (index, given) in file.expect.into_iter().enumerate() {
+            let place = placed("expect", index, given.referenced.line());
+            expectations.push(
+                given.value.read(&place, &mut reader, &loads, &steps).map_err(|error| format!("{place}: {error}"))?,
+            );
+        }
+        let size = file.cluster.as_ref().map_or((file.servers, file.nodes), |cluster| (cluster.servers, cluster.nodes));
+        Ok(Scenario {
+            about: reader.fill(file.about.trim()),
+            seed: file.seed,
+            servers: size.0.unwrap_or(SERVERS_DEFAULT),
+            nodes: size.1.unwrap_or(NODES_DEFAULT),
+            has_own_cluster: file.cluster.is_some(),
+            sets: file.sets,
+            apply: file
+                .apply
+                .into_iter()
+                .map(|entry| entry.as_str().map(|text| reader.fill(text).into()).unwrap_or(entry))
+                .collect(),
+            picks,
+            loads,
+            steps,
+            expectations,
+            rest_ms: reader.time("rest", file.rest.as_ref())?.unwrap_or(REST_MS_DEFAULT),
+            seeds: file.repeat.seeds.map(|text| read_seeds(&reader.fill(&text))).transpose()?,
+            times: file.repeat.times.map_or(1, Into::into),
+        })
+    }
+}
+
+impl File {
+    fn check_counts(&self) -> Result<(), String> {
+        for (field, what, count, most) in [
+            ("steps", "steps", self.steps.len(), STEPS_MAX),
+            ("expect", "expectations", self.expect.len() + self.steady.len(), EXPECTATIONS_MAX),
+            ("load", "loads", self.load.len(), LOADS_MAX),
+        ] {
+            if most < count {
+                return Err(format!("{field}: a scenario has at most {most} {what}, not {count}"));
+            }
+        }
+        if self.cluster.is_some() && self.servers.or(self.nodes).is_some() {
+            return Err("with `cluster`, `servers` and `nodes` belong into it".to_owned());
+        }
+        Ok(())
+    }
+}
+
+fn read_picks(
+    given: BTreeMap<String, String>,
+    picked: &BTreeMap<String, String>,
+    values: &mut Values,
+) -> Result<Vec<(String, Selector)>, String> {
+    let mut picks = Vec::new();
+    for (name, text) in given {
+        let selector =
+            Selector::parse(&values.fill(&text), "default").map_err(|error| format!("pick: {name}: {error}"))?;
+        let example = match &selector {
+            Selector::Named(name) => name.to_string(),
+            Selector::NodeOf(_) | Selector::Every(Some(Sort::Node)) | Selector::Any { sort: Sort::Node, .. } => {
+                "n1".to_owned()
+            }
+            _ => "s1".to_owned(),
+        };
+        values.add(name.clone(), picked.get(&name).cloned().unwrap_or(example))?;
+        picks.push((name, selector));
+    }
+    Ok(picks)
+}
+
+fn read_seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let range = first.parse().ok().zip(last.parse().ok()).map(|(first, last)| first..=last);
+    range
+        .filter(|range| !range.is_empty())
+        .ok_or_else(|| format!("repeat: seeds: expected FIRST-LAST, such as 1-20, not {text:?}"))
+}
+
+fn read_steps(steps: Vec<Spanned<FileStep>>, reader: &mut Reader<'_>) -> Result<Vec<Step>, String> {
+    let (mut read, mut latest_ms) = (Vec::<Step>::new(), 0);
     for (index, step) in steps.into_iter().enumerate() {
         let place = Place { index, line: step.referenced.line() };
-        let at = step.value.at.clone();
-        let next = step.value.read(place, cluster, &mut command).map_err(|error| format!("{place}: {error}"))?;
-        if read.last().is_some_and(|former| next.at_ms < former.at_ms) {
+        let at = step.value.at.clone().unwrap_or_default();
+        let next = step.value.read(place, reader).map_err(|error| format!("{place}: {error}"))?;
+        if next.at_ms.is_some_and(|at_ms| at_ms < std::mem::replace(&mut latest_ms, at_ms)) {
             return Err(format!("{place}: at: {at} is earlier than the previous step"));
+        }
+        if let Some(name) = next.name.as_ref().filter(|_| read.iter().any(|former| former.name == next.name)) {
+            return Err(format!("{place}: name: another step is called {name:?}"));
         }
         read.push(next);
     }
-    Ok(Scenario { seed, servers, nodes, sets, steps: read, rest_ms })
+    Ok(read)
 }
 
 impl FileStep {
-    fn read(self, place: Place, cluster: &str, command: &mut clap::Command) -> Result<Step, String> {
-        let at_ms = duration::parse_ms(&self.at).map_err(|error| format!("at: {error}"))?;
-        let words = match self.words {
-            Words::Text(text) => {
-                shlex::split(&text).ok_or_else(|| format!("do: a quote or a backslash is left open in {text:?}"))?
-            }
-            Words::List(words) => words,
+    fn read(self, place: Place, reader: &mut Reader<'_>) -> Result<Step, String> {
+        let at_ms = reader.time("at", self.at.as_ref())?;
+        let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
+        let within_ms = reader.time("within", self.within.as_ref())?.unwrap_or(WITHIN_MS_DEFAULT);
+        let when = match self.when {
+            None if self.within.is_some() => return Err("`within` needs `when`".to_owned()),
+            None => Vec::new(),
+            Some(Words::Text(line)) => vec![line],
+            Some(Words::List(lines)) => lines,
         };
-        let all = ["holdfast", "--cluster", cluster].into_iter().chain(words.iter().map(String::as_str));
-        let cli = command.try_get_matches_from_mut(all).and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
-        let cli = cli.map_err(|error| format!("do: {}", reason(&error)))?;
-        match cli.verb {
+        let when = when.iter().map(|line| reader.condition(line)).collect::<Result<_, _>>();
+        let when = when.map_err(|error| format!("when: {error}"))?;
+        let words = match self.words {
+            Words::Text(text) => reader.words(&text).map_err(|error| format!("do: {error}"))?,
+            Words::List(words) => words.iter().map(|word| reader.fill(word)).collect(),
+        };
+        let cli = reader.command_line(&words).map_err(|error| format!("do: {error}"))?;
+        match &cli.verb {
             Verb::Up(_)
             | Verb::Down(_)
             | Verb::Recover(_)
@@ -199,10 +384,25 @@ impl FileStep {
             | Verb::Agent(_)
             | Verb::Bench(_)
             | Verb::Sim(_)
-            | Verb::Fault(Fault::Run { .. }) => {
+            | Verb::Image(_)
+            | Verb::Page(_)
+            | Verb::Fault(Fault::Run(_) | Fault::Random(_)) => {
                 Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")))
             }
-            _ => Ok(Step { place, at_ms, words, cli, may_fail: self.may_fail }),
+            Verb::Fault(Fault::Inject(fault)) if fault.timing().every.is_some() && fault.timing().times.is_none() => {
+                Err("do: in a scenario, --every needs --times".to_owned())
+            }
+            _ => Ok(Step {
+                place,
+                name: self.name,
+                at_ms,
+                after_ms,
+                when,
+                within_ms,
+                words,
+                cli,
+                may_fail: self.may_fail,
+            }),
         }
     }
 }
@@ -223,13 +423,18 @@ fn reason(error: &clap::Error) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::time::{Duration, Instant};
 
     use proptest::prelude::*;
     use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
     use super::*;
+    use crate::commands::fault::injection::Injection;
+
+    pub(crate) fn parse(text: &str, cluster: &str) -> Result<Scenario, String> {
+        Source { text: text.to_owned(), ..Source::default() }.parse(cluster, &BTreeMap::new())
+    }
 
     #[test]
     fn a_scenario_is_command_lines_with_times() {
@@ -243,10 +448,13 @@ steps:
 rest: 3s
 ";
         let scenario = parse(text, "data").unwrap();
-        let times: Vec<_> = scenario.steps.iter().map(|step| (step.at_ms, step.may_fail, step.place.line)).collect();
+        let times: Vec<_> =
+            scenario.steps.iter().map(|step| (step.at_ms.unwrap(), step.may_fail, step.place.line)).collect();
         assert_eq!(times, [(0, false, 3), (1_500, true, 5)]);
         let second = &scenario.steps[1].cli.verb;
-        assert!(matches!(second, Verb::Fault(Fault::Partition(links)) if links.from == ["s1", "s2"]));
+        assert!(
+            matches!(second, Verb::Fault(Fault::Inject(Injection::Partition(links))) if links.from == ["s1", "s2"])
+        );
         assert_eq!((scenario.servers, scenario.nodes, scenario.rest_ms), (3, 3, 3_000));
     }
 
@@ -267,6 +475,21 @@ rest: 3s
             ("steps: [{at: 0s, do: scale --help}]", "do: expected a command"),
             ("steps: [{at: 0s, do: \"exec web-0 -- sh -c 'echo\"}]", "a quote or a backslash is left open"),
             ("stages: []", "stages"),
+            ("steps: [{within: 5s, do: fault clear}]", "steps[0]: `within` needs `when`"),
+            ("steps: [{when: get pods, do: fault clear}]", "steps[0]: when: expected `wait"),
+            ("steps: [{do: fault kill s1 --every 1s}]", "--every needs --times"),
+            ("steps: [{name: a, do: fault clear}, {name: a, do: fault clear}]", "steps[1]: name: another step"),
+            ("{steps: [], cluster: {}, nodes: 2}", "belong into it"),
+            ("{steps: [], pick: {a: nobody}}", "pick: a: invalid name"),
+            ("{steps: [], pick: {a: leader}, with: {a: b}}", "both in `with` and in `pick`"),
+            ("{steps: [], repeat: {seeds: 9-1}}", "expected FIRST-LAST"),
+            ("{steps: [], load: [{name: a, every: 1ms}]}", "load[0]: every: expected"),
+            ("{steps: [], load: [{name: a, at: n1}]}", "load[0]: at: the built-in load"),
+            ("{steps: [], steady: [writes p99 < 1s]}", "steady[0]: \"writes\" is no load"),
+            ("{steps: [], expect: [{by: 5s}]}", "expect[0]: `by` and `during` need `that`"),
+            ("{steps: [], expect: [{never: two-at-once, ever: two-at-once}]}", "expected one of"),
+            ("{steps: [], expect: [{after: cut, never: two-at-once}]}", "after: no step is called \"cut\""),
+            ("{steps: [], expect: [{always: one-live-pot}]}", "\"one-live-pot\" is no checker"),
             (many.as_str(), "at most 10000 steps, not 10001"),
             (long.as_str(), "at most 1024 KiB"),
         ];
@@ -324,7 +547,7 @@ rest: 3s
             let read: Vec<_> = read
                 .steps
                 .into_iter()
-                .map(|mut step| (step.at_ms, step.words.split_off(3), step.may_fail))
+                .map(|mut step| (step.at_ms.unwrap(), step.words.split_off(3), step.may_fail))
                 .collect();
             let expected: Vec<_> = steps.into_iter().map(|(at_ms, (words, _), may_fail)| (at_ms, words, may_fail)).collect();
             prop_assert_eq!(read, expected);
@@ -335,6 +558,7 @@ rest: 3s
 
     /// Pieces of scenarios, between tildes.
     const PIECES: &str = "steps:~steps: [~- {at: 0s, do: ~at: ~do: ~fault ~partition n1 ~scale sts web ~--replicas=~\
+        expect: [{~by: ~that: ~never: ~two-at-once~ p99 < ~when: ~with: {a: ~{a}~pick: ~any 2 nodes~load: [{name: ~\
         sets: {web: ~rest: ~servers: ~99999999999999999999~-1~0~1e9~1h~ms~&a ~*a ~<<: ~!!binary ~|\n~'~\"~\\~{~}~[~]~,~:~\n~  ~\
         - ~#~\0~\u{1b}[2J~é~\t";
 

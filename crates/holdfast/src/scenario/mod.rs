@@ -1,11 +1,28 @@
-//! Scenarios: files of timed command lines that inject faults into a cluster, and the check of its history afterwards.
+//! Scenarios: files with the steps of an experiment and with what is expected of it, and their runs on a local cluster. `sim/`
+//! runs the same files in the simulator, `past/` has what a run leaves behind, and `report/` shows it.
 
+pub(crate) mod beside;
+pub(crate) mod built_in;
 pub(crate) mod check_history;
+pub(crate) mod condition;
+pub(crate) mod evaluation;
+pub(crate) mod expectation;
+mod explanation;
 mod file;
+mod load;
+pub(crate) mod manifests;
 mod names;
+mod own_cluster;
+pub(crate) mod random;
+mod requirements;
 pub(crate) mod run;
+mod source;
+mod steps;
+pub(crate) mod writing;
 
 #[cfg(test)]
-pub(crate) use file::parse;
-pub(crate) use file::{Place, Scenario, Step, load};
+pub(crate) use file::tests::parse;
+pub(crate) use file::{Place, Scenario, Step};
+pub(crate) use load::{Load, WARM_UP_MS};
 pub(crate) use names::Inventory;
+pub(crate) use source::{Parameters, Source};

@@ -6,16 +6,18 @@ use std::ops::Range;
 
 use api::manifest::Object;
 use client::Resource;
-use local_cluster::{Endpoint, ProcessName, Request};
+use local_cluster::{Endpoint, ProcessName};
 
 use crate::args::{Cli, Verb};
 use crate::assignments;
-use crate::commands::fault::fault_request;
+use crate::commands::fault::Fault;
 use crate::commands::member::Member;
 use crate::commands::rollout::Rollout;
 use crate::commands::set::Set;
 use crate::output::print;
-use crate::scenario::Step;
+use crate::scenario::Scenario;
+use crate::scenario::expectation::Claim;
+use crate::selectors::Selector;
 use crate::targets::{PodTarget, Targets};
 
 /// The namespace and the name of an object.
@@ -43,12 +45,21 @@ impl Inventory {
     ///
     /// # Errors
     /// The first step with a name that does not exist.
-    pub(crate) fn check(mut self, steps: &[Step]) -> Result<(), String> {
-        for step in steps {
+    pub(crate) fn check(mut self, scenario: &Scenario) -> Result<(), String> {
+        for step in &scenario.steps {
             if !step.may_fail {
                 self.check_step(&step.cli).map_err(|reason| format!("{}: do: {reason}", step.place))?;
             }
+            for asked in step.when.iter().filter(|_| !step.may_fail) {
+                self.check_step(&asked.cli).map_err(|reason| format!("{}: when: {reason}", step.place))?;
+            }
             self.note_changes(&step.cli);
+        }
+        // Something that does not exist would never meet a condition, and a mistake in its name would go unnoticed.
+        for expectation in &scenario.expectations {
+            if let Claim::State(asked) = &expectation.claim {
+                self.check_step(&asked.cli).map_err(|reason| format!("{}: {reason}", expectation.place))?;
+            }
         }
         Ok(())
     }
@@ -133,7 +144,7 @@ impl Inventory {
                     Some(Err(_)) | None => self.is_open = true,
                 }
             }
-            Verb::Patch(_) | Verb::Edit(_) => self.is_open = true,
+            Verb::Patch(_) | Verb::Edit(_) | Verb::Create(_) | Verb::Run(_) => self.is_open = true,
             _ => {}
         }
     }
@@ -170,15 +181,10 @@ pub(crate) fn set_of((namespace, pod): &ObjectName) -> Option<(ObjectName, u32)>
 /// The servers and nodes that a command works on as processes.
 fn processes(verb: &Verb) -> Result<Vec<ProcessName>, String> {
     Ok(match verb {
-        Verb::Fault(fault) => match fault_request(fault, "default").map_err(|error| error.to_string())? {
-            Request::Heal { target: Some(Endpoint::Process(target)) }
-            | Request::Kill { target }
-            | Request::Shutdown { target }
-            | Request::Restart { target, .. }
-            | Request::Pause { target, .. }
-            | Request::Resume { target } => vec![target],
-            request => request.endpoints().iter().filter_map(Endpoint::process).collect(),
-        },
+        Verb::Fault(Fault::Inject(fault)) => {
+            let selectors = fault.selectors("default").map_err(|error| error.to_string())?;
+            selectors.iter().flat_map(Selector::names).filter_map(|name| name.process()).collect()
+        }
         Verb::Member(Member::Remove { names }) => {
             names.iter().filter_map(|name| name.parse::<ProcessName>().ok()).collect()
         }
@@ -199,12 +205,13 @@ pub(crate) fn objects(cli: &Cli) -> Vec<(Resource, ObjectName)> {
     };
     let words: &[String] = match &cli.verb {
         Verb::Cordon(args) | Verb::Uncordon(args) => return args.nodes.iter().map(node).collect(),
-        Verb::Fault(fault) => {
-            let pod = |endpoint| match endpoint {
-                Endpoint::Pod { namespace, name } => Some((Resource::Pod, (namespace, name))),
-                Endpoint::Process(_) => None,
+        Verb::Fault(Fault::Inject(fault)) => {
+            let pod = |selector| match selector {
+                Selector::Named(Endpoint::Pod { namespace, name })
+                | Selector::NodeOf(Endpoint::Pod { namespace, name }) => Some((Resource::Pod, (namespace, name))),
+                _ => None,
             };
-            return fault_request(fault, namespace).iter().flat_map(Request::endpoints).filter_map(pod).collect();
+            return fault.selectors(namespace).into_iter().flatten().filter_map(pod).collect();
         }
         Verb::Drain(args) => return vec![node(&args.node)],
         Verb::Exec(args) => return pod(&args.target.pod),
@@ -256,7 +263,7 @@ mod tests {
     fn check_all(steps: &[&str], may_fail: bool) -> Result<(), String> {
         let line = |step: &&str| format!("- {}\n", serde_json::json!({"at": "0s", "do": step, "mayFail": may_fail}));
         let lines: String = steps.iter().map(line).collect();
-        inventory().check(&scenario::parse(&format!("steps:\n{lines}"), "data").unwrap().steps)
+        inventory().check(&scenario::parse(&format!("steps:\n{lines}"), "data").unwrap())
     }
 
     fn check(steps: &[&str]) -> Result<(), String> {

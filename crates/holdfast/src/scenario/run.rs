@@ -1,89 +1,308 @@
-//! `holdfast fault run FILE`: runs the steps of a scenario on the local cluster at their times, then checks the history
-//! that its servers wrote.
+//! `holdfast fault run FILE`: runs a scenario on a local cluster, judges what has happened, and keeps it with a report.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use api::v1;
-use api::v1::history_client::HistoryClient;
-use client::{Client, ClusterAddress, Resource, objects, read};
+use clap::Args;
+use client::objects::ApplyOptions;
+use client::{Client, ClusterAddress};
 use domain::id::Revision;
-use local_cluster::{Control, Fault, ProcessName, Status};
-use sim::recording::Judged;
+use instruments::Observation;
+use local_cluster::{Control, Layout};
+use sim::recording::{Judged, judge_except};
 use tokio::time::Instant;
 
-use crate::args::{Cli, Verb};
-use crate::commands::fault::end_request;
-use crate::commands::why::show_why;
+use super::check_history::{newest_state, read_logs};
+use super::expectation::{Expectation, Mode};
+use super::load::Clients;
+use super::own_cluster::OwnCluster;
+use super::requirements::check_requirements;
+use super::steps::{Before, Steps};
+use super::{Parameters, Scenario, Source, WARM_UP_MS, manifests};
+use crate::commands::apply::{Report, apply_all, wait_ready};
+use crate::commands::fault::{draw_seed, sight};
+use crate::commands::up::SETS_READY_MS_MAX;
 use crate::error::CliError;
 use crate::local::local_dir;
-use crate::output::duration;
-use crate::output::print;
-use crate::scenario::check_history::{check_since, newest_state};
-use crate::scenario::names::{self, Inventory, ObjectName, set_of};
-use crate::scenario::{self, Scenario, Step};
-use crate::targets;
+use crate::manifests::Manifest;
+use crate::output::{duration, print};
+use crate::past::kept;
+use crate::past::trace::Trace;
+use crate::report::{self, Checked};
 use crate::terminal;
 
-/// A step that begins so much later than planned says when it was planned.
-const LATE_MS: u64 = 1_000;
-/// How many objects of a failed step are explained.
-const EXPLAINED_MAX: usize = 5;
-/// How long the explanations may take: a failed step may have cut off the servers.
-const EXPLAIN_WITHIN: Duration = Duration::from_secs(10);
-/// The shortest pause between two looks at the faults that end by themselves.
-const FAULTS_PAUSE_MS: u64 = 20;
+/// How long a condition of the steady state or of the end is waited for, unless it has a timeout.
+pub(crate) const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 
-/// Runs a scenario, ends its faults, and checks the history of the cluster.
-pub(crate) async fn run(address: &ClusterAddress, file: &Path) -> Result<(), CliError> {
-    let dir = local_dir(address)?.to_owned();
-    let scenario = scenario::load(file, &dir.display().to_string())?;
-    let client = Client::new(address);
-    let status = Control::connect(&dir).await?.status().await?;
-    check_requirements(&client, &status, &scenario).await.map_err(|error| in_file(file, error))?;
-    let before = Before { faults: status.faults.iter().map(|fault| fault.id).collect() };
-    for fault in &status.faults {
-        print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
-    }
-    let known = tokio::task::block_in_place(|| newest_state(&dir))?;
-    let rest_ms = scenario.rest_ms;
+/// The flags of `fault run`.
+#[derive(Debug, Args)]
+pub(crate) struct Run {
+    /// File with the scenario in YAML, or the name of a built-in one.
+    file: PathBuf,
+    #[command(flatten)]
+    parameters: Parameters,
+    /// Run it this many times [default: as the file says, or 1].
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    times: Option<u32>,
+    /// Seed for selectors with `any` [default: that of the file, or a random one].
+    #[arg(long)]
+    seed: Option<u64>,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Out {
+    /// Directory below which each run is kept with its report [default: holdfast-runs].
+    #[arg(long, value_name = "DIR")]
+    pub(crate) out: Option<PathBuf>,
+}
+
+type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
+
+/// `is_named`: whether the user has named the cluster.
+pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) -> Result<(), CliError> {
+    let source = Source::open(&args.file, &args.parameters)?;
+    run_source(address, &source, Options { times: args.times, seed: args.seed, out: &args.out, is_named }).await
+}
+
+pub(super) struct Options<'a> {
+    pub(super) times: Option<u32>,
+    pub(super) seed: Option<u64>,
+    pub(super) out: &'a Out,
+    pub(super) is_named: bool,
+}
+
+pub(super) async fn run_source(
+    address: &ClusterAddress,
+    source: &Source,
+    options: Options<'_>,
+) -> Result<(), CliError> {
+    let scenario = source.parse("", &BTreeMap::new()).map_err(|error| source.refusal(error))?;
+    let (is_own, times) = (scenario.has_own_cluster && !options.is_named, options.times.unwrap_or(scenario.times));
+    let mut applied = if is_own { manifests::of_sets(source, &scenario)? } else { Vec::new() };
+    applied.extend(manifests::read(source, &scenario)?);
+    let first_seed = options.seed.or(scenario.seed).map_or_else(draw_seed, Ok)?;
     // From here on a signal does not end this process by itself: the faults must be ended first.
-    let mut interrupt = std::pin::pin!(terminal::wait_for_signal());
-    let interrupted = || Err(CliError::refused("interrupted; the faults of the scenario are ended"));
-    let steps = scenario.steps;
-    let steps = async {
-        run_steps(&client, steps).await.map_err(|error| in_file(file, error))?;
-        before.wait_for_ends(&dir).await
-    };
-    let outcome = tokio::select! {
-        biased;
-        _ = interrupt.as_mut() => interrupted(),
-        outcome = steps => outcome,
-    };
-    before.end_others(&dir).await?;
-    outcome?;
-    print::note(format!(
-        "the faults of the scenario are ended; waiting {} before the check",
-        duration::format_ms(rest_ms)
-    ));
+    let mut interrupt: Interrupt<'_> = std::pin::pin!(terminal::wait_for_signal());
+    let mut failed = Vec::new();
+    for round in 0..times {
+        if 1 < times {
+            print::note(format!("run {} of {times}", round + 1));
+        }
+        let own = is_own.then(OwnCluster::reserve).transpose()?;
+        let dir = own.as_ref().map_or_else(|| local_dir(address), |own| Ok(own.dir()))?.to_owned();
+        let seed = first_seed.wrapping_add(round.into());
+        let experiment = Experiment { source, dir, own: own.as_ref(), applied: &applied, seed, out: options.out };
+        let outcome = Box::pin(experiment.run(&scenario, &mut interrupt)).await;
+        if let Some(own) = own {
+            own.remove().await;
+        }
+        match outcome? {
+            Err(error) if 1 < times => {
+                print::error(&error);
+                failed.push((round + 1).to_string());
+            }
+            verdict => verdict?,
+        }
+    }
+    match failed.len() {
+        0 => Ok(()),
+        count => Err(source.refusal(format!("{count} of {times} runs failed: {}", print::some_names(failed)))),
+    }
+}
+
+/// One run.
+struct Experiment<'a> {
+    source: &'a Source,
+    dir: PathBuf,
+    own: Option<&'a OwnCluster>,
+    applied: &'a [Manifest],
+    seed: u64,
+    out: &'a Out,
+}
+
+async fn unless_interrupted<T>(
+    interrupt: &mut Interrupt<'_>,
+    work: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
     tokio::select! {
         biased;
-        _ = interrupt => return interrupted(),
-        () = tokio::time::sleep(Duration::from_millis(rest_ms)) => {}
+        _ = interrupt => Err(CliError::refused("interrupted; the faults of the scenario are ended")),
+        outcome = Box::pin(work) => outcome,
     }
-    let judged = tokio::task::block_in_place(|| check_since(&dir, Some(&known)))
-        .map_err(|error| CliError::refused(format!("{error:#}")))?;
-    print::line(verdict(&judged, known.revision));
-    Ok(())
+}
+
+impl Experiment<'_> {
+    /// The outer error means that the run could not be carried out, and the inner one that it was not as expected.
+    async fn run(&self, plan: &Scenario, interrupt: &mut Interrupt<'_>) -> Result<Result<(), CliError>, CliError> {
+        // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
+        unless_interrupted(interrupt, async { Ok(()) }).await?;
+        if let Some(own) = self.own {
+            own.start(plan).await?;
+        }
+        let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
+        let (before, picked) = unless_interrupted(interrupt, self.prepare(&client, plan)).await?;
+        let parse =
+            || self.source.parse(&self.dir.display().to_string(), &picked).map_err(|error| self.source.refusal(error));
+        let scenario = parse()?;
+        let known = tokio::task::block_in_place(|| newest_state(&self.dir))?;
+        let (prepared_ms, mut clients) = (duration::now_ms(), Clients::default());
+        let mut steps = Steps {
+            client: client.clone(),
+            dir: self.dir.clone(),
+            name: self.source.name(),
+            seed: self.seed,
+            began: Instant::now(),
+            done: Arc::default(),
+        };
+        let mut began_ms = prepared_ms;
+        let outcome = unless_interrupted(interrupt, async {
+            let steady = self.begin(&client, &scenario, &mut clients).await?;
+            (steps.began, began_ms) = (Instant::now(), duration::now_ms());
+            local_cluster::record::note(&self.layout()?, &Observation::RunBegan { at_ms: began_ms });
+            let done = if steady.is_ok() { steps.run(parse()?.steps).await } else { steady };
+            if done.is_ok() {
+                before.wait_for_ends(&self.dir).await?;
+            }
+            Ok(done)
+        })
+        .await;
+        let ended = before.end_others(&self.dir).await;
+        let outcome = match ended.and(outcome) {
+            Ok(Ok(())) => unless_interrupted(interrupt, rest(&client, &scenario)).await.map(Ok),
+            outcome => outcome,
+        };
+        let (changes, load_failure) = clients.stop().await;
+        let ended_ms = duration::now_ms();
+        let logs = tokio::task::block_in_place(|| read_logs(&self.dir, Some(&known)));
+        if self.own.is_none() {
+            clients
+                .clean_up(&client)
+                .await
+                .unwrap_or_else(|error| print::note(format!("warning: removing the load: {error}")));
+        }
+        let (failure, logs) = (outcome?.err().or(load_failure), logs?);
+        let mut trace = Trace::of_cluster(&self.dir, &logs)?.since(prepared_ms);
+        (trace.facts.began_ms, trace.facts.ended_ms, trace.facts.changes) = (began_ms, ended_ms, changes);
+        trace.facts.steps = std::mem::take(&mut *steps.done.lock().unwrap_or_else(PoisonError::into_inner));
+        let checked = judge_except(&logs, &Expectation::excused(&scenario.expectations))
+            .map(|judged| verdict(&judged, known.revision));
+        let run = kept::Run {
+            source: self.source.clone(),
+            picked,
+            is_simulated: false,
+            seed: self.seed,
+            logs: logs
+                .iter()
+                .map(|(server, log)| (*server, log.after(trace.log.start.revision)))
+                .filter(|(_, log)| trace.log.start.revision <= log.start.revision)
+                .collect(),
+            facts: trace.facts,
+            failure: failure.as_ref().map(ToString::to_string),
+        };
+        Ok(self.conclude(&run, &scenario, &checked, failure))
+    }
+
+    fn layout(&self) -> Result<Layout, CliError> {
+        Ok(Layout::open(&self.dir).map_err(anyhow::Error::from)?)
+    }
+
+    /// Checks the names in the scenario, applies its manifests, and resolves its `pick`.
+    async fn prepare(&self, client: &Client, plan: &Scenario) -> Result<(Before, BTreeMap<String, String>), CliError> {
+        let status = Control::connect(&self.dir).await?.status().await?;
+        check_requirements(client, &status, plan, self.applied).await.map_err(|error| self.in_file(error))?;
+        for fault in &status.faults {
+            print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
+        }
+        for (namespace, name) in apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await? {
+            wait_ready(client, &namespace, &name, SETS_READY_MS_MAX).await?;
+        }
+        let selectors: Vec<_> = plan.picks.iter().map(|(_, selector)| selector.clone()).collect();
+        let mut sight = sight::look(client, &status, &selectors, self.seed).await?;
+        let picked = plan.pick(&mut sight).map_err(|error| self.source.refusal(error))?;
+        picked.iter().for_each(|(name, value)| print::note(format!("{name} is {value}")));
+        Ok((Before { faults: status.faults.iter().map(|fault| fault.id).collect() }, picked))
+    }
+
+    /// Waits for the steady state, and starts the load. The inner error means that the cluster is not steady.
+    async fn begin(
+        &self,
+        client: &Client,
+        scenario: &Scenario,
+        clients: &mut Clients,
+    ) -> Result<Result<(), CliError>, CliError> {
+        if let Err(error) = wait_for(client, scenario, &[Mode::SteadyBefore]).await {
+            return Ok(Err(CliError::refused(format!(
+                "the cluster is not steady, so no step was carried out: {error}"
+            ))));
+        }
+        for load in &scenario.loads {
+            let started = clients.start(load, &self.dir, self.source, self.seed).await;
+            started.map_err(|error| self.source.refusal(format!("{}: {error}", load.place)))?;
+        }
+        // Otherwise the time of the last change could be that of the first step.
+        tokio::time::sleep(Duration::from_millis(if scenario.loads.is_empty() { 2 } else { WARM_UP_MS })).await;
+        Ok(Ok(()))
+    }
+
+    fn conclude(
+        &self,
+        run: &kept::Run,
+        scenario: &Scenario,
+        checked: &Checked,
+        failure: Option<CliError>,
+    ) -> Result<(), CliError> {
+        let cluster =
+            if self.own.is_some() { String::new() } else { crate::local::cluster_flag(&self.dir, "--cluster") };
+        let outcome = report::Outcome::of(run, scenario, checked, &cluster);
+        outcome.print_findings();
+        let logs = self.layout().ok().map(|layout| layout.logs());
+        report::keep(run, &outcome, self.out.out.as_deref(), logs.as_deref());
+        if let (Ok(sentence), None) = (checked, &failure) {
+            print::line(sentence);
+        }
+        failure.map_or_else(|| outcome.error().map_or(Ok(()), Err), Err).map_err(|error| self.in_file(error))
+    }
+
+    fn in_file(&self, error: CliError) -> CliError {
+        in_file(&self.source.path, error)
+    }
 }
 
 fn in_file(file: &Path, error: CliError) -> CliError {
     CliError { message: format!("{}: {}", file.display(), error.message), ..error }
 }
 
+/// Waits for the conditions of these modes, each as long as its timeout says.
+async fn wait_for(client: &Client, scenario: &Scenario, modes: &[Mode]) -> Result<(), CliError> {
+    for asked in scenario.expectations.iter().filter_map(|one| one.awaited_in(modes)) {
+        asked
+            .wait(
+                client,
+                Instant::now() + Duration::from_millis(asked.awaited.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT)),
+            )
+            .await?;
+    }
+    Ok(())
+}
+
+async fn rest(client: &Client, scenario: &Scenario) -> Result<(), CliError> {
+    print::note(format!(
+        "the faults of the scenario are ended; waiting {} before the check",
+        duration::format_ms(scenario.rest_ms)
+    ));
+    tokio::time::sleep(Duration::from_millis(scenario.rest_ms)).await;
+    // A condition that stays false is reported with the other expectations.
+    let _ = wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End]).await;
+    Ok(())
+}
+
 /// The result of the check, with the part of the history that was checked.
-fn verdict(judged: &Judged, began: Revision) -> String {
+pub(crate) fn verdict(judged: &Judged, began: Revision) -> String {
     let checker_count = judged.counts.iter().filter(|(_, count)| 0 < *count).count();
     let ranges: Vec<String> = judged.ranges.iter().map(|(after, upto)| format!("{} to {upto}", after.0 + 1)).collect();
     let first = judged.ranges.iter().map(|(after, _)| *after).min().unwrap_or_default();
@@ -94,193 +313,6 @@ fn verdict(judged: &Judged, began: Revision) -> String {
     };
     let (batches, ranges) = (judged.batch_count, ranges.join(" and "));
     format!("{checker_count} checkers found no violation in {batches} batches: revisions {ranges}, {part}")
-}
-
-/// Runs each step at its time, or when the step before has ended. Ends with the first that fails, unless it may fail.
-async fn run_steps(client: &Client, steps: Vec<Step>) -> Result<(), CliError> {
-    let began = Instant::now();
-    let elapsed_ms = || u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-    for step in steps {
-        tokio::time::sleep_until(began + Duration::from_millis(step.at_ms)).await;
-        let begins_ms = elapsed_ms();
-        let planned = match begins_ms.saturating_sub(step.at_ms) {
-            LATE_MS.. => format!(" (planned for +{})", duration::format_ms(step.at_ms)),
-            _ => String::new(),
-        };
-        print::note(format!("+{} {}{planned}", duration::format_ms(begins_ms), step.text()));
-        let (place, may_fail) = (step.place, step.may_fail);
-        let explained = Explained::of(&step.cli);
-        let done = Box::pin(crate::run(step.cli)).await;
-        let done = done.and_then(|code| match code {
-            0 => Ok(()),
-            code => Err(CliError::refused(format!("the command ended with exit code {code}"))),
-        });
-        match done {
-            Ok(()) => {}
-            Err(error) if may_fail => print::note(format!("the step failed, which the scenario allows: {error}")),
-            Err(error) => {
-                let at = duration::format_ms(elapsed_ms());
-                // The objects are explained now, because their state changes as soon as the faults end.
-                let reasons = explained.explain(client).await;
-                let message = format!("{place}, failed at +{at}: {}{reasons}", error.message);
-                let hint = if reasons.is_empty() { error.hint } else { None };
-                return Err(CliError { message, hint, ..error });
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The objects of a step, to be explained if it fails.
-struct Explained {
-    objects: Vec<(Resource, ObjectName)>,
-    /// The kinds, flags and namespace by which the step selects further objects.
-    selected: Option<(Vec<String>, targets::Selection, String)>,
-}
-
-impl Explained {
-    fn of(cli: &Cli) -> Self {
-        let selected = match &cli.verb {
-            Verb::Wait(args) if args.selection.is_given() => {
-                let namespace = cli.namespace.as_deref().unwrap_or("default").to_owned();
-                Some((args.targets.clone(), args.selection.clone(), namespace))
-            }
-            _ => None,
-        };
-        Self { objects: names::objects(cli), selected }
-    }
-
-    /// Prints the reasons for the present state of the objects. Returns their sentences, as the end of an error.
-    async fn explain(self, client: &Client) -> String {
-        match tokio::time::timeout(EXPLAIN_WITHIN, self.read(client)).await {
-            Ok(Ok(replies)) => {
-                let sentences = replies.iter().map(|(_, reply)| format!("; {}", reply.sentence)).collect();
-                for (name, reply) in &replies {
-                    print::line(format!("why {name}, when the step failed:"));
-                    show_why(reply);
-                }
-                sentences
-            }
-            Ok(Err(error)) => format!("; its objects cannot be explained: {}", error.message),
-            Err(_) => "; its objects cannot be explained: no server answers".to_owned(),
-        }
-    }
-
-    async fn read(mut self, client: &Client) -> Result<Vec<(String, v1::WhyReply)>, CliError> {
-        if let Some((words, selection, namespace)) = &self.selected {
-            let found = targets::find_objects(client, words, selection, namespace).await?;
-            self.objects.extend(found.into_iter().map(|(resource, name)| (resource, (namespace.clone(), name))));
-        }
-        let mut replies = Vec::new();
-        for (resource, (namespace, name)) in self.objects.into_iter().take(EXPLAINED_MAX) {
-            let request = v1::WhyRequest {
-                kind: resource.kind().to_owned(),
-                namespace: if resource.is_namespaced() { namespace } else { String::new() },
-                name: name.clone(),
-                stale: false,
-            };
-            match read!(client, HistoryClient.why(request)) {
-                Ok(reply) => replies.push((format!("{}/{name}", resource.word()), reply)),
-                // The error of the step says that it does not exist.
-                Err(error) if error.is_not_found() => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(replies)
-    }
-}
-
-/// The faults from before the run. All others belong to the scenario.
-struct Before {
-    faults: BTreeSet<u64>,
-}
-
-impl Before {
-    async fn of_scenario(&self, control: &mut Control) -> Result<Vec<Fault>, CliError> {
-        let faults = control.status().await?.faults;
-        Ok(faults.into_iter().filter(|fault| !self.faults.contains(&fault.id)).collect())
-    }
-
-    /// Waits until the faults of the scenario that have a time have ended.
-    async fn wait_for_ends(&self, dir: &Path) -> Result<(), CliError> {
-        let mut control = Control::connect(dir).await?;
-        let mut is_said = false;
-        loop {
-            let faults = self.of_scenario(&mut control).await?;
-            let timed: Vec<&Fault> = faults.iter().filter(|fault| fault.until_ms.is_some()).collect();
-            let Some(next_ms) = timed.iter().filter_map(|fault| fault.until_ms).min() else { return Ok(()) };
-            if !is_said {
-                let last_ms = timed.iter().filter_map(|fault| fault.until_ms).max().unwrap_or(next_ms);
-                let left = duration::format_ms(last_ms.saturating_sub(duration::now_ms()));
-                let kinds: Vec<String> = timed.iter().map(|fault| fault.kind.to_string()).collect();
-                print::note(format!("waiting {left} for the end of: {}", kinds.join("; ")));
-                is_said = true;
-            }
-            let pause_ms = next_ms.saturating_sub(duration::now_ms()).max(FAULTS_PAUSE_MS);
-            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-        }
-    }
-
-    /// Ends the faults of the scenario. First those of links, so that the processes that are started reach the others.
-    async fn end_others(&self, dir: &Path) -> Result<(), CliError> {
-        let mut control = Control::connect(dir).await?;
-        loop {
-            let faults = self.of_scenario(&mut control).await?;
-            let Some(fault) = faults.into_iter().min_by_key(|fault| (!fault.kind.is_on_links(), fault.id)) else {
-                return Ok(());
-            };
-            if let Err(error) = control.ask(&end_request(&fault)).await {
-                // It may have ended by itself meanwhile.
-                let is_left = self.of_scenario(&mut control).await?.iter().any(|left| left.id == fault.id);
-                if is_left {
-                    return Err(error.into());
-                }
-            }
-        }
-    }
-}
-
-/// Refuses a scenario that needs servers, nodes, sets or pods that the cluster does not have.
-async fn check_requirements(client: &Client, status: &Status, scenario: &Scenario) -> Result<(), CliError> {
-    let count =
-        |is_one: fn(&ProcessName) -> bool| status.processes.iter().filter(|process| is_one(&process.name)).count();
-    let servers = count(|name| matches!(name, ProcessName::Server(_)));
-    let nodes = count(|name| matches!(name, ProcessName::Node(_)));
-    for (what, has, needs) in [("servers", servers, scenario.servers), ("nodes", nodes, scenario.nodes)] {
-        if (has as u64) < needs {
-            return Err(CliError::refused(format!("the scenario needs {needs} {what}, and the cluster has {has}")));
-        }
-    }
-    for set in scenario.sets.keys() {
-        objects::get(client, Resource::StatefulSet, "default", set).await?;
-    }
-    let inventory = take_inventory(client, status, scenario).await?;
-    inventory.check(&scenario.steps).map_err(|reason| CliError::refused(reason).hint("holdfast status"))
-}
-
-/// Looks up the objects that the steps name. The servers are asked for nothing else: a scenario may begin without a leader.
-async fn take_inventory(client: &Client, status: &Status, scenario: &Scenario) -> Result<Inventory, CliError> {
-    let processes = status.processes.iter().map(|process| process.name).collect();
-    let mut inventory = Inventory { processes, ..Inventory::default() };
-    let mut wanted = BTreeSet::new();
-    for step in scenario.steps.iter().filter(|step| !step.may_fail) {
-        for (resource, name) in names::objects(&step.cli) {
-            if resource == Resource::Pod
-                && let Some((set, _)) = set_of(&name)
-            {
-                wanted.insert((Resource::StatefulSet, set));
-            }
-            if matches!(resource, Resource::Pod | Resource::StatefulSet | Resource::Node) {
-                wanted.insert((resource, name));
-            }
-        }
-    }
-    for (resource, (namespace, name)) in wanted {
-        if let Some(object) = objects::find(client, resource, &namespace, &name).await? {
-            inventory.note_object(&object);
-        }
-    }
-    Ok(inventory)
 }
 
 #[cfg(test)]

@@ -1,19 +1,24 @@
 //! `holdfast sim`: the command line of the deterministic simulator. It has the threads, the progress and the output;
 //! the crate `sim` has the runs and the checkers.
 
-mod condition;
 mod hunt;
+mod lookout;
+mod played;
 mod player;
 mod proof;
+mod recorder;
 mod report;
+mod saving;
 mod script;
+mod stage;
 
 use crate::error::CliError;
 use crate::output::duration;
 use crate::output::print;
+use crate::scenario::{self, Parameters, writing};
 use clap::Args;
 use local_cluster::shell_word;
-use player::Played;
+use played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use script::Script;
 use sim::scenario::Scenario;
 use std::cell::Cell;
@@ -43,9 +48,17 @@ pub(crate) struct Sim {
     /// Run seeds for this long.
     #[arg(long, value_name = "MINUTES", value_parser = parse_minutes)]
     minutes: Option<f64>,
-    /// Run the steps of this file instead of random ones; with --seeds or --minutes, in many orders of events.
+    /// Run the steps of this file or built-in scenario instead of random ones; with --seeds or --minutes, in many orders of events.
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
+    #[command(flatten)]
+    parameters: Parameters,
+    /// Keep the run of a scenario, with a report, below this directory.
+    #[arg(long, value_name = "DIR", requires = "scenario")]
+    out: Option<PathBuf>,
+    /// Write the steps of the run to this file, which `fault run` can run; needs --seed, or --scenario with --shrink.
+    #[arg(long, value_name = "FILE")]
+    save: Option<PathBuf>,
     /// Print every step and event of the run; needs --seed or --scenario.
     #[arg(long)]
     trace: bool,
@@ -67,14 +80,14 @@ pub(crate) struct Sim {
 enum Source<'a> {
     /// From the seed.
     Random,
-    File(&'a Script, &'a Path),
+    File(&'a Script),
 }
 
 impl Source<'_> {
     fn play(&self, seed: u64) -> Played {
         match self {
             Self::Random => sim::generate::scenario(seed).into(),
-            Self::File(script, _) => script.play(seed),
+            Self::File(script) => script.play(seed),
         }
     }
 
@@ -82,7 +95,9 @@ impl Source<'_> {
     fn replay(&self, seed: u64) -> String {
         match self {
             Self::Random => format!("holdfast sim --seed {seed} --trace"),
-            Self::File(_, path) => format!("holdfast sim --scenario {} --seed {seed} --trace", shell_word(path)),
+            Self::File(Script { source, .. }) => {
+                format!("holdfast sim --scenario {}{} --seed {seed} --trace", shell_word(&source.path), source.flags())
+            }
         }
     }
 }
@@ -101,23 +116,35 @@ pub(crate) fn run(args: &Sim) -> Result<(), CliError> {
     if let Some(names) = &args.mutants {
         return proof::prove(names, args.seeds, jobs);
     }
-    let script = args.scenario.as_deref().map(|path| Ok::<_, CliError>((Script::load(path)?, path))).transpose()?;
-    let source = match &script {
-        Some((script, path)) => Source::File(script, path),
-        None => Source::Random,
-    };
+    if args.scenario.is_none() && !args.parameters.with.is_empty() {
+        return Err(CliError::usage("--with needs --scenario"));
+    }
+    let script = args
+        .scenario
+        .as_deref()
+        .map(|path| Script::load(scenario::Source::open(path, &args.parameters)?))
+        .transpose()?;
+    let source = script.as_ref().map_or(Source::Random, Source::File);
+    let wants_one = args.trace || args.shrink || args.out.is_some() || args.save.is_some();
+    let (mut first, mut seeds) = (args.seed, args.seeds);
     if args.seeds.is_none() && args.minutes.is_none() {
-        let seed_of_file = script.as_ref().map(|(script, _)| script.seed.unwrap_or(1));
-        if let Some(seed) = args.seed.or(seed_of_file) {
-            return one(args, &source, seed);
+        match args
+            .seed
+            .map(|seed| seed..=seed)
+            .or_else(|| script.as_ref().map(Script::seeds))
+            .map(|range| range.into_inner())
+        {
+            Some((seed, last)) if seed == last || wants_one => return one(args, &source, seed),
+            Some((seed, last)) => (first, seeds) = (Some(seed), Some((last - seed).saturating_add(1))),
+            None => {}
         }
     }
-    if args.trace || args.shrink {
-        return Err(CliError::usage("--trace and --shrink work on one run: expected --seed"));
+    if wants_one {
+        return Err(CliError::usage("--trace, --shrink, --save and --out work on one run: expected --seed"));
     }
-    let first = args.seed.unwrap_or_else(duration::now_ms);
+    let first = first.unwrap_or_else(duration::now_ms);
     let time = args.minutes.map(|minutes| Duration::from_secs_f64(60.0 * minutes.clamp(0.0, 1e6)));
-    let seeds = args.seeds.or_else(|| time.is_none().then_some(SEEDS_DEFAULT));
+    let seeds = seeds.or_else(|| time.is_none().then_some(SEEDS_DEFAULT));
     let limit = hunt::Limit { seeds, time };
     let hunt = hunt::hunt(&source, first, limit, jobs, args.keep_going);
     report::print(&source, &hunt);
@@ -141,10 +168,16 @@ fn quietly<T>(simulate: impl FnOnce() -> T) -> T {
 }
 
 fn one(args: &Sim, source: &Source<'_>, seed: u64) -> Result<(), CliError> {
-    let played = source.play(seed);
-    let played = if args.shrink { shrunk(played.scenario)?.into() } else { played };
+    let played = match source {
+        Source::File(script) if args.shrink => shrunk_file(script, seed, args.save.as_deref())?.play(seed),
+        Source::File(_) if args.save.is_some() => {
+            return Err(CliError::usage("with --scenario, --save needs --shrink"));
+        }
+        Source::Random if args.shrink => shrunk(source.play(seed).scenario)?.into(),
+        _ => source.play(seed),
+    };
     let mut steps = played.scenario.steps.iter().peekable();
-    let judged = played.judged(|fact| {
+    let (judged, run) = played.recorded(|fact| {
         if !args.trace {
             return;
         }
@@ -155,6 +188,20 @@ fn one(args: &Sim, source: &Source<'_>, seed: u64) -> Result<(), CliError> {
             print::line(line);
         }
     });
+    if let (Some(run), Some((plan, _))) = (run, &played.file) {
+        let broken =
+            judged.ended.violation.clone().filter(|found| ![STEP_FAILED, NOT_AS_EXPECTED].contains(&found.checker));
+        let busy = judged.counts.iter().filter(|(_, count)| 0 < *count).count();
+        let checked = broken.map_or_else(|| Ok(format!("{busy} checkers found no violation")), Err);
+        let outcome = crate::report::Outcome::of(&run, &plan.scenario, &checked, "");
+        outcome.print_findings();
+        if let Some(dir) = &args.out {
+            crate::report::keep(&run, &outcome, Some(dir), None);
+        }
+    }
+    if let (Source::Random, Some(path)) = (source, &args.save) {
+        save_seed(&played.scenario, path, judged.ended.violation.as_ref())?;
+    }
     print::line(format!(
         "digest {:016x} after {} simulated",
         judged.ended.digest,
@@ -164,6 +211,38 @@ fn one(args: &Sim, source: &Source<'_>, seed: u64) -> Result<(), CliError> {
         None => Ok(()),
         Some(violation) => Err(CliError::refused(violation.to_string()).hint(source.replay(seed))),
     }
+}
+
+/// Writes the steps of a seed to a file, and says whether that still has the failure.
+fn save_seed(scenario: &Scenario, path: &Path, violation: Option<&sim::checker::Violation>) -> Result<(), CliError> {
+    let (text, left_out) = saving::to_file(scenario);
+    writing::save(path, &text)?;
+    if !left_out.is_empty() {
+        print::note(format!("left out, because no command line has them: {}", print::some_names(left_out.keys())));
+    }
+    if let Some(violation) = violation {
+        let script = Script::load(scenario::Source { path: path.to_owned(), text, ..scenario::Source::default() })?;
+        let again = script.play(scenario.setup.seed).judged(|_| {}).ended.violation;
+        print::note(match again.is_some_and(|again| again.checker == violation.checker) {
+            true => "the file breaks the same promise in the simulator",
+            false => {
+                "the file does not break this promise with this seed: its times and its network are not exactly the same"
+            }
+        });
+    }
+    print::command(format!("saved; to run it on a real cluster: holdfast fault run {}", shell_word(path)));
+    Ok(())
+}
+
+/// A shorter file that fails in the same way. It is printed, or saved.
+fn shrunk_file(script: &Script, seed: u64, path: Option<&Path>) -> Result<Script, CliError> {
+    let (text, count) = saving::shrink(script, seed)?;
+    print::note(format!("{count} of {} steps remain:", script.plan.actions.len()));
+    match path {
+        Some(path) => writing::save(path, &text)?,
+        None => text.lines().for_each(print::command),
+    }
+    Script::load(scenario::Source { text, ..script.source.clone() })
 }
 
 /// A shorter scenario that breaks the same promise.

@@ -4,177 +4,78 @@
 //! A simulated scenario has fixed times, and how long a step waits is known only when it has been simulated. So the steps
 //! before are run for each wait. The same seed gives the same times.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use domain::State;
+use domain::id::Key;
 use domain::object::Pod;
-use domain::{Command, State};
-use local_cluster::{Endpoint, Fault, FaultKind, Faults, ProcessName, Request};
-use pod_network::faults::Harm;
+use local_cluster::{Endpoint, ProcessName};
 use sim::checker::Violation;
-use sim::history::{Answer, Fact, Question, What};
-use sim::scenario::{Deed, Direction, Operation, Process, Scenario, Setup, Step};
-use sim::{Judged, Witness};
+use sim::scenario::{Deed, Operation, Setup};
 
-use super::condition::{Awaited, Condition, Objects, Waiting};
-use super::quietly;
-use super::script::{self, Action, Script, TIME_MS_MAX};
-use crate::commands::fault::end_request;
-use crate::output::duration;
-use crate::scenario::Place;
+use super::lookout::look_out;
+use super::played::{CLIENT, Change, Played, STEP_FAILED, failed};
+use super::recorder::clients_of;
+use super::script::{Action, NAMESPACE, Plan, Script, TIME_MS_MAX};
+use super::stage::Stage;
+use crate::commands::fault::injection::Injection;
+use crate::past::kept::Run;
+use crate::past::trace::{Facts, StepDone};
+use crate::scenario::condition::{Awaited, Condition, Objects, Waiting};
+use crate::scenario::expectation::Mode;
+use crate::scenario::run::TIMEOUT_MS_DEFAULT;
+use crate::scenario::{Place, Step, WARM_UP_MS};
+use crate::selectors::{Selector, Sight};
 use crate::targets::Selection;
 
 /// The storage class must exist before the first set, because the volumes need it.
 const CLASS_AT_MS: u64 = 1_500;
 const SETS_AT_MS: u64 = 2_000;
-/// The time at which small sets are ready. The times in the file are relative to it.
+/// The time at which small sets are ready.
 const BEGIN_MS: u64 = 30_000;
-/// The default grace of an agent for its pods.
-const SHUTDOWN_GRACE_MS: u64 = agent::SHUTDOWN_GRACE_MS_DEFAULT;
-/// How long after the restart of a node it is confirmed. By then, a node that is cut off counts as unreachable; a node
-/// that is not has reported its new boot.
-const CONFIRM_AFTER_MS: u64 = 5_000;
 /// How long a step without a timeout waits.
 const PATIENCE_MS: u64 = 3_600_000;
-/// All command lines come from one client.
-const CLIENT: u64 = 1;
-/// The name under which a failed step is reported.
-const STEP_FAILED: &str = "scenario";
-/// The name under which a run ends that has shown enough.
-const STOPPED: &str = "stopped";
-
-/// A scenario with the times of a seed.
-#[derive(Debug)]
-pub(super) struct Played {
-    pub(super) scenario: Scenario,
-    /// The steps with changes, in the order of their times.
-    changes: Vec<Change>,
-    /// The step that failed. None is played after it.
-    failure: Option<Violation>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Change {
-    at_ms: u64,
-    place: Place,
-    may_fail: bool,
-}
-
-impl From<Scenario> for Played {
-    fn from(scenario: Scenario) -> Self {
-        Self { scenario, changes: Vec::new(), failure: None }
-    }
-}
-
-impl Played {
-    /// Runs the scenario before all checkers. A failed step is a violation, too.
-    pub(super) fn judged(&self, mut also: impl FnMut(&Fact)) -> Judged {
-        let mut refusals = Refusals { changes: &self.changes, asked: BTreeMap::new(), is_calm: false, first: None };
-        let mut judged = quietly(|| {
-            sim::judged(&self.scenario, |fact| {
-                refusals.see(fact);
-                also(fact);
-            })
-        });
-        judged.ended.violation = judged.ended.violation.or(refusals.first).or_else(|| self.failure.clone());
-        judged
-    }
-
-    /// Runs the scenario twice, to check that it is deterministic.
-    pub(super) fn judged_twice(&self) -> Judged {
-        let judged = quietly(|| sim::judged_twice(&self.scenario));
-        if judged.ended.violation.is_some() { judged } else { self.judged(|_| {}) }
-    }
-}
-
-/// Looks for changes that the servers refused.
-struct Refusals<'a> {
-    changes: &'a [Change],
-    /// When each change was requested that has no answer yet.
-    asked: BTreeMap<u64, u64>,
-    /// The simulator itself makes changes after the steps.
-    is_calm: bool,
-    first: Option<Violation>,
-}
-
-impl Refusals<'_> {
-    fn see(&mut self, fact: &Fact) {
-        match &fact.what {
-            What::Calm => self.is_calm = true,
-            // A restart need not be confirmed if the node has reported it.
-            What::Asked { client: CLIENT, operation, question: Question::Change(request) }
-                if !self.is_calm && !matches!(request.command, Command::ConfirmRestart { .. }) =>
-            {
-                self.asked.insert(*operation, fact.at_ms);
-            }
-            What::Answered { client: CLIENT, operation, answer } => {
-                let Some(asked_ms) = self.asked.remove(operation) else { return };
-                let step = self.changes.iter().rev().find(|change| change.at_ms <= asked_ms);
-                if let (Answer::Rejected { rejection }, Some(step)) = (answer, step)
-                    && !step.may_fail
-                {
-                    self.first.get_or_insert_with(|| failed(step.place, fact.at_ms, &rejection.to_string()));
-                }
-            }
-            _ => {}
-        }
-    }
-}
-
-fn failed(place: Place, at_ms: u64, reason: &str) -> Violation {
-    let after = duration::format_ms(at_ms.saturating_sub(BEGIN_MS));
-    Violation { checker: STEP_FAILED, at_ms, message: format!("{place}, failed at +{after}: {reason}") }
-}
+/// How long a selector waits for an election.
+const LEADER_WITHIN_MS: u64 = 10_000;
 
 impl Script {
     /// The scenario with this seed.
     pub(super) fn play(&self, seed: u64) -> Played {
-        let setup = Setup { servers: self.servers, nodes: self.nodes, ..Setup::plain(seed) };
+        let file = &self.plan.scenario;
+        let clients = clients_of(&file.loads).count() as u64 + 1;
+        let setup = Setup { servers: file.servers, nodes: file.nodes, clients, ..Setup::plain(seed) };
         let mut player = Player {
-            scenario: Scenario { setup, steps: Vec::new() },
-            faults: Faults::default(),
-            now_ms: BEGIN_MS,
+            stage: Stage::new(setup, BEGIN_MS),
+            plan: Arc::clone(&self.plan),
+            name: self.source.name(),
+            began_ms: BEGIN_MS,
+            picked: BTreeMap::new(),
             changes: Vec::new(),
+            done: Vec::new(),
+            repetitions: BTreeMap::new(),
         };
-        player.operate(CLASS_AT_MS, Operation::ApplyClass);
-        for (set, replicas) in &self.sets {
-            player.operate(SETS_AT_MS, Operation::Apply { set: set.clone(), replicas: *replicas, flavor: 0 });
-        }
-        let mut failure = None;
-        for step in &self.steps {
-            player.advance(BEGIN_MS + step.at_ms);
-            let began_ms = player.now_ms;
-            if matches!(step.action, Action::Operate(_) | Action::Drain { .. }) {
-                player.changes.push(Change { at_ms: began_ms, place: step.place, may_fail: step.may_fail });
-            }
-            let outcome = player.carry_out(step);
-            let outcome = match BEGIN_MS + TIME_MS_MAX < player.now_ms {
-                true => Err(Failed::Step("the simulator runs for 24 hours at most".to_owned())),
-                false => outcome,
-            };
-            match outcome {
-                Err(Failed::Step(_)) if step.may_fail => {}
-                Ok(()) => {}
-                Err(Failed::Step(reason)) => {
-                    failure = Some(failed(step.place, player.now_ms, &reason));
-                    break;
-                }
-                Err(Failed::Promise(violation)) => {
-                    failure = Some(violation);
-                    break;
-                }
-            }
-        }
-        if failure.is_none() {
-            while let Some(end_ms) = player.faults.next_end_ms() {
-                player.advance(end_ms);
-            }
-        }
-        let Player { mut scenario, changes, now_ms, .. } = player;
-        scenario.steps.sort_by_key(|step| step.at_ms);
-        let last_ms = scenario.steps.last().map_or(now_ms, |step| step.at_ms);
-        scenario.setup.faults_ms = last_ms.max(now_ms) + 1;
-        Played { scenario, changes, failure }
+        player.stage.put(0, Deed::Steady { client: CLIENT, server: None });
+        player.stage.operate(CLASS_AT_MS, Operation::ApplyClass);
+        self.objects.iter().for_each(|operation| player.stage.operate(SETS_AT_MS, operation.clone()));
+        let failure = match player.play(self) {
+            Ok(()) => None,
+            Err(Failed::Step(message)) => Some(Violation { checker: STEP_FAILED, at_ms: player.stage.now_ms, message }),
+            Err(Failed::Run(violation)) => Some(violation),
+        };
+        let Player { stage, plan, began_ms, picked, changes, done, .. } = player;
+        let ended_ms = stage.scenario.steps.iter().map(|step| step.at_ms).fold(stage.now_ms, u64::max);
+        let facts = Facts { began_ms, ended_ms, faults: stage.record.clone(), steps: done, ..Facts::default() };
+        let run = Run {
+            source: self.source.clone(),
+            picked,
+            is_simulated: true,
+            seed,
+            facts,
+            failure: None,
+            logs: Vec::new(),
+        };
+        Played { scenario: stage.until(ended_ms), changes, failure, file: Some((plan, run)) }
     }
 }
 
@@ -182,64 +83,207 @@ impl Script {
 enum Failed {
     /// A real cluster would refuse the command, or it would time out.
     Step(String),
-    /// A core panicked, or the world found something.
-    Promise(Violation),
-}
-
-impl From<local_cluster::Refused> for Failed {
-    fn from(refused: local_cluster::Refused) -> Self {
-        Self::Step(refused.message)
-    }
+    /// The run is over: a step has failed that must not, a core panicked, or the world found something.
+    Run(Violation),
 }
 
 struct Player {
-    scenario: Scenario,
-    /// The faults, with the same rules as in a local cluster.
-    faults: Faults,
-    now_ms: u64,
+    stage: Stage,
+    plan: Arc<Plan>,
+    /// That of the scenario.
+    name: String,
+    /// The times in the file count from here.
+    began_ms: u64,
+    picked: BTreeMap<String, String>,
     changes: Vec<Change>,
+    done: Vec<StepDone>,
+    /// The later rounds of `--every`, by their time and the index of their step.
+    repetitions: BTreeMap<(u64, usize), u32>,
 }
 
 impl Player {
-    fn put(&mut self, at_ms: u64, deed: Deed) {
-        self.scenario.steps.push(Step { at_ms, deed });
-    }
-
-    fn operate(&mut self, at_ms: u64, operation: Operation) {
-        self.put(at_ms, Deed::Operate { client: CLIENT, operation });
-    }
-
-    /// Lets time pass, and ends the faults whose time is over.
-    fn advance(&mut self, to_ms: u64) {
-        while let Some(end_ms) = self.faults.next_end_ms().filter(|end_ms| *end_ms <= to_ms) {
-            let ended = self.faults.end_due(end_ms);
-            self.put_ends(end_ms, &ended);
+    fn play(&mut self, script: &Script) -> Result<(), Failed> {
+        let selectors: Vec<Selector> = self.plan.scenario.picks.iter().map(|(_, selector)| selector.clone()).collect();
+        if !selectors.is_empty() {
+            let mut sight = self.look(&selectors, self.stage.scenario.setup.seed)?;
+            self.picked = self.plan.scenario.pick(&mut sight).map_err(Failed::Step)?;
+            self.plan = Arc::new(Plan::new(&script.source, &self.picked).map_err(Failed::Step)?);
         }
-        self.now_ms = self.now_ms.max(to_ms);
-    }
-
-    fn put_ends(&mut self, at_ms: u64, ended: &[Fault]) {
-        ended.iter().filter_map(|fault| end_of(&fault.kind)).for_each(|deed| self.put(at_ms, deed));
-    }
-
-    fn carry_out(&mut self, step: &script::Step) -> Result<(), Failed> {
-        match (&step.action, &step.awaited) {
-            (Action::Look, None) => Ok(()),
-            (Action::Look, Some(awaited)) => self.wait(awaited, None),
-            (Action::Fault(request), _) => self.request(request),
-            (Action::Operate(operations), None) => {
-                self.operate_all(operations, step.place);
-                Ok(())
+        let plan = Arc::clone(&self.plan);
+        self.wait_for(&[Mode::SteadyBefore]).map_err(|failed| match failed {
+            Failed::Step(reason) => {
+                Failed::Step(format!("the cluster is not steady, so no step was carried out: {reason}"))
             }
+            failed @ Failed::Run(_) => failed,
+        })?;
+        self.start_load()?;
+        self.began_ms = self.stage.now_ms;
+        for (step, (action, awaited)) in plan.scenario.steps.iter().zip(&plan.actions) {
+            self.advance((self.began_ms + step.at_ms.unwrap_or(0)).max(self.stage.now_ms + step.after_ms))?;
+            let until_ms = self.stage.now_ms + step.within_ms.min(TIME_MS_MAX);
+            let waited =
+                step.when.iter().try_for_each(|asked| self.wait(&asked.awaited.condition, until_ms, None, true));
+            let at_ms = self.stage.now_ms;
+            let outcome = waited.and_then(|()| self.carry_out(step, action, awaited.as_ref()));
+            self.conclude(step, at_ms, outcome)?;
+        }
+        while let Some(next_ms) =
+            self.stage.faults.next_end_ms().or(self.repetitions.keys().next().map(|(at_ms, _)| *at_ms))
+        {
+            self.advance(next_ms)?;
+        }
+        let mut left = self.stage.faults.list();
+        left.sort_by_key(|fault| fault.kind.stopped().is_some());
+        for fault in left {
+            // The restart of a process ends all faults that stop it.
+            if self.stage.faults.find(fault.id).is_ok() {
+                self.stage.request(&local_cluster::Request::End { id: fault.id }).map_err(Failed::Step)?;
+            }
+        }
+        self.advance(self.stage.now_ms + plan.scenario.rest_ms)?;
+        match self.wait_for(&[Mode::SteadyAfter, Mode::End]) {
+            // A condition that stays false is reported with the other expectations.
+            Err(Failed::Step(_)) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    fn wait_for(&mut self, modes: &[Mode]) -> Result<(), Failed> {
+        let plan = Arc::clone(&self.plan);
+        plan.scenario.expectations.iter().filter_map(|one| one.awaited_in(modes)).try_for_each(|asked| {
+            let until_ms = self.stage.now_ms + asked.awaited.timeout_ms.unwrap_or(TIMEOUT_MS_DEFAULT).min(TIME_MS_MAX);
+            self.wait(&asked.awaited.condition, until_ms, None, true)
+        })
+    }
+
+    fn start_load(&mut self) -> Result<(), Failed> {
+        let plan = Arc::clone(&self.plan);
+        for (client, (load, number)) in clients_of(&plan.scenario.loads) {
+            let mut server = None;
+            if let Some(at) = &load.at {
+                let found = self.look(std::slice::from_ref(at), self.stage.scenario.setup.seed)?.resolve(at);
+                let found = found.map_err(|error| Failed::Step(format!("{}: at: {error}", load.place)))?;
+                let exists =
+                    |name: &ProcessName| matches!(name, ProcessName::Server(id) if *id <= plan.scenario.servers);
+                let Some(ProcessName::Server(id)) = found.iter().filter_map(Endpoint::process).find(exists) else {
+                    return Err(Failed::Step(format!("{}: at: there is no {at}", load.place)));
+                };
+                server = Some(id);
+            }
+            let at_ms = self.stage.now_ms + load.every_ms * u64::from(number) / u64::from(load.clients);
+            self.stage.put(self.stage.now_ms, Deed::Steady { client, server });
+            self.stage.put(at_ms, Deed::Count { client, every_ms: load.every_ms });
+        }
+        self.advance(self.stage.now_ms + if plan.scenario.loads.is_empty() { 0 } else { WARM_UP_MS })
+    }
+
+    /// Records a step. Its failure ends the run, unless it may fail.
+    fn conclude(&mut self, step: &Step, at_ms: u64, outcome: Result<Vec<String>, Failed>) -> Result<(), Failed> {
+        let now_ms = self.stage.now_ms;
+        let (resolved, error) = match outcome {
+            _ if BEGIN_MS + TIME_MS_MAX < now_ms => {
+                return Err(Failed::Run(failed(
+                    step.place,
+                    self.began_ms..now_ms,
+                    "the simulator runs for 24 hours at most",
+                )));
+            }
+            Ok(resolved) => (resolved, None),
+            Err(Failed::Step(reason)) => (Vec::new(), Some(reason)),
+            Err(failed @ Failed::Run(_)) => return Err(failed),
+        };
+        self.done.push(StepDone {
+            index: step.place.index,
+            at_ms,
+            took_ms: now_ms - at_ms,
+            resolved,
+            error: error.clone(),
+        });
+        error
+            .filter(|_| !step.may_fail)
+            .map_or(Ok(()), |reason| Err(Failed::Run(failed(step.place, self.began_ms..now_ms, &reason))))
+    }
+
+    /// Lets time pass, and repeats the faults that are due meanwhile.
+    fn advance(&mut self, to_ms: u64) -> Result<(), Failed> {
+        let plan = Arc::clone(&self.plan);
+        while let Some(due) = self.repetitions.first_entry().filter(|due| due.key().0 <= to_ms) {
+            let ((at_ms, index), round) = due.remove_entry();
+            self.stage.advance(at_ms);
+            if let (step, (Action::Fault(injection), _)) = (&plan.scenario.steps[index], &plan.actions[index]) {
+                let outcome = self.inject(injection, step.place, round);
+                self.conclude(step, at_ms, outcome)?;
+            }
+        }
+        self.stage.advance(to_ms);
+        Ok(())
+    }
+
+    /// Returns the resolved selectors.
+    fn carry_out(&mut self, step: &Step, action: &Action, awaited: Option<&Awaited>) -> Result<Vec<String>, Failed> {
+        let now_ms = self.stage.now_ms;
+        if matches!(action, Action::Operate(_) | Action::Drain { .. }) {
+            self.changes.push(Change { at_ms: now_ms, place: step.place, may_fail: step.may_fail });
+        }
+        match (action, awaited) {
+            (Action::Look, None) => {}
+            (Action::Look, Some(awaited)) => self.wait_as(awaited, None)?,
+            (Action::Fault(injection), _) => {
+                let timing = injection.timing();
+                let rounds = 1..timing.times.unwrap_or(1);
+                self.repetitions.extend(
+                    rounds.map(|round| {
+                        ((now_ms + timing.every.unwrap_or(0) * u64::from(round), step.place.index), round)
+                    }),
+                );
+                return self.inject(injection, step.place, 0);
+            }
+            (Action::Operate(operations), None) => self.operate_all(operations, step.place),
             (Action::Operate(operations), Some(awaited)) => {
                 // The objects are those from before the change: others may get their names.
-                let state = self.present()?;
+                let (state, _) = self.present(false)?;
                 let waiting = Waiting::begin(&awaited.condition, &state).map_err(Failed::Step)?;
                 self.operate_all(operations, step.place);
-                self.wait(awaited, Some(waiting))
+                self.wait_as(awaited, Some(waiting))?;
             }
-            (Action::Drain { node, timeout_ms }, _) => self.drain(*node, *timeout_ms),
+            (Action::Drain { node, timeout_ms }, _) => self.drain(*node, *timeout_ms)?,
         }
+        Ok(Vec::new())
+    }
+
+    fn inject(&mut self, injection: &Injection, place: Place, round: u32) -> Result<Vec<String>, Failed> {
+        let refused = |error: crate::error::CliError| Failed::Step(error.message);
+        let seed = Step::seed(place.index, round, self.stage.scenario.setup.seed);
+        let mut sight = self.look(&injection.selectors(NAMESPACE).map_err(refused)?, seed)?;
+        self.stage.faults.by = format!("{}, line {}", self.name, place.line);
+        for request in injection.requests(NAMESPACE, &mut |selector| sight.resolve(selector)).map_err(refused)? {
+            self.stage.request(&request).map_err(Failed::Step)?;
+        }
+        Ok(sight.resolved)
+    }
+
+    /// The run is simulated only for selectors that need more than the faults.
+    fn look(&mut self, selectors: &[Selector], seed: u64) -> Result<Sight, Failed> {
+        let setup = &self.stage.scenario.setup;
+        let (servers, nodes) = ((1..=setup.servers).map(ProcessName::Server), (1..=setup.nodes).map(ProcessName::Node));
+        let stopped = self.stage.faults.list().into_iter().filter(|fault| fault.kind.needs_restart());
+        let stopped = stopped.filter_map(|fault| fault.kind.stopped()).collect();
+        let mut sight = Sight { processes: servers.chain(nodes.clone()).collect(), stopped, seed, ..Sight::default() };
+        if selectors.iter().all(|selector| matches!(selector, Selector::Named(_))) {
+            return Ok(sight);
+        }
+        let (state, leader) = self.present(selectors.iter().any(Selector::needs_leader))?;
+        sight.processes = state.servers.keys().map(|server| ProcessName::Server(server.0)).chain(nodes).collect();
+        sight.leader = leader.map(ProcessName::Server);
+        for selector in selectors {
+            if let Selector::NodeOf(pod @ Endpoint::Pod { namespace, name }) = selector {
+                let binding = state.pods.get(&Key::new(namespace, name)).and_then(|pod| pod.binding.as_ref());
+                sight.homes.extend(
+                    binding.and_then(|binding| binding.node.as_str().parse().ok()).map(|node| (pod.clone(), node)),
+                );
+            }
+        }
+        Ok(sight)
     }
 
     fn operate_all(&mut self, operations: &[Operation], place: Place) {
@@ -251,13 +295,13 @@ impl Player {
                 }
                 operation => operation,
             };
-            self.operate(self.now_ms, operation);
+            self.stage.operate(self.stage.now_ms, operation);
         }
     }
 
     fn drain(&mut self, node: u64, timeout_ms: Option<u64>) -> Result<(), Failed> {
-        self.operate(self.now_ms, Operation::Cordon { node });
-        let state = self.present()?;
+        self.stage.operate(self.stage.now_ms, Operation::Cordon { node });
+        let (state, _) = self.present(false)?;
         let name = ProcessName::Node(node).to_string();
         let is_there =
             |pod: &Pod| pod.hold.is_none() && pod.binding.as_ref().is_some_and(|binding| binding.node.as_str() == name);
@@ -267,284 +311,84 @@ impl Player {
             return Ok(());
         }
         let words = pods.iter().map(|pod| format!("pod/{pod}")).collect();
-        let condition = Condition::Gone(Objects { words, selection: Selection::default() });
+        let condition =
+            Condition::Gone(Objects { words, selection: Selection::default(), namespace: NAMESPACE.to_owned() });
         let awaited = Awaited { condition, timeout_ms };
         let waiting = Waiting::begin(&awaited.condition, &state).map_err(Failed::Step)?;
         for pod in pods {
-            self.operate(self.now_ms, Operation::EvictNamedPod { pod });
+            self.stage.operate(self.stage.now_ms, Operation::EvictNamedPod { pod });
         }
-        self.wait(&awaited, Some(waiting))
+        self.wait_as(&awaited, Some(waiting))
     }
 
-    /// Carries out a request as the launcher of a local cluster does.
-    fn request(&mut self, request: &Request) -> Result<(), Failed> {
-        let now_ms = self.now_ms;
-        match request {
-            Request::Partition { .. } | Request::Delay { .. } | Request::Loss { .. } => {
-                request.link_fault().into_iter().for_each(|(kind, for_ms)| self.begin(kind, for_ms));
-            }
-            Request::Heal { target } => {
-                let ended = self.faults.heal(target.as_ref())?;
-                self.put_ends(now_ms, &ended);
-            }
-            Request::End { id } => self.end(*id)?,
-            Request::Kill { target } => {
-                self.check_runs(*target)?;
-                self.end_process_faults(*target);
-                self.begin(FaultKind::Kill { target: *target }, None);
-            }
-            Request::Shutdown { target } => {
-                self.check_runs(*target)?;
-                self.begin(FaultKind::Shutdown { target: *target }, None);
-            }
-            Request::Restart { target, new_boot } => {
-                self.end_process_faults(*target);
-                self.put(now_ms, Deed::Restart { target: process(*target), new_boot: *new_boot });
-                if let (ProcessName::Node(node), true) = (*target, *new_boot) {
-                    self.operate(now_ms + CONFIRM_AFTER_MS, Operation::ConfirmRestart { node });
-                }
-            }
-            Request::Pause { target, for_ms } => {
-                self.check_runs(*target)?;
-                if self.faults.is_paused(*target) {
-                    return Err(Failed::Step(format!("{target} is already paused")));
-                }
-                self.begin(FaultKind::Pause { target: *target }, *for_ms);
-            }
-            Request::Resume { target } => {
-                if !self.faults.is_paused(*target) {
-                    return Err(Failed::Step(format!("{target} is not paused")));
-                }
-                self.end_process_faults(*target);
-            }
-            Request::Clear => {
-                let ended =
-                    self.faults.end(|fault| fault.kind.is_on_links() || matches!(fault.kind, FaultKind::Pause { .. }));
-                self.put_ends(now_ms, &ended);
-            }
-            Request::Status
-            | Request::List
-            | Request::Forwards { .. }
-            | Request::AddServer
-            | Request::RemoveServer { .. }
-            | Request::Down { .. } => {}
-        }
-        Ok(())
-    }
-
-    fn end(&mut self, id: u64) -> Result<(), Failed> {
-        match end_request(self.faults.find(id)?) {
-            Request::End { .. } => {
-                let ended = self.faults.end(|fault| fault.id == id);
-                self.put_ends(self.now_ms, &ended);
-                Ok(())
-            }
-            restart => self.request(&restart),
-        }
-    }
-
-    fn begin(&mut self, kind: FaultKind, for_ms: Option<u64>) {
-        let deed = beginning_of(&kind);
-        let begun = self.faults.add(kind, self.now_ms, for_ms);
-        // A fault of the very same links goes on, and only its delay and its end are others.
-        let ended: Vec<Fault> =
-            begun.replaced.into_iter().filter(|fault| end_of(&fault.kind) != end_of(&begun.fault.kind)).collect();
-        self.put_ends(self.now_ms, &ended);
-        deed.into_iter().for_each(|deed| self.put(self.now_ms, deed));
-    }
-
-    /// Ends the faults of a process, but not those of its links.
-    fn end_process_faults(&mut self, target: ProcessName) {
-        let ended = self.faults.end(|fault| !fault.kind.is_on_links() && fault.kind.target() == target);
-        self.put_ends(self.now_ms, &ended);
-    }
-
-    fn check_runs(&self, target: ProcessName) -> Result<(), Failed> {
-        let ending = self.faults.list().into_iter().find(|fault| {
-            matches!(fault.kind, FaultKind::Kill { .. } | FaultKind::Shutdown { .. }) && fault.kind.target() == target
+    /// The state after all changes so far, and the server that leads.
+    fn present(&mut self, needs_leader: bool) -> Result<(Arc<State>, Option<u64>), Failed> {
+        let (mut present, now_ms) = (None, self.stage.now_ms);
+        let until_ms = now_ms + if needs_leader { LEADER_WITHIN_MS } else { PATIENCE_MS };
+        let shown_ms = look_out(&self.stage.clone().until(until_ms), now_ms, |state, leader| {
+            present = Some((Arc::clone(state), leader));
+            leader.is_some() || !needs_leader
         });
-        ending.map_or(Ok(()), |fault| Err(Failed::Step(format!("{target} is not running: {}", fault.kind))))
-    }
-
-    /// The state after all changes so far.
-    fn present(&mut self) -> Result<Arc<State>, Failed> {
-        let mut present = None;
-        let shown_ms = self.simulate(self.now_ms + PATIENCE_MS, |state| {
-            present = Some(Arc::clone(state));
-            true
-        })?;
-        self.advance(shown_ms.unwrap_or(self.now_ms));
+        self.stage.advance(shown_ms.map_err(Failed::Run)?.unwrap_or(until_ms));
         present.ok_or_else(|| Failed::Step("no server answers".to_owned()))
     }
 
-    /// Waits for the end of a step, which may have begun to wait.
-    fn wait<'a>(&mut self, awaited: &'a Awaited, begun: Option<Waiting<'a>>) -> Result<(), Failed> {
-        let until_ms = self.now_ms + awaited.timeout_ms.unwrap_or(PATIENCE_MS).min(TIME_MS_MAX);
-        let (mut waiting, mut newest) = (begun.map(Ok), Arc::default());
-        let met_ms = self.simulate(until_ms, |state| {
-            newest = Arc::clone(state);
-            match waiting.get_or_insert_with(|| Waiting::begin(&awaited.condition, state)) {
-                Ok(waiting) => waiting.is_over(state),
-                Err(_) => true,
-            }
-        })?;
-        // The next step begins after all events of this time.
-        self.advance(met_ms.unwrap_or(until_ms) + 1);
-        match (waiting, met_ms) {
-            (Some(Err(reason)), _) => Err(Failed::Step(reason)),
-            (_, Some(_)) => Ok(()),
-            (Some(Ok(waiting)), None) => Err(Failed::Step(waiting.timed_out(&newest))),
-            (None, None) => Err(Failed::Step("timed out: no server answers".to_owned())),
-        }
+    fn wait_as<'a>(&mut self, awaited: &'a Awaited, begun: Option<Waiting<'a>>) -> Result<(), Failed> {
+        let until_ms = self.stage.now_ms + awaited.timeout_ms.unwrap_or(PATIENCE_MS).min(TIME_MS_MAX);
+        self.wait(&awaited.condition, until_ms, begun, false)
     }
 
-    /// Runs the steps so far, and shows each state from the present time on to `look`, until it returns true. Returns the time
-    /// of that state.
-    fn simulate(&self, until_ms: u64, look: impl FnMut(&Arc<State>) -> bool) -> Result<Option<u64>, Failed> {
-        let mut scenario = self.scenario.clone();
-        let mut faults = self.faults.clone();
-        while let Some(end_ms) = faults.next_end_ms().filter(|end_ms| *end_ms <= until_ms) {
-            let ends = faults.end_due(end_ms);
-            let deeds = ends.iter().filter_map(|fault| end_of(&fault.kind));
-            scenario.steps.extend(deeds.map(|deed| Step { at_ms: end_ms, deed }));
-        }
-        scenario.steps.sort_by_key(|step| step.at_ms);
-        scenario.setup.faults_ms = until_ms + 1;
-        let mut watcher = Watcher {
-            look,
-            from_ms: self.now_ms,
-            newest: None,
-            has_looked: false,
-            asked: BTreeSet::new(),
-            idle_since_ms: 0,
-            found_ms: None,
-        };
-        let ended = quietly(|| sim::run(&scenario, &mut watcher));
-        match ended.violation {
-            Some(violation) if violation.checker != STOPPED => Err(Failed::Promise(violation)),
-            _ => Ok(watcher.found_ms),
-        }
-    }
-}
-
-/// Follows a run until a state is found.
-struct Watcher<L> {
-    look: L,
-    /// States from before this time do not count, nor those from before the end of the changes so far.
-    from_ms: u64,
-    newest: Option<Arc<State>>,
-    has_looked: bool,
-    /// The changes that have no answer yet.
-    asked: BTreeSet<u64>,
-    idle_since_ms: u64,
-    found_ms: Option<u64>,
-}
-
-impl<L: FnMut(&Arc<State>) -> bool> Watcher<L> {
-    /// Looks at the newest state.
-    fn look(&mut self, at_ms: u64) -> Result<(), Violation> {
-        self.has_looked = true;
-        match &self.newest {
-            Some(state) if (self.look)(state) => {
-                self.found_ms = Some(at_ms);
-                Err(stopped(at_ms))
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-impl<L: FnMut(&Arc<State>) -> bool> Witness for Watcher<L> {
-    fn see(&mut self, fact: &Fact) -> Result<(), Violation> {
-        // A client with several changes requests the next one a millisecond after an answer.
-        let is_idle = self.asked.is_empty() && self.idle_since_ms + 1 < fact.at_ms;
-        if !self.has_looked && is_idle && self.from_ms < fact.at_ms {
-            self.look(self.from_ms.max(self.idle_since_ms))?;
-        }
-        match &fact.what {
-            What::Calm => return Err(stopped(fact.at_ms)),
-            What::Asked { client: CLIENT, operation, .. } => {
-                self.asked.insert(*operation);
-            }
-            What::Answered { client: CLIENT, operation, .. } => {
-                self.asked.remove(operation);
-                self.idle_since_ms = fact.at_ms;
-            }
-            What::Shown { state, .. } if self.newest.as_ref().is_none_or(|newest| newest.revision < state.revision) => {
-                self.newest = Some(Arc::clone(state));
-                if self.has_looked {
-                    self.look(fact.at_ms)?;
+    /// Waits for a condition, for which a step may have begun to wait. If it `is_patient`, it also waits for missing objects.
+    fn wait<'a>(
+        &mut self,
+        condition: &'a Condition,
+        until_ms: u64,
+        begun: Option<Waiting<'a>>,
+        is_patient: bool,
+    ) -> Result<(), Failed> {
+        let (mut waiting, mut newest) = (begun.map(Ok), Arc::<State>::default());
+        loop {
+            // What happens after the next repetition of a fault is not known yet.
+            let to_ms = self
+                .repetitions
+                .keys()
+                .next()
+                .map_or(until_ms, |(at_ms, _)| until_ms.min(*at_ms))
+                .max(self.stage.now_ms);
+            let met_ms = look_out(&self.stage.clone().until(to_ms), self.stage.now_ms, |state, _| {
+                newest = Arc::clone(state);
+                waiting.take_if(|waiting| is_patient && waiting.is_err());
+                match waiting.get_or_insert_with(|| Waiting::begin(condition, state)) {
+                    Ok(waiting) => waiting.is_over(state),
+                    Err(_) => !is_patient,
                 }
+            });
+            let met_ms = met_ms.map_err(Failed::Run)?;
+            if met_ms.is_none() && to_ms < until_ms {
+                self.advance(to_ms)?;
+                continue;
             }
-            _ => {}
+            // The next step begins after all events of this time.
+            self.advance(met_ms.unwrap_or(until_ms) + 1)?;
+            return match (waiting, met_ms) {
+                (Some(Err(reason)), _) => Err(Failed::Step(reason)),
+                (_, Some(_)) => Ok(()),
+                (Some(Ok(waiting)), None) => Err(Failed::Step(format!("timed out: {}", waiting.obstacle(&newest)))),
+                (None, None) => Err(Failed::Step("timed out: no server answers".to_owned())),
+            };
         }
-        Ok(())
-    }
-}
-
-/// Ends a run whose result is known.
-const fn stopped(at_ms: u64) -> Violation {
-    Violation { checker: STOPPED, at_ms, message: String::new() }
-}
-
-/// The simulated links of a fault. Simulated pods send nothing, so only those between processes count.
-fn links_of(kind: &FaultKind) -> Option<(Process, Vec<Process>, Direction, Harm)> {
-    let mut links = kind.on_links()?.among(|end: &Endpoint| end.process().map(process))?;
-    // The same names in the same order are the same links.
-    links.others.sort_unstable();
-    links.others.dedup();
-    let direction = match (links.is_in, links.is_out) {
-        (true, true) => Direction::Both,
-        (true, false) => Direction::In,
-        (false, _) => Direction::Out,
-    };
-    Some((links.target, links.others, direction, links.harm))
-}
-
-fn beginning_of(kind: &FaultKind) -> Option<Deed> {
-    Some(match kind {
-        FaultKind::Partition { .. } | FaultKind::Delay { .. } | FaultKind::Loss { .. } => match links_of(kind)? {
-            (target, from, direction, Harm::Cut) => Deed::Partition { target, from, direction },
-            (target, from, direction, Harm::Delay { delay_ms, jitter_ms }) => {
-                Deed::Delay { target, from, direction, delay_ms, jitter_ms }
-            }
-            (target, from, direction, Harm::Loss { permille }) => Deed::Loss { target, from, direction, permille },
-        },
-        FaultKind::Pause { target } => Deed::Pause { target: process(*target) },
-        FaultKind::Kill { target } | FaultKind::Shutdown { target: target @ ProcessName::Server(_) } => {
-            Deed::Kill { target: process(*target) }
-        }
-        FaultKind::Shutdown { target: ProcessName::Node(node) } => {
-            Deed::ShutDown { node: *node, grace_ms: SHUTDOWN_GRACE_MS, off_ms: None }
-        }
-    })
-}
-
-/// The end of a fault; `None` if only a restart ends it, or if it has no simulated effect.
-fn end_of(kind: &FaultKind) -> Option<Deed> {
-    Some(match beginning_of(kind)? {
-        Deed::Partition { target, from, direction } => Deed::EndPartition { target, from, direction },
-        Deed::Delay { target, from, direction, .. } => Deed::EndDelay { target, from, direction },
-        Deed::Loss { target, from, direction, .. } => Deed::EndLoss { target, from, direction },
-        Deed::Pause { target } => Deed::Resume { target },
-        _ => return None,
-    })
-}
-
-const fn process(name: ProcessName) -> Process {
-    match name {
-        ProcessName::Server(number) => Process::Server(number),
-        ProcessName::Node(number) => Process::Node(number),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use sim::scenario::{Direction, Process};
+
     use super::*;
-    use crate::scenario;
+    use crate::sim::script::tests::script;
 
     fn play(text: &str) -> Played {
-        Script::new(&scenario::parse(text, "simulated").unwrap()).unwrap().play(9)
+        script(text).unwrap().play(9)
     }
 
     /// The deeds after the sets were made, with their times in the file.
@@ -586,10 +430,11 @@ steps:
             (5_000, Deed::EndPartition { target: links.0, from: links.1, direction: links.2 }),
             (9_000, operate(Operation::ConfirmRestart { node: 2 })),
             (13_000, Deed::Resume { target: N1 }),
+            (13_000, Deed::Restart { target: Process::Server(2), new_boot: false }),
         ];
         assert_eq!(deeds(text), expected);
         let setup = play(text).scenario.setup;
-        assert_eq!((setup.seed, setup.servers, setup.nodes, setup.faults_ms), (9, 3, 2, BEGIN_MS + 13_001));
+        assert_eq!((setup.seed, setup.servers, setup.nodes, setup.faults_ms), (9, 3, 2, BEGIN_MS + 23_001));
     }
 
     #[test]
@@ -666,6 +511,40 @@ steps:
 - {at: 1s, do: get pods}
 ";
         assert_eq!(play(text).judged(|_| {}).ended.violation, None);
+    }
+
+    #[test]
+    fn a_repeated_fault_goes_on_while_a_later_step_waits_and_finds_each_new_leader() {
+        let text = "
+sets: {web: 1}
+steps:
+- {do: fault kill leader --for 2s --every 6s --times 3}
+- {when: wait --for=condition=Held pod/web-0, within: 20s, do: cordon n1, mayFail: true}
+expect: [{end: elections = 3}]
+";
+        let (judged, run) = play(text).recorded(|_| {});
+        assert_eq!(judged.ended.violation, None);
+        let facts = run.unwrap().facts;
+        let spans: Vec<_> =
+            facts.faults.iter().map(|fault| (fault.since_ms - BEGIN_MS, fault.until_ms.unwrap() - BEGIN_MS)).collect();
+        assert_eq!(spans, [(0, 2_000), (6_000, 8_000), (12_000, 14_000)]);
+        assert!(facts.steps[3].error.as_ref().unwrap().contains("timed out"), "{:?}", facts.steps);
+    }
+
+    #[test]
+    fn the_built_in_scenarios_pass_except_for_the_one_with_a_bug() {
+        for (name, text) in crate::scenario::built_in::ALL {
+            let found = play(text).judged(|_| {}).ended.violation.map(|found| crate::sim::saving::essence(&found));
+            assert_eq!(found, (*name == "careless-force").then(|| ("expectation", "expect[1]".to_owned())), "{name}");
+        }
+    }
+
+    #[test]
+    fn random_faults_of_every_kind_can_be_replayed() {
+        for seed in 0..3 {
+            let played = play(&crate::scenario::random::tests::example(seed, 3, false));
+            assert_eq!(played.judged(|_| {}).ended.violation, None, "seed {seed}");
+        }
     }
 
     #[test]

@@ -1,48 +1,50 @@
 //! `sim --scenario FILE`: the scenario of a file, with the part of each command line in the simulated cluster. Those that the
 //! simulator cannot carry out are refused before the run, as are names that do not exist.
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 
-use api::convert::REPLICAS_MAX;
+use api::convert::{REPLICAS_MAX, budget_from_wire, set_from_wire};
+use api::manifest::Object;
 use api::name::check_set_name;
 use client::Resource;
-use local_cluster::{AGENTS_MAX, ProcessName, Request, SERVERS_MAX};
+use local_cluster::{AGENTS_MAX, FaultKind, ProcessName, SERVERS_MAX};
 use sim::scenario::Operation;
 
-use super::condition::{Awaited, Condition, Objects};
 use crate::args::{Cli, Verb};
 use crate::commands::delete::{Cascade, Delete};
-use crate::commands::fault::{Fault, fault_request};
+use crate::commands::fault::Fault;
+use crate::commands::fault::injection::Injection;
 use crate::commands::member::Member;
 use crate::commands::rollout::Rollout;
-use crate::commands::wait::WaitFor;
 use crate::error::CliError;
-use crate::scenario::{self, Inventory, Place};
+use crate::manifests::Manifest;
+use crate::scenario::condition::{Awaited, Condition, Objects};
+use crate::scenario::{self, Inventory, Scenario, Source};
+use crate::selectors::Selector;
 use crate::targets::{Selection, Targets};
 
 /// No time in a scenario may be longer.
 pub(super) const TIME_MS_MAX: u64 = 24 * 3_600_000;
+pub(super) const NAMESPACE: &str = "default";
 
 /// A scenario whose steps the simulator can carry out.
 #[derive(Debug)]
 pub(super) struct Script {
-    pub(super) seed: Option<u64>,
-    pub(super) servers: u64,
-    pub(super) nodes: u64,
-    /// The sets, each with its number of pods.
-    pub(super) sets: Vec<(String, u32)>,
-    pub(super) steps: Vec<Step>,
+    pub(super) source: Source,
+    /// The operations that make its sets and its budgets.
+    pub(super) objects: Vec<Operation>,
+    /// The steps before `pick` is resolved.
+    pub(super) plan: Arc<Plan>,
 }
 
+/// A scenario with the effect of each step.
 #[derive(Debug)]
-pub(super) struct Step {
-    pub(super) place: Place,
-    pub(super) at_ms: u64,
-    pub(super) may_fail: bool,
-    pub(super) action: Action,
-    /// The step ends when this is true.
-    pub(super) awaited: Option<Awaited>,
+pub(super) struct Plan {
+    pub(super) scenario: Scenario,
+    /// For each step its action, and the condition that ends it.
+    pub(super) actions: Vec<(Action, Option<Awaited>)>,
 }
 
 /// The effect of a command line on the simulated cluster.
@@ -50,8 +52,8 @@ pub(super) struct Step {
 pub(super) enum Action {
     /// It only reads, or waits.
     Look,
-    /// A request to the launcher.
-    Fault(Request),
+    /// Requests to the launcher.
+    Fault(Injection),
     /// Changes, one after another.
     Operate(Vec<Operation>),
     /// Cordons a node, and evicts its pods.
@@ -59,55 +61,101 @@ pub(super) enum Action {
 }
 
 impl Script {
-    pub(super) fn load(path: &Path) -> Result<Self, CliError> {
-        let scenario = scenario::load(path, "simulated")?;
+    pub(super) fn load(source: Source) -> Result<Self, CliError> {
+        let plan = Plan::new(&source, &BTreeMap::new()).map_err(|reason| source.refusal(reason))?;
+        let file = &plan.scenario;
         for (field, count, least, most) in
-            [("servers", scenario.servers, 1, SERVERS_MAX as u64), ("nodes", scenario.nodes, 0, AGENTS_MAX)]
+            [("servers", file.servers, 1, SERVERS_MAX as u64), ("nodes", file.nodes, 0, AGENTS_MAX)]
         {
             if !(least..=most).contains(&count) {
-                let message = format!("{}: {field}: expected {least} to {most}, not {count}", path.display());
-                return Err(CliError::usage(message));
+                return Err(CliError::usage(
+                    source.refusal(format!("{field}: expected {least} to {most}, not {count}")).message,
+                ));
             }
         }
-        Self::new(&scenario).map_err(|reason| CliError::refused(format!("{}: {reason}", path.display())))
-    }
-
-    pub(super) fn new(file: &scenario::Scenario) -> Result<Self, String> {
-        let name = |name: &String| ("default".to_owned(), name.clone());
-        for (set, replicas) in &file.sets {
-            check_set_name(set).map_err(|error| format!("sets: {set:?}: {error}"))?;
-            if REPLICAS_MAX < *replicas {
-                return Err(format!("sets: {set}: expected at most {REPLICAS_MAX} pods, not {replicas}"));
-            }
-        }
+        let manifests = scenario::manifests::read(&source, file)?;
+        let objects = objects(file, &manifests).map_err(|reason| source.refusal(reason))?;
         let servers = (1..=file.servers).map(ProcessName::Server);
-        let inventory = Inventory {
+        let mut inventory = Inventory {
             processes: servers.chain((1..=file.nodes).map(ProcessName::Node)).collect::<BTreeSet<_>>(),
-            sets: file.sets.iter().map(|(set, replicas)| (name(set), 0..*replicas)).collect(),
+            sets: file.sets.iter().map(|(set, replicas)| ((NAMESPACE.to_owned(), set.clone()), 0..*replicas)).collect(),
             ..Inventory::default()
         };
-        let steps = file.steps.iter().map(|step| {
-            let (action, awaited) = action(&step.cli).map_err(|reason| format!("{}: do: {reason}", step.place))?;
-            if TIME_MS_MAX < step.at_ms {
+        manifests.iter().for_each(|given| inventory.note_object(given.object()));
+        inventory.check(file).map_err(|reason| source.refusal(reason))?;
+        Ok(Self { source, objects, plan: Arc::new(plan) })
+    }
+
+    /// The seeds of the file.
+    pub(super) fn seeds(&self) -> RangeInclusive<u64> {
+        let (file, seed) = (&self.plan.scenario, self.plan.scenario.seed.unwrap_or(1));
+        file.seeds.clone().unwrap_or(seed..=seed)
+    }
+}
+
+impl Plan {
+    pub(super) fn new(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        let scenario = source.parse("simulated", picked)?;
+        if let Some(load) = scenario.loads.iter().find(|load| load.program.is_some()) {
+            return Err(format!("{}: run: the simulator has no programs", load.place));
+        }
+        if TIME_MS_MAX < scenario.rest_ms {
+            return Err("rest: the simulator runs for 24 hours at most".to_owned());
+        }
+        let actions = scenario.steps.iter().map(|step| {
+            let action = action(&step.cli).map_err(|reason| format!("{}: do: {reason}", step.place))?;
+            if TIME_MS_MAX < step.at_ms.unwrap_or(0).max(step.after_ms) {
                 return Err(format!("{}: at: the simulator runs for 24 hours at most", step.place));
             }
-            Ok(Step { place: step.place, at_ms: step.at_ms, may_fail: step.may_fail, action, awaited })
+            Ok(action)
         });
-        let steps = steps.collect::<Result<_, String>>()?;
-        inventory.check(&file.steps)?;
-        let sets = file.sets.iter().map(|(set, replicas)| (set.clone(), *replicas)).collect();
-        Ok(Self { seed: file.seed, servers: file.servers, nodes: file.nodes, sets, steps })
+        Ok(Self { actions: actions.collect::<Result<_, String>>()?, scenario })
     }
+}
+
+/// The operations for `sets` and `apply`. Simulated pods need no services, config maps and secrets.
+fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, String> {
+    let mut operations = Vec::new();
+    for (set, replicas) in &file.sets {
+        check_set_name(set).map_err(|error| format!("sets: {set:?}: {error}"))?;
+        if REPLICAS_MAX < *replicas {
+            return Err(format!("sets: {set}: expected at most {REPLICAS_MAX} pods, not {replicas}"));
+        }
+        operations.push(Operation::Apply { set: set.clone(), replicas: *replicas, flavor: 0 });
+    }
+    for object in manifests.iter().map(Manifest::object) {
+        let refusal =
+            |reason: &dyn std::fmt::Display| format!("apply: {} {:?}: {reason}", object.kind().kind, object.name());
+        if !["", NAMESPACE].contains(&object.namespace()) {
+            return Err(refusal(&"the simulator has only the namespace \"default\""));
+        }
+        let name = object.name().to_owned();
+        operations.push(match object {
+            Object::StatefulSet(set) => Operation::ApplyLike {
+                set: name,
+                spec: Arc::new(set_from_wire(set).map_err(|error| refusal(&error))?.3),
+            },
+            Object::PodDisruptionBudget(budget) => Operation::ApplyNamedBudget {
+                budget: name,
+                spec: budget_from_wire(budget).map_err(|error| refusal(&error))?.3,
+            },
+            Object::Service(_) | Object::ConfigMap(_) | Object::Secret(_) => continue,
+            _ => return Err(refusal(&"the simulator takes only sets and disruption budgets")),
+        });
+    }
+    Ok(operations)
 }
 
 fn action(cli: &Cli) -> Result<(Action, Option<Awaited>), String> {
     if cli.namespace.as_deref().is_some_and(|namespace| namespace != "default") {
         return Err("the simulator has only the namespace \"default\"".to_owned());
     }
+    if let Some(awaited) = Awaited::of(cli)? {
+        return Ok((Action::Look, Some(awaited)));
+    }
     let operate = |operations| Ok((Action::Operate(operations), None));
     match &cli.verb {
-        Verb::Fault(Fault::List) => Ok((Action::Look, None)),
-        Verb::Fault(fault) => Ok((Action::Fault(fault_action(fault)?), None)),
+        Verb::Fault(Fault::Inject(fault)) => check_fault(fault).map(|()| (Action::Fault(fault.clone()), None)),
         Verb::Scale(scale) => {
             let replicas = u32::try_from(scale.replicas).map_err(|_| "--replicas must not be negative".to_owned())?;
             let scaled = |set| match scale.force_unready {
@@ -125,16 +173,6 @@ fn action(cli: &Cli) -> Result<(Action, Option<Awaited>), String> {
         Verb::Uncordon(args) => operate(each_node(&args.nodes, |node| Operation::Uncordon { node })?),
         Verb::Drain(args) => Ok((Action::Drain { node: node(&args.node)?, timeout_ms: args.timeout }, None)),
         Verb::Delete(args) => deletions(args),
-        Verb::Wait(args) => {
-            let wanted = WaitFor::parse(&args.wanted).map_err(|error| error.to_string())?;
-            let objects = Objects { words: args.targets.clone(), selection: args.selection.clone() };
-            objects.check()?;
-            let condition = match wanted {
-                WaitFor::Deletion => Condition::Gone(objects),
-                wanted => Condition::Met { objects, wanted, text: args.wanted.clone() },
-            };
-            Ok((Action::Look, Some(Awaited { condition, timeout_ms: Some(args.timeout) })))
-        }
         Verb::Member(Member::Add { .. }) => operate(vec![Operation::AddServer]),
         Verb::Member(Member::Remove { names }) => {
             let server = |name: &String| match name.parse() {
@@ -144,6 +182,8 @@ fn action(cli: &Cli) -> Result<(Action, Option<Awaited>), String> {
             operate(names.iter().map(server).collect::<Result<_, _>>()?)
         }
         Verb::Get(_)
+        | Verb::Fault(Fault::List(_))
+        | Verb::Changes(_)
         | Verb::Describe(_)
         | Verb::Why(_)
         | Verb::Events(_)
@@ -161,10 +201,6 @@ fn action(cli: &Cli) -> Result<(Action, Option<Awaited>), String> {
 fn rollout(verb: &Rollout) -> Result<(Action, Option<Awaited>), String> {
     let set_of = |words: &[String]| Targets::parse_set(words).map_err(|error| error.to_string());
     let operation = match verb {
-        Rollout::Status { target, watch: true, timeout } => {
-            let condition = Condition::RolledOut(set_of(target)?);
-            return Ok((Action::Look, Some(Awaited { condition, timeout_ms: *timeout })));
-        }
         Rollout::Status { .. } | Rollout::History { .. } => return Ok((Action::Look, None)),
         Rollout::Undo { target, to_revision: 0 } => Operation::Undo { set: set_of(target)? },
         Rollout::Undo { .. } => return Err("the simulator goes back to the previous revision only".to_owned()),
@@ -176,24 +212,41 @@ fn rollout(verb: &Rollout) -> Result<(Action, Option<Awaited>), String> {
     Ok((Action::Operate(vec![operation]), None))
 }
 
-/// Checks the request, whose times must not be longer than the simulator runs.
-fn fault_action(fault: &Fault) -> Result<Request, String> {
-    let request = fault_request(fault, "default").map_err(|error| error.to_string())?;
-    let times = match &request {
-        Request::Partition { for_ms, .. } | Request::Loss { for_ms, .. } | Request::Pause { for_ms, .. } => {
-            [*for_ms, None]
-        }
-        Request::Delay { for_ms, delay_ms, .. } => [*for_ms, Some(*delay_ms)],
-        Request::Restart { target: ProcessName::Server(_), new_boot: true } => {
-            return Err("--new-boot is only for nodes".to_owned());
-        }
-        Request::Shutdown { target: ProcessName::Server(_) } => return Err("only nodes can be shut down".to_owned()),
-        _ => [None, None],
-    };
-    if times.into_iter().flatten().any(|time_ms| TIME_MS_MAX < time_ms) {
-        return Err("the simulator knows no time above 24 hours".to_owned());
+/// Refuses a fault that the simulator does not have, or whose times are longer than it runs.
+fn check_fault(fault: &Injection) -> Result<(), String> {
+    if let Injection::Bandwidth { .. } | Injection::Cpu { .. } | Injection::Memory { .. } = fault {
+        return Err("the simulator has no sizes of messages, no processors and no memory".to_owned());
     }
-    Ok(request)
+    // A selector stands for a node here, which can have every fault.
+    let example = |selector: &Selector| match selector {
+        Selector::Named(_) | Selector::Every(None) => selector.names(),
+        _ => vec![ProcessName::Node(1).into()],
+    };
+    let requests =
+        fault.requests(NAMESPACE, &mut |selector| Ok(example(selector))).map_err(|error| error.to_string())?;
+    for (kind, for_ms) in requests.iter().filter_map(local_cluster::Request::fault) {
+        let time_ms = match kind {
+            FaultKind::Delay { delay_ms: ms, .. }
+            | FaultKind::Disk { fault: instruments::DiskFault::Slow { sync_ms: ms }, .. } => ms,
+            FaultKind::Crash { container: Some(_), .. } => return Err("simulated pods have one container".to_owned()),
+            kind => check_sort(&kind).map(|()| 0)?,
+        };
+        if TIME_MS_MAX < time_ms.max(for_ms.unwrap_or(0)) {
+            return Err("the simulator knows no time above 24 hours".to_owned());
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a fault for a server that only nodes can have.
+pub(super) fn check_sort(kind: &FaultKind) -> Result<(), String> {
+    match kind {
+        FaultKind::Restart { target: ProcessName::Server(_), new_boot: true } => {
+            Err("--new-boot is only for nodes".to_owned())
+        }
+        FaultKind::Shutdown { target: ProcessName::Server(_) } => Err("only nodes can be shut down".to_owned()),
+        _ => Ok(()),
+    }
 }
 
 fn deletions(args: &Delete) -> Result<(Action, Option<Awaited>), String> {
@@ -216,7 +269,8 @@ fn deletions(args: &Delete) -> Result<(Action, Option<Awaited>), String> {
         other => Err(format!("the simulator has no {}", other.word())),
     };
     let operations = objects.into_iter().map(operation).collect::<Result<_, _>>()?;
-    let objects = Objects { words: args.targets.clone(), selection: Selection::default() };
+    let objects =
+        Objects { words: args.targets.clone(), selection: Selection::default(), namespace: NAMESPACE.to_owned() };
     let awaited = args.wait.then_some(Awaited { condition: Condition::Gone(objects), timeout_ms: Some(args.timeout) });
     Ok((Action::Operate(operations), awaited))
 }
@@ -233,11 +287,12 @@ fn node(name: &str) -> Result<u64, String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
-    fn script(text: &str) -> Result<Script, String> {
-        Script::new(&scenario::parse(text, "simulated").unwrap())
+    pub(crate) fn script(text: &str) -> Result<Script, String> {
+        Script::load(Source { text: text.to_owned(), ..Source::default() })
+            .map_err(|error| error.message[2..].to_owned())
     }
 
     #[test]
@@ -249,11 +304,14 @@ mod tests {
             ("cordon n4", "there is no node \"n4\": the nodes are n1, n2, n3"),
             ("delete service web", "the simulator has no service"),
             ("delete pods --all", "only objects that are named"),
-            ("wait --for=condition=Ready secret/a", "the simulator has no secret"),
+            ("wait --for=condition=Ready secret/a", "and no secret"),
             ("get pods -n other", "only the namespace"),
             ("fault partition n1 --for 25h", "no time above 24 hours"),
             ("fault delay n1 18446744073709551615ms", "no time above 24 hours"),
             ("fault shutdown s1", "only nodes"),
+            ("fault bandwidth leader 1Ki", "no sizes of messages"),
+            ("fault cpu s1 5%", "no processors"),
+            ("fault kill node of pod/web-7", "there is no pod"),
         ];
         for (step, expected) in table {
             let error = script(&format!("sets: {{web: 2}}\nsteps:\n- {{at: 0s, do: {step}}}")).unwrap_err();
@@ -262,6 +320,8 @@ mod tests {
         for (text, expected) in [
             ("sets: {Shop: 2}\nsteps: []", "sets: \"Shop\": "),
             ("sets: {web: 4000000000}\nsteps: []", "sets: web: expected at most 20000 pods"),
+            ("{steps: [], load: [{name: own, run: ./put.sh}]}", "line 1: load[0]: run: the simulator has no programs"),
+            ("{steps: [], expect: [{never: wait --for=condition=Held pod/a-0}]}", "expect[0]: there is no pod"),
             ("steps: [{at: 25h, do: fault clear}]", "24 hours at most"),
         ] {
             let error = script(text).unwrap_err();
@@ -271,15 +331,12 @@ mod tests {
 
     #[test]
     fn a_cluster_of_an_impossible_size_is_wrong_usage() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("scenario.yaml");
         for (text, expected) in [
             ("servers: 0\nsteps: []", "servers: expected 1 to 9, not 0"),
             ("servers: 10\nsteps: []", "servers: expected 1 to 9, not 10"),
             ("nodes: 201\nsteps: []", "nodes: expected 0 to 200, not 201"),
         ] {
-            std::fs::write(&file, text).unwrap();
-            let error = Script::load(&file).unwrap_err();
+            let error = Script::load(Source { text: text.to_owned(), ..Source::default() }).unwrap_err();
             assert!(error.message.ends_with(expected), "{error}");
             assert_eq!(error.failure, crate::error::Failure::Usage);
         }

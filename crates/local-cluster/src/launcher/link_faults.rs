@@ -1,15 +1,15 @@
-//! Begins and ends partitions, delays and losses, in the proxies and in the networks of nodes and pods.
+//! Brings about the faults of links, in the proxies and in the networks of nodes and pods.
 
 use anyhow::Context as _;
 
 use super::Launcher;
 use crate::network::End;
-use crate::{Endpoint, FaultKind, ProcessName, Refused, Request};
+use crate::{Endpoint, FaultKind, ProcessName, Refused};
 
 impl Launcher {
-    pub(super) fn on_link_fault(&mut self, request: &Request) -> anyhow::Result<String> {
-        let (kind, for_ms) = request.link_fault().expect("invariant: the caller has matched the request");
-        let endpoints = request.endpoints();
+    /// Refuses a fault that names something that does not exist, or has no links.
+    pub(super) fn check_links(&self, kind: &FaultKind) -> anyhow::Result<()> {
+        let endpoints = kind.endpoints();
         for endpoint in &endpoints {
             match endpoint.process() {
                 Some(name) => drop(self.slot(name)?),
@@ -20,12 +20,11 @@ impl Launcher {
                 }
             }
         }
-        for other in &endpoints[1..] {
+        // A split cuts those links that there are.
+        for other in endpoints[1..].iter().filter(|_| !matches!(kind, FaultKind::Split { .. })) {
             self.check_way(&endpoints[0], other, matches!(kind, FaultKind::Partition { .. }))?;
         }
-        let message = self.begin(kind, for_ms);
-        self.impose_faults()?;
-        Ok(message)
+        Ok(())
     }
 
     /// Refuses a fault between two ends that have no link on which it could be imposed.
@@ -50,21 +49,11 @@ impl Launcher {
         }
     }
 
-    pub(super) fn on_heal(&mut self, target: Option<&Endpoint>) -> anyhow::Result<String> {
-        if let Some(target) = target.and_then(Endpoint::process) {
-            self.slot(target)?;
-        }
-        let ended = self.faults.heal(target)?;
-        self.impose_faults()?;
-        self.announce_ends(&ended);
-        Ok(match ended.len() {
-            0 => "no partitions or delays are active".into(),
-            1 => "ended 1 fault".into(),
-            count => format!("ended {count} faults"),
-        })
+    pub(super) fn reset_links(&self, target: ProcessName) {
+        self.links.iter().filter(|((from, to), _)| *from == target || *to == target).for_each(|(_, link)| link.reset());
     }
 
-    pub(super) fn impose_faults(&mut self) -> anyhow::Result<()> {
+    pub(super) fn impose_on_links(&mut self) -> anyhow::Result<()> {
         for (&(from, to), link) in &self.links {
             link.set(self.faults.effects_on_link(from, to));
         }

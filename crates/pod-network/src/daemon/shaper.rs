@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::watch;
@@ -28,6 +28,8 @@ const PRIORITY_BACK: u32 = 50;
 const PRIORITIES: [u32; 2] = [100, 101];
 /// How much may wait in one shaper. Further delayed packets are lost.
 const WAITING_BYTES_MAX: usize = 64 << 20;
+/// How long a packet may wait for a narrow link.
+const QUEUE_MAX: Duration = Duration::from_secs(1);
 
 /// The faults, with the addresses of the pods that they name.
 #[derive(Debug)]
@@ -57,7 +59,7 @@ impl Table {
 
     fn ranges(&self, party: &Party) -> Vec<Prefix> {
         match *party {
-            Party::Node(node) => vec![self.addresses.pods(node)],
+            Party::Node(node) => vec![self.addresses.pods(node), Prefix::one(self.addresses.node(node))],
             Party::Pod(_) => {
                 self.pods.iter().filter(|(_, pod)| *pod == party).map(|(at, _)| Prefix::one(*at)).collect()
             }
@@ -132,9 +134,29 @@ impl Router {
     }
 }
 
+/// For each sender and receiver with a narrow link, the time until which it is occupied.
+#[derive(Default)]
+struct Queues(BTreeMap<[Ipv4Addr; 2], Instant>);
+
+impl Queues {
+    /// The time until a packet has passed, which itself `takes` some. `None`: the queue is full, and the packet is lost.
+    fn enter(&mut self, way: [Ipv4Addr; 2], takes: Duration, now: Instant) -> Option<Duration> {
+        if takes.is_zero() {
+            return Some(takes);
+        }
+        self.0.retain(|_, until| now < *until);
+        let until = self.0.entry(way).or_insert(now);
+        (*until - now <= QUEUE_MAX).then(|| {
+            *until += takes;
+            *until - now
+        })
+    }
+}
+
 fn shape(tap: &Tap, table: &watch::Receiver<Arc<Table>>) {
     let mut buffer = vec![0; packet::BYTES_MAX];
     let (mut waiting, mut waiting_bytes) = (BTreeMap::<(Instant, u64), Packet>::new(), 0);
+    let mut queues = Queues::default();
     for number in 0_u64.. {
         while let Some(due) = waiting.first_entry().filter(|first| first.key().0 <= Instant::now()) {
             waiting_bytes -= due.get().len();
@@ -142,7 +164,10 @@ fn shape(tap: &Tap, table: &watch::Receiver<Arc<Table>>) {
         }
         match tap.receive(&mut buffer) {
             Ok(Some(packet)) => {
-                let delay = table.borrow().effect(packet.addresses()).on_packet();
+                let effect = table.borrow().effect(packet.addresses());
+                let delay = effect.on_packet().and_then(|delay| {
+                    Some(delay + queues.enter(packet.addresses(), effect.time_for(packet.len()), Instant::now())?)
+                });
                 let delay = delay.filter(|delay| delay.is_zero() || waiting_bytes < WAITING_BYTES_MAX);
                 if let Some(due) = delay.and_then(|delay| Instant::now().checked_add(delay)) {
                     waiting_bytes += packet.len();

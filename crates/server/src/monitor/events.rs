@@ -1,12 +1,14 @@
 //! The part of monitoring in the core's thread: looks at inputs and outputs, logs the events of the cluster, and counts.
 
 use super::members::Probe;
+use super::stamps::Stamps;
 use crate::ServerConfig;
 use crate::core::Core;
 use control_core::{Input, Output};
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::{NodeName, ServerId};
-use domain::{Batch, Event, revisions_of};
+use domain::{AppliedBatch, Batch, Event, revisions_of};
+use instruments::Observation;
 use monitoring::{Pulse, REVIEW_INTERVAL, clock};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -42,6 +44,9 @@ pub(crate) struct Observer {
     /// The nodes from which this leader expects heartbeats.
     pulses: BTreeMap<NodeName, Pulse>,
     counted_at: Instant,
+    id: u64,
+    /// `Some` while this server leads a local cluster, from the first batch of its own on.
+    stamps: Option<Stamps>,
 }
 
 impl Observer {
@@ -55,6 +60,8 @@ impl Observer {
             sessions: BTreeMap::new(),
             pulses: BTreeMap::new(),
             counted_at: Instant::now(),
+            id: config.id,
+            stamps: None,
         }
     }
 
@@ -82,6 +89,11 @@ impl Observer {
     }
 
     pub(crate) fn on_output(&mut self, output: &Output) {
+        if let Output::Published(applied) = output
+            && self.is_leader
+        {
+            self.note_commit(applied);
+        }
         match output {
             Output::Role { term, leader, is_leader } => self.on_role(*term, *leader, *is_leader),
             // After a start, the server applies old entries again.
@@ -98,9 +110,22 @@ impl Observer {
         }
     }
 
+    fn note_commit(&mut self, applied: &AppliedBatch) {
+        if applied.batch.begins_term && instruments::is_observing() {
+            self.stamps = Some(Stamps::default());
+        }
+        if let Some(fact) = self.stamps.as_mut().and_then(|stamps| stamps.note(applied, instruments::true_ms())) {
+            instruments::observe(|| fact);
+        }
+    }
+
     fn on_role(&mut self, term: u64, leader: Option<u64>, is_leader: bool) {
+        if is_leader && !self.is_leader {
+            instruments::observe(|| Observation::Led { at_ms: instruments::true_ms(), server: self.id, term });
+        }
         if std::mem::replace(&mut self.is_leader, is_leader) && !is_leader {
             self.pulses.clear();
+            self.stamps = None;
             tracing::info!(term, "this server is no longer the leader");
         }
         if let Some(leader) = leader.filter(|_| self.led_term != term) {

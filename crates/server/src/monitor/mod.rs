@@ -6,6 +6,7 @@ mod members;
 mod requests;
 mod review;
 mod scrape;
+mod stamps;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests;

@@ -82,6 +82,12 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+/// A fresh instance of every checker, except for those with these names.
+#[must_use]
+pub fn all_except(excused: &[String]) -> Vec<Box<dyn Checker>> {
+    all().into_iter().filter(|checker| !excused.iter().any(|name| name == checker.name())).collect()
+}
+
 /// A fresh instance of every checker.
 #[must_use]
 pub fn all() -> Vec<Box<dyn Checker>> {

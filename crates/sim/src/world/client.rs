@@ -20,6 +20,11 @@ const PAUSE_MS: (u64, u64) = (10, 300);
 /// How many of a thousand repetitions go to another server.
 const ELSEWHERE_PERMILLE: u32 = 500;
 
+/// The same three times for steady clients.
+const STEADY_ATTEMPT_MS: u64 = 1_000;
+const STEADY_PATIENCE_MS: u64 = 10_000;
+const STEADY_PAUSE_MS: u64 = 50;
+
 /// A client.
 #[derive(Debug, Default)]
 pub(super) struct Client {
@@ -27,6 +32,10 @@ pub(super) struct Client {
     waiting: VecDeque<Operation>,
     active: Option<Active>,
     operation_count: u64,
+    /// Whether it behaves like the command line, and leaves nothing to chance.
+    is_steady: bool,
+    /// Whether it uses no other server.
+    is_bound: bool,
 }
 
 #[derive(Debug)]
@@ -54,12 +63,37 @@ pub(super) enum ClientEvent {
         call: u64,
     },
     Next,
+    /// It is time to count.
+    Count {
+        every_ms: u64,
+    },
 }
 
 impl World<'_> {
     pub(super) fn add_client(&mut self, number: u64) {
         let server = number % self.setup.servers + 1;
         self.clients.insert(number, Client { server, ..Client::default() });
+    }
+
+    pub(super) fn make_steady(&mut self, number: u64, server: Option<u64>) {
+        let Some(client) = self.clients.get_mut(&number) else { return };
+        (client.is_steady, client.is_bound, client.server) = (true, server.is_some(), server.unwrap_or(client.server));
+    }
+
+    pub(super) fn count(&mut self, number: u64, every_ms: u64) {
+        if self.is_calm {
+            return;
+        }
+        if self.clients.get(&number).is_some_and(|client| client.active.is_none()) {
+            self.operate(number, Operation::Count);
+        }
+        self.after(every_ms, Event::Client(number, ClientEvent::Count { every_ms }));
+    }
+
+    /// Draws a time of a client, unless it is steady.
+    fn draw_time(&mut self, number: u64, (least_ms, most_ms): (u64, u64), steady_ms: u64) -> u64 {
+        let is_steady = self.clients.get(&number).is_some_and(|client| client.is_steady);
+        if is_steady { steady_ms } else { self.chances.clients.between(least_ms..=most_ms) }
     }
 
     pub(super) fn are_clients_idle(&self) -> bool {
@@ -112,7 +146,7 @@ impl World<'_> {
         }
         let state = self.newest_state().unwrap_or_default();
         let truth = self.truth();
-        let patience_ms = self.chances.clients.between(PATIENCE_MS.0..=PATIENCE_MS.1);
+        let patience_ms = self.draw_time(number, PATIENCE_MS, STEADY_PATIENCE_MS);
         let until_ms = self.now_ms + patience_ms;
         let Some(client) = self.clients.get_mut(&number) else { return };
         while let Some(operation) = client.waiting.pop_front() {
@@ -129,7 +163,7 @@ impl World<'_> {
 
     fn attempt(&mut self, number: u64) {
         let call = self.draw_number();
-        let attempt_ms = self.chances.clients.between(ATTEMPT_MS.0..=ATTEMPT_MS.1);
+        let attempt_ms = self.draw_time(number, ATTEMPT_MS, STEADY_ATTEMPT_MS);
         let Some(client) = self.clients.get_mut(&number) else { return };
         let server = client.server;
         let Some(active) = &mut client.active else { return };
@@ -154,6 +188,7 @@ impl World<'_> {
                 self.try_again(number);
             }
             ClientEvent::TimedOut { .. } | ClientEvent::Again { .. } => {}
+            ClientEvent::Count { every_ms } => self.count(number, every_ms),
             ClientEvent::Next => self.begin_operation(number),
         }
     }
@@ -164,7 +199,7 @@ impl World<'_> {
             Outcome::Rejected(rejection) => Answer::Rejected { rejection },
             Outcome::State(state) => Answer::State(state),
             Outcome::NotLeader(_) | Outcome::Lost => {
-                let pause_ms = self.chances.clients.between(PAUSE_MS.0..=PAUSE_MS.1);
+                let pause_ms = self.draw_time(number, PAUSE_MS, STEADY_PAUSE_MS);
                 self.after(pause_ms, Event::Client(number, ClientEvent::Again { call }));
                 return;
             }
@@ -175,8 +210,12 @@ impl World<'_> {
     fn try_again(&mut self, number: u64) {
         let goes_elsewhere = self.chances.clients.hits(ELSEWHERE_PERMILLE);
         let elsewhere = self.draw_server();
+        let known = self.known_servers();
         let Some(client) = self.clients.get_mut(&number) else { return };
-        if goes_elsewhere {
+        if client.is_steady && !client.is_bound {
+            let next = known.iter().find(|server| client.server < **server).or(known.first());
+            client.server = next.copied().unwrap_or(client.server);
+        } else if goes_elsewhere && !client.is_steady {
             client.server = elsewhere;
         }
         if client.active.as_ref().is_some_and(|active| active.until_ms <= self.now_ms) {

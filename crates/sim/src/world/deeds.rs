@@ -7,7 +7,7 @@ use crate::history::What;
 use crate::scenario::{Deed, Process};
 use agent_core::Input;
 use domain::EventLevel;
-use domain::id::ServerId;
+use domain::id::{Key, ServerId};
 use journal::Disk as _;
 use journal::testing::MemDisk;
 
@@ -67,6 +67,9 @@ impl World<'_> {
             Deed::PutAllDirectoriesBack => self.put_all_directories_back(),
             Deed::SetClock { target, ahead_ms } => self.set_clock(target, ahead_ms),
             Deed::CrashPod { pick } => self.crash_pod(pick),
+            Deed::CrashNamedPod { pod } => self.crash_named_pod(&pod),
+            Deed::Steady { client, server } => self.make_steady(client, server),
+            Deed::Count { client, every_ms } => self.count(client, every_ms),
             Deed::FailProbes => self.do_probes_fail = true,
             Deed::MendProbes => self.do_probes_fail = false,
             Deed::Impersonate { server, pick } => self.invite_stranger(server, pick),
@@ -287,6 +290,17 @@ impl World<'_> {
         let is_gone = |id: u64| id == number || self.servers.get(&id).is_none_or(|server| server.is_gone);
         let left_count = voters().filter(|id| !is_gone(*id)).count();
         !self.is_group_shrinking() && voters().count() / 2 < left_count
+    }
+
+    fn crash_named_pod(&mut self, name: &str) {
+        let Some(pod) = self.newest_ever.pods.get(&Key::new(super::workload::NAMESPACE, name)) else { return };
+        let of_pod = |(node, machine): (&u64, &super::machine::Machine)| {
+            let processes = machine.processes.iter().filter(|(_, process)| process.uid == pod.meta.uid);
+            processes.map(|(pid, _)| (*node, *pid)).collect::<Vec<_>>()
+        };
+        for (node, pid) in self.machines.iter().flat_map(of_pod).collect::<Vec<_>>() {
+            self.end_process(node, pid, super::machine::KILLED_CODE);
+        }
     }
 
     fn crash_pod(&mut self, pick: u64) {

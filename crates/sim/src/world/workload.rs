@@ -5,6 +5,7 @@ use super::late_changes;
 use crate::history::Question;
 use crate::scenario::{Operation, TokenChange};
 use domain::access::Role;
+use domain::config::{ConfigKind, ConfigSpec};
 use domain::driver::DRIVER_DIR;
 use domain::id::{BootId, ClassName, Key, Name, NodeName, Ordinal, ServerId};
 use domain::object::Pod;
@@ -49,9 +50,21 @@ pub(super) fn question(
     if let Operation::Read { stale } = operation {
         return Some(Question::Read { stale: *stale });
     }
-    let command = command(operation, state, truth)?;
+    let command =
+        if *operation == Operation::Count { counter(client, count) } else { command(operation, state, truth)? };
     let id = Some(format!("c{client}-{count}").into());
     Some(Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected: None, command })))
+}
+
+fn counter(client: u64, count: u64) -> Command {
+    let data = BTreeMap::from([("count".into(), count.to_string().into_bytes().into())]);
+    Command::ApplyConfig {
+        kind: ConfigKind::ConfigMap,
+        config: Key::new(NAMESPACE, &format!("load-{client}")),
+        labels: Labels::new(),
+        annotations: Labels::new(),
+        spec: Arc::new(ConfigSpec { data, ..ConfigSpec::default() }),
+    }
 }
 
 fn command(operation: &Operation, state: &State, truth: &Truth) -> Option<Command> {
@@ -70,6 +83,12 @@ fn command(operation: &Operation, state: &State, truth: &Truth) -> Option<Comman
             labels: Labels::new(),
             annotations: Labels::new(),
             spec: BudgetSpec { selector: labels(set), ..BudgetSpec::default() },
+        },
+        Operation::ApplyNamedBudget { budget, spec } => Command::ApplyBudget {
+            budget: Key::new(NAMESPACE, budget),
+            labels: Labels::new(),
+            annotations: Labels::new(),
+            spec: spec.clone(),
         },
         Operation::DeleteClaim { pick } => Command::DeleteClaim { claim: nth(state.claims.keys(), *pick)? },
         Operation::DeleteNamedClaim { claim } => Command::DeleteClaim { claim: Key::new(NAMESPACE, claim) },
@@ -125,6 +144,12 @@ fn set_command(operation: &Operation, state: &State) -> Option<Command> {
             labels: labels(set),
             annotations: Labels::new(),
             spec: spec(set, *replicas, *flavor),
+        },
+        Operation::ApplyLike { set, spec } => Command::ApplySet {
+            set: set_key(set),
+            labels: spec.selector.clone(),
+            annotations: Labels::new(),
+            spec: simulated(set, spec),
         },
         Operation::Scale { set, replicas } => {
             Command::ScaleSet { set: set_key(set), replicas: *replicas, current: None, force_unready: false }
@@ -274,6 +299,28 @@ pub(super) fn spec(set: &str, replicas: u32, flavor: u32) -> SetSpec {
         retention,
         ..SetSpec::default()
     }
+}
+
+/// A set of a manifest with one simulated container, which mounts all claims. These have the only class that there is.
+fn simulated(set: &str, given: &SetSpec) -> SetSpec {
+    let mut template = template(set, 0, false);
+    let mount = |claim: &ClaimTemplate| Mount {
+        volume: claim.name.clone(),
+        path: format!("/{}", claim.name),
+        ..Mount::default()
+    };
+    for container in &mut template.containers {
+        (container.mounts, container.readiness) = (given.claim_templates.iter().map(mount).collect(), None);
+        container.requests = Resources::default();
+        // Another image or command is another template.
+        container.image = format!("{set}:{}", given.template.hash).into();
+    }
+    (template.labels, template.grace_ms) = (given.template.labels.clone(), given.template.grace_ms);
+    (template.volumes, template.anti_affinity) = (Vec::new(), given.template.anti_affinity.clone());
+    template.hash = codec::template_hash(&template);
+    let mut spec = SetSpec { template: Arc::new(template), ..given.clone() };
+    spec.claim_templates.iter_mut().for_each(|claim| claim.spec.class = None);
+    spec
 }
 
 fn template(set: &str, flavor: u32, has_claim: bool) -> Template {

@@ -12,6 +12,7 @@ use crate::error::CliError;
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print::{self, NONE, section};
+use crate::past::view::{At, View};
 use crate::targets::Targets;
 
 /// How many of an object's last events are printed.
@@ -26,11 +27,18 @@ pub(crate) struct Describe {
     /// The objects: KIND [NAME…] or KIND/NAME….
     #[arg(required = true)]
     pub(crate) targets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) at: At,
 }
 
 /// Describes objects.
-pub(crate) async fn run(address: &ClusterAddress, args: &Describe, namespace: &str) -> Result<(), CliError> {
-    let client = &Client::new(address);
+pub(crate) async fn run(
+    view: &View,
+    address: &ClusterAddress,
+    args: &Describe,
+    namespace: &str,
+) -> Result<(), CliError> {
+    let (client, address) = (&view.client, Some(address).filter(|_| !view.is_past));
     let objects = match Targets::parse(&args.targets)? {
         Targets::Objects(objects) => objects,
         Targets::Kinds(kinds) => {
@@ -54,12 +62,16 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Describe, namespace: &s
     Ok(())
 }
 
-async fn show(client: &Client, address: &ClusterAddress, object: &Object) -> Result<(), CliError> {
+/// `address` is `None` for the past, of which neither launcher nor nodes know anything.
+async fn show(client: &Client, address: Option<&ClusterAddress>, object: &Object) -> Result<(), CliError> {
     show_metadata(object);
     match object {
-        Object::Pod(pod) => pod::show(pod, &pod::ways_from_machine(address, pod).await),
+        Object::Pod(pod) => match address {
+            Some(address) => pod::show(pod, &pod::ways_from_machine(address, pod).await),
+            None => pod::show(pod, &[]),
+        },
         Object::StatefulSet(set) => show_set(set),
-        Object::PersistentVolumeClaim(claim) => show_claim(client, claim).await?,
+        Object::PersistentVolumeClaim(claim) => show_claim(client, claim, address.is_some()).await?,
         Object::PersistentVolume(volume) => show_volume(volume),
         Object::Service(service) => show_service(client, service).await?,
         Object::Node(node) => show_node(client, node).await?,
@@ -195,7 +207,7 @@ async fn show_service(client: &Client, service: &v1::Service) -> Result<(), CliE
     Ok(())
 }
 
-async fn show_claim(client: &Client, claim: &v1::PersistentVolumeClaim) -> Result<(), CliError> {
+async fn show_claim(client: &Client, claim: &v1::PersistentVolumeClaim, is_present: bool) -> Result<(), CliError> {
     let spec = claim.spec.clone().unwrap_or_default();
     let status = claim.status.clone().unwrap_or_default();
     field("Status", &status.phase);
@@ -203,7 +215,7 @@ async fn show_claim(client: &Client, claim: &v1::PersistentVolumeClaim) -> Resul
     field("Class", spec.storage_class_name.unwrap_or_default());
     field("Requested", columns::pairs(&spec.resources.unwrap_or_default().requests));
     field("Capacity", columns::pairs(&status.capacity));
-    if !spec.volume_name.is_empty() {
+    if is_present && !spec.volume_name.is_empty() {
         field("Used", used(client, claim.metadata.as_ref()).await);
     }
     field("Access modes", spec.access_modes.join(","));

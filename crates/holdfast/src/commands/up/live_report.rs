@@ -98,10 +98,12 @@ impl Change {
 
 impl From<&Notice> for Change {
     fn from(notice: &Notice) -> Self {
+        let targets =
+            |fault: &local_cluster::Fault| print::some_names(fault.kind.targets().iter().map(ToString::to_string));
         let (kind, name) = match notice {
             Notice::Exited { name, .. } => (Kind::Exited, name.to_string()),
-            Notice::FaultBegan { fault } => (Kind::FaultBegan, fault.kind.target().to_string()),
-            Notice::FaultEnded { fault } => (Kind::FaultEnded, fault.kind.target().to_string()),
+            Notice::FaultBegan { fault } => (Kind::FaultBegan, targets(fault)),
+            Notice::FaultEnded { fault } => (Kind::FaultEnded, targets(fault)),
             Notice::Restarted { name } => (Kind::Restarted, name.to_string()),
             Notice::Stopping => (Kind::Stopping, String::new()),
             Notice::Failed { .. } => (Kind::Problem, String::new()),

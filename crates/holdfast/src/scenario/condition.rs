@@ -1,81 +1,159 @@
-//! The conditions that steps wait for, in a state of the simulated cluster. They see the same objects as on a real one.
+//! The conditions of scenarios, in a state of a simulated cluster or of the past. They see the same objects as `wait` does.
+
+use std::time::Duration;
 
 use api::convert::{claim_to_wire, node_to_wire, pod_to_wire, set_to_wire, volume_to_wire};
 use api::manifest::Object;
 use api::selector::Selector;
-use client::Resource;
+use client::{Client, Resource};
 use domain::id::{Key, Name, NodeName, VolumeName};
 use domain::{ObjectKind, State};
+use tokio::time::Instant;
 
+use crate::args::{Cli, Verb};
+use crate::commands::rollout::Rollout;
 use crate::commands::wait::WaitFor;
+use crate::error::CliError;
+use crate::output::print;
 use crate::targets::{Selection, Targets};
 
-const NAMESPACE: &str = "default";
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RESOURCES: [Resource; 5] =
     [Resource::StatefulSet, Resource::Pod, Resource::Claim, Resource::Volume, Resource::Node];
 
 /// The end of a step.
 #[derive(Clone, Debug)]
-pub(super) struct Awaited {
-    pub(super) condition: Condition,
+pub(crate) struct Awaited {
+    pub(crate) condition: Condition,
     /// The step fails after this time.
-    pub(super) timeout_ms: Option<u64>,
+    pub(crate) timeout_ms: Option<u64>,
 }
 
 /// A condition.
 #[derive(Clone, Debug)]
-pub(super) enum Condition {
+pub(crate) enum Condition {
     /// Each object has met this, one after another.
     Met { objects: Objects, wanted: WaitFor, text: String },
     /// The objects that exist now are gone.
     Gone(Objects),
     /// The rollout of a set is complete.
-    RolledOut(String),
+    RolledOut(Key),
 }
 
 /// The objects of a command line.
 #[derive(Clone, Debug)]
-pub(super) struct Objects {
-    pub(super) words: Vec<String>,
-    pub(super) selection: Selection,
+pub(crate) struct Objects {
+    pub(crate) words: Vec<String>,
+    pub(crate) selection: Selection,
+    pub(crate) namespace: String,
+}
+
+/// A command line that is a condition.
+#[derive(Debug)]
+pub(crate) struct Asked {
+    pub(crate) text: String,
+    pub(crate) cli: Cli,
+    pub(crate) awaited: Awaited,
+}
+
+impl Asked {
+    pub(crate) fn new(text: String, cli: Cli) -> Result<Self, String> {
+        let awaited = Awaited::of(&cli)?.ok_or("expected `wait --for=…` or `rollout status`")?;
+        Ok(Self { text, cli, awaited })
+    }
+
+    /// Waits until the condition is true on a running cluster. Errors are no reason to give up, because objects may be missing
+    /// and servers silent for a while.
+    pub(crate) async fn wait(&self, client: &Client, until: Instant) -> Result<(), CliError> {
+        let namespace = self.cli.namespace.as_deref().unwrap_or("default");
+        let mut reason = String::new();
+        let waiting = async {
+            loop {
+                let done = match &self.cli.verb {
+                    Verb::Wait(args) => crate::commands::wait::run(client, args, namespace).await,
+                    Verb::Rollout(verb) => crate::commands::rollout::run(client, verb, namespace, None).await,
+                    _ => unreachable!("invariant: only these verbs are conditions"),
+                };
+                let Err(error) = done else { return };
+                reason = format!(" ({error})");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        };
+        let done = tokio::time::timeout_at(until, print::silently(Box::pin(waiting))).await;
+        done.map_err(|_| CliError::refused(format!("timed out: {}{reason}", self.text)))
+    }
+}
+
+impl Awaited {
+    /// The condition that a command waits for, if it does nothing else.
+    pub(crate) fn of(cli: &Cli) -> Result<Option<Self>, String> {
+        let namespace = cli.namespace.as_deref().unwrap_or("default").to_owned();
+        Ok(match &cli.verb {
+            Verb::Wait(args) => {
+                let objects = Objects { words: args.targets.clone(), selection: args.selection.clone(), namespace };
+                objects.check()?;
+                let condition = match WaitFor::parse(&args.wanted).map_err(|error| error.to_string())? {
+                    WaitFor::Deletion => Condition::Gone(objects),
+                    wanted => Condition::Met { objects, wanted, text: args.wanted.clone() },
+                };
+                Some(Self { condition, timeout_ms: Some(args.timeout) })
+            }
+            Verb::Rollout(Rollout::Status { target, watch: true, timeout }) => {
+                let set = Targets::parse_set(target).map_err(|error| error.to_string())?;
+                Some(Self { condition: Condition::RolledOut(Key::new(&namespace, &set)), timeout_ms: *timeout })
+            }
+            _ => None,
+        })
+    }
+}
+
+impl Condition {
+    fn namespace(&self) -> &str {
+        match self {
+            Self::Met { objects, .. } | Self::Gone(objects) => &objects.namespace,
+            Self::RolledOut(set) => set.namespace.as_str(),
+        }
+    }
 }
 
 /// A condition, once its step has begun.
 #[derive(Debug)]
-pub(super) struct Waiting<'a> {
+pub(crate) struct Waiting<'a> {
     condition: &'a Condition,
     /// The objects that have not met it, each with its uid.
     left: Vec<(Resource, String, String)>,
 }
 
 impl Objects {
-    /// Checks that the simulator has such objects.
-    pub(super) fn check(&self) -> Result<(), String> {
+    /// Checks that conditions know such objects.
+    pub(crate) fn check(&self) -> Result<(), String> {
         let kinds = match Targets::parse(&self.words).map_err(|error| error.to_string())? {
             Targets::Kinds(_) if !self.selection.is_given() => return Err("expected names, --all or -l".to_owned()),
             Targets::Kinds(kinds) => kinds,
             Targets::Objects(objects) => objects.into_iter().map(|(resource, _)| resource).collect(),
         };
         match kinds.into_iter().find(|kind| !RESOURCES.contains(kind)) {
-            Some(unknown) => Err(format!("the simulator has no {}", unknown.word())),
+            Some(unknown) => {
+                Err(format!("conditions know only sets, pods, claims, volumes and nodes, and no {}", unknown.word()))
+            }
             None => Ok(()),
         }
     }
 
     /// The present objects, with their uids. One that was named and does not exist has none.
     fn find(&self, state: &State) -> Vec<(Resource, String, String)> {
-        let selector = Selector::parse(&self.selection.selector).unwrap_or_default();
+        let (selector, namespace) = (Selector::parse(&self.selection.selector).unwrap_or_default(), &self.namespace);
         match Targets::parse(&self.words) {
             Ok(Targets::Objects(objects)) => {
                 let uid = |resource, name: &str| {
-                    find(state, resource, name).map(|object| uid_of(&object)).unwrap_or_default()
+                    find(state, resource, namespace, name).map(|object| uid_of(&object)).unwrap_or_default()
                 };
                 objects.into_iter().map(|(resource, name)| (resource, name.clone(), uid(resource, &name))).collect()
             }
             Ok(Targets::Kinds(kinds)) => {
                 let all = kinds
                     .into_iter()
-                    .flat_map(|resource| list(state, resource).into_iter().map(move |o| (resource, o)));
+                    .flat_map(|resource| list(state, resource, namespace).into_iter().map(move |o| (resource, o)));
                 let selected = all.filter(|(_, object)| {
                     let labels = object.metadata().into_iter().flat_map(|metadata| &metadata.labels);
                     selector.selects(&labels.map(|(key, value)| (Name::new(key), Name::new(value))).collect())
@@ -92,7 +170,7 @@ impl<'a> Waiting<'a> {
     ///
     /// # Errors
     /// There is nothing to wait for.
-    pub(super) fn begin(condition: &'a Condition, state: &State) -> Result<Self, String> {
+    pub(crate) fn begin(condition: &'a Condition, state: &State) -> Result<Self, String> {
         let left = match condition {
             Condition::Met { objects, .. } => {
                 let found = objects.find(state);
@@ -105,23 +183,22 @@ impl<'a> Waiting<'a> {
                 found
             }
             Condition::Gone(objects) => objects.find(state).into_iter().filter(|(_, _, uid)| !uid.is_empty()).collect(),
-            Condition::RolledOut(set) => vec![(Resource::StatefulSet, set.clone(), String::new())],
+            Condition::RolledOut(set) => vec![(Resource::StatefulSet, set.name.to_string(), String::new())],
         };
         Ok(Self { condition, left })
     }
 
     /// Looks at a newer state. Returns whether nothing is left to wait for.
-    pub(super) fn is_over(&mut self, state: &State) -> bool {
+    pub(crate) fn is_over(&mut self, state: &State) -> bool {
         while let Some((resource, name, uid)) = self.left.first() {
-            let object = find(state, *resource, name);
+            let object = find(state, *resource, self.condition.namespace(), name);
             let is_met = match self.condition {
                 Condition::Met { wanted, .. } => object
                     .and_then(|object| serde_json::to_value(&object).ok())
                     .is_some_and(|value| wanted.is_met(&value)),
                 Condition::Gone(_) => object.is_none_or(|object| uid_of(&object) != *uid),
-                Condition::RolledOut(set) => {
-                    let key = Key::new(NAMESPACE, set);
-                    state.sets.get(&key).is_some_and(|set| server::rollout_of(state, &key, set).done)
+                Condition::RolledOut(key) => {
+                    state.sets.get(key).is_some_and(|set| server::rollout_of(state, key, set).done)
                 }
             };
             if !is_met {
@@ -132,9 +209,9 @@ impl<'a> Waiting<'a> {
         true
     }
 
-    /// Why the step has failed: the condition, and the reason for the state of the object.
-    pub(super) fn timed_out(&self, state: &State) -> String {
-        let Some((resource, name, _)) = self.left.first() else { return "timed out".to_owned() };
+    /// Why it is not over: the condition, and the reason for the state of the object.
+    pub(crate) fn obstacle(&self, state: &State) -> String {
+        let Some((resource, name, _)) = self.left.first() else { return String::new() };
         let target = format!("{}/{name}", resource.word());
         let failed = match self.condition {
             Condition::Met { text, .. } => format!("{target} does not meet --for={text}"),
@@ -142,11 +219,11 @@ impl<'a> Waiting<'a> {
             Condition::RolledOut(_) => format!("the rollout of {name} is not complete"),
         };
         let kind = ObjectKind::ALL.iter().find(|kind| kind.as_str() == resource.kind());
-        let namespace = if resource.is_namespaced() { NAMESPACE } else { "" };
+        let namespace = if resource.is_namespaced() { self.condition.namespace() } else { "" };
         let explanation = kind.and_then(|kind| domain::explain(state, *kind, &Key::new(namespace, name)));
         match explanation {
-            Some(explanation) => format!("timed out: {failed}; {}", explanation.sentence),
-            None => format!("timed out: {failed}"),
+            Some(explanation) => format!("{failed}; {}", explanation.sentence),
+            None => failed,
         }
     }
 }
@@ -156,8 +233,8 @@ fn uid_of(object: &Object) -> String {
 }
 
 /// An object, as the servers show it.
-fn find(state: &State, resource: Resource, name: &str) -> Option<Object> {
-    let key = Key::new(NAMESPACE, name);
+fn find(state: &State, resource: Resource, namespace: &str, name: &str) -> Option<Object> {
+    let key = Key::new(namespace, name);
     Some(match resource {
         Resource::StatefulSet => set_to_wire(state, &key, state.sets.get(&key)?).into(),
         Resource::Pod => pod_to_wire(state, &key, state.pods.get(&key)?).into(),
@@ -174,7 +251,7 @@ fn find(state: &State, resource: Resource, name: &str) -> Option<Object> {
     })
 }
 
-fn list(state: &State, resource: Resource) -> Vec<Object> {
+fn list(state: &State, resource: Resource, namespace: &str) -> Vec<Object> {
     let names: Vec<String> = match resource {
         Resource::StatefulSet => state.sets.keys().map(|key| key.name.to_string()).collect(),
         Resource::Pod => state.pods.keys().map(|key| key.name.to_string()).collect(),
@@ -183,5 +260,6 @@ fn list(state: &State, resource: Resource) -> Vec<Object> {
         Resource::Node => state.nodes.keys().map(ToString::to_string).collect(),
         _ => Vec::new(),
     };
-    names.iter().filter_map(|name| find(state, resource, name)).collect()
+    let names = names.into_iter().collect::<std::collections::BTreeSet<_>>();
+    names.iter().filter_map(|name| find(state, resource, namespace, name)).collect()
 }

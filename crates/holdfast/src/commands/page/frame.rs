@@ -1,0 +1,189 @@
+//! One moment of a cluster, as the page shows it.
+
+use std::collections::VecDeque;
+
+use api::convert::{events_to_wire, node_to_wire, pod_to_wire, why_to_wire};
+use api::v1;
+use domain::{ObjectKind, State};
+use local_cluster::{Fault, ProcessName};
+use serde::Serialize;
+
+use crate::commands::why::exit_line;
+use crate::output::columns;
+use crate::past::spans::short;
+use crate::past::trace::{Trace, is_of_config};
+
+/// A frame has at most so many pods, those that are held first.
+pub(super) const PODS_MAX: usize = 500;
+/// The same for explanations of pods, and for events.
+pub(super) const EXPLAINED_MAX: usize = 20;
+pub(super) const EVENTS_MAX: usize = 30;
+/// So many of the last moments of the past get a frame.
+const PAST_FRAMES_MAX: usize = super::film::FRAMES_MAX / 4;
+
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Frame {
+    /// For people.
+    pub(super) time: String,
+    #[serde(flatten)]
+    pub(super) shown: Shown,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Shown {
+    pub(super) servers: Vec<String>,
+    /// Its name and its term.
+    pub(super) leader: Option<(String, u64)>,
+    /// Each with its status.
+    pub(super) nodes: Vec<(String, String)>,
+    pub(super) pods: Vec<Pod>,
+    pub(super) pod_count: usize,
+    pub(super) faults: Vec<ShownFault>,
+    /// The newest last.
+    pub(super) events: VecDeque<Event>,
+    /// Why the objects may be outdated.
+    pub(super) problem: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Pod {
+    pub(super) namespace: String,
+    pub(super) name: String,
+    node: String,
+    status: String,
+    pub(super) is_ready: bool,
+    is_held: bool,
+    reason: String,
+    exits: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ShownFault {
+    id: u64,
+    text: String,
+    by: String,
+    targets: Vec<String>,
+    is_cut: bool,
+    /// `pause`, `kill` and so on.
+    kind: serde_json::Value,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Event {
+    revision: u64,
+    #[serde(rename = "type")]
+    type_name: String,
+    object: String,
+    message: String,
+}
+
+impl Pod {
+    pub(super) fn explain(&mut self, why: &v1::WhyReply) {
+        (self.reason, self.exits) = (why.sentence.clone(), why.exits.iter().map(exit_line).collect());
+    }
+}
+
+impl Shown {
+    pub(super) fn set_objects(&mut self, nodes: &[v1::Node], pods: impl Iterator<Item = v1::Pod>) {
+        let name = |metadata: &Option<v1::ObjectMeta>| {
+            metadata.as_ref().map(|metadata| metadata.name.clone()).unwrap_or_default()
+        };
+        self.nodes = nodes.iter().map(|node| (name(&node.metadata), columns::node_status(node))).collect();
+        let pod = |pod: v1::Pod| Pod {
+            name: name(&pod.metadata),
+            status: columns::pod_status(&pod),
+            is_ready: pod.status.as_ref().is_some_and(|status| columns::is_true(&status.conditions, "Ready")),
+            is_held: columns::is_held(&pod),
+            namespace: pod.metadata.unwrap_or_default().namespace,
+            node: pod.spec.unwrap_or_default().node_name,
+            reason: String::new(),
+            exits: Vec::new(),
+        };
+        self.pods = pods.map(pod).collect();
+        self.pods.sort_by_key(|pod| (!pod.is_held, pod.is_ready));
+        self.pod_count = self.pods.len();
+        self.pods.truncate(PODS_MAX);
+    }
+
+    pub(super) fn set_faults<'a>(&mut self, faults: impl Iterator<Item = &'a Fault>) {
+        let shown = |fault: &Fault| ShownFault {
+            id: fault.id,
+            text: fault.kind.to_string(),
+            by: fault.by.clone(),
+            targets: fault.kind.targets().iter().map(ToString::to_string).collect(),
+            is_cut: fault.kind.on_links().iter().any(|links| links.harm == pod_network::faults::Harm::Cut),
+            kind: serde_json::to_value(&fault.kind).map(|mut value| value["kind"].take()).unwrap_or_default(),
+        };
+        self.faults = faults.map(shown).collect();
+    }
+
+    pub(super) fn add_events(&mut self, events: Vec<v1::Event>) {
+        for event in events {
+            let object = if event.namespace.is_empty() {
+                event.name
+            } else {
+                short(&format!("{}/{}", event.namespace, event.name)).to_owned()
+            };
+            self.events.push_back(Event {
+                revision: event.revision,
+                type_name: event.r#type,
+                object,
+                message: event.message,
+            });
+        }
+        self.events.drain(..self.events.len().saturating_sub(EVENTS_MAX));
+    }
+}
+
+/// A frame for each of the last moments at which something has happened.
+pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
+    let facts = &trace.facts;
+    let changes = trace.events().filter(|(_, event)| !is_of_config(event)).map(|(at_ms, _)| at_ms);
+    let faults = facts.faults.iter().flat_map(|fault| [Some(fault.since_ms), fault.until_ms]).flatten();
+    let mut times: Vec<u64> = changes
+        .chain(faults)
+        .chain(facts.leads.iter().map(|lead| lead.at_ms))
+        .chain([facts.began_ms.saturating_sub(1)])
+        .collect();
+    times.sort_unstable();
+    times.dedup();
+    let (mut state, mut batches, mut shown) =
+        (State::clone(&trace.log.start), trace.batches().peekable(), Shown::default());
+    let frame = |&at_ms: &u64| {
+        while let Some((_, batch)) = batches.next_if(|(commit_ms, _)| *commit_ms <= at_ms) {
+            state.apply_batch(batch);
+            shown.add_events(events_to_wire(&state.cluster, batch, &[], |_, event, _| !is_of_config(event)));
+        }
+        let nodes: Vec<_> = state.nodes.iter().map(|(name, node)| node_to_wire(&state, name, node)).collect();
+        shown.set_objects(&nodes, state.pods.iter().map(|(key, pod)| pod_to_wire(&state, key, pod)));
+        for pod in shown.pods.iter_mut().filter(|pod| !pod.is_ready).take(EXPLAINED_MAX) {
+            let explanation =
+                domain::explain(&state, ObjectKind::Pod, &domain::id::Key::new(&pod.namespace, &pod.name));
+            explanation.iter().for_each(|explanation| pod.explain(&why_to_wire(explanation, state.revision)));
+        }
+        let active = || {
+            facts
+                .faults
+                .iter()
+                .filter(|fault| fault.since_ms <= at_ms && fault.until_ms.is_none_or(|until_ms| at_ms < until_ms))
+        };
+        shown.set_faults(active());
+        shown.servers = state.servers.keys().map(|server| server.name()).collect();
+        let lead = facts
+            .leads
+            .iter()
+            .rfind(|lead| lead.at_ms <= at_ms)
+            .map(|lead| (ProcessName::Server(lead.server), lead.term));
+        let lead = lead.filter(|(name, _)| active().all(|fault| fault.kind.stopped() != Some(*name)));
+        shown.leader = lead.map(|(name, term)| (name.to_string(), term));
+        // Only a run has steps, and only its times are relative.
+        Frame {
+            time: if facts.steps.is_empty() { api::time::format_ms(at_ms) } else { trace.time(at_ms) },
+            shown: shown.clone(),
+        }
+    };
+    times[times.len().saturating_sub(PAST_FRAMES_MAX)..].iter().map(frame).collect()
+}

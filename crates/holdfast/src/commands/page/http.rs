@@ -1,0 +1,149 @@
+//! The HTTP server of the page. Every path begins with the key: other users of the machine can connect, too, and other sites
+//! that are open in the same browser.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use clap::Parser;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::body::Incoming;
+use hyper::header::{self, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+
+use super::film::Film;
+use crate::commands::fault::injection::Injection;
+use crate::commands::fault::{Injector, draw_seed};
+use crate::error::CliError;
+use crate::selectors::join_words;
+
+/// Further connections wait until another one is closed.
+const CONNECTIONS_MAX: usize = 64;
+/// A connection serves one request, within this time.
+const CONNECTION_TIME: Duration = Duration::from_secs(30);
+const COMMAND_BYTES_MAX: usize = 1_024;
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const POLICY: &str =
+    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; frame-ancestors 'none'";
+const TEXT: &str = "text/plain; charset=utf-8";
+
+#[derive(Debug)]
+pub(super) struct Site {
+    pub(super) host: SocketAddr,
+    pub(super) key: String,
+    pub(super) film: Arc<Film>,
+    /// That of the local cluster that gets the faults.
+    pub(super) dir: Option<PathBuf>,
+    pub(super) is_live: bool,
+}
+
+/// The command line of a button.
+#[derive(Parser)]
+#[command(name = "fault")]
+struct Line {
+    #[command(subcommand)]
+    injection: Injection,
+}
+
+pub(super) async fn serve(listener: TcpListener, site: Arc<Site>) {
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
+                let Ok((stream, _)) = accepted else {
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    continue;
+                };
+                let site = Arc::clone(&site);
+                let service = service_fn(move |request| Arc::clone(&site).answer(request));
+                let serving = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
+                connections.spawn(tokio::time::timeout(CONNECTION_TIME, serving));
+            }
+            // The browser shows a connection that has failed.
+            Some(_) = connections.join_next() => {}
+        }
+    }
+}
+
+impl Site {
+    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
+        let (status, kind, body) = self.route(request).await;
+        let mut response = Response::new(Full::from(body));
+        *response.status_mut() = status;
+        for (name, value) in [
+            (header::CONTENT_TYPE, kind),
+            (header::CONTENT_SECURITY_POLICY, POLICY),
+            (header::CACHE_CONTROL, "no-store"),
+            (header::REFERRER_POLICY, "no-referrer"),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        ] {
+            response.headers_mut().insert(name, HeaderValue::from_static(value));
+        }
+        Ok(response)
+    }
+
+    /// The rest of the path, if the request has the key, and was meant for this machine.
+    fn admit(&self, request: &Request<Incoming>) -> Option<String> {
+        // The port may be that of a tunnel.
+        let (host, _) = request.headers().get(header::HOST)?.to_str().ok()?.rsplit_once(':')?;
+        let (key, rest) = request.uri().path().strip_prefix('/')?.split_once('/')?;
+        // The time of the comparison says nothing about the key.
+        let difference = key.bytes().zip(self.key.bytes()).fold(0, |all, (one, other)| all | (one ^ other));
+        let is_here = host == "localhost" || host == self.host.ip().to_string();
+        (is_here && key.len() == self.key.len() && difference == 0).then(|| rest.to_owned())
+    }
+
+    async fn route(&self, request: Request<Incoming>) -> (StatusCode, &'static str, String) {
+        let Some(path) = self.admit(&request) else {
+            return (
+                StatusCode::FORBIDDEN,
+                TEXT,
+                "open the whole address that `holdfast page` has printed\n".to_owned(),
+            );
+        };
+        let (kind, body) = match (request.method(), path.as_str()) {
+            (&Method::GET, "") => ("text/html; charset=utf-8", include_str!("page.html").to_owned()),
+            (&Method::GET, "page.css") => ("text/css", include_str!("page.css").to_owned()),
+            (&Method::GET, "page.js") => ("text/javascript; charset=utf-8", include_str!("page.js").to_owned()),
+            (&Method::GET, "frame") => {
+                let frame =
+                    self.film.show(request.uri().query().and_then(|query| query.parse().ok()).unwrap_or(u64::MAX));
+                (
+                    "application/json",
+                    format!(r#"{{"isLive":{},"takesFaults":{},{frame}}}"#, self.is_live, self.dir.is_some()),
+                )
+            }
+            (&Method::POST, "fault") => match self.inject(request.into_body()).await {
+                Ok(text) => (TEXT, text),
+                Err(error) => return (StatusCode::BAD_REQUEST, TEXT, error.message),
+            },
+            _ => return (StatusCode::NOT_FOUND, TEXT, "not found\n".to_owned()),
+        };
+        (StatusCode::OK, kind, body)
+    }
+
+    /// The body is a command line that begins with `fault`.
+    async fn inject(&self, body: Incoming) -> Result<String, CliError> {
+        let dir = self.dir.as_deref().ok_or_else(|| CliError::refused("faults need a local cluster that runs"))?;
+        let body = Limited::new(body, COMMAND_BYTES_MAX)
+            .collect()
+            .await
+            .map_err(|error| CliError::refused(error.to_string()))?;
+        let words = String::from_utf8_lossy(&body.to_bytes()).split_whitespace().map(str::to_owned).collect();
+        let line = Line::try_parse_from(join_words(words)).map_err(|error| CliError::usage(error.to_string()))?;
+        if line.injection.timing().every.is_some() {
+            return Err(CliError::usage("--every works only in a terminal and in a scenario"));
+        }
+        let injected =
+            Injector { dir, namespace: "default", by: "the page" }.inject(&line.injection, draw_seed()?).await?;
+        Ok([injected.resolved, injected.messages].concat().join("; "))
+    }
+}

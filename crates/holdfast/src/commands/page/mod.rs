@@ -1,0 +1,64 @@
+//! `page`: serves a live page of a cluster on this machine. It calls the servers and the launcher as any other command does.
+
+mod film;
+mod frame;
+mod http;
+mod sampling;
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use client::{Client, ClusterAddress, objects};
+use tokio::net::TcpListener;
+
+use self::film::Film;
+use self::http::Site;
+use crate::error::CliError;
+use crate::local::local_dir;
+use crate::output::print;
+use crate::{past, terminal};
+
+#[derive(Debug, Args)]
+pub(crate) struct Page {
+    /// Port on 127.0.0.1 [default: a free one].
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    port: u16,
+}
+
+pub(crate) async fn run(address: &ClusterAddress, past: Option<&PathBuf>, args: &Page) -> Result<(), CliError> {
+    let (film, client) = (Arc::new(Film::default()), Client::new(address));
+    let dir = local_dir(address).ok().filter(|_| past.is_none()).map(ToOwned::to_owned);
+    if let Some(past) = past {
+        frame::of_past(&past::read(past)?).into_iter().for_each(|frame| film.add(frame));
+    } else {
+        // A server without a leader answers this, too.
+        objects::status(&client, true, client::ANSWER_MS_MAX).await?;
+        match dir.as_deref().map(past::read) {
+            Some(Ok(trace)) => frame::of_past(&trace).into_iter().for_each(|frame| film.add(frame)),
+            Some(Err(error)) => {
+                print::note(format!("warning: the page begins now, because the past cannot be read: {error}"))
+            }
+            None => {}
+        }
+    }
+    let failed = |error| CliError::refused(format!("listening on port {} of 127.0.0.1: {error}", args.port));
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, args.port)).await.map_err(failed)?;
+    let host = listener.local_addr().map_err(failed)?;
+    let site = Site {
+        host,
+        key: client::new_request_id()?,
+        film: Arc::clone(&film),
+        dir: dir.clone(),
+        is_live: past.is_none(),
+    };
+    print::line(format!("http://{host}/{}/", site.key));
+    print::note("open this address in a browser; Ctrl-C ends the page, and leaves the faults as they are");
+    tokio::select! {
+        _ = terminal::wait_for_signal() => {}
+        () = http::serve(listener, Arc::new(site)) => {}
+        () = Box::pin(sampling::follow(&client, dir.as_deref(), &film)), if past.is_none() => {}
+    }
+    Ok(())
+}

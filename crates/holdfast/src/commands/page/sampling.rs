@@ -1,0 +1,100 @@
+//! Looks at a running cluster a few times a second. Objects are read beside leaders and faults, because reading them takes long
+//! when there is no leader.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::time::Duration;
+
+use api::manifest::Object;
+use api::v1;
+use api::v1::history_client::HistoryClient;
+use client::{Client, Resource, objects, past_events, read, whole_history};
+use domain::ObjectKind;
+use local_cluster::{Control, ProcessName};
+
+use super::film::Film;
+use super::frame::{EXPLAINED_MAX, Frame, Shown};
+use crate::commands::fault::sight;
+use crate::error::CliError;
+use crate::output::duration;
+
+const PAUSE: Duration = Duration::from_millis(250);
+/// After this time, the page says that its objects may be outdated.
+const OBJECTS_WITHIN: Duration = Duration::from_secs(5);
+const STATUS_MS_MAX: u64 = 1_000;
+
+/// Never ends. `dir` is that of a local cluster.
+pub(super) async fn follow(client: &Client, dir: Option<&Path>, film: &Film) {
+    let shown = RefCell::new(None::<Shown>);
+    let reading = async {
+        let (mut objects, mut revision) = (Shown::default(), None);
+        loop {
+            let read = tokio::time::timeout(OBJECTS_WITHIN, read_objects(client, &mut objects, &mut revision)).await;
+            let read = read.unwrap_or_else(|_| Err(CliError::unreachable("no server answers")));
+            objects.problem = read.err().map(|error| format!("Nodes and pods may be outdated: {error}"));
+            shown.replace(Some(objects.clone()));
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    let filming = async {
+        loop {
+            let objects = shown.borrow().clone();
+            if let Some(mut shown) = objects {
+                if let Err(error) = read_servers(client, dir, &mut shown).await {
+                    shown.problem = Some(error.to_string());
+                }
+                film.add(Frame { time: api::time::format_ms(duration::now_ms()), shown });
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    tokio::join!(reading, filming);
+}
+
+async fn read_servers(client: &Client, dir: Option<&Path>, shown: &mut Shown) -> Result<(), CliError> {
+    let Some(dir) = dir else {
+        let status = objects::status(client, true, STATUS_MS_MAX).await?;
+        shown.servers = status.members.into_iter().map(|member| member.name).collect();
+        shown.leader = Some((status.leader, status.term)).filter(|(leader, _)| !leader.is_empty());
+        return Ok(());
+    };
+    let status = Control::connect(dir).await?.status().await?;
+    let servers =
+        status.processes.iter().map(|process| process.name).filter(|name| matches!(name, ProcessName::Server(_)));
+    shown.servers = servers.map(|name| name.to_string()).collect();
+    shown.leader = sight::leader(&status).await.map(|(name, term)| (name.to_string(), term));
+    shown.set_faults(status.faults.iter());
+    Ok(())
+}
+
+/// Reads the objects again if there are events after `revision`.
+async fn read_objects(client: &Client, shown: &mut Shown, revision: &mut Option<u64>) -> Result<(), CliError> {
+    let kinds = ObjectKind::ALL.iter().filter(|kind| !matches!(kind, ObjectKind::ConfigMap | ObjectKind::Secret));
+    let kinds = kinds.map(|kind| kind.as_str().to_owned()).collect();
+    let events = past_events(client, v1::WatchRequest { kinds, since_revision: *revision, ..whole_history() }).await?;
+    let events: Vec<_> = events.into_iter().filter(|event| *revision < Some(event.revision)).collect();
+    if events.is_empty() && revision.is_some() {
+        return Ok(());
+    }
+    let nodes = objects::list(client, Resource::Node, "", "").await?.1.into_iter();
+    let nodes: Vec<_> =
+        nodes.filter_map(|object| if let Object::Node(node) = object { Some(*node) } else { None }).collect();
+    let pods = objects::list(client, Resource::Pod, "", "").await?.1.into_iter();
+    shown.set_objects(&nodes, pods.filter_map(|object| if let Object::Pod(pod) = object { Some(*pod) } else { None }));
+    for pod in shown.pods.iter_mut().filter(|pod| !pod.is_ready).take(EXPLAINED_MAX) {
+        let request = v1::WhyRequest {
+            kind: "Pod".to_owned(),
+            namespace: pod.namespace.clone(),
+            name: pod.name.clone(),
+            stale: true,
+        };
+        match read!(client, HistoryClient.why(request)) {
+            Ok(why) => pod.explain(&why),
+            Err(error) if error.is_not_found() => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    *revision = events.last().map(|event| event.revision).or(Some(0));
+    shown.add_events(events);
+    Ok(())
+}

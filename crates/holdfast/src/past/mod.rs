@@ -1,0 +1,33 @@
+//! The past of a local cluster or of a kept run: read from files, and never changed.
+
+pub(crate) mod kept;
+pub(crate) mod moment;
+pub(crate) mod spans;
+pub(crate) mod summary;
+pub(crate) mod trace;
+pub(crate) mod view;
+
+use std::path::{Path, PathBuf};
+
+use client::ClusterAddress;
+
+use crate::error::CliError;
+use trace::Trace;
+
+/// The directory whose past a command reads: that of `--past`, or else that of the cluster.
+pub(crate) fn directory(past: Option<&PathBuf>, address: &ClusterAddress) -> Result<PathBuf, CliError> {
+    match (past, address) {
+        (Some(dir), _) | (None, ClusterAddress::Directory(dir)) => Ok(dir.clone()),
+        (None, ClusterAddress::Servers(_)) => Err(CliError::usage(
+            "the past is read from files: expected a data directory in --cluster or --past, not servers",
+        )),
+    }
+}
+
+/// Reads a kept run, or the data directory of a local cluster, which may run or be a copy.
+pub(crate) fn read(dir: &Path) -> Result<Trace, CliError> {
+    tokio::task::block_in_place(|| match kept::read(dir)? {
+        Some(run) => Ok(run.trace()),
+        None => Ok(Trace::of_cluster(dir, &crate::scenario::check_history::read_logs(dir, None)?)?),
+    })
+}

@@ -1,0 +1,92 @@
+//! Lets the verbs that read work on a moment of the past: a server within this process shows the state of that moment.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+use client::{Client, ClusterAddress};
+use domain::{AppliedBatch, State};
+use hyper_util::rt::TokioIo;
+use tonic::codegen::http::Uri;
+use tonic::codegen::{Context, Poll, Service};
+use tonic::transport::Endpoint;
+
+use super::moment::{Moment, Position};
+use super::trace::Trace;
+use crate::error::CliError;
+use crate::output::duration;
+
+/// The name of that server.
+const NAME: &str = "past";
+const BUFFER_BYTES: usize = 64 << 10;
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct At {
+    /// Show the past of a local cluster: at a revision (327), after the beginning of its last scenario (+10s), before now
+    /// (-30s), or at a time in UTC (02:21:06).
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+    pub(crate) at: Option<Moment>,
+}
+
+/// The present or a moment of the past.
+#[derive(Debug)]
+pub(crate) struct View {
+    pub(crate) client: Client,
+    pub(crate) is_past: bool,
+}
+
+impl View {
+    pub(crate) fn present(address: &ClusterAddress) -> Self {
+        Self { client: Client::new(address), is_past: false }
+    }
+
+    /// The view that `--past` and `--at` ask for.
+    pub(crate) fn open(address: &ClusterAddress, past: Option<&PathBuf>, At { at }: At) -> Result<Self, CliError> {
+        if past.is_none() && at.is_none() {
+            return Ok(Self::present(address));
+        }
+        let trace = super::read(&super::directory(past, address)?)?;
+        Self::of(&trace, at.map_or(Ok(trace.end()), |moment| trace.find(moment))?)
+    }
+
+    pub(crate) fn of(trace: &Trace, position: Position) -> Result<Self, CliError> {
+        let (mut state, mut batches) = (State::clone(&trace.log.start), Vec::new());
+        let mut since_ms = position.at_ms;
+        for (at_ms, batch) in trace.batches().take(position.count) {
+            state.apply_batch(batch);
+            batches.push(Arc::new(AppliedBatch::new((**batch).clone(), &state, 0)));
+            since_ms = at_ms;
+        }
+        duration::show_past(state.at_ms + position.at_ms.saturating_sub(since_ms));
+        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+        // If it fails, so do the calls.
+        tokio::spawn(server::view::show(Arc::new(state), batches, far));
+        let channel = Endpoint::from_static("http://past").connect_with_connector_lazy(Once(Some(near)));
+        Ok(Self { client: Client::through(channel, NAME)?, is_past: true })
+    }
+
+    /// The client, for a command that may follow changes.
+    pub(crate) fn client_for(&self, is_watching: bool) -> Result<&Client, CliError> {
+        if self.is_past && is_watching {
+            return Err(CliError::usage("the past does not change, so it cannot be watched"));
+        }
+        Ok(&self.client)
+    }
+}
+
+/// A connector that has one connection.
+struct Once(Option<tokio::io::DuplexStream>);
+
+impl Service<Uri> for Once {
+    type Response = TokioIo<tokio::io::DuplexStream>;
+    type Error = std::io::Error;
+    type Future = std::future::Ready<std::io::Result<Self::Response>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Uri) -> Self::Future {
+        std::future::ready(self.0.take().map(TokioIo::new).ok_or_else(|| std::io::ErrorKind::NotConnected.into()))
+    }
+}

@@ -1,0 +1,134 @@
+//! The lanes of the time line: faults, leaders, nodes, and the processes of pods as they truly ran.
+
+use std::collections::BTreeMap;
+
+use domain::Event;
+use serde::Serialize;
+
+use super::relative;
+use crate::past::spans::{Span, short};
+use crate::past::trace::Trace;
+
+#[derive(Debug, Serialize)]
+pub(super) struct Lane {
+    pub(super) group: &'static str,
+    pub(super) name: String,
+    pub(super) bars: Vec<Bar>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Bar {
+    pub(super) kind: Kind,
+    pub(super) text: String,
+    pub(super) since_ms: i64,
+    pub(super) until_ms: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Kind {
+    Fault,
+    Leader,
+    Reachable,
+    Unreachable,
+    Running,
+    Held,
+    TwoAtOnce,
+}
+
+/// Bars that began before `first_ms` begin then.
+pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
+    let (facts, end_ms) = (&trace.facts, trace.facts.ended_ms);
+    let bar = |kind, text: String, span: Span| Bar {
+        kind,
+        text,
+        since_ms: relative(trace, span.start).max(first_ms),
+        until_ms: relative(trace, span.end.min(end_ms)),
+    };
+    let mut lanes = Vec::<Lane>::new();
+    let mut places = BTreeMap::new();
+    let mut add = |group, name: String, bar: Bar| {
+        let index = *places.entry((group, name.clone())).or_insert(lanes.len());
+        lanes.extend((index == lanes.len()).then(|| Lane { group, name, bars: Vec::new() }));
+        lanes[index].bars.push(bar);
+    };
+    for fault in &facts.faults {
+        add(
+            "Faults",
+            fault.kind.to_string(),
+            bar(Kind::Fault, String::new(), fault.since_ms..fault.until_ms.unwrap_or(end_ms)),
+        );
+    }
+    for (index, lead) in facts.leads.iter().enumerate() {
+        let name = local_cluster::ProcessName::Server(lead.server);
+        let stops =
+            facts.faults.iter().filter(|fault| fault.kind.needs_restart() && fault.kind.stopped() == Some(name));
+        let ends = stops.map(|fault| fault.since_ms).filter(|at_ms| lead.at_ms <= *at_ms);
+        let until_ms = ends.chain(facts.leads.get(index + 1).map(|next| next.at_ms)).fold(end_ms, u64::min);
+        add(
+            "Servers",
+            "leader".to_owned(),
+            bar(Kind::Leader, format!("{name}, term {}", lead.term), lead.at_ms..until_ms),
+        );
+    }
+    for (node, phases) in node_phases(trace) {
+        for (index, (since_ms, text)) in phases.iter().enumerate() {
+            let kind = if *text == REACHABLE { Kind::Reachable } else { Kind::Unreachable };
+            add(
+                "Nodes",
+                node.clone(),
+                bar(kind, (*text).to_owned(), *since_ms..phases.get(index + 1).map_or(end_ms, |next| next.0)),
+            );
+        }
+    }
+    // The lanes of one pod stand together.
+    let mut pods = Vec::new();
+    for process in &facts.processes {
+        let (pod, span) = (short(&process.pod).to_owned(), process.since_ms..process.until_ms.unwrap_or(end_ms));
+        pods.push((
+            pod.clone(),
+            format!("{pod} on {}: {}", process.node, process.container),
+            bar(Kind::Running, "runs".to_owned(), span),
+        ));
+    }
+    for hold in trace.holds() {
+        let text = hold.exit.map_or_else(|| "held".to_owned(), |exit| format!("held until {exit}"));
+        pods.push((hold.pod.clone(), format!("{} is held", hold.pod), bar(Kind::Held, text, hold.span)));
+    }
+    for overlap in trace.overlaps() {
+        let text = format!("on {}", overlap.nodes.join(" and "));
+        pods.push((
+            overlap.pod.clone(),
+            format!("{} runs twice", overlap.pod),
+            bar(Kind::TwoAtOnce, text, overlap.span),
+        ));
+    }
+    pods.sort_by(|(one, ..), (other, ..)| (one.len(), one).cmp(&(other.len(), other)));
+    pods.into_iter().for_each(|(_, name, bar)| add("Pods", name, bar));
+    lanes
+}
+
+const REACHABLE: &str = "reachable";
+
+/// For each node, how the servers saw it from which time on.
+fn node_phases(trace: &Trace) -> BTreeMap<String, Vec<(u64, &'static str)>> {
+    let first = trace
+        .log
+        .start
+        .nodes
+        .iter()
+        .map(|(name, node)| (0, name, if node.unreachable.is_some() { "unreachable" } else { REACHABLE }));
+    let later = trace.events().filter_map(|(at_ms, event)| match event {
+        Event::NodeRegistered { node, .. } | Event::NodeReturned { node, .. } => Some((at_ms, node, REACHABLE)),
+        Event::NodeUnreachable { node, .. } => Some((at_ms, node, "unreachable")),
+        Event::NodeRemoved { node } => Some((at_ms, node, "removed")),
+        _ => None,
+    });
+    let mut nodes = BTreeMap::<String, Vec<_>>::new();
+    for (at_ms, node, text) in first.chain(later) {
+        nodes.entry(node.to_string()).or_default().push((at_ms, text));
+    }
+    nodes.values_mut().for_each(|phases| phases.dedup_by_key(|(_, text)| *text));
+    nodes
+}

@@ -1,0 +1,249 @@
+//! The report of a run: its outcome as data, which is written as JSON and as one page of HTML.
+
+mod html;
+mod lanes;
+pub(crate) mod others;
+mod secrets;
+mod story;
+
+use std::path::Path;
+
+use local_cluster::shell_word;
+use serde::Serialize;
+use sim::checker::Violation;
+
+use self::lanes::Lane;
+use self::others::Comparison;
+use self::secrets::Secrets;
+use crate::error::CliError;
+use crate::output::print;
+use crate::past::kept::{self, Run};
+use crate::past::summary::{self, Compared};
+use crate::past::trace::Trace;
+use crate::scenario::Scenario;
+use crate::scenario::evaluation::{Finding, evaluate};
+
+/// The result of the checkers: a sentence, or the promise that was broken.
+pub(crate) type Checked = Result<String, Violation>;
+
+/// Everything that a report shows. Times are milliseconds since the first step was due.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Outcome {
+    name: String,
+    about: String,
+    verdict: Verdict,
+    /// Why the steps ended early.
+    failure: Option<String>,
+    expectations: Vec<Finding>,
+    checkers: Finding,
+    /// The time that the report covers.
+    since_ms: i64,
+    until_ms: i64,
+    story: Vec<story::Line>,
+    lanes: Vec<Lane>,
+    changes: Vec<Change>,
+    steps: Vec<Step>,
+    holds: Vec<Hold>,
+    others: Vec<Comparison>,
+    state: Vec<Compared>,
+    /// The command that runs it again.
+    again: String,
+    simulated: bool,
+    seed: u64,
+    version: &'static str,
+    machine: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum Verdict {
+    Passed,
+    Failed,
+    /// The cluster was not steady before the first step.
+    None,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Change {
+    load: String,
+    client: u32,
+    at_ms: i64,
+    took_ms: u64,
+    is_done: bool,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Step {
+    line: u64,
+    command: String,
+    planned: String,
+    at_ms: i64,
+    took_ms: u64,
+    resolved: Vec<String>,
+    error: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Hold {
+    pod: String,
+    node: String,
+    since_ms: i64,
+    until_ms: i64,
+    /// `None`: it was still held at the end.
+    exit: Option<&'static str>,
+}
+
+/// A true time as the report has it.
+fn relative(trace: &Trace, at_ms: u64) -> i64 {
+    at_ms.wrapping_sub(trace.facts.began_ms).cast_signed()
+}
+
+impl Outcome {
+    /// `cluster` is the flag that names the cluster of the run, if it needs one.
+    pub(crate) fn of(run: &Run, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
+        let trace = run.trace();
+        let secrets = Secrets::of(&trace, scenario);
+        let hidden = |finding: Finding| Finding {
+            text: secrets.hide(&finding.text),
+            seen: secrets.hide(&finding.seen),
+            ..finding
+        };
+        let expectations: Vec<Finding> =
+            evaluate(&scenario.expectations, &trace, checked.as_ref().err()).into_iter().map(hidden).collect();
+        let checkers = hidden(Finding {
+            place: String::new(),
+            text: "Holdfast keeps its promises".to_owned(),
+            is_met: checked.is_ok(),
+            seen: checked.as_ref().map_or_else(ToString::to_string, Clone::clone),
+            is_premise: false,
+        });
+        let verdict = if expectations.iter().any(|one| one.is_premise && !one.is_met) && checkers.is_met {
+            Verdict::None
+        } else if run.failure.is_none() && checkers.is_met && expectations.iter().all(|one| one.is_met) {
+            Verdict::Passed
+        } else {
+            Verdict::Failed
+        };
+        let (facts, steps) = (&trace.facts, steps(&trace, scenario, &secrets));
+        let time = |at_ms| relative(&trace, at_ms);
+        let change = |change: &crate::past::trace::Change| Change {
+            load: change.load.clone(),
+            client: change.client,
+            at_ms: time(change.at_ms),
+            took_ms: change.took_ms,
+            is_done: change.is_done,
+        };
+        let hold = |hold: crate::past::spans::Hold| Hold {
+            pod: hold.pod,
+            node: hold.node,
+            since_ms: time(hold.span.start),
+            until_ms: time(hold.span.end),
+            exit: hold.exit,
+        };
+        let verb = if run.is_simulated { "sim --scenario" } else { "fault run" };
+        let (file, with) = (shell_word(&run.source.path), secrets.hide(&run.source.flags()));
+        let until_ms = time(facts.ended_ms).max(1);
+        // A little of the time before the first step shows how things were.
+        let since_ms = facts.changes.first().map_or(0, |change| time(change.at_ms)).min(-until_ms / 25);
+        Self {
+            name: run.source.name(),
+            about: secrets.hide(&scenario.about),
+            verdict,
+            failure: run.failure.as_deref().map(|failure| secrets.hide(failure)),
+            expectations,
+            checkers,
+            since_ms,
+            until_ms,
+            story: story::tell(&trace, &steps),
+            lanes: lanes::of(&trace, since_ms),
+            changes: facts.changes.iter().map(change).collect(),
+            steps,
+            holds: trace.holds().into_iter().map(hold).collect(),
+            others: others::compare(&trace, &others::built_in()),
+            state: summary::compare(&trace.state_at(facts.began_ms.saturating_sub(1)), &trace.state_at(facts.ended_ms)),
+            again: format!("holdfast {verb} {file}{with} --seed {}{cluster}", run.seed),
+            simulated: run.is_simulated,
+            seed: run.seed,
+            version: env!("CARGO_PKG_VERSION"),
+            machine: machine(),
+        }
+    }
+
+    /// Prints one line for each expectation.
+    pub(crate) fn print_findings(&self) {
+        for Finding { text, is_met, seen, .. } in &self.expectations {
+            print::line(format!("{} {text} ({seen})", if *is_met { '✓' } else { '✗' }));
+        }
+    }
+
+    /// The error of a run that has not passed.
+    pub(crate) fn error(&self) -> Option<CliError> {
+        let missed: Vec<&str> =
+            self.expectations.iter().filter(|one| !one.is_met).map(|one| one.place.as_str()).collect();
+        Some(CliError::refused(match (self.verdict, &self.failure) {
+            (Verdict::Passed, _) => return None,
+            _ if !self.checkers.is_met => self.checkers.seen.clone(),
+            (_, Some(failure)) => failure.clone(),
+            (Verdict::None, _) => {
+                "there is no verdict, because the cluster was not steady before the first step".to_owned()
+            }
+            (Verdict::Failed, _) => format!(
+                "{} of {} expectations are not met: {}",
+                missed.len(),
+                self.expectations.len(),
+                print::some_names(missed)
+            ),
+        }))
+    }
+}
+
+fn machine() -> String {
+    let (system, processors) = (rustix::system::uname(), std::thread::available_parallelism().map_or(1, usize::from));
+    format!(
+        "Linux {} on {}, {processors} processors",
+        system.release().to_string_lossy(),
+        system.machine().to_string_lossy()
+    )
+}
+
+fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
+    let step = |done: &crate::past::trace::StepDone| {
+        let step = scenario.steps.get(done.index)?;
+        let time = crate::past::trace::seconds;
+        let mut planned: Vec<String> = step.at_ms.map(|at_ms| format!("at +{}", time(at_ms))).into_iter().collect();
+        planned.extend((step.after_ms != 0).then(|| format!("{} after the step before", time(step.after_ms))));
+        planned.extend(step.when.iter().map(|asked| format!("when: {}", secrets.hide(&asked.text))));
+        Some(Step {
+            line: step.place.line,
+            command: secrets.command(step),
+            planned: if planned.is_empty() { "next".to_owned() } else { planned.join(", ") },
+            at_ms: relative(trace, done.at_ms),
+            took_ms: done.took_ms,
+            resolved: done.resolved.clone(),
+            error: done.error.as_deref().map(|error| secrets.hide(error)),
+        })
+    };
+    let mut steps: Vec<Step> = trace.facts.steps.iter().filter_map(step).collect();
+    steps.sort_by_key(|step| step.at_ms);
+    steps
+}
+
+/// Keeps a run with its report, and says where. The verdict does not depend on that, so a failure is a warning.
+pub(crate) fn keep(run: &Run, outcome: &Outcome, below: Option<&Path>, logs: Option<&Path>) {
+    let write = || -> std::io::Result<_> {
+        let dir = kept::create_dir(below, &outcome.name)?;
+        std::fs::write(dir.join("report.html"), html::page(outcome))?;
+        std::fs::write(dir.join("result.json"), serde_json::to_vec(outcome)?)?;
+        run.write(&dir, logs).map(|()| dir)
+    };
+    match write() {
+        Ok(dir) => print::command(format!("report: {}", dir.join("report.html").display())),
+        Err(error) => print::note(format!(
+            "warning: the run and its report could not be kept: {error}; --out names another directory"
+        )),
+    }
+}

@@ -1,0 +1,201 @@
+//! Works out from the recorded silences of nodes when other schedulers would have started a second copy of a pod. It compares
+//! times, and nothing else.
+
+use serde::{Deserialize, Serialize};
+
+use super::relative;
+use crate::output::duration;
+use crate::past::spans::{Copy, Silence};
+use crate::past::trace::{Trace, seconds};
+
+const BUILT_IN: [&str; 3] = [
+    include_str!("../../../../cluster-config/policies/kubernetes.yaml"),
+    include_str!("../../../../cluster-config/policies/nomad.yaml"),
+    include_str!("../../../../cluster-config/policies/swarm.yaml"),
+];
+/// A file with more rules is refused.
+const RULES_MAX: usize = 100;
+pub(crate) const COLUMNS: [&str; 5] = ["Rule", "Replaces after", "Second copy", "Two at once", "Away"];
+
+/// How a scheduler treats the pods of a silent node.
+#[derive(Clone, Debug)]
+pub(crate) struct Rule {
+    pub(crate) name: String,
+    /// The silence after which it starts a second copy; `None` if it never does.
+    pub(crate) replaces_after_ms: Option<u64>,
+    pub(crate) source: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct FileRule {
+    name: String,
+    lost_after: String,
+    replace: bool,
+    source: String,
+}
+
+/// Reads a file of rules.
+pub(crate) fn parse(text: &str) -> Result<Vec<Rule>, String> {
+    let options = serde_saphyr::options! { with_snippet: false };
+    let rules: Vec<FileRule> = serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
+    if RULES_MAX < rules.len() {
+        return Err(format!("a file has at most {RULES_MAX} rules"));
+    }
+    let rule = |(index, rule): (usize, FileRule)| {
+        let lost_after_ms =
+            duration::parse_fraction_ms(&rule.lost_after).map_err(|error| format!("[{index}]: lostAfter: {error}"))?;
+        Ok(Rule { name: rule.name, replaces_after_ms: rule.replace.then_some(lost_after_ms), source: rule.source })
+    };
+    rules.into_iter().enumerate().map(rule).collect()
+}
+
+pub(crate) fn built_in() -> Vec<Rule> {
+    BUILT_IN.iter().flat_map(|text| parse(text).expect("invariant: the built-in rules are valid")).collect()
+}
+
+/// All rules for one pod in one silence of its node.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Comparison {
+    pod: String,
+    node: String,
+    since_ms: i64,
+    silent_ms: u64,
+    /// For how long of that the pod had a process there.
+    ran_ms: u64,
+    pub(crate) decisions: Vec<Decision>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Decision {
+    pub(crate) rule: String,
+    /// `None` for what has really happened.
+    pub(crate) source: Option<String>,
+    replaces_after_ms: Option<u64>,
+    second_copy_ms: Option<i64>,
+    pub(crate) two_at_once_ms: u64,
+    /// For how long the servers had no copy on a node that they could reach.
+    pub(crate) away_ms: u64,
+}
+
+impl Rule {
+    /// Holdfast without a person's word.
+    pub(crate) fn own() -> Self {
+        Self { name: "Holdfast, nobody intervenes".to_owned(), replaces_after_ms: None, source: String::new() }
+    }
+
+    /// For a silence that begins at `since_ms`, in which the first copy runs for `ran_ms`.
+    pub(crate) fn decide(&self, since_ms: i64, silent_ms: u64, ran_ms: u64) -> Decision {
+        let after_ms = self.replaces_after_ms.filter(|after_ms| *after_ms < silent_ms);
+        Decision {
+            rule: self.name.clone(),
+            source: Some(self.source.clone()),
+            replaces_after_ms: self.replaces_after_ms,
+            second_copy_ms: after_ms.map(|after_ms| since_ms + after_ms.cast_signed()),
+            two_at_once_ms: after_ms.map_or(0, |after_ms| ran_ms.saturating_sub(after_ms)),
+            away_ms: after_ms.unwrap_or(silent_ms),
+        }
+    }
+}
+
+impl Decision {
+    /// The cells for [`COLUMNS`].
+    pub(crate) fn cells(&self) -> Vec<String> {
+        let about = if self.source.is_some() { "about " } else { "" };
+        let never = if self.source.is_some() { "never" } else { "evidence, or a person's word" };
+        vec![
+            self.rule.clone(),
+            self.replaces_after_ms.map_or_else(|| never.to_owned(), duration::format_ms),
+            self.second_copy_ms
+                .map_or_else(|| "none".to_owned(), |at_ms| format!("{about}{:+.1}s", at_ms as f64 / 1_000.0)),
+            seconds(self.two_at_once_ms),
+            seconds(self.away_ms),
+        ]
+    }
+}
+
+impl Comparison {
+    pub(crate) fn heading(&self) -> String {
+        let Self { pod, node, .. } = self;
+        let ran = if self.ran_ms < self.silent_ms {
+            format!("ran there for {} of that", seconds(self.ran_ms))
+        } else {
+            "went on running there".to_owned()
+        };
+        format!(
+            "{node} was silent for {} from {:+.1}s on; {pod} {ran}",
+            seconds(self.silent_ms),
+            self.since_ms as f64 / 1_000.0
+        )
+    }
+}
+
+/// One comparison for each pod that ran on a node when that fell silent.
+pub(crate) fn compare(trace: &Trace, rules: &[Rule]) -> Vec<Comparison> {
+    let copies = trace.copies();
+    let comparison = |silence: &Silence, first: &Copy| {
+        let (since_ms, silent_ms) =
+            (relative(trace, silence.span.start), silence.span.end.saturating_sub(silence.span.start));
+        // The container may have been restarted meanwhile.
+        let last_ms = copies
+            .iter()
+            .filter(|copy| copy.uid == first.uid && copy.span.start < silence.span.end)
+            .map(|copy| copy.span.end)
+            .max();
+        let last_ms = last_ms.unwrap_or(first.span.end);
+        let ran_ms = (last_ms - silence.span.start).min(silent_ms);
+        let second = copies
+            .iter()
+            .find(|copy| copy.pod == first.pod && copy.uid != first.uid && silence.span.contains(&copy.span.start));
+        let real = Decision {
+            rule: "Holdfast, as it happened".to_owned(),
+            source: None,
+            replaces_after_ms: None,
+            second_copy_ms: second.map(|copy| relative(trace, copy.span.start)),
+            two_at_once_ms: second.map_or(0, |copy| last_ms.saturating_sub(copy.span.start)),
+            away_ms: second.map_or(silent_ms, |copy| copy.span.start - silence.span.start),
+        };
+        let own = Rule::own();
+        let decisions = std::iter::once(real)
+            .chain([&own].into_iter().chain(rules).map(|rule| rule.decide(since_ms, silent_ms, ran_ms)));
+        Comparison {
+            pod: first.pod.clone(),
+            node: silence.node.clone(),
+            since_ms,
+            silent_ms,
+            ran_ms,
+            decisions: decisions.collect(),
+        }
+    };
+    let mut all = Vec::new();
+    for silence in trace.silences() {
+        let there = copies.iter().filter(|copy| copy.node == silence.node && copy.span.contains(&silence.span.start));
+        all.extend(there.map(|first| comparison(&silence, first)));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_copies_write_from_the_replacement_until_the_first_one_ends() {
+        let rules = built_in();
+        let rule = |name: &str| rules.iter().find(|rule| rule.name.starts_with(name)).unwrap();
+        for (name, silent_ms, ran_ms, expected) in [
+            ("Nomad, no disconnect", 26_400, 26_400, (Some(23_600), 6_400, 20_000)),
+            ("Nomad, no disconnect", 26_400, 9_000, (Some(23_600), 0, 20_000)),
+            ("Nomad, no disconnect", 20_000, 20_000, (None, 0, 20_000)),
+            ("Swarm", 26_400, 26_400, (Some(18_600), 11_400, 15_000)),
+            ("Kubernetes, StatefulSet", 9_000_000, 9_000_000, (None, 0, 9_000_000)),
+        ] {
+            let decision = rule(name).decide(3_600, silent_ms, ran_ms);
+            assert_eq!((decision.second_copy_ms, decision.two_at_once_ms, decision.away_ms), expected, "{name}");
+        }
+        assert!(rules.iter().all(|rule| rule.source.starts_with("https://")));
+        assert!(parse("[{name: a, lostAfter: 5s, replace: true}]").unwrap_err().contains("source"));
+    }
+}

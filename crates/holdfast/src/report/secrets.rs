@@ -1,0 +1,132 @@
+//! Keeps the values of secrets and config maps out of a report. They can get there only by the texts of the scenario and by
+//! messages that quote them, so only those are searched.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use base64::Engine as _;
+use client::Resource;
+use domain::Event;
+use domain::config::ConfigSpec;
+use local_cluster::shell_word;
+
+use crate::args::Verb;
+use crate::past::trace::Trace;
+use crate::scenario::{Scenario, Step};
+use crate::targets::Targets;
+
+const HIDDEN: &str = "‹hidden›";
+const LITERAL: &str = "--from-literal";
+/// A shorter value is hidden only where it is assigned, because such letters are part of any text.
+const VALUE_BYTES_MIN: usize = 4;
+/// A longer value is searched line by line only.
+const VALUE_BYTES_MAX: usize = 4_096;
+
+#[derive(Debug)]
+pub(super) struct Secrets {
+    /// The longest first.
+    values: Vec<String>,
+}
+
+impl Secrets {
+    pub(super) fn of(trace: &Trace, scenario: &Scenario) -> Self {
+        let applied = trace.events().filter_map(|(_, event)| match event {
+            Event::ConfigApplied { config, spec, .. } => Some((config, spec)),
+            _ => None,
+        });
+        let present = trace.log.start.configs.iter().map(|((_, key), config)| (key, &config.spec));
+        // The maps of the built-in load have only its counters.
+        let is_of_load = |name: &str, spec: &ConfigSpec| {
+            name.starts_with("load-")
+                && !scenario.loads.is_empty()
+                && spec.data.keys().all(|key| ["count", "at"].contains(&key.as_str()))
+        };
+        let mut values = BTreeSet::new();
+        for (_, spec) in present.chain(applied).filter(|(key, spec)| !is_of_load(key.name.as_str(), spec)) {
+            for blob in spec.data.values().chain(spec.binary_data.values()) {
+                let text = String::from_utf8_lossy(&blob.0);
+                values.extend(text.lines().map(|line| line.trim().to_owned()));
+                if text.len() <= VALUE_BYTES_MAX {
+                    values.extend([base64::engine::general_purpose::STANDARD.encode(&blob.0), text.into_owned()]);
+                }
+            }
+        }
+        // A step that has failed has left nothing in the log.
+        values.extend(
+            scenario
+                .steps
+                .iter()
+                .flat_map(|step| (0..step.words.len()).filter_map(|index| Some(assigned(step, index)?.1.to_owned()))),
+        );
+        values.retain(|value| (VALUE_BYTES_MIN..=VALUE_BYTES_MAX).contains(&value.len()));
+        // Messages and command lines quote a value in these ways.
+        let quoted = |value: &String| [value.replace('\'', r"'\''"), value.escape_debug().to_string(), value.clone()];
+        let mut values = Vec::from_iter(values.iter().flat_map(quoted).collect::<BTreeSet<_>>());
+        values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+        Self { values }
+    }
+
+    pub(super) fn hide(&self, text: &str) -> String {
+        self.values
+            .iter()
+            .fold(text.to_owned(), |text, value| if text.contains(value) { text.replace(value, HIDDEN) } else { text })
+    }
+
+    /// The command line of a step.
+    pub(super) fn command(&self, step: &Step) -> String {
+        let word = |(index, word): (usize, &String)| match assigned(step, index) {
+            Some((before, _)) => format!("{before}{HIDDEN}"),
+            None => self.hide(&shell_word(Path::new(word))),
+        };
+        step.words.iter().enumerate().map(word).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// If a word of a step gives a secret or a config map its content: the part before the content, and the content.
+fn assigned(step: &Step, index: usize) -> Option<(&str, &str)> {
+    let word = &step.words[index];
+    let former = index.checked_sub(1).map_or("", |index| &step.words[index]);
+    let start = match &step.cli.verb {
+        Verb::Create(_) if former == LITERAL => word.find('=').map_or(0, |at| at + 1),
+        Verb::Create(_) if word.starts_with(LITERAL) => word.match_indices('=').take(2).last()?.0 + 1,
+        Verb::Patch(args)
+            if matches!(Targets::parse_one(&args.target), Ok((Resource::Secret | Resource::ConfigMap, _))) =>
+        {
+            if ["-p", "--patch"].contains(&former) {
+                0
+            } else {
+                word.len() - word.strip_prefix("--patch=").or(word.strip_prefix("-p"))?.len()
+            }
+        }
+        _ => return None,
+    };
+    Some(word.split_at(start)).filter(|(_, value)| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_way_of_writing_a_value_in_a_step_shows_it() {
+        let text = r#"
+steps:
+- {do: "create secret generic a --from-literal=pin=42 --from-literal \"word=it's long\""}
+- {do: [patch, cm/a, -p, '{"data": {"x": "1"}}']}
+- {do: [patch, secret, a, '--patch={"data": {}}']}
+- {do: [exec, web-0, --, login, "it's long"]}
+- {do: [patch, sts/a, -p, '{}']}
+"#;
+        let scenario = crate::scenario::parse(text, "data").unwrap();
+        let secrets = Secrets::of(&Trace::default(), &scenario);
+        let shown: Vec<String> = scenario.steps.iter().map(|step| secrets.command(step).replace(HIDDEN, "…")).collect();
+        let expected = [
+            "create secret generic a --from-literal=pin=… --from-literal word=…",
+            "patch cm/a -p …",
+            "patch secret a --patch=…",
+            "exec web-0 -- login '…'",
+            "patch sts/a -p '{}'",
+        ];
+        assert_eq!(shown, expected);
+    }
+}

@@ -1,0 +1,75 @@
+//! The scenarios of `cluster-config/scenarios` that make their own cluster. They are part of the program, so that an installed
+//! program needs no copy of the repository.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use clap::Args;
+
+use super::Source;
+use crate::error::CliError;
+use crate::output::print::{self, Table};
+
+macro_rules! scenarios {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_str!(concat!("../../../../cluster-config/scenarios/", $name, ".yaml")))),*]
+    };
+}
+
+/// Each with its text.
+pub(crate) const ALL: &[(&str, &str)] = scenarios![
+    "two-writers",
+    "hold-until-heal",
+    "hold-until-restart",
+    "hold-until-node-removed",
+    "hold-until-forced",
+    "careless-force",
+    "long-partition",
+    "deaf-servers",
+    "dead-agent",
+    "paused-agent",
+    "delete-while-cut",
+    "scale-across-partition",
+    "rollout-across-partition",
+    "drain-held-node",
+    "flapping-node",
+    "leader-in-minority",
+    "leader-killed",
+    "all-servers-killed",
+    "full-disk-under-leader",
+    "slow-disks",
+    "clock-an-hour-ahead",
+    "broken-connections",
+    "crashing-container",
+    "node-shutdown",
+];
+
+/// The flags of `fault scenarios`.
+#[derive(Debug, Args)]
+pub(crate) struct Scenarios {
+    /// Print this scenario, to change it or to read it.
+    name: Option<String>,
+}
+
+pub(super) fn find(name: &Path) -> Option<&'static str> {
+    ALL.iter().find(|(known, _)| name == Path::new(known)).map(|(_, text)| *text)
+}
+
+pub(crate) fn run(args: &Scenarios) -> Result<(), CliError> {
+    if let Some(name) = &args.name {
+        let missing =
+            || CliError::refused(format!("there is no built-in scenario {name:?}")).hint("holdfast fault scenarios");
+        print::data(find(Path::new(name)).ok_or_else(missing)?.as_bytes());
+        return Ok(());
+    }
+    let mut table = Table::new(["NAME", "ABOUT"]);
+    for (name, text) in ALL {
+        let about = Source { text: (*text).to_owned(), ..Source::default() }
+            .parse("", &BTreeMap::new())
+            .map_err(CliError::refused)?
+            .about;
+        table.row(vec![(*name).to_owned(), about.split_inclusive('.').next().unwrap_or_default().to_owned()]);
+    }
+    table.print();
+    Ok(())
+}

@@ -1,0 +1,294 @@
+//! Decides the expectations of a scenario on the trace of a run, which is over by then.
+
+use std::collections::BTreeSet;
+
+use domain::State;
+use serde::Serialize;
+use sim::checker::Violation;
+
+use super::WARM_UP_MS;
+use super::condition::{Condition, Waiting};
+use super::expectation::{Claim, Expectation, Measure, Mode};
+use crate::past::spans::Span;
+use crate::past::trace::{Trace, seconds};
+
+/// The result of one expectation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Finding {
+    pub(crate) place: String,
+    pub(crate) text: String,
+    pub(crate) is_met: bool,
+    /// What happened.
+    pub(crate) seen: String,
+    /// Whether it is about the steady state before the first step.
+    #[serde(skip)]
+    pub(crate) is_premise: bool,
+}
+
+/// Decides all expectations. `violation` is the one that the checkers have found.
+pub(crate) fn evaluate(expectations: &[Expectation], trace: &Trace, violation: Option<&Violation>) -> Vec<Finding> {
+    let has_states = expectations.iter().any(|one| matches!(one.claim, Claim::State(_)));
+    let run = Evaluator { trace, states: if has_states { trace.states() } else { Vec::new() }, violation };
+    let finding = |one: &Expectation| {
+        let (is_met, seen) = run.decide(one);
+        Finding {
+            place: one.place.clone(),
+            text: one.text.clone(),
+            is_met,
+            seen,
+            is_premise: one.mode == Mode::SteadyBefore,
+        }
+    };
+    expectations.iter().map(finding).collect()
+}
+
+struct Evaluator<'a> {
+    trace: &'a Trace,
+    states: Vec<(u64, State)>,
+    violation: Option<&'a Violation>,
+}
+
+/// From this time on, a claim is true or false, for this reason.
+struct Phase {
+    since_ms: u64,
+    is_true: bool,
+    reason: String,
+}
+
+impl Evaluator<'_> {
+    fn decide(&self, expectation: &Expectation) -> (bool, String) {
+        let facts = &self.trace.facts;
+        let origin =
+            expectation.after.map(|index| facts.steps.iter().find(|step| step.index == index).map(|step| step.at_ms));
+        let Some(origin_ms) = origin.unwrap_or(Some(facts.began_ms)) else {
+            return (false, "its step was not carried out".to_owned());
+        };
+        let (mode, windows) = (expectation.mode, self.windows(expectation.mode, origin_ms));
+        if windows.is_empty() {
+            return (false, "the run has no such time".to_owned());
+        }
+        match &expectation.claim {
+            Claim::State(asked) => {
+                self.over_time(mode, &windows, origin_ms, &self.phases_of(&asked.awaited.condition, origin_ms))
+            }
+            Claim::TwoAtOnce => self.over_time(mode, &windows, origin_ms, &self.phases_of_overlaps()),
+            Claim::Measure { measure, comparison, bound } => match self.measure(measure, &windows) {
+                Some((value, seen)) => (comparison.holds(value, *bound) != (mode == Mode::Never), seen),
+                None => (false, "the load made no change in that time".to_owned()),
+            },
+            Claim::Kept(load) => {
+                let logged: BTreeSet<String> = self
+                    .trace
+                    .log
+                    .batches
+                    .iter()
+                    .filter_map(|batch| Some(batch.request.as_ref()?.to_string()))
+                    .collect();
+                let done: Vec<_> =
+                    facts.changes.iter().filter(|change| change.load == *load && change.is_done).collect();
+                let kept = done.iter().filter(|change| logged.contains(&change.request)).count();
+                (kept == done.len() && kept != 0, format!("{kept} of {}", done.len()))
+            }
+            Claim::Checker { is_excused: true, .. } => (true, "excused".to_owned()),
+            Claim::Checker { name, .. } => match self.violation.filter(|violation| violation.checker == name) {
+                Some(violation) => (false, violation.message.clone()),
+                None => (true, "no violation".to_owned()),
+            },
+        }
+    }
+
+    /// The periods that a mode is about, as far as the run has them.
+    fn windows(&self, mode: Mode, origin_ms: u64) -> Vec<Span> {
+        let facts = &self.trace.facts;
+        let end_ms = facts.ended_ms + 1;
+        let faults = facts.faults.iter().map(|fault| fault.since_ms.max(origin_ms)..fault.until_ms.unwrap_or(end_ms));
+        let after = |ms: u64| origin_ms.saturating_add(ms);
+        let window = match mode {
+            Mode::SteadyBefore => facts.began_ms.saturating_sub(WARM_UP_MS)..facts.began_ms,
+            Mode::SteadyAfter => end_ms.saturating_sub(WARM_UP_MS)..end_ms,
+            Mode::By(ms) => origin_ms..after(ms).saturating_add(1),
+            Mode::Ever | Mode::Never | Mode::Always | Mode::End => origin_ms..end_ms,
+            Mode::During(from_ms, to_ms) => after(from_ms)..after(to_ms),
+            Mode::FromFirstFault(ms) => {
+                let first =
+                    facts.faults.iter().map(|fault| fault.since_ms).filter(|since_ms| origin_ms <= *since_ms).min();
+                first.map_or(0..0, |since_ms| since_ms..since_ms.saturating_add(ms))
+            }
+            Mode::DuringFaults => return faults.filter(|span| !span.is_empty()).collect(),
+        };
+        std::iter::once(window.start..window.end.min(end_ms)).filter(|span| !span.is_empty()).collect()
+    }
+
+    fn phases_of(&self, condition: &Condition, origin_ms: u64) -> Vec<Phase> {
+        let at_origin = self.states.iter().rev().find(|(since_ms, _)| *since_ms < origin_ms).map(|(_, state)| state);
+        let phase = |(since_ms, state): &(u64, State)| {
+            // The objects that have to be deleted are those of the beginning: others may get their names.
+            let first = at_origin.filter(|_| matches!(condition, Condition::Gone(_))).unwrap_or(state);
+            let obstacle = Waiting::begin(condition, first)
+                .map(|mut waiting| (!waiting.is_over(state)).then(|| waiting.obstacle(state)));
+            let obstacle = obstacle.unwrap_or_else(Some);
+            Phase { since_ms: *since_ms, is_true: obstacle.is_none(), reason: obstacle.unwrap_or_default() }
+        };
+        self.states.iter().map(phase).collect()
+    }
+
+    fn phases_of_overlaps(&self) -> Vec<Phase> {
+        let overlaps = self.trace.overlaps();
+        let edges = overlaps.iter().flat_map(|overlap| [overlap.span.start, overlap.span.end]);
+        let edges: BTreeSet<u64> = edges.filter(|at_ms| *at_ms < self.trace.facts.ended_ms).chain([0]).collect();
+        let phase = |since_ms| {
+            let found = overlaps.iter().find(|overlap| overlap.span.contains(&since_ms));
+            let reason = found.map_or("no pod ran twice".to_owned(), |overlap| {
+                let (nodes, lasted) = (overlap.nodes.join(" and "), seconds(overlap.span.end - overlap.span.start));
+                format!("{} ran on {nodes} for {lasted}", overlap.pod)
+            });
+            Phase { since_ms, is_true: found.is_some(), reason }
+        };
+        edges.into_iter().map(phase).collect()
+    }
+
+    fn over_time(&self, mode: Mode, windows: &[Span], origin_ms: u64, phases: &[Phase]) -> (bool, String) {
+        // Each phase within the windows, with its first moment there.
+        let mut within = Vec::new();
+        for window in windows {
+            let first = phases.partition_point(|phase| phase.since_ms <= window.start).saturating_sub(1);
+            let inside = phases[first..].iter().take_while(|phase| phase.since_ms < window.end);
+            within.extend(inside.map(|phase| (phase.since_ms.max(window.start), phase)));
+        }
+        let said = |words: String, phase: &Phase| {
+            if phase.reason.is_empty() { words } else { format!("{words}: {}", phase.reason) }
+        };
+        let first = |is_true: bool| within.iter().find(|(_, phase)| phase.is_true == is_true);
+        let Some((_, last)) = within.last() else { return (false, "nothing is known of that time".to_owned()) };
+        match mode {
+            Mode::SteadyBefore | Mode::SteadyAfter | Mode::End => (last.is_true, said(last.is_true.to_string(), last)),
+            Mode::By(_) | Mode::Ever => match first(true) {
+                Some((at_ms, phase)) => (true, said(format!("true after {}", seconds(at_ms - origin_ms)), phase)),
+                None => {
+                    let end_ms = windows.last().map_or(origin_ms, |window| window.end - 1);
+                    let run = if self.trace.facts.ended_ms <= end_ms { ", when the run ended" } else { "" };
+                    (false, said(format!("still false at {}{run}", self.trace.time(end_ms)), last))
+                }
+            },
+            Mode::Never => match first(true) {
+                Some((at_ms, phase)) => (false, said(format!("true at {}", self.trace.time(*at_ms)), phase)),
+                None => (true, "it never happened".to_owned()),
+            },
+            Mode::Always | Mode::During(..) | Mode::FromFirstFault(_) | Mode::DuringFaults => match first(false) {
+                Some((at_ms, phase)) => (false, said(format!("false at {}", self.trace.time(*at_ms)), phase)),
+                None => (true, "true all the time".to_owned()),
+            },
+        }
+    }
+
+    /// The value, and the same for people. A change counts for the time at which it began.
+    fn measure(&self, measure: &Measure, windows: &[Span]) -> Option<(u64, String)> {
+        let facts = &self.trace.facts;
+        let is_within = |at_ms: u64| windows.iter().any(|window| window.contains(&at_ms));
+        let changes = |load: &str| {
+            facts.changes.iter().filter(|change| change.load == load && is_within(change.at_ms)).collect::<Vec<_>>()
+        };
+        let count = match measure {
+            Measure::Quantile { load, permille } => {
+                let mut changes = changes(load);
+                changes.sort_by_key(|change| change.took_ms);
+                let change = changes.get((changes.len() * permille).div_ceil(1_000).checked_sub(1)?)?;
+                return Some((change.took_ms, format!("{} ms, at {}", change.took_ms, self.trace.time(change.at_ms))));
+            }
+            Measure::TwoAtOnce => {
+                let moments = |span: Span| {
+                    windows
+                        .iter()
+                        .map(|window| span.end.min(window.end).saturating_sub(span.start.max(window.start)))
+                        .max()
+                };
+                let total_ms = self.trace.overlaps().into_iter().filter_map(|overlap| moments(overlap.span)).sum();
+                return Some((total_ms, seconds(total_ms)));
+            }
+            Measure::Count { load, is_done } => {
+                let changes = changes(load);
+                let count = changes.iter().filter(|change| change.is_done == *is_done).count();
+                return Some((count as u64, format!("{count} of {}", changes.len())));
+            }
+            Measure::Elections => facts.leads.iter().filter(|lead| is_within(lead.at_ms)).count(),
+            Measure::Holds => self.trace.holds().iter().filter(|hold| is_within(hold.span.start)).count(),
+            Measure::Starts => facts.processes.iter().filter(|process| is_within(process.since_ms)).count(),
+        };
+        Some((count as u64, count.to_string()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use local_cluster::{Fault, FaultKind, ProcessName};
+
+    use super::*;
+    use crate::past::trace::{Change, Facts, Lead, Process, StepDone};
+
+    /// A run from 1 s to 11 s. Its step and its fault begin at +2s; two copies run from +4s to +6s.
+    fn trace() -> Trace {
+        let process = |uid, node: &str, since_ms, until_ms| Process {
+            pod: "default/web-0".into(),
+            uid,
+            node: node.into(),
+            container: "main".into(),
+            since_ms,
+            until_ms,
+        };
+        let change = |(at_ms, took_ms, is_done)| Change {
+            load: "w".into(),
+            client: 0,
+            at_ms,
+            took_ms,
+            is_done,
+            request: "r".into(),
+        };
+        let kind = FaultKind::Pause { target: ProcessName::Node(1) };
+        let facts = Facts {
+            began_ms: 1_000,
+            ended_ms: 11_000,
+            faults: vec![Fault { id: 1, kind, since_ms: 3_000, until_ms: Some(6_000), by: String::new() }],
+            leads: [500, 4_000].map(|at_ms| Lead { at_ms, server: 1, term: at_ms }).into(),
+            processes: vec![process(1, "n1", 0, Some(7_000)), process(2, "n2", 5_000, None)],
+            changes: [(500, 900, true), (2_000, 10, true), (4_000, 300, false), (8_000, 20, true)].map(change).into(),
+            steps: vec![StepDone { index: 0, at_ms: 3_000, took_ms: 0, resolved: Vec::new(), error: None }],
+            ..Facts::default()
+        };
+        Trace { facts, ..Trace::default() }
+    }
+
+    #[test]
+    fn each_kind_of_expectation_can_be_met_and_missed() {
+        for (expectation, is_met, seen) in [
+            ("never: two-at-once", false, "true at +4.0s: web-0 ran on n1 and n2 for 2.0s"),
+            ("always: two-at-once, is: never", false, "true at +4.0s"),
+            ("by: 3s, that: two-at-once", false, "still false at +3.0s"),
+            ("after: cut, by: 3s, that: two-at-once", true, "true after 2.0s"),
+            ("during: 4s..6s, that: two-at-once", true, "true all the time"),
+            ("during: 4s..7s, that: two-at-once", false, "false at +6.0s"),
+            ("during: 20s..30s, that: two-at-once", false, "no such time"),
+            ("end: two-at-once", false, "false: no pod ran twice"),
+            ("end: two-at-once <= 2s", true, "2.0s"),
+            ("during: faults, that: two-at-once = 1s", true, "1.0s"),
+            ("always: w max < 300ms", false, "300 ms, at +3.0s"),
+            ("always: w p50 < 21ms", true, "20 ms"),
+            ("during: 500ms, that: w p99 < 1s", false, "no change in that time"),
+            ("during: faults, that: w failed = 1", true, "1 of 1"),
+            ("never: w done > 2", true, "2 of 3"),
+            ("end: elections = 1", true, "1"),
+            ("by: 3s, that: starts >= 1", false, "0"),
+            ("always: w, is: acknowledged-kept", false, "0 of 3"),
+            ("ever: wait --for=condition=Ready pod/web-0", false, "when the run ended: pod \"web-0\" not found"),
+            ("after: late, never: two-at-once", false, "its step was not carried out"),
+            ("always: holds, is: kept", true, "no violation"),
+        ] {
+            let text = format!(
+                "load: [{{name: w}}]\nsteps: [{{name: cut, do: fault clear}}, {{name: late, do: fault clear}}]\nexpect: [{{{expectation}}}]"
+            );
+            let found =
+                evaluate(&crate::scenario::parse(&text, "data").unwrap().expectations, &trace(), None).remove(0);
+            assert!(found.is_met == is_met && found.seen.contains(seen), "{expectation}: {found:?}");
+        }
+    }
+}

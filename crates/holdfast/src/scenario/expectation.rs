@@ -1,0 +1,293 @@
+//! The expectations of a scenario: what is claimed, and of which time. `evaluation.rs` decides them.
+
+use serde::Deserialize;
+
+use super::condition::Asked;
+use super::file::{Reader, Step};
+use super::load::Load;
+use crate::output::duration;
+use crate::past::trace::seconds;
+
+const TWO_AT_ONCE: &str = "two-at-once";
+/// The names that a load cannot have.
+pub(super) const RESERVED: [&str; 6] = [TWO_AT_ONCE, "elections", "holds", "starts", "wait", "rollout"];
+
+/// Something that must be true of a run.
+#[derive(Debug)]
+pub(crate) struct Expectation {
+    /// `line 12: expect[0]`.
+    pub(crate) place: String,
+    /// For people.
+    pub(crate) text: String,
+    pub(crate) claim: Claim,
+    pub(crate) mode: Mode,
+    /// The step from whose beginning times count; else they count from the beginning of the run.
+    pub(crate) after: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Claim {
+    /// A command line that waits is satisfied.
+    State(Box<Asked>),
+    /// Two copies of one pod have processes.
+    TwoAtOnce,
+    Measure {
+        measure: Measure,
+        comparison: Comparison,
+        bound: u64,
+    },
+    /// Every change that this load got an answer for is in the log.
+    Kept(String),
+    /// A checker finds no violation, or is not asked.
+    Checker {
+        name: String,
+        is_excused: bool,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Measure {
+    /// The time that this many thousandths of the changes of a load took at most.
+    Quantile {
+        load: String,
+        permille: usize,
+    },
+    Count {
+        load: String,
+        is_done: bool,
+    },
+    Elections,
+    Holds,
+    /// Of containers.
+    Starts,
+    /// For how long, in all.
+    TwoAtOnce,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Comparison {
+    Less,
+    AtMost,
+    Equal,
+    AtLeast,
+    More,
+}
+
+impl Comparison {
+    pub(crate) const fn holds(self, value: u64, bound: u64) -> bool {
+        match self {
+            Self::Less => value < bound,
+            Self::AtMost => value <= bound,
+            Self::Equal => value == bound,
+            Self::AtLeast => value >= bound,
+            Self::More => value > bound,
+        }
+    }
+}
+
+/// When a claim must be true.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// At the first step: otherwise the run has no verdict.
+    SteadyBefore,
+    SteadyAfter,
+    /// At some moment up to this time.
+    By(u64),
+    Ever,
+    Never,
+    Always,
+    During(u64, u64),
+    /// For so long from the beginning of the first fault on.
+    FromFirstFault(u64),
+    /// While any fault lasts.
+    DuringFaults,
+    End,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FileExpectation {
+    about: Option<String>,
+    after: Option<String>,
+    by: Option<String>,
+    during: Option<String>,
+    that: Option<String>,
+    always: Option<String>,
+    never: Option<String>,
+    ever: Option<String>,
+    end: Option<String>,
+    is: Option<String>,
+}
+
+impl Expectation {
+    /// The two expectations for a line of the steady state.
+    pub(super) fn steady(
+        place: &str,
+        line: &str,
+        reader: &mut Reader<'_>,
+        loads: &[Load],
+    ) -> Result<Vec<Self>, String> {
+        let mut read = |(mode, when)| {
+            let (text, claim) = (format!("steady {when}: {}", reader.fill(line)), Claim::read(line, reader, loads)?);
+            Ok(Self { place: place.to_owned(), text, claim, mode, after: None })
+        };
+        [(Mode::SteadyBefore, "before"), (Mode::SteadyAfter, "afterwards")].into_iter().map(&mut read).collect()
+    }
+
+    /// The condition that a run waits for in this mode.
+    pub(crate) fn awaited_in(&self, modes: &[Mode]) -> Option<&Asked> {
+        match &self.claim {
+            Claim::State(asked) if modes.contains(&self.mode) => Some(asked),
+            _ => None,
+        }
+    }
+
+    /// The names of the checkers that are not asked.
+    pub(crate) fn excused(all: &[Self]) -> Vec<String> {
+        let name = |one: &Self| match &one.claim {
+            Claim::Checker { name, is_excused: true } => Some(name.clone()),
+            _ => None,
+        };
+        all.iter().filter_map(name).collect()
+    }
+}
+
+impl FileExpectation {
+    pub(super) fn read(
+        self,
+        place: &str,
+        reader: &mut Reader<'_>,
+        loads: &[Load],
+        steps: &[Step],
+    ) -> Result<Expectation, String> {
+        let (mut mode, when, line) = self.mode(reader)?;
+        let (line, mut text) = (line.clone(), format!("{when}: {}", reader.fill(line)));
+        let claim = match (self.is.as_deref(), reader.fill(&line)) {
+            (Some(_), _) if mode != Mode::Always => return Err("`is` needs `always`".to_owned()),
+            (Some("never"), line_filled) => {
+                (mode, text) = (Mode::Never, format!("never: {line_filled}"));
+                Claim::read(&line, reader, loads)?
+            }
+            (Some("acknowledged-kept"), name)
+                if loads.iter().any(|load| load.name == name && load.program.is_none()) =>
+            {
+                text = format!("every acknowledged change of {name:?} is in the log");
+                Claim::Kept(name)
+            }
+            (Some("acknowledged-kept"), name) => return Err(format!("{name:?} is no built-in load")),
+            (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused")?,
+            (Some(other), _) => {
+                return Err(format!("is: expected never, kept, excused or acknowledged-kept, not {other:?}"));
+            }
+            (None, name) if mode == Mode::Always && !name.contains(' ') && name != TWO_AT_ONCE => {
+                Claim::checker(name, false)?
+            }
+            (None, _) => Claim::read(&line, reader, loads)?,
+        };
+        let find = |name: &String| steps.iter().position(|step| step.name.as_ref() == Some(name));
+        let after = self
+            .after
+            .as_ref()
+            .map(|name| find(name).ok_or_else(|| format!("after: no step is called {name:?}")))
+            .transpose()?;
+        let text = self.after.as_ref().map_or(text.clone(), |name| format!("after {name:?}, {text}"));
+        Ok(Expectation {
+            place: place.to_owned(),
+            text: self.about.map_or(text, |about| reader.fill(&about)),
+            claim,
+            mode,
+            after,
+        })
+    }
+
+    /// The mode, its words, and the text of the claim.
+    fn mode(&self, reader: &Reader<'_>) -> Result<(Mode, String, &String), String> {
+        let that = || self.that.as_ref().ok_or("`by` and `during` need `that`");
+        let mut found = Vec::new();
+        if let Some(by_ms) = reader.time("by", self.by.as_ref())? {
+            found.push((Mode::By(by_ms), format!("within {}", seconds(by_ms)), that()?));
+        }
+        if let Some(text) = self.during.as_ref().map(|text| reader.fill(text)) {
+            let time = |text: &str| {
+                duration::parse_fraction_ms(text.trim_start_matches('+'))
+                    .map_err(|_| "during: expected faults, 4s..10s or 30s")
+            };
+            let (mode, when) = match text.split_once("..") {
+                None if text == "faults" => (Mode::DuringFaults, "during the faults".to_owned()),
+                None => (Mode::FromFirstFault(time(&text)?), format!("for {text} from the first fault on")),
+                Some((from, to)) if time(to)? <= time(from)? => {
+                    return Err("during: the range ends before it begins".to_owned());
+                }
+                Some((from, to)) => (Mode::During(time(from)?, time(to)?), format!("from {from} to {to}")),
+            };
+            found.push((mode, when, that()?));
+        }
+        let has_unused_that = found.is_empty() && self.that.is_some();
+        for (mode, when, line) in [
+            (Mode::Always, "always", &self.always),
+            (Mode::Never, "never", &self.never),
+            (Mode::Ever, "at some time", &self.ever),
+            (Mode::End, "in the end", &self.end),
+        ] {
+            found.extend(line.as_ref().map(|line| (mode, when.to_owned(), line)));
+        }
+        match found.pop() {
+            Some(one) if found.is_empty() && !has_unused_that => Ok(one),
+            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever` or `end`".to_owned()),
+        }
+    }
+}
+
+impl Claim {
+    fn checker(name: String, is_excused: bool) -> Result<Self, String> {
+        let is_known = sim::checker::all().iter().any(|checker| checker.name() == name);
+        if !is_known && (is_excused || name != sim::judge::ONE_HISTORY) {
+            return Err(format!("{name:?} is no checker that can be named: docs/internals/checkers.md lists them"));
+        }
+        Ok(Self::Checker { name, is_excused })
+    }
+
+    fn read(line: &str, reader: &mut Reader<'_>, loads: &[Load]) -> Result<Self, String> {
+        let filled = reader.fill(line);
+        let words: Vec<&str> = filled.split_whitespace().collect();
+        let sign = |word: &str| match word {
+            "<" => Some(Comparison::Less),
+            "<=" => Some(Comparison::AtMost),
+            "=" | "==" => Some(Comparison::Equal),
+            ">=" => Some(Comparison::AtLeast),
+            ">" => Some(Comparison::More),
+            _ => None,
+        };
+        let (subject, comparison, bound) = match words[..] {
+            [TWO_AT_ONCE] => return Ok(Self::TwoAtOnce),
+            [ref subject @ .., word, bound] if subject.len() <= 2 && sign(word).is_some() => {
+                (subject, sign(word), bound)
+            }
+            _ => return reader.condition(line).map(|asked| Self::State(Box::new(asked))),
+        };
+        let measure = match *subject {
+            ["elections"] => Measure::Elections,
+            ["holds"] => Measure::Holds,
+            ["starts"] => Measure::Starts,
+            [TWO_AT_ONCE] => Measure::TwoAtOnce,
+            [load, _] if loads.iter().all(|known| known.name != load) => {
+                return Err(format!("{load:?} is no load of this scenario"));
+            }
+            [load, count @ ("done" | "failed")] => Measure::Count { load: load.to_owned(), is_done: count == "done" },
+            [load, "p50"] => Measure::Quantile { load: load.to_owned(), permille: 500 },
+            [load, "p99"] => Measure::Quantile { load: load.to_owned(), permille: 990 },
+            [load, "max"] => Measure::Quantile { load: load.to_owned(), permille: 1_000 },
+            _ => {
+                return Err(
+                    "expected elections, holds, starts, two-at-once, or a load with p50, p99, max, done or failed"
+                        .to_owned(),
+                );
+            }
+        };
+        let bound = match measure {
+            Measure::Quantile { .. } | Measure::TwoAtOnce => duration::parse_fraction_ms(bound)?,
+            _ => bound.parse().map_err(|_| format!("expected a number, not {bound:?}"))?,
+        };
+        Ok(Self::Measure { measure, comparison: comparison.unwrap_or(Comparison::Equal), bound })
+    }
+}

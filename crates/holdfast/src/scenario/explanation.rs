@@ -1,0 +1,78 @@
+//! Explains the objects of a step that has failed, before any fault is ended.
+
+use std::time::Duration;
+
+use api::v1;
+use api::v1::history_client::HistoryClient;
+use client::{Client, Resource, read};
+
+use super::names::{self, ObjectName};
+use crate::args::{Cli, Verb};
+use crate::commands::why::show_why;
+use crate::error::CliError;
+use crate::output::print;
+use crate::targets;
+
+/// How many objects of a failed step are explained.
+const EXPLAINED_MAX: usize = 5;
+/// How long the explanations may take: a failed step may have cut off the servers.
+const EXPLAIN_WITHIN: Duration = Duration::from_secs(10);
+
+/// The objects of a step, to be explained if it fails.
+pub(super) struct Explained {
+    objects: Vec<(Resource, ObjectName)>,
+    /// The kinds, flags and namespace by which the step selects further objects.
+    selected: Option<(Vec<String>, targets::Selection, String)>,
+}
+
+impl Explained {
+    pub(super) fn of(cli: &Cli) -> Self {
+        let selected = match &cli.verb {
+            Verb::Wait(args) if args.selection.is_given() => {
+                let namespace = cli.namespace.as_deref().unwrap_or("default").to_owned();
+                Some((args.targets.clone(), args.selection.clone(), namespace))
+            }
+            _ => None,
+        };
+        Self { objects: names::objects(cli), selected }
+    }
+
+    /// Prints the reasons for the present state of the objects. Returns their sentences, as the end of an error.
+    pub(super) async fn explain(self, client: &Client) -> String {
+        match tokio::time::timeout(EXPLAIN_WITHIN, self.read(client)).await {
+            Ok(Ok(replies)) => {
+                let sentences = replies.iter().map(|(_, reply)| format!("; {}", reply.sentence)).collect();
+                for (name, reply) in &replies {
+                    print::line(format!("why {name}, when the step failed:"));
+                    show_why(reply);
+                }
+                sentences
+            }
+            Ok(Err(error)) => format!("; its objects cannot be explained: {}", error.message),
+            Err(_) => "; its objects cannot be explained: no server answers".to_owned(),
+        }
+    }
+
+    async fn read(mut self, client: &Client) -> Result<Vec<(String, v1::WhyReply)>, CliError> {
+        if let Some((words, selection, namespace)) = &self.selected {
+            let found = targets::find_objects(client, words, selection, namespace).await?;
+            self.objects.extend(found.into_iter().map(|(resource, name)| (resource, (namespace.clone(), name))));
+        }
+        let mut replies = Vec::new();
+        for (resource, (namespace, name)) in self.objects.into_iter().take(EXPLAINED_MAX) {
+            let request = v1::WhyRequest {
+                kind: resource.kind().to_owned(),
+                namespace: if resource.is_namespaced() { namespace } else { String::new() },
+                name: name.clone(),
+                stale: false,
+            };
+            match read!(client, HistoryClient.why(request)) {
+                Ok(reply) => replies.push((format!("{}/{name}", resource.word()), reply)),
+                // The error of the step says that it does not exist.
+                Err(error) if error.is_not_found() => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(replies)
+    }
+}

@@ -1,0 +1,319 @@
+//! The load of a scenario: clients that make changes or run a program while the steps are carried out.
+
+use std::fs::File;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use api::v1;
+use api::v1::tokens_client::TokensClient;
+use client::objects::{self, ApplyOptions, DeleteOptions};
+use client::{Client, ClusterAddress, Resource, change, new_request_id};
+use local_cluster::{ClusterFile, Control, Layout, ProcessName};
+use rustix::process::{Pid, Signal};
+use serde::Deserialize;
+use tokio::process::Command;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::expectation::RESERVED;
+use super::file::Reader;
+use super::{Source, beside};
+use crate::commands::fault::sight;
+use crate::error::CliError;
+use crate::output::duration;
+use crate::past::trace::Change;
+use crate::selectors::{Selector, Sort};
+
+pub(super) const LOADS_MAX: usize = 16;
+const CLIENTS_MAX: u32 = 64;
+const EVERY_MS: std::ops::RangeInclusive<u64> = 10..=3_600_000;
+const EVERY_MS_DEFAULT: u64 = 100;
+/// When so many changes are recorded, the clients stop.
+const CHANGES_MAX: usize = 1_000_000;
+/// A program that runs longer is killed, and has failed.
+const TIMEOUT_MS_DEFAULT: u64 = 10_000;
+/// The load begins so long before the first step.
+pub(crate) const WARM_UP_MS: u64 = 1_000;
+/// The lifetime of the token for programs beside a node, in case the run is killed.
+const TOKEN_SECONDS: u64 = 86_400;
+
+/// Clients of one kind.
+#[derive(Clone, Debug)]
+pub(crate) struct Load {
+    /// `line 7: load[0]`.
+    pub(crate) place: String,
+    pub(crate) name: String,
+    pub(crate) clients: u32,
+    pub(crate) every_ms: u64,
+    /// The server or node on whose side of a cut the clients are.
+    pub(crate) at: Option<Selector>,
+    /// `None`: each client counts up in a config map of its own.
+    pub(crate) program: Option<Vec<String>>,
+    timeout_ms: u64,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FileLoad {
+    name: String,
+    clients: Option<String>,
+    every: Option<String>,
+    at: Option<String>,
+    run: Option<String>,
+    timeout: Option<String>,
+}
+
+impl FileLoad {
+    pub(super) fn read(self, place: &str, reader: &Reader<'_>, former: &[Load]) -> Result<Load, String> {
+        api::name::check_set_name(&self.name).map_err(|error| format!("name: {error}"))?;
+        if RESERVED.contains(&self.name.as_str()) || former.iter().any(|load| load.name == self.name) {
+            return Err(format!("name: {:?} is taken", self.name));
+        }
+        let clients = self.clients.map_or(Some(1), |text| reader.fill(&text).parse().ok());
+        let clients = clients
+            .filter(|count| (1..=CLIENTS_MAX).contains(count))
+            .ok_or(format!("clients: expected 1 to {CLIENTS_MAX}"))?;
+        let every_ms = reader.time("every", self.every.as_ref())?.unwrap_or(EVERY_MS_DEFAULT);
+        if !EVERY_MS.contains(&every_ms) {
+            return Err("every: expected 10ms to 1h".to_owned());
+        }
+        let program = self.run.map(|text| reader.words(&text)).transpose().map_err(|error| format!("run: {error}"))?;
+        if program.as_ref().is_some_and(Vec::is_empty) {
+            return Err("run: expected a program".to_owned());
+        }
+        let at = self
+            .at
+            .map(|text| Selector::parse(&reader.fill(&text), "default"))
+            .transpose()
+            .map_err(|error| format!("at: {error}"))?;
+        let sort = at.as_ref().map(|at| match at {
+            Selector::Leader => Some(Sort::Server),
+            Selector::NodeOf(_) => Some(Sort::Node),
+            Selector::Any { count: 1, sort } => Some(*sort),
+            _ => at.names().first().and_then(|name| name.process()).map(Sort::of),
+        });
+        match sort {
+            Some(None) => return Err("at: expected one server or one node".to_owned()),
+            Some(Some(Sort::Node)) if program.is_none() => {
+                return Err("at: the built-in load can be at a server, and only a program at a node".to_owned());
+            }
+            _ => {}
+        }
+        let timeout_ms = reader.time("timeout", self.timeout.as_ref())?.unwrap_or(TIMEOUT_MS_DEFAULT);
+        Ok(Load { place: place.to_owned(), name: self.name, clients, every_ms, at, program, timeout_ms })
+    }
+}
+
+/// The clients of all loads on a local cluster.
+#[derive(Debug, Default)]
+pub(super) struct Clients {
+    tasks: JoinSet<Result<(), CliError>>,
+    must_stop: watch::Sender<bool>,
+    changes: Arc<Mutex<Vec<Change>>>,
+    config_maps: Vec<String>,
+    /// The name and the text of the token for programs beside a node.
+    token: Option<(String, String)>,
+}
+
+/// What one client does each time.
+#[derive(Clone, Debug)]
+enum Work {
+    Count(Client),
+    Run(Arc<Program>),
+}
+
+#[derive(Debug)]
+struct Program {
+    words: Vec<std::ffi::OsString>,
+    dir: std::path::PathBuf,
+    cluster: std::ffi::OsString,
+    token: Option<String>,
+    log: File,
+}
+
+impl Clients {
+    /// Starts the clients of one load.
+    pub(super) async fn start(&mut self, load: &Load, dir: &Path, source: &Source, seed: u64) -> Result<(), CliError> {
+        let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
+        let status = Control::connect(dir).await?.status().await?;
+        let mut place = None;
+        if let Some(at) = &load.at {
+            let found = sight::look(&client, &status, std::slice::from_ref(at), seed).await?.resolve(at)?;
+            let process = status.processes.iter().find(|process| found.contains(&process.name.into()));
+            place = Some(process.ok_or_else(|| CliError::refused(format!("at: there is no {at}")))?);
+        }
+        let server = place.and_then(|process| process.address).map(|address| address.to_string());
+        let work = match (&load.program, server) {
+            (None, None) => Work::Count(client),
+            (None, Some(server)) => Work::Count(Client::of_servers(vec![server])?),
+            (Some(words), server) => {
+                let layout = Layout::open(dir).map_err(anyhow::Error::from)?;
+                let log = File::options()
+                    .create(true)
+                    .append(true)
+                    .open(layout.logs().join(format!("load-{}.log", load.name)));
+                let mut program = Program {
+                    words: words.iter().map(Into::into).collect(),
+                    dir: source.dir().to_owned(),
+                    cluster: server.map_or_else(|| layout.root().into(), Into::into),
+                    token: None,
+                    log: log.map_err(|error| CliError::refused(format!("opening the log of the load: {error}")))?,
+                };
+                if let Some(node @ ProcessName::Node(_)) = place.map(|process| process.name) {
+                    program.token = Some(self.token(&client).await?);
+                    program.move_beside(&layout, node)?;
+                }
+                Work::Run(Arc::new(program))
+            }
+        };
+        for number in 0..load.clients {
+            self.config_maps.extend(load.program.is_none().then(|| config_map(load, number)));
+            self.tasks.spawn(repeat(
+                load.clone(),
+                number,
+                work.clone(),
+                self.must_stop.subscribe(),
+                Arc::clone(&self.changes),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Callers that come through the proxies of a node have no rights without a token.
+    async fn token(&mut self, client: &Client) -> Result<String, CliError> {
+        if let Some((_, token)) = &self.token {
+            return Ok(token.clone());
+        }
+        let name = format!("load-{}", duration::now_ms());
+        let request = v1::CreateTokenRequest {
+            name: name.clone(),
+            role: "admin".to_owned(),
+            expires_in_seconds: TOKEN_SECONDS,
+            request_id: new_request_id()?,
+        };
+        let token = change!(client, TokensClient.create(request))?.token;
+        self.token = Some((name, token.clone()));
+        Ok(token)
+    }
+
+    /// Lets each client finish its present change. Returns all changes, and the error of a program that could not be started.
+    pub(super) async fn stop(&mut self) -> (Vec<Change>, Option<CliError>) {
+        self.must_stop.send_replace(true);
+        let failure = std::mem::take(&mut self.tasks).join_all().await.into_iter().find_map(Result::err);
+        let mut changes = std::mem::take(&mut *self.changes.lock().unwrap_or_else(PoisonError::into_inner));
+        changes.sort_by_key(|change| change.at_ms);
+        (changes, failure)
+    }
+
+    /// Removes what the load has left in the cluster.
+    pub(super) async fn clean_up(self, client: &Client) -> Result<(), CliError> {
+        if let Some((name, _)) = self.token {
+            change!(client, TokensClient.revoke(v1::RevokeTokenRequest { name, request_id: new_request_id()? }))?;
+        }
+        for name in self.config_maps {
+            match objects::delete(client, Resource::ConfigMap, "default", &name, &DeleteOptions::default()).await {
+                Err(error) if !error.is_not_found() => return Err(error.into()),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn config_map(load: &Load, client: u32) -> String {
+    format!("load-{}-{client}", load.name)
+}
+
+async fn repeat(
+    load: Load,
+    client: u32,
+    work: Work,
+    mut must_stop: watch::Receiver<bool>,
+    changes: Arc<Mutex<Vec<Change>>>,
+) -> Result<(), CliError> {
+    let every = Duration::from_millis(load.every_ms);
+    let mut turns = tokio::time::interval_at(Instant::now() + every * client / load.clients, every);
+    turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    for number in 1_u64.. {
+        tokio::select! {
+            biased;
+            _ = must_stop.wait_for(|must_stop| *must_stop) => break,
+            _ = turns.tick() => {}
+        }
+        let (at_ms, began, mut request) = (duration::now_ms(), Instant::now(), String::new());
+        let is_done = match &work {
+            Work::Count(servers) => {
+                request = new_request_id()?;
+                // The time makes it a change even if an earlier run has left the same number.
+                let data = [("count".to_owned(), number.to_string()), ("at".to_owned(), at_ms.to_string())].into();
+                let metadata = Some(v1::ObjectMeta { name: config_map(&load, client), ..v1::ObjectMeta::default() });
+                let options = ApplyOptions { request_id: Some(request.clone()), ..ApplyOptions::default() };
+                Box::pin(objects::apply(
+                    servers,
+                    v1::ConfigMap { metadata, data, ..v1::ConfigMap::default() }.into(),
+                    &options,
+                ))
+                .await
+                .is_ok()
+            }
+            Work::Run(program) => program.run(client, number, load.timeout_ms).await.map_err(|error| {
+                CliError::refused(format!("{}: run: starting {}: {error}", load.place, program.words[0].display()))
+            })?,
+        };
+        let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let mut changes = changes.lock().unwrap_or_else(PoisonError::into_inner);
+        if CHANGES_MAX <= changes.len() {
+            return Err(CliError::refused(format!(
+                "{}: the clients have stopped after {CHANGES_MAX} changes",
+                load.place
+            )));
+        }
+        changes.push(Change { load: load.name.clone(), client, at_ms, took_ms, is_done, request });
+    }
+    Ok(())
+}
+
+impl Program {
+    /// Lets the program reach the servers as a node does, and the pods, too, if they have networks of their own.
+    fn move_beside(&mut self, layout: &Layout, node: ProcessName) -> anyhow::Result<()> {
+        let routes =
+            api::routes::from_text(&std::fs::read_to_string(layout.routes(node))?).map_err(anyhow::Error::msg)?;
+        self.cluster = routes.into_values().collect::<Vec<_>>().join(",").into();
+        if let Some((addresses, number)) =
+            ClusterFile::read(layout)?.and_then(|file| file.pod_networks).zip(node.node_number())
+        {
+            let pods = addresses.pods(number).first.to_string();
+            let before = [
+                std::env::current_exe()?.into(),
+                beside::VERB.into(),
+                layout.network().into(),
+                pods.into(),
+                self.cluster.clone(),
+            ];
+            self.words.splice(..0, before);
+        }
+        Ok(())
+    }
+
+    /// Returns whether it has succeeded in time.
+    async fn run(&self, client: u32, number: u64, timeout_ms: u64) -> std::io::Result<bool> {
+        let mut command = Command::new(&self.words[0]);
+        command.args(&self.words[1..]).current_dir(&self.dir).process_group(0).kill_on_drop(true);
+        command
+            .env(client::CLUSTER_VARIABLE, &self.cluster)
+            .envs(self.token.iter().map(|token| ("HOLDFAST_TOKEN", token)));
+        command.env("HOLDFAST_CLIENT", client.to_string()).env("HOLDFAST_NUMBER", number.to_string());
+        let mut child =
+            command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?).spawn()?;
+        if let Ok(status) = tokio::time::timeout(Duration::from_millis(timeout_ms), child.wait()).await {
+            return Ok(status?.success());
+        }
+        if let Some(group) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+            rustix::process::kill_process_group(group, Signal::KILL)?;
+        }
+        child.wait().await.map(|_| false)
+    }
+}

@@ -1,0 +1,62 @@
+//! The objects that a scenario applies before its first step.
+
+use serde_json::{Value, json};
+
+use super::{Scenario, Source};
+use crate::commands::example;
+use crate::error::CliError;
+use crate::manifests::{Manifest, Manifests, Sources};
+
+const EXAMPLE: &str = "example:";
+
+/// Reads the manifests of `apply`. Files are relative to the scenario.
+pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
+    let mut objects = Vec::new();
+    for (index, entry) in scenario.apply.iter().enumerate() {
+        let name = format!("{}: apply[{index}]", source.path.display());
+        let of_text = |text: String| Manifests::of(std::iter::once(Ok((name.clone(), text))), None);
+        let manifests = match entry.as_str().map(|text| (text, text.strip_prefix(EXAMPLE))) {
+            Some((_, Some(example))) => {
+                let missing = || {
+                    CliError::refused(format!("{name}: there is no example {example:?}"))
+                        .hint("holdfast example --help")
+                };
+                of_text(example::manifest_of(example).ok_or_else(missing)?.to_owned())?
+            }
+            Some((file, None)) => Sources { files: vec![source.dir().join(file)], ..Sources::default() }.read(None)?,
+            None => of_text(entry.to_string())?,
+        };
+        manifests.print_warnings();
+        manifests.print_skipped();
+        objects.extend(manifests.objects);
+    }
+    Ok(objects)
+}
+
+/// The sets of `sets`, for a cluster that is made for the run.
+pub(super) fn of_sets(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
+    let name = format!("{}: sets", source.path.display());
+    let texts = scenario
+        .sets
+        .iter()
+        .map(|(set, replicas)| Ok((name.clone(), idle_set(set, *replicas, false, true).to_string())));
+    Ok(Manifests::of(texts, None)?.objects)
+}
+
+/// The manifest of a set whose pods do nothing.
+pub(crate) fn idle_set(name: &str, replicas: u32, is_parallel: bool, has_claim: bool) -> Value {
+    let mut container = json!({"name": "main", "image": "pause"});
+    let mut spec = json!({
+        "serviceName": name,
+        "replicas": replicas,
+        "podManagementPolicy": if is_parallel { "Parallel" } else { "OrderedReady" },
+        "selector": {"matchLabels": {"app": name}},
+    });
+    if has_claim {
+        container["volumeMounts"] = json!([{"name": "data", "mountPath": "/data"}]);
+        let claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}});
+        spec["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}, "spec": claim}]);
+    }
+    spec["template"] = json!({"metadata": {"labels": {"app": name}}, "spec": {"terminationGracePeriodSeconds": 5, "containers": [container]}});
+    json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": name}, "spec": spec})
+}

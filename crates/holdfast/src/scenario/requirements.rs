@@ -1,0 +1,63 @@
+//! Checks a local cluster for the servers, nodes, sets and pods that a scenario names, before its first step.
+
+use std::collections::BTreeSet;
+
+use client::{Client, Resource, objects};
+use local_cluster::{ProcessName, Status};
+
+use super::Scenario;
+use super::names::{self, Inventory, set_of};
+use crate::error::CliError;
+use crate::manifests::Manifest;
+
+/// Refuses a scenario that needs servers, nodes, sets or pods that the cluster does not have.
+pub(super) async fn check_requirements(
+    client: &Client,
+    status: &Status,
+    scenario: &Scenario,
+    applied: &[Manifest],
+) -> Result<(), CliError> {
+    let count =
+        |is_one: fn(&ProcessName) -> bool| status.processes.iter().filter(|process| is_one(&process.name)).count();
+    let servers = count(|name| matches!(name, ProcessName::Server(_)));
+    let nodes = count(|name| matches!(name, ProcessName::Node(_)));
+    for (what, has, needs) in [("servers", servers, scenario.servers), ("nodes", nodes, scenario.nodes)] {
+        if (has as u64) < needs {
+            return Err(CliError::refused(format!("the scenario needs {needs} {what}, and the cluster has {has}")));
+        }
+    }
+    for set in scenario.sets.keys().filter(|set| applied.iter().all(|given| given.object().name() != *set)) {
+        objects::get(client, Resource::StatefulSet, "default", set).await?;
+    }
+    let mut inventory = take_inventory(client, status, scenario).await?;
+    applied.iter().for_each(|given| inventory.note_object(given.object()));
+    inventory.check(scenario).map_err(|reason| CliError::refused(reason).hint("holdfast status"))
+}
+
+/// Looks up the objects that the steps name. The servers are asked for nothing else: a scenario may begin without a leader.
+async fn take_inventory(client: &Client, status: &Status, scenario: &Scenario) -> Result<Inventory, CliError> {
+    let processes = status.processes.iter().map(|process| process.name).collect();
+    let mut inventory = Inventory { processes, ..Inventory::default() };
+    let mut wanted = BTreeSet::new();
+    let steps = scenario.steps.iter().filter(|step| !step.may_fail);
+    let steps = steps.flat_map(|step| step.when.iter().map(|asked| &asked.cli).chain([&step.cli]));
+    let expected = scenario.expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).map(|asked| &asked.cli);
+    for cli in steps.chain(expected) {
+        for (resource, name) in names::objects(cli) {
+            if resource == Resource::Pod
+                && let Some((set, _)) = set_of(&name)
+            {
+                wanted.insert((Resource::StatefulSet, set));
+            }
+            if matches!(resource, Resource::Pod | Resource::StatefulSet | Resource::Node) {
+                wanted.insert((resource, name));
+            }
+        }
+    }
+    for (resource, (namespace, name)) in wanted {
+        if let Some(object) = objects::find(client, resource, &namespace, &name).await? {
+            inventory.note_object(&object);
+        }
+    }
+    Ok(inventory)
+}

@@ -1,0 +1,140 @@
+//! The text of a scenario, and its parameters.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use super::built_in;
+use crate::error::CliError;
+
+/// A longer file is refused.
+pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
+/// A longer value of a parameter is refused.
+const VALUE_BYTES_MAX: usize = 256;
+
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct Parameters {
+    /// Give a parameter of the scenario another value; can be repeated.
+    #[arg(long = "with", value_name = "NAME=VALUE", value_parser = parse_pair)]
+    pub(crate) with: Vec<(String, String)>,
+}
+
+fn parse_pair(text: &str) -> Result<(String, String), String> {
+    text.split_once('=')
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .ok_or_else(|| "expected NAME=VALUE".to_owned())
+}
+
+/// A scenario before it is parsed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Source {
+    /// The file as the user has named it, or the name of a built-in scenario.
+    pub(crate) path: PathBuf,
+    pub(crate) text: String,
+    /// The values of `--with`.
+    pub(crate) with: BTreeMap<String, String>,
+}
+
+impl Source {
+    /// Reads a file, or else the built-in scenario of this name.
+    pub(crate) fn open(path: &Path, parameters: &Parameters) -> Result<Self, CliError> {
+        let mut source =
+            Self { path: path.to_owned(), text: String::new(), with: parameters.with.iter().cloned().collect() };
+        match built_in::find(path).filter(|_| !path.is_file()) {
+            Some(text) => text.clone_into(&mut source.text),
+            None => {
+                let read = std::fs::File::open(path)
+                    .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut source.text));
+                read.map_err(|error| source.refusal(error).hint("holdfast fault scenarios"))?;
+            }
+        }
+        Ok(source)
+    }
+
+    /// The name of its runs.
+    pub(crate) fn name(&self) -> String {
+        self.path.file_stem().map_or_else(|| "scenario".to_owned(), |stem| stem.to_string_lossy().into_owned())
+    }
+
+    /// The directory in which its manifests and programs are.
+    pub(crate) fn dir(&self) -> &Path {
+        self.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
+    pub(crate) fn refusal(&self, reason: impl std::fmt::Display) -> CliError {
+        CliError::refused(format!("{}: {reason}", self.path.display()))
+    }
+
+    /// The flags that repeat its parameters.
+    pub(crate) fn flags(&self) -> String {
+        let word = |(name, value)| local_cluster::shell_word(Path::new(&format!("{name}={value}")));
+        self.with.iter().map(|pair| format!(" --with {}", word(pair))).collect()
+    }
+}
+
+/// The values for `{NAME}` in the texts of a scenario.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Values(BTreeMap<String, String>);
+
+impl Values {
+    pub(super) fn new(
+        mut declared: BTreeMap<String, String>,
+        given: &BTreeMap<String, String>,
+    ) -> Result<Self, String> {
+        for (name, value) in given {
+            let names = declared.keys().cloned().collect::<Vec<_>>().join(", ");
+            let known = if names.is_empty() { "it has none".to_owned() } else { format!("it has {names}") };
+            *declared
+                .get_mut(name)
+                .ok_or_else(|| format!("--with {name}: the scenario has no such parameter: {known}"))? = value.clone();
+        }
+        let mut values = Self::default();
+        declared.into_iter().try_for_each(|(name, value)| values.add(name, value))?;
+        Ok(values)
+    }
+
+    pub(super) fn add(&mut self, name: String, value: String) -> Result<(), String> {
+        if name.is_empty() || !name.chars().all(|char| char.is_ascii_alphanumeric() || "-_".contains(char)) {
+            return Err(format!("invalid parameter {name:?}: expected letters, digits, - and _"));
+        }
+        if VALUE_BYTES_MAX < value.len() {
+            return Err(format!("the value of the parameter {name} has more than {VALUE_BYTES_MAX} bytes"));
+        }
+        match self.0.insert(name.clone(), value) {
+            Some(_) => Err(format!("{name} is both in `with` and in `pick`")),
+            None => Ok(()),
+        }
+    }
+
+    /// Replaces each `{NAME}` of a parameter. Other braces stay, such as those of a JSONPath.
+    pub(super) fn fill(&self, text: &str) -> String {
+        let mut pieces = text.split('{');
+        let mut filled = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            match piece.split_once('}').and_then(|(name, rest)| Some((self.0.get(name)?, rest))) {
+                Some((value, rest)) => filled.extend([value, rest]),
+                None => filled.extend(["{", piece]),
+            }
+        }
+        filled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_parameters_are_replaced_and_only_once() {
+        let pairs = |pairs: &[(&str, &str)]| {
+            pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+        };
+        let values = Values::new(pairs(&[("cut", "5s"), ("odd", "{cut}")]), &pairs(&[("cut", "2m")])).unwrap();
+        assert_eq!(values.fill("{cut} {{cut}} {odd} {.status} {cut"), "2m {2m} {cut} {.status} {cut");
+        let error = Values::new(pairs(&[("cut", "5s")]), &pairs(&[("cot", "1")])).unwrap_err();
+        assert_eq!(error, "--with cot: the scenario has no such parameter: it has cut");
+    }
+}

@@ -1,0 +1,205 @@
+//! Carries out the steps of a scenario on a local cluster, and ends their faults.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use client::Client;
+use local_cluster::{Control, Fault};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::explanation::Explained;
+use super::{Place, Step};
+use crate::args::Verb;
+use crate::commands::fault::injection::Injection;
+use crate::commands::fault::{self, Injector, end_request};
+use crate::error::CliError;
+use crate::output::{duration, print};
+use crate::past::trace::StepDone;
+
+/// A step that begins so much later than planned says when it was planned.
+const LATE_MS: u64 = 1_000;
+/// The shortest pause between two looks at the faults that end by themselves.
+const FAULTS_PAUSE_MS: u64 = 20;
+
+/// The steps of one run.
+#[derive(Clone, Debug)]
+pub(super) struct Steps {
+    pub(super) client: Client,
+    pub(super) dir: PathBuf,
+    /// The name of the scenario, for the list of faults.
+    pub(super) name: String,
+    pub(super) seed: u64,
+    pub(super) began: Instant,
+    pub(super) done: Arc<Mutex<Vec<StepDone>>>,
+}
+
+impl Steps {
+    /// Runs each step when it is due. Ends with the first that fails, unless it may fail.
+    pub(super) async fn run(&self, steps: Vec<Step>) -> Result<(), CliError> {
+        let mut repetitions = JoinSet::new();
+        for step in steps {
+            while let Some(outcome) = repetitions.try_join_next() {
+                outcome.map_err(anyhow::Error::from)??;
+            }
+            let after = |from: Instant, ms| from.checked_add(Duration::from_millis(ms)).unwrap_or(from);
+            tokio::time::sleep_until(
+                after(self.began, step.at_ms.unwrap_or(0)).max(after(Instant::now(), step.after_ms)),
+            )
+            .await;
+            if self.wait_for_conditions(&step, after(Instant::now(), step.within_ms)).await? {
+                self.run_one(step, &mut repetitions).await?;
+            }
+        }
+        repetitions.join_all().await.into_iter().collect()
+    }
+
+    /// Returns whether the step is to be carried out.
+    async fn wait_for_conditions(&self, step: &Step, until: Instant) -> Result<bool, CliError> {
+        for asked in &step.when {
+            if let Err(error) = asked.wait(&self.client, until).await {
+                self.note(step.place, duration::now_ms(), Vec::new(), Some(&error));
+                return self
+                    .fail(step.place, step.may_fail, error, Some(Explained::of(&asked.cli)))
+                    .await
+                    .map(|()| false);
+            }
+        }
+        Ok(true)
+    }
+
+    async fn run_one(&self, step: Step, repetitions: &mut JoinSet<Result<(), CliError>>) -> Result<(), CliError> {
+        let (place, may_fail, text) = (step.place, step.may_fail, step.text());
+        let late =
+            step.at_ms.filter(|at_ms| step.when.is_empty() && at_ms.saturating_add(LATE_MS) <= self.elapsed_ms());
+        self.announce(
+            &late.map_or(text.clone(), |at_ms| format!("{text} (planned for +{})", duration::format_ms(at_ms))),
+        );
+        let explained = Explained::of(&step.cli);
+        let outcome = if let Verb::Fault(fault::Fault::Inject(injection)) = &step.cli.verb {
+            let namespace = step.cli.namespace.clone().unwrap_or_else(|| "default".to_owned());
+            let (steps, repeated, first, timing) =
+                (self.clone(), injection.clone(), Instant::now(), injection.timing());
+            let outcome = self.inject(injection, &namespace, place, 0).await;
+            repetitions.spawn(async move {
+                for round in 1..timing.times.unwrap_or(1) {
+                    tokio::time::sleep_until(first + Duration::from_millis(timing.every.unwrap_or(0)) * round).await;
+                    steps.announce(&format!("{text} (time {})", round + 1));
+                    if let Err(error) = steps.inject(&repeated, &namespace, place, round).await {
+                        steps.fail(place, may_fail, error, None).await?;
+                    }
+                }
+                Ok(())
+            });
+            outcome
+        } else {
+            let at_ms = duration::now_ms();
+            let outcome = Box::pin(crate::run(step.cli)).await.and_then(|code| match code {
+                0 => Ok(()),
+                code => Err(CliError::refused(format!("the command ended with exit code {code}"))),
+            });
+            self.note(place, at_ms, Vec::new(), outcome.as_ref().err());
+            outcome
+        };
+        match outcome {
+            Ok(()) => Ok(()),
+            Err(error) => self.fail(place, may_fail, error, Some(explained)).await,
+        }
+    }
+
+    async fn inject(&self, injection: &Injection, namespace: &str, place: Place, round: u32) -> Result<(), CliError> {
+        let (by, at_ms) = (format!("{}, line {}", self.name, place.line), duration::now_ms());
+        let injector = Injector { dir: &self.dir, namespace, by: &by };
+        let outcome = injector.inject(injection, Step::seed(place.index, round, self.seed)).await;
+        let resolved = outcome.as_ref().map(|injected| injected.resolved.clone()).unwrap_or_default();
+        self.note(place, at_ms, resolved, outcome.as_ref().err());
+        outcome.map(|injected| injected.print())
+    }
+
+    async fn fail(
+        &self,
+        place: Place,
+        may_fail: bool,
+        error: CliError,
+        explained: Option<Explained>,
+    ) -> Result<(), CliError> {
+        if may_fail {
+            print::note(format!("the step failed, which the scenario allows: {error}"));
+            return Ok(());
+        }
+        let at = duration::format_ms(self.elapsed_ms());
+        // The objects are explained now, because their state changes as soon as the faults end.
+        let reasons = match explained {
+            Some(explained) => explained.explain(&self.client).await,
+            None => String::new(),
+        };
+        let message = format!("{place}, failed at +{at}: {}{reasons}", error.message);
+        Err(CliError { message, hint: error.hint.filter(|_| reasons.is_empty()), ..error })
+    }
+
+    fn announce(&self, text: &str) {
+        print::note(format!("+{} {text}", duration::format_ms(self.elapsed_ms())));
+    }
+
+    fn note(&self, place: Place, at_ms: u64, resolved: Vec<String>, error: Option<&CliError>) {
+        let (took_ms, error) = (duration::now_ms().saturating_sub(at_ms), error.map(ToString::to_string));
+        let done = StepDone { index: place.index, at_ms, took_ms, resolved, error };
+        self.done.lock().unwrap_or_else(PoisonError::into_inner).push(done);
+    }
+
+    fn elapsed_ms(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+}
+
+/// The faults from before the run. All others belong to the scenario.
+pub(super) struct Before {
+    pub(super) faults: BTreeSet<u64>,
+}
+
+impl Before {
+    async fn of_scenario(&self, control: &mut Control) -> Result<Vec<Fault>, CliError> {
+        let faults = control.status().await?.faults;
+        Ok(faults.into_iter().filter(|fault| !self.faults.contains(&fault.id)).collect())
+    }
+
+    /// Waits until the faults of the scenario that have a time have ended.
+    pub(super) async fn wait_for_ends(&self, dir: &Path) -> Result<(), CliError> {
+        let mut control = Control::connect(dir).await?;
+        let mut is_said = false;
+        loop {
+            let faults = self.of_scenario(&mut control).await?;
+            let timed: Vec<&Fault> = faults.iter().filter(|fault| fault.until_ms.is_some()).collect();
+            let Some(next_ms) = timed.iter().filter_map(|fault| fault.until_ms).min() else { return Ok(()) };
+            if !is_said {
+                let last_ms = timed.iter().filter_map(|fault| fault.until_ms).max().unwrap_or(next_ms);
+                let left = duration::format_ms(last_ms.saturating_sub(duration::now_ms()));
+                let kinds: Vec<String> = timed.iter().map(|fault| fault.kind.to_string()).collect();
+                print::note(format!("waiting {left} for the end of: {}", kinds.join("; ")));
+                is_said = true;
+            }
+            let pause_ms = next_ms.saturating_sub(duration::now_ms()).max(FAULTS_PAUSE_MS);
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        }
+    }
+
+    /// Ends the faults of the scenario. First those of links and disks, so that the processes that are started reach the others.
+    pub(super) async fn end_others(&self, dir: &Path) -> Result<(), CliError> {
+        let mut control = Control::connect(dir).await?;
+        loop {
+            let faults = self.of_scenario(&mut control).await?;
+            let Some(fault) = faults.into_iter().min_by_key(|fault| (fault.kind.stopped().is_some(), fault.id)) else {
+                return Ok(());
+            };
+            if let Err(error) = control.ask(&end_request(&fault)).await {
+                // It may have ended by itself meanwhile.
+                let is_left = self.of_scenario(&mut control).await?.iter().any(|left| left.id == fault.id);
+                if is_left {
+                    return Err(error.into());
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Scenario files that the simulator writes: a shorter one that fails in the same way, and the steps of a seed as command lines,
+//! which a real cluster can run.
+
+use std::collections::BTreeMap;
+
+use domain::spec::{PodManagement, SetSpec};
+use domain::{Command, Request};
+use serde_json::{Map, Value, json};
+use sim::checker::Violation;
+use sim::history::{Question, What};
+use sim::scenario::{Deed, Direction, Process, Scenario};
+
+use super::played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
+use super::script::Script;
+use crate::error::CliError;
+use crate::scenario::manifests::idle_set;
+use crate::scenario::{Source, writing};
+
+/// The part of a failure that stays the same when steps are left out.
+pub(super) fn essence(violation: &Violation) -> (&'static str, String) {
+    let detail = match violation.checker {
+        // The message is `line 9: expect[0]: …`.
+        NOT_AS_EXPECTED => violation.message.split(": ").nth(1),
+        // Here it is `line 9: steps[2], failed at +3s: REASON; …`.
+        STEP_FAILED => violation.message.splitn(3, ": ").nth(2).and_then(|reason| reason.split(';').next()),
+        _ => None,
+    };
+    (violation.checker, detail.unwrap_or_default().to_owned())
+}
+
+/// The file without the steps that its failure does not need. Returns the text, and how many steps are left.
+pub(super) fn shrink(script: &Script, seed: u64) -> Result<(String, usize), CliError> {
+    let failure = |script: &Script| script.play(seed).judged(|_| {}).ended.violation.as_ref().map(essence);
+    let wanted =
+        failure(script).ok_or_else(|| CliError::refused("the scenario does not fail, so it cannot be shrunk"))?;
+    let mut file: Map<String, Value> =
+        serde_saphyr::from_str(&script.source.text).map_err(|error| script.source.refusal(error))?;
+    file.remove("repeat");
+    file.insert("seed".to_owned(), seed.into());
+    for (name, value) in &script.source.with {
+        file["with"][name] = value.as_str().into();
+    }
+    let text_with = |steps: &[Value]| {
+        let mut file = file.clone();
+        file["steps"] = steps.into();
+        writing::to_text(&[], &file)
+    };
+    let steps = sim::shrink_list(file["steps"].as_array().cloned().unwrap_or_default(), |steps| {
+        let source = Source { text: text_with(steps), ..script.source.clone() };
+        Script::load(source).is_ok_and(|script| failure(&script).as_ref() == Some(&wanted))
+    });
+    Ok((text_with(&steps), steps.len()))
+}
+
+/// The file for a scenario of the simulator, and the kinds of steps that no command line has.
+pub(super) fn to_file(scenario: &Scenario) -> (String, BTreeMap<String, usize>) {
+    let (mut requests, mut crashed, mut pods, mut is_calm) = (Vec::new(), BTreeMap::new(), BTreeMap::new(), false);
+    Played::from(scenario.clone()).judged(|fact| match &fact.what {
+        What::Calm => is_calm = true,
+        What::Asked { question: Question::Change(request), .. } if !is_calm => {
+            requests.push((fact.at_ms, Request::clone(request)))
+        }
+        What::ProcessStarted { pod, uid, .. } => drop(pods.insert(*uid, pod.name.to_string())),
+        What::ProcessEnded { uid, .. } => drop(crashed.insert(fact.at_ms, pods.get(uid).cloned())),
+        _ => {}
+    });
+    let (mut lines, mut sets, mut left_out) =
+        (Vec::<(u64, String)>::new(), BTreeMap::new(), BTreeMap::<String, usize>::new());
+    for step in scenario.steps.iter().filter(|step| step.at_ms < scenario.setup.faults_ms) {
+        let line = match &step.deed {
+            Deed::Operate { .. } => continue,
+            Deed::CrashPod { .. } => {
+                crashed.get(&step.at_ms).cloned().flatten().map(|pod| vec![format!("crash pod/{pod}")])
+            }
+            deed => fault_lines(deed),
+        };
+        match line {
+            Some(found) => lines.extend(found.into_iter().map(|line| (step.at_ms, format!("fault {line}")))),
+            None => *left_out.entry(kind_of(&step.deed)).or_default() += 1,
+        }
+    }
+    for (at_ms, request) in requests {
+        match change_lines(&request.command, &mut sets) {
+            Some(found) => lines.extend(found.into_iter().map(|line| (at_ms, line))),
+            None => *left_out.entry(kind_of(&request.command)).or_default() += 1,
+        }
+    }
+    lines.sort_by_key(|(at_ms, _)| *at_ms);
+    let step = |(at_ms, line): (u64, String)| json!({"at": writing::time(at_ms), "do": line, "mayFail": true});
+    let Scenario { setup, .. } = scenario;
+    let file = json!({
+        "about": format!("The steps of seed {} of the simulator.", setup.seed),
+        "seed": setup.seed,
+        "cluster": {"servers": setup.servers, "nodes": setup.nodes},
+        "apply": sets.into_values().map(|(first, _)| first).collect::<Vec<Value>>(),
+        "steps": lines.into_iter().map(step).collect::<Vec<_>>(),
+    });
+    let comment: Vec<String> = left_out
+        .iter()
+        .map(|(kind, count)| format!("Left out, because no command line has it: {kind} ({count})"))
+        .collect();
+    (writing::to_text(&comment, file.as_object().expect("invariant: it was made as an object")), left_out)
+}
+
+/// The name of the variant.
+fn kind_of(value: &impl std::fmt::Debug) -> String {
+    format!("{value:?}").chars().take_while(char::is_ascii_alphanumeric).collect()
+}
+
+/// The words after `fault`.
+fn fault_lines(deed: &Deed) -> Option<Vec<String>> {
+    let links = |target: &Process, from: &[Process], direction: &Direction| {
+        let from: Vec<String> = from.iter().filter(|other| *other != target).map(ToString::to_string).collect();
+        let from = if from.is_empty() { String::new() } else { format!(" --from {}", from.join(",")) };
+        let way = match direction {
+            Direction::Both => "",
+            Direction::In => " --one-way in",
+            Direction::Out => " --one-way out",
+        };
+        format!("{target}{from}{way}")
+    };
+    Some(vec![match deed {
+        Deed::Partition { target, from, direction } => format!("partition {}", links(target, from, direction)),
+        Deed::Delay { target, from, direction, delay_ms, jitter_ms } => {
+            format!("delay {} {delay_ms}ms --jitter {}ms", links(target, from, direction), jitter_ms.min(delay_ms))
+        }
+        Deed::Loss { target, from, direction, permille } => {
+            format!("loss {} {}%", links(target, from, direction), f64::from((*permille).clamp(1, 999)) / 10.0)
+        }
+        Deed::Heal { target: None } => "heal".to_owned(),
+        Deed::Heal { target: Some(target) }
+        | Deed::EndPartition { target, .. }
+        | Deed::EndDelay { target, .. }
+        | Deed::EndLoss { target, .. }
+        | Deed::MendDisk { target } => format!("heal {target}"),
+        Deed::Break { target } => format!("reset {target}"),
+        Deed::Kill { target } | Deed::PowerLoss { target: target @ Process::Server(_) } => format!("kill {target}"),
+        Deed::PowerLoss { target } => {
+            return Some(vec![format!("restart {target} --new-boot"), format!("kill {target}")]);
+        }
+        Deed::ShutDown { node, grace_ms, off_ms } => {
+            format!(
+                "shutdown n{node}{}",
+                off_ms.map(|off_ms| format!(" --for {}", writing::time(grace_ms + off_ms))).unwrap_or_default()
+            )
+        }
+        Deed::Restart { target: target @ Process::Node(_), new_boot: true } => format!("restart {target} --new-boot"),
+        Deed::Restart { target, .. } => format!("restart {target}"),
+        Deed::Upgrade { server } => format!("restart s{server}"),
+        Deed::Pause { target } => format!("pause {target}"),
+        Deed::Resume { target } => format!("resume {target}"),
+        Deed::FailDisk { target, .. } => format!("disk {target} fail --for 1s"),
+        Deed::FillDisk { target } => format!("disk {target} full"),
+        Deed::SlowDisk { target, sync_ms } => format!("disk {target} slow {sync_ms}ms"),
+        Deed::SetClock { target, ahead_ms } => format!("clock {target} {ahead_ms:+}ms"),
+        _ => return None,
+    }])
+}
+
+/// `sets` has the first manifest of each set, and the hash of its present template.
+fn change_lines(command: &Command, sets: &mut BTreeMap<String, (Value, String)>) -> Option<Vec<String>> {
+    Some(vec![match command {
+        Command::ApplySet { set, spec, .. } => return Some(set_lines(set.name.as_str(), spec, sets)),
+        Command::ScaleSet { set, replicas, force_unready, .. } => {
+            format!(
+                "scale sts/{} --replicas={replicas}{}",
+                set.name,
+                if *force_unready { " --force-unready" } else { "" }
+            )
+        }
+        Command::UndoRollout { set, .. } => format!("rollout undo sts/{}", set.name),
+        Command::PauseRollout { set, is_paused } => {
+            format!("rollout {} sts/{}", if *is_paused { "pause" } else { "resume" }, set.name)
+        }
+        Command::DeleteSet { set, orphan } => {
+            format!("delete sts/{} --wait=false{}", set.name, if *orphan { " --cascade=orphan" } else { "" })
+        }
+        Command::DeletePod { pod, force: true, .. } => {
+            format!("delete pod/{} --force --grace-period=0 --wait=false", pod.name)
+        }
+        Command::DeletePod { pod, .. } => format!("delete pod/{} --wait=false", pod.name),
+        Command::DeleteClaim { claim } => format!("delete pvc/{} --wait=false", claim.name),
+        Command::CordonNode { node } => format!("cordon {node}"),
+        Command::UncordonNode { node } => format!("uncordon {node}"),
+        Command::RemoveNode { node } => format!("delete node/{node} --wait=false"),
+        Command::AddServer { .. } => "member add".to_owned(),
+        Command::RemoveServer { server } => format!("member remove {}", server.name()),
+        // A local cluster does these by itself.
+        Command::ApplyClass { .. } | Command::AddressServer { .. } | Command::ConfirmRestart { .. } => {
+            return Some(Vec::new());
+        }
+        _ => return None,
+    }])
+}
+
+fn set_lines(name: &str, spec: &SetSpec, sets: &mut BTreeMap<String, (Value, String)>) -> Vec<String> {
+    let hash = spec.template.hash.to_string();
+    let Some((_, present)) = sets.get_mut(name) else {
+        let manifest =
+            idle_set(name, spec.replicas, spec.policy == PodManagement::Parallel, !spec.claim_templates.is_empty());
+        sets.insert(name.to_owned(), (manifest, hash));
+        return Vec::new();
+    };
+    let restart = (std::mem::replace(present, hash.clone()) != hash).then(|| format!("rollout restart sts/{name}"));
+    [format!("scale sts/{name} --replicas={}", spec.replicas)].into_iter().chain(restart).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::script::tests::script;
+
+    #[test]
+    fn the_steps_of_a_seed_are_a_file_that_can_be_played() {
+        for seed in 1..=8 {
+            let (text, _) = to_file(&sim::generate::scenario(seed));
+            let script = script(&text).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+            assert!(10 < script.plan.actions.len(), "{text}");
+            assert_eq!(script.play(seed).judged(|_| {}).ended.violation, None, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_shrunk_to_the_steps_that_miss_the_same_expectation() {
+        let text = "
+servers: 1
+sets: {web: 1}
+steps:
+- {at: 0s, do: fault partition n1 --for 9s}
+- {at: 3s, do: fault delay s1 5ms}
+- {at: 5s, do: delete pod web-0 --force --grace-period=0 --wait=false}
+- {at: 8s, do: scale sts/web --replicas=2}
+expect: [{end: holds < 9}, {never: two-at-once}]
+rest: 0s
+";
+        let (shorter, count) = shrink(&script(text).unwrap(), 1).unwrap();
+        assert!(count <= 2 && shorter.contains("--force") && !shorter.contains("scale"), "{shorter}");
+        let violation = script(&shorter).unwrap().play(1).judged(|_| {}).ended.violation.unwrap();
+        assert_eq!(essence(&violation), (NOT_AS_EXPECTED, "expect[1]".to_owned()));
+    }
+}

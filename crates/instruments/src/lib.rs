@@ -1,0 +1,72 @@
+//! The connection between a process of a local cluster and experiments on it.
+//!
+//! The launcher gives each server and agent the variable [`VARIABLE`]. Such a process [records](observe) facts that the log of
+//! the cluster does not have, and follows the faults of disks and clocks that the launcher [imposes](Imposed). Without the
+//! variable, neither happens.
+
+mod imposed;
+mod record;
+
+use std::path::PathBuf;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+
+pub use imposed::{DiskFault, Imposed};
+pub use record::{Record, read_all};
+
+/// The path of the files of a process, without their extensions.
+pub const VARIABLE: &str = "HOLDFAST_INSTRUMENTS";
+
+/// A fact that a process has seen. Times are milliseconds since 1970, by the true clock of the machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "what", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Observation {
+    /// A server has begun to lead.
+    Led { at_ms: u64, server: u64, term: u64 },
+    /// The batch that leads to this revision was committed now. Until the next such fact, the stamps of batches differ from the
+    /// true time by as much as this one.
+    Committed { at_ms: u64, revision: u64, stamp_ms: u64 },
+    /// A container of the pod `NAMESPACE/NAME` was started. `dir` has its files.
+    Started { at_ms: u64, node: String, pod: String, uid: u64, container: String, dir: PathBuf },
+    /// The container with this directory has ended.
+    Ended { at_ms: u64, dir: PathBuf },
+    /// All processes of a node have ended.
+    NodeDied { at_ms: u64, node: String },
+    /// The first step of a scenario is due.
+    RunBegan { at_ms: u64 },
+}
+
+/// The path in [`VARIABLE`], if this process has one.
+pub fn own_path() -> Option<PathBuf> {
+    std::env::var_os(VARIABLE).map(PathBuf::from)
+}
+
+/// Whether this process records.
+pub fn is_observing() -> bool {
+    own_record().is_some()
+}
+
+/// Records a fact, if this process records.
+pub fn observe(fact: impl FnOnce() -> Observation) {
+    if let Some(record) = own_record()
+        && let Err(error) = record.lock().unwrap_or_else(PoisonError::into_inner).append(&fact())
+    {
+        tracing::warn!(%error, "reports of experiments will lack a fact");
+    }
+}
+
+fn own_record() -> Option<&'static Mutex<Record>> {
+    static OWN: OnceLock<Option<Mutex<Record>>> = OnceLock::new();
+    OWN.get_or_init(|| own_path().map(|path| Mutex::new(Record::new(&path, FACTS)))).as_ref()
+}
+
+/// The extension of files with [observations](Observation).
+pub const FACTS: &str = "facts";
+
+/// Milliseconds since 1970, whatever is imposed on the clock of this process.
+pub fn true_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,179 @@
+//! Kills the containers of pods, and makes memory and processor time scarce.
+//!
+//! A process gets less processor time by being stopped for a part of each [`PERIOD`], which needs neither root nor control groups.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use container_runtime::cgroups::FormerLimit;
+use container_runtime::container_dir::{RunFile, ShimFile};
+use container_runtime::processes::{self, Identity};
+use instruments::{FACTS, Observation};
+use rustix::process::Signal;
+use tokio::time::Instant;
+
+use super::Launcher;
+use crate::{Endpoint, FaultKind, Notice, Refused};
+
+const PERIOD: Duration = Duration::from_millis(100);
+/// How often the containers of pods are looked for, because a fault also applies to later ones.
+const SEARCH_PAUSE: Duration = Duration::from_millis(500);
+
+/// The state of the faults of memory and processors.
+#[derive(Debug, Default)]
+pub(super) struct Scarcity {
+    /// The active faults of these kinds.
+    faults: Vec<FaultKind>,
+    /// When something is to be done next.
+    turn_at: Option<Instant>,
+    /// The beginning of the first period.
+    began_at: Option<Instant>,
+    searched_at: Option<Instant>,
+    containers: Vec<Container>,
+    stopped: Vec<Identity>,
+    /// By the directory of the container, and the limit of the fault.
+    squeezed: BTreeMap<(PathBuf, u64), FormerLimit>,
+}
+
+/// A running container.
+#[derive(Clone, Debug)]
+struct Container {
+    pod: Endpoint,
+    name: String,
+    dir: PathBuf,
+    process: Identity,
+}
+
+impl Scarcity {
+    pub(super) async fn next_turn(&self) {
+        match self.turn_at {
+            Some(at) => tokio::time::sleep_until(at).await,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+impl Launcher {
+    /// The running containers of these pods.
+    fn containers_of(&self, pods: &[Endpoint]) -> anyhow::Result<Vec<Container>> {
+        let running = |fact| {
+            let Observation::Started { pod, container, dir, .. } = fact else { return None };
+            let (namespace, name) = pod.split_once('/')?;
+            let pod = Some(Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() });
+            let pod = pod.filter(|pod| pods.contains(pod))?;
+            let file = ShimFile::read(&dir).ok()??;
+            let is_alive = file.boot_id == self.parts.file.host_boot_id && file.container.is_alive();
+            is_alive.then_some(Container { pod, name: container, dir, process: file.container })
+        };
+        let facts =
+            instruments::read_all(&self.parts.layout.records(), FACTS).context("reading the records of the agents")?;
+        Ok(facts.into_iter().filter_map(running).collect())
+    }
+
+    fn running_containers(&self, pod: &Endpoint, name: Option<&str>) -> anyhow::Result<Vec<Container>> {
+        let mut containers = self.containers_of(std::slice::from_ref(pod))?;
+        containers.retain(|container| name.is_none_or(|name| container.name == name));
+        if containers.is_empty() {
+            let name = name.map(|name| format!(" {name:?}")).unwrap_or_default();
+            return Err(Refused::new(format!("{pod} has no running container{name}")).hint("holdfast get pods").into());
+        }
+        Ok(containers)
+    }
+
+    pub(super) fn crash(&self, pod: &Endpoint, name: Option<&str>) -> anyhow::Result<()> {
+        for container in self.running_containers(pod, name)? {
+            container.process.signal(Signal::KILL).with_context(|| format!("killing container {}", container.name))?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a pod whose memory cannot be limited.
+    pub(super) fn check_has_groups(&self, pod: &Endpoint) -> anyhow::Result<()> {
+        for container in self.running_containers(pod, None)? {
+            if !RunFile::read(&container.dir)?.is_some_and(|run| run.groups.has_memory()) {
+                let refused =
+                    Refused::new(format!("no control group bounds the memory of {pod}, which usually needs root"));
+                return Err(refused.hint("holdfast describe nodes").into());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn impose_scarcity(&mut self) {
+        let mut faults: Vec<FaultKind> = self.faults.list().into_iter().map(|fault| fault.kind).collect();
+        faults.retain(|kind| matches!(kind, FaultKind::Cpu { .. } | FaultKind::Memory { .. }));
+        let now = Instant::now();
+        self.scarcity.turn_at = (!faults.is_empty()).then_some(now + SEARCH_PAUSE);
+        let is_search_due = self.scarcity.searched_at.is_none_or(|at| at + SEARCH_PAUSE <= now) && !faults.is_empty();
+        if faults != self.scarcity.faults || is_search_due {
+            (self.scarcity.faults, self.scarcity.searched_at) = (faults, Some(now));
+            if let Err(error) = self.limit_memory() {
+                self.notify(Notice::Failed { message: format!("imposing a fault on a pod: {error:#}") });
+            }
+        }
+        self.throttle(now);
+    }
+
+    fn limit_memory(&mut self) -> anyhow::Result<()> {
+        let pods: Vec<Endpoint> = self.scarcity.faults.iter().flat_map(FaultKind::targets).collect();
+        self.scarcity.containers = self.containers_of(&pods)?;
+        let Scarcity { faults, containers, squeezed, .. } = &mut self.scarcity;
+        let limit_of = |container: &Container| {
+            faults.iter().find_map(|fault| match fault {
+                FaultKind::Memory { target, bytes } if *target == container.pod => {
+                    Some((container.dir.clone(), *bytes))
+                }
+                _ => None,
+            })
+        };
+        let wanted: Vec<(PathBuf, u64)> = containers.iter().filter_map(limit_of).collect();
+        let (kept, freed): (_, BTreeMap<_, _>) =
+            std::mem::take(squeezed).into_iter().partition(|(key, _)| wanted.contains(key));
+        *squeezed = kept;
+        freed.values().try_for_each(FormerLimit::restore)?;
+        for key in wanted {
+            if !squeezed.contains_key(&key)
+                && let Some(run) = RunFile::read(&key.0)?
+                && let Some(former) = run.groups.squeeze(key.1)?
+            {
+                squeezed.insert(key, former);
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the processes whose share of this period is over, and lets all others run.
+    fn throttle(&mut self, now: Instant) {
+        let began_at = *self.scarcity.began_at.get_or_insert(now);
+        let phase = Duration::from_nanos(((now - began_at).as_nanos() % PERIOD.as_nanos()) as u64);
+        let mut stopped = Vec::new();
+        for fault in &self.scarcity.faults {
+            let FaultKind::Cpu { target, percent } = fault else { continue };
+            let share = PERIOD * *percent / 100;
+            let turn_at = now + if phase < share { share } else { PERIOD } - phase;
+            self.scarcity.turn_at = self.scarcity.turn_at.min(Some(turn_at));
+            if phase < share {
+                continue;
+            }
+            stopped.extend(target.process().and_then(|name| self.slots.get(&name)?.process));
+            for container in self.scarcity.containers.iter().filter(|container| container.pod == *target) {
+                stopped.push(container.process);
+                stopped.extend(processes::descendants(container.process.pid));
+            }
+        }
+        let paused = self.slots.iter().filter(|(name, _)| self.faults.is_paused(**name));
+        let paused: Vec<Identity> = paused.filter_map(|(_, slot)| slot.process).collect();
+        let former = std::mem::take(&mut self.scarcity.stopped);
+        let freed = former.iter().filter(|process| !stopped.contains(process) && !paused.contains(process));
+        let signals =
+            freed.map(|process| (process, Signal::CONT)).chain(stopped.iter().map(|process| (process, Signal::STOP)));
+        for (process, signal) in signals {
+            if let Err(error) = process.signal(signal) {
+                self.notify(Notice::Failed { message: format!("throttling process {}: {error}", process.pid) });
+            }
+        }
+        self.scarcity.stopped = stopped;
+    }
+}

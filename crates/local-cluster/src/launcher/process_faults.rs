@@ -1,0 +1,114 @@
+//! Brings about the faults of servers and agents: signals, restarts, and those of their disks and clocks.
+
+use anyhow::Context as _;
+use instruments::DiskFault;
+use rustix::process::Signal;
+
+use super::Launcher;
+use crate::layout::random_hex;
+use crate::{Fault, FaultKind, ProcessName, Refused, process};
+
+impl Launcher {
+    /// Does not wait: the agent ends by itself after its pods.
+    pub(super) fn shut_down(&mut self, target: ProcessName) -> anyhow::Result<()> {
+        let process = self.running(target)?;
+        if matches!(target, ProcessName::Server(_)) {
+            return Err(Refused::new(format!("expected a node, not the server {target}"))
+                .hint(format!("holdfast fault kill {target}"))
+                .into());
+        }
+        if self.faults.list().iter().any(|fault: &Fault| fault.kind == FaultKind::Shutdown { target }) {
+            return Err(Refused::new(format!("{target} is already being shut down"))
+                .hint(format!("holdfast fault restart {target} --new-boot"))
+                .into());
+        }
+        process.signal(Signal::POWER).map(drop).with_context(|| format!("shutting down {target}"))
+    }
+
+    pub(super) async fn restart(&mut self, target: ProcessName, new_boot: bool) -> anyhow::Result<()> {
+        if target.node_number().is_some()
+            && self.parts.pod_networks.is_some()
+            && process::is_first_release(&self.parts.executable)
+        {
+            let refused = Refused::new("an agent of version 0.1.0 cannot run pods that have networks of their own");
+            return Err(refused.hint("holdfast down; holdfast up").into());
+        }
+        self.slot(target)?;
+        if new_boot && matches!(target, ProcessName::Server(_)) {
+            return Err(Refused::new(format!("--new-boot is only for nodes, and {target} is a server"))
+                .hint(format!("holdfast fault restart {target}"))
+                .into());
+        }
+        self.kill(target).await?;
+        if new_boot {
+            let (layout, file) = (self.parts.layout.clone(), self.parts.file.clone());
+            tokio::task::spawn_blocking(move || process::kill_node(&layout, &file, target)).await??;
+            // Written before the agent starts, so that no later start uses the boot id whose processes are gone.
+            if let Some(node) = self.parts.file.nodes.get_mut(&target) {
+                node.boot_id = random_hex()?;
+            }
+            self.parts.file.write(&self.parts.layout)?;
+        }
+        self.start(target)
+    }
+
+    pub(super) fn pause(&mut self, target: ProcessName) -> anyhow::Result<()> {
+        let process = self.running(target)?;
+        if self.faults.is_paused(target) {
+            return Err(Refused::new(format!("{target} is already paused"))
+                .hint(format!("holdfast fault resume {target}"))
+                .into());
+        }
+        process.signal(Signal::STOP).map(drop).with_context(|| format!("pausing {target}"))
+    }
+
+    pub(super) fn on_resume(&mut self, target: ProcessName) -> anyhow::Result<String> {
+        self.running(target)?;
+        if !self.faults.is_paused(target) {
+            return Err(Refused::new(format!("{target} is not paused")).hint("holdfast fault list").into());
+        }
+        let ended = self.faults.end(|fault| fault.kind == FaultKind::Pause { target });
+        self.carry_out_ends(&ended)?;
+        Ok(format!("{target} is resumed"))
+    }
+
+    /// Lets a process run again that a fault has paused, or that has ended because of its disk.
+    pub(super) fn revive(&mut self, ended: &FaultKind) -> anyhow::Result<()> {
+        match *ended {
+            FaultKind::Pause { target } => {
+                let process = self.slots.get(&target).and_then(|slot| slot.process);
+                process
+                    .map_or(Ok(true), |process| process.signal(Signal::CONT))
+                    .with_context(|| format!("resuming {target}"))?;
+            }
+            FaultKind::Disk { target, fault: DiskFault::Full | DiskFault::Failing }
+                if self.slots.get(&target).is_some_and(|slot| slot.process.is_none() && !slot.is_ending) =>
+            {
+                self.start(target)?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Refuses a process that would ignore the faults of its disk and its clock.
+    pub(super) fn check_follows(&self, target: ProcessName) -> Result<(), Refused> {
+        self.slot(target)?;
+        if self.without_token.contains(&target) {
+            return Err(Refused::new(format!("{target} runs version 0.1.0, which has no faults of disks and clocks")));
+        }
+        Ok(())
+    }
+
+    pub(super) fn impose_on_processes(&mut self) -> anyhow::Result<()> {
+        for (&name, slot) in &self.slots {
+            let imposed = self.faults.imposed_on(name);
+            if self.imposed.insert(name, imposed).unwrap_or_default() != imposed {
+                let told = imposed.write(&self.parts.layout.instruments(name));
+                let told = told.and_then(|()| slot.process.map_or(Ok(true), |process| process.signal(Signal::URG)));
+                told.with_context(|| format!("imposing faults on {name}"))?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! The launcher's record of the faults, with their true beginnings and ends.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use instruments::{FACTS, Observation, Record};
+use serde::{Deserialize, Serialize};
+
+use crate::{Fault, Layout};
+
+const FAULTS: &str = "faults";
+const WRITER: &str = "launcher";
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Line {
+    Began(Fault),
+    Ended {
+        id: u64,
+        at_ms: u64,
+    },
+    /// A launcher has begun or ended, and with it all faults.
+    AllEnded {
+        at_ms: u64,
+    },
+}
+
+/// Writes the record.
+#[derive(Debug)]
+pub(crate) struct FaultRecord {
+    record: Record,
+    active: BTreeSet<u64>,
+}
+
+impl FaultRecord {
+    pub(crate) fn open(layout: &Layout, at_ms: u64) -> io::Result<Self> {
+        std::fs::create_dir_all(layout.records())?;
+        let mut record = Self { record: Record::new(&layout.records().join(WRITER), FAULTS), active: BTreeSet::new() };
+        record.end_all(at_ms)?;
+        Ok(record)
+    }
+
+    pub(crate) fn begin(&mut self, fault: &Fault) -> io::Result<()> {
+        self.active.insert(fault.id);
+        self.record.append(&Line::Began(fault.clone()))
+    }
+
+    /// Notes the end of all faults except these.
+    pub(crate) fn keep(&mut self, active: &[Fault], at_ms: u64) -> io::Result<()> {
+        let former = std::mem::replace(&mut self.active, active.iter().map(|fault| fault.id).collect());
+        former.difference(&self.active).try_for_each(|&id| self.record.append(&Line::Ended { id, at_ms }))
+    }
+
+    pub(crate) fn end_all(&mut self, at_ms: u64) -> io::Result<()> {
+        self.active.clear();
+        self.record.append(&Line::AllEnded { at_ms })
+    }
+}
+
+/// Every recorded fault of a cluster, oldest first. `until_ms` is its true end, and `None` while it lasts.
+pub fn recorded_faults(layout: &Layout) -> io::Result<Vec<Fault>> {
+    let (mut faults, mut active) = (Vec::<Fault>::new(), Vec::<usize>::new());
+    for line in instruments::read_all(&layout.records(), FAULTS)? {
+        let (id, at_ms) = match line {
+            Line::Began(fault) => {
+                let until_ms = fault.kind.is_momentary().then_some(fault.since_ms);
+                active.extend(until_ms.is_none().then_some(faults.len()));
+                faults.push(Fault { until_ms, ..fault });
+                continue;
+            }
+            Line::Ended { id, at_ms } => (Some(id), at_ms),
+            Line::AllEnded { at_ms } => (None, at_ms),
+        };
+        let ended: Vec<usize> = active.extract_if(.., |index| id.is_none_or(|id| faults[*index].id == id)).collect();
+        ended.into_iter().for_each(|index| faults[index].until_ms = Some(at_ms));
+    }
+    Ok(faults)
+}
+
+/// Records a fact that no server and no agent can see.
+pub fn note(layout: &Layout, fact: &Observation) {
+    // A cluster of an earlier version has no records, and nothing that the caller does depends on them.
+    let _ = Record::new(&layout.records().join(WRITER), FACTS).append(fact);
+}

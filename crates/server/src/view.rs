@@ -1,0 +1,59 @@
+//! A server that only shows one state of the past, so that programs read the past with the same calls as the present. It has no
+//! files and no socket, and refuses changes.
+
+use crate::access::Guard;
+use crate::addresses::Addresses;
+use crate::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
+use crate::forward::Forward;
+use crate::own_tokens::OwnTokens;
+use crate::peers::Channels;
+use crate::services::{self, Api};
+use crate::tunnels::Tunnels;
+use crate::watchers::Watchers;
+use crate::{ServerConfig, ServerError};
+use control_core::watch::Ring;
+use domain::{AppliedBatch, State};
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use tokio::io::DuplexStream;
+use tokio::sync::mpsc;
+use tokio_stream::StreamExt as _;
+use tonic::service::Routes;
+use tonic::transport::Server;
+
+/// Answers the calls of one connection. `batches` are those that led to the state, as far as they are known.
+///
+/// # Errors
+/// If the connection fails.
+pub async fn show(
+    state: Arc<State>,
+    batches: Vec<Arc<AppliedBatch>>,
+    connection: DuplexStream,
+) -> Result<(), ServerError> {
+    let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    let config = Arc::new(ServerConfig::new(0, nowhere, "/".into(), BTreeMap::new(), state.cluster.as_str()));
+    let (messages, mut waiting) = mpsc::channel(INPUTS_MAX);
+    let core = Core::new(messages, Latest { state: Arc::clone(&state), ..Latest::default() }, Vec::new());
+    *core.ring() = Ring::of(batches, state.revision, usize::MAX);
+    let guard = Guard::new(&config, None, core.clone());
+    let channels = Channels::new(Addresses::new(&config), OwnTokens::new(0, core.clone(), guard.clone()));
+    let forward = Forward::new(0, core.clone(), channels.clone());
+    let tunnels = Tunnels::new(0, core.clone(), channels.clone(), 0);
+    let api = Api::new(config, forward, channels, tunnels, Watchers::new(core));
+    let answering = async {
+        while let Some(message) = waiting.recv().await {
+            // Every other message is dropped, and its call fails.
+            if let CoreMessage::Read { reply, .. } = message {
+                // The caller may have given up.
+                let _ = reply.send(CoreAnswer::State(Arc::clone(&state)));
+            }
+        }
+    };
+    let incoming = tokio_stream::once(Ok::<_, std::io::Error>(connection)).chain(tokio_stream::pending());
+    let routes = services::add_all(Routes::default(), &api, &guard);
+    tokio::select! {
+        served = Server::builder().serve_with_incoming(routes, incoming) => served.map_err(ServerError::Transport),
+        () = answering => Ok(()),
+    }
+}

@@ -1,0 +1,108 @@
+//! Selectors, and the faults of disks, clocks, processors, memory and narrow links.
+
+use std::time::{Duration, Instant};
+
+use super::*;
+use crate::harness::SMALL;
+use crate::pod_networks::requires;
+
+fn faults(cluster: &Cluster) -> Vec<Value> {
+    serde_json::from_str(&ok(cluster, "fault list -o json")).expect("it is a list")
+}
+
+#[test]
+fn selectors_are_resolved_and_faults_are_listed_with_their_times_and_their_author() {
+    let cluster = Cluster::up();
+    apply_ledger(&cluster);
+    let (leader, node) = (cluster.leader().0, cluster.node_of("ledger-1"));
+    let said = cluster.run(&["fault", "delay", "leader", "1ms", "--from", "node", "of", "pod/ledger-1", "--for", "1h"]);
+    assert_eq!(said.stdout, format!("{leader} is delayed by 1 ms from {node}\n"), "{said:#?}");
+    assert!(said.stderr.contains(&format!("leader ({leader})")), "{said:#?}");
+    let listed = ok(&cluster, "fault list");
+    let words: Vec<&str> = listed.split_whitespace().collect();
+    assert_eq!(words[..6], ["ID", "FAULT", "SINCE", "ENDS", "IN", "BY"]);
+    assert!(
+        ["59m", "60m"].contains(&words[words.len() - 2]) && words[words.len() - 1].starts_with("user/"),
+        "{listed}"
+    );
+    assert_eq!(ok(&cluster, "fault kill any 2 nodes").lines().count(), 2);
+    assert!(cluster.refused(&["fault", "kill", "any", "2", "nodes"]).contains("only 1 run"));
+    assert_eq!(ok(&cluster, "fault restart stopped").lines().count(), 2);
+    assert_eq!(ok(&cluster, "fault split s3,n1,n2"), "the cluster is split: s3, n1, n2 | s1, s2, n3\n");
+    assert_eq!(faults(&cluster).len(), 2);
+    ok(&cluster, "fault clear");
+    assert_eq!(ok(&cluster, "fault pause n3 --for 10ms --every 500ms --times 3"), "n3 is paused\n".repeat(3));
+    cluster.wait("the last pause ends", || faults(&cluster).is_empty());
+}
+
+#[test]
+fn a_server_ends_on_a_bad_disk_and_comes_back_with_the_end_of_the_fault() {
+    let cluster = Cluster::up_with(&SMALL);
+    for (fault, error) in [("full", "No space left on device"), ("fail", "Input/output error")] {
+        ok(&cluster, &format!("fault disk s1 {fault}"));
+        let mut writing =
+            cluster.command(&["create", "configmap", fault]).stderr(std::process::Stdio::null()).spawn().unwrap();
+        cluster.wait("the server ends", || ok(&cluster, "fault list").contains("s1 has ended"));
+        assert!(cluster.log("s1").contains(error));
+        writing.kill().unwrap();
+        writing.wait().unwrap();
+        ok(&cluster, "fault heal s1");
+        ok(&cluster, &format!("create configmap after-{fault}"));
+    }
+}
+
+#[test]
+fn the_past_keeps_true_times_when_the_clock_of_the_leader_is_wrong() {
+    let cluster = Cluster::up_with(&SMALL);
+    ok(&cluster, "fault clock s1 +1h");
+    let first_ms = cluster.events()[0].at_ms;
+    let mut number = 0;
+    cluster.wait("a stamp is an hour ahead", || {
+        number += 1;
+        ok(&cluster, &format!("create configmap ahead-{number}"));
+        first_ms + 3_600_000 <= cluster.events().last().unwrap().at_ms
+    });
+    assert!(ok(&cluster, "get configmaps --at -0s").contains(&format!("ahead-{number}")));
+    assert!(cluster.refused(&["get", "configmaps", "--at", "+30m"]).contains("the past is known"));
+}
+
+#[test]
+fn a_narrow_link_passes_no_more_than_it_should() {
+    let cluster = Cluster::up();
+    cluster.file("large", &"x".repeat(60_000));
+    ok(&cluster, "fault bandwidth leader 100k --one-way out");
+    let began = Instant::now();
+    ok(&cluster, "create configmap large --from-file=large");
+    assert!(Duration::from_millis(600) <= began.elapsed());
+}
+
+#[test]
+fn a_pod_can_be_throttled_squeezed_and_killed() {
+    let cluster = Cluster::up_with(&SMALL);
+    apply_ledger(&cluster);
+    let stat = format!("/proc/{}/stat", cluster.process_of("ledger-0"));
+    let is_stopped = || std::fs::read_to_string(&stat).unwrap().contains(") T ");
+    ok(&cluster, "fault cpu pod/ledger-0 50%");
+    cluster.wait("it stands still", is_stopped);
+    cluster.wait("it runs", || !is_stopped());
+    ok(&cluster, "fault cpu pod/ledger-0 1%");
+    cluster.wait("it stands still", is_stopped);
+    ok(&cluster, "fault heal pod/ledger-0");
+    assert!(!is_stopped());
+
+    let last_end =
+        |pod| cluster.field("pod", pod, "/status/containerStatuses/0/lastState/terminated").unwrap_or_default();
+    assert!(
+        cluster.refused(&["fault", "crash", "pod/ledger-1", "-c", "other"]).contains("no running container \"other\"")
+    );
+    ok(&cluster, "fault crash pod/ledger-1");
+    cluster.wait("it was killed", || last_end("ledger-1")["exitCode"] == 137);
+
+    let said = cluster.run(&["fault", "memory", "pod/ledger-2", "16Ki"]);
+    if requires(!said.stderr.contains("no control group bounds"), &said.stderr) {
+        assert_eq!(said.code, Some(0), "{said:#?}");
+        cluster.wait("it was killed", || last_end("ledger-2")["exitCode"] == 137);
+        ok(&cluster, "fault heal");
+        cluster.wait_ready(&["ledger-2"]);
+    }
+}

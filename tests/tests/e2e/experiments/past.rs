@@ -1,0 +1,60 @@
+//! The past of a local cluster.
+
+use super::*;
+
+const OFTEN: [&str; 4] = [
+    "--servers=1",
+    "--agents=1",
+    "--server-argument=--snapshot-entries=10",
+    "--server-argument=--segment-bytes-max=65536",
+];
+
+/// Makes more events than a server keeps for `events`. Returns a revision at which the first config map had its first value.
+fn make_history(cluster: &Cluster) -> u64 {
+    ok(cluster, "create configmap first --from-literal=key=old");
+    let revision = cluster.revision();
+    ok(cluster, "delete configmap first");
+    let is_lost = || !ok(cluster, "events --for configmap/first").contains("ConfigApplied");
+    while !is_lost() {
+        ok(
+            cluster,
+            &format!("bench commit --seconds 1 --clients 4 --modes batch --bytes 8 --cluster {}", cluster.data_dir()),
+        );
+    }
+    revision
+}
+
+#[test]
+fn the_past_outlasts_snapshots_and_restarts_and_can_be_read_from_a_copy() {
+    let cluster = Cluster::up_with(&OFTEN);
+    let revision = make_history(&cluster);
+    // A snapshot after which the saved events no longer have the beginning.
+    let snapshots = || cluster.log("s1").matches("snapshot written").count();
+    let (before, mut number) = (snapshots(), 0);
+    cluster.wait("another snapshot is written", || {
+        number += 1;
+        ok(&cluster, &format!("create configmap later-{number}"));
+        before + 1 < snapshots()
+    });
+    ok(&cluster, "down");
+    let copy = std::process::Command::new("cp")
+        .arg("-a")
+        .arg(cluster.path(""))
+        .arg(cluster.working_dir().join("copy"))
+        .status();
+    assert!(copy.unwrap().success());
+    cluster.up_again();
+    assert_eq!(
+        ok(&cluster, &format!("--past copy get configmap first -o jsonpath={{.data.key}} --at {revision}")),
+        "old"
+    );
+    ok(&cluster, "down");
+    let again = cluster.run(&["up", "--detach", "--history=0"]);
+    assert_eq!(again.code, Some(0), "{again:#?}");
+    assert!(
+        cluster
+            .refused(&["get", "configmaps", "--at", &revision.to_string()])
+            .contains("the past is known from revision")
+    );
+    ok(&cluster, "down --purge");
+}

@@ -1,0 +1,126 @@
+//! Scenario files with loads, parameters and a steady state; random ones; and those that the simulator writes.
+
+use super::*;
+use crate::harness::{SHORT_LEASE, SMALL};
+use crate::pod_networks::{PYTHON, has_python, of_user};
+
+fn findings(result: &Value) -> Vec<bool> {
+    result["expectations"].as_array().expect("a list").iter().map(|one| one["isMet"] == true).collect()
+}
+
+#[test]
+fn programs_on_the_two_sides_of_a_cut_see_different_things() {
+    let Some(cluster) = of_user(&["--servers=1", "--agents=2"]).filter(|_| has_python()) else { return };
+    cluster.apply(&cluster.file("web.yaml", &ok(&cluster, "example web")));
+    cluster.wait_ready(&["web-0", "web-1", "web-2"]);
+    let address = ok(&cluster, "get pod web-0 -o jsonpath={.status.podIP}");
+    let connect = format!("{PYTHON} -Sc \"import socket; socket.create_connection(('{address}', 80))\"");
+    let program = cluster.command(&[]).get_program().display().to_string();
+    let text = format!(
+        "servers: 1
+nodes: 2
+pick: {{near: node of pod/web-0, far: node of pod/web-1}}
+load:
+- {{name: near, at: '{{near}}', every: 500ms, timeout: 2s, run: {connect:?}}}
+- {{name: far, at: '{{far}}', every: 500ms, timeout: 2s, run: {connect:?}}}
+- {{name: reader, at: '{{far}}', every: 500ms, timeout: 2s, run: {program} get nodes}}
+steps:
+- {{at: 2s, name: cut, do: 'fault partition {{far}} --for 5s'}}
+expect:
+- {{after: cut, during: 500ms..3s, that: near done > 0}}
+- {{after: cut, during: 500ms..2500ms, that: far done = 0}}
+- {{after: cut, during: 500ms..2500ms, that: reader done = 0}}
+- {{after: cut, during: 0s..3s, that: far failed > 0}}
+- {{end: far done > 0}}
+- {{end: reader done > 0}}
+rest: 1s"
+    );
+    cluster.file("sides.yaml", &text);
+    ok(&cluster, "fault run sides.yaml");
+    assert!(ok(&cluster, "token list").to_lowercase().contains("revoked"));
+}
+
+#[test]
+fn a_report_has_no_values_of_secrets_and_no_markup_of_users() {
+    let cluster = Cluster::up_with(&SMALL);
+    ok(&cluster, "create secret generic old --from-literal=key=former-value");
+    let text = r#"
+about: <script>alert(1)</script>
+servers: 1
+nodes: 1
+with: {word: none}
+apply: [{apiVersion: v1, kind: ConfigMap, metadata: {name: map}, data: {key: inline-value}}]
+load: [{name: changes}]
+steps:
+- {do: "create secret generic new --from-literal=key={word}"}
+- {do: [patch, cm/map, -p, '{"data": {"key": "patched-value"}}']}
+- {do: [get, cm, former-value], mayFail: true}
+rest: 0s
+"#;
+    cluster.file("secret.yaml", text);
+    ok(&cluster, "fault run secret.yaml --with word=given-value");
+    for file in ["report.html", "result.json"] {
+        let text = read(&cluster, &format!("holdfast-runs/secret-1/{file}"));
+        assert!(text.contains("secret/new") && !text.contains("-value"), "{text}");
+    }
+    assert!(read(&cluster, "holdfast-runs/secret-1/report.html").contains("&lt;script&gt;alert(1)"));
+    assert!(!ok(&cluster, "get configmaps").contains("load-"), "the load is removed");
+}
+
+#[test]
+fn a_cluster_that_is_not_steady_gives_no_verdict_and_gets_no_fault() {
+    let cluster = Cluster::up_with(&SMALL);
+    let text = "{servers: 1, nodes: 1, steady: [wait --for=condition=Ready=False node/n1 --timeout=200ms], steps: [{do: fault kill n1}]}";
+    cluster.file("unsteady.yaml", text);
+    let said = cluster.run(&["fault", "run", "unsteady.yaml", "--times=2"]);
+    assert!(said.code == Some(1) && said.stderr.contains("2 of 2 runs failed"), "{said:#?}");
+    let result = result(&cluster, "unsteady-2");
+    assert_eq!((&result["verdict"], result["steps"].as_array().map(Vec::len)), (&"none".into(), Some(0)));
+}
+
+#[test]
+fn an_interrupted_run_removes_its_cluster() {
+    let place = Cluster::prepared(&[]);
+    place.file("long.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: fault partition n1 --for 1h}]}");
+    let mut command = place.command(&["fault", "run", "long.yaml"]);
+    command.env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir());
+    let mut run = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::null()).spawn().unwrap();
+    std::io::Read::read_exact(run.stdout.as_mut().unwrap(), &mut [0; 17]).unwrap();
+    rustix::process::kill_process(rustix::process::Pid::from_child(&run), rustix::process::Signal::INT).unwrap();
+    assert_eq!(run.wait().unwrap().code(), Some(1));
+    assert_eq!(std::fs::read_dir(place.working_dir()).unwrap().count(), 1);
+}
+
+#[test]
+fn random_faults_are_saved_as_a_file_that_the_simulator_replays() {
+    let cluster = Cluster::up_with(&SHORT_LEASE);
+    apply_ledger(&cluster);
+    ok(&cluster, "fault random --seed 7 --for 5s --at-most 2 --save found.yaml");
+    assert_eq!(read(&cluster, "found.yaml"), ok(&cluster, "fault random --seed 7 --for 5s --at-most 2 --dry-run"));
+    ok(&cluster, "sim --scenario found.yaml --out holdfast-runs");
+    let [real, simulated] = ["found-1", "found-2"].map(|run| result(&cluster, run));
+    let commands = |result: &Value| {
+        result["steps"].as_array().unwrap().iter().map(|step| step["command"].clone()).collect::<Vec<_>>()
+    };
+    assert!(!commands(&real).is_empty());
+    assert_eq!((commands(&real), findings(&real)), (commands(&simulated), findings(&simulated)));
+}
+
+#[test]
+fn a_failure_that_the_simulator_has_shrunk_is_one_on_a_real_cluster() {
+    let place = Cluster::prepared(&[]);
+    let text = "
+cluster: {servers: 1, nodes: 2}
+sets: {web: 1}
+steps:
+- {do: fault delay s1 2ms}
+- {do: fault partition node of pod/web-0 --for 4s}
+- {do: cordon n2}
+expect: [{end: holds = 0}]
+rest: 0s";
+    place.file("long.yaml", text);
+    assert_eq!(alone(&place, "sim --scenario long.yaml --shrink --save short.yaml").code, Some(1));
+    assert_eq!(read(&place, "short.yaml").matches("do:").count(), 1);
+    assert_eq!(alone(&place, "fault run short.yaml").code, Some(1));
+    assert_eq!(findings(&result(&place, "short-1")), [false]);
+}
