@@ -221,6 +221,11 @@ fn the_commands_of_the_walk_print_what_it_shows() {
 }
 
 #[test]
+fn the_commands_of_the_guide_to_experiments_print_what_it_shows() {
+    Terminal::open(Cluster::prepared(&[])).follow(&read("docs/guide/experiments.md"));
+}
+
+#[test]
 fn only_what_differs_from_run_to_run_may_differ() {
     let text = "A\n```\n$ one\n1\n\n2\n$ two\n```\n$ no\n```yaml\na: b\n```\n";
     let [one, two] = [("one", vec!["1", "", "2"]), ("two", vec![])].map(|(command, output)| Step { command, output });

@@ -16,7 +16,8 @@ const COLUMNS: f64 = 1_000.0;
 const GLOSSARY: &str = "<p class=aside>Holdfast runs programs that keep data. Such a program is a <b>pod</b>; it runs on a machine, its \
     <b>node</b> (n1, n2, …), and writes to a <b>volume</b>. The <b>servers</b> (s1, s2, …) decide where pods run, and one of them is their \
     <b>leader</b>. When a node falls silent, nobody knows whether its pods still write. Holdfast then <b>holds</b> them: it starts no second \
-    copy until the node is back or has restarted, or a person declares the pod or the node dead.</p>";
+    copy until the node is back or has restarted, or a person declares the pod or the node dead. <b>Clients</b> are programs that \
+    ask the servers for changes meanwhile.</p>";
 
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
@@ -98,7 +99,8 @@ pub(super) fn page(outcome: &Outcome) -> String {
 
 fn expectations(outcome: &Outcome) -> String {
     let mut all: Vec<_> = outcome.expectations.iter().chain([&outcome.checkers]).collect();
-    all.sort_by_key(|one| one.is_met);
+    // The steady state is the least interesting part, unless it was missed.
+    all.sort_by_key(|one| (one.is_met, one.place.starts_with("steady")));
     let (items, more) = limited(all.into_iter().map(|one| {
         let (class, mark) = if one.is_met { ("good", '✓') } else { ("bad", '✗') };
         format!(

@@ -189,7 +189,7 @@ impl Evaluator<'_> {
         let changes = |load: &str| {
             facts.changes.iter().filter(|change| change.load == load && is_within(change.at_ms)).collect::<Vec<_>>()
         };
-        let count = match measure {
+        let (name, count) = match measure {
             Measure::Quantile { load, permille } => {
                 let mut changes = changes(load);
                 changes.sort_by_key(|change| change.took_ms);
@@ -204,18 +204,18 @@ impl Evaluator<'_> {
                         .max()
                 };
                 let total_ms = self.trace.overlaps().into_iter().filter_map(|overlap| moments(overlap.span)).sum();
-                return Some((total_ms, seconds(total_ms)));
+                return Some((total_ms, format!("two at once for {}", seconds(total_ms))));
             }
             Measure::Count { load, is_done } => {
                 let changes = changes(load);
                 let count = changes.iter().filter(|change| change.is_done == *is_done).count();
                 return Some((count as u64, format!("{count} of {}", changes.len())));
             }
-            Measure::Elections => facts.leads.iter().filter(|lead| is_within(lead.at_ms)).count(),
-            Measure::Holds => self.trace.holds().iter().filter(|hold| is_within(hold.span.start)).count(),
-            Measure::Starts => facts.processes.iter().filter(|process| is_within(process.since_ms)).count(),
+            Measure::Elections => ("elections", facts.leads.iter().filter(|lead| is_within(lead.at_ms)).count()),
+            Measure::Holds => ("holds", self.trace.holds().iter().filter(|hold| is_within(hold.span.start)).count()),
+            Measure::Starts => ("starts", facts.processes.iter().filter(|process| is_within(process.since_ms)).count()),
         };
-        Some((count as u64, count.to_string()))
+        Some((count as u64, format!("{name}: {count}")))
     }
 }
 
@@ -269,15 +269,15 @@ mod tests {
             ("during: 4s..7s, that: two-at-once", false, "false at +6.0s"),
             ("during: 20s..30s, that: two-at-once", false, "no such time"),
             ("end: two-at-once", false, "false: no pod ran twice"),
-            ("end: two-at-once <= 2s", true, "2.0s"),
+            ("end: two-at-once <= 2s", true, "two at once for 2.0s"),
             ("during: faults, that: two-at-once = 1s", true, "1.0s"),
             ("always: w max < 300ms", false, "300 ms, at +3.0s"),
             ("always: w p50 < 21ms", true, "20 ms"),
             ("during: 500ms, that: w p99 < 1s", false, "no change in that time"),
             ("during: faults, that: w failed = 1", true, "1 of 1"),
             ("never: w done > 2", true, "2 of 3"),
-            ("end: elections = 1", true, "1"),
-            ("by: 3s, that: starts >= 1", false, "0"),
+            ("end: elections = 1", true, "elections: 1"),
+            ("by: 3s, that: starts >= 1", false, "starts: 0"),
             ("always: w, is: acknowledged-kept", false, "0 of 3"),
             ("ever: wait --for=condition=Ready pod/web-0", false, "when the run ended: pod \"web-0\" not found"),
             ("after: late, never: two-at-once", false, "its step was not carried out"),

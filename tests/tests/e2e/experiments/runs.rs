@@ -124,3 +124,13 @@ rest: 0s";
     assert_eq!(alone(&place, "fault run short.yaml").code, Some(1));
     assert_eq!(findings(&result(&place, "short-1")), [false]);
 }
+
+#[test]
+fn the_example_of_the_reference_passes_in_the_simulator() {
+    let text = crate::transcripts::read("docs/reference/scenarios.md");
+    let example = text.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next());
+    let place = Cluster::prepared(&[]);
+    place.file("example.yaml", example.expect("it has an example"));
+    let said = alone(&place, "sim --scenario example.yaml --seeds 1");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+}

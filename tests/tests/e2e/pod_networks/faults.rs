@@ -30,6 +30,10 @@ fn traffic_between_nodes_is_cut_delayed_and_lost() {
         fault(cluster, "heal");
         cluster.wait("the delay has ended", || trip() < 80);
 
+        fault(cluster, "bandwidth n1 20k --from n2 --one-way out");
+        assert!(500 <= peer(cluster, "web-0", "send web-1.web 20000").parse::<u64>().expect("milliseconds"));
+        fault(cluster, "clear");
+
         fault(cluster, "loss n1 50% --from n2");
         assert!(fault(cluster, "list").contains("n1 is losing 50% of the packets to and from n2"));
         peer(cluster, "web-0", "burst web-1.web");

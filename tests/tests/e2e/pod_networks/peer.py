@@ -65,6 +65,16 @@ def trip(host):
     print(int(min(times) * 1000))
 
 
+def send(host, count):
+    """Prints how many milliseconds it takes until so many bytes have arrived."""
+    client, began = socket.create_connection((host, 80)), time.monotonic()
+    client.sendall(b"?" * int(count))
+    client.shutdown(socket.SHUT_WR)
+    while client.recv(1 << 16):
+        pass
+    print(int((time.monotonic() - began) * 1000))
+
+
 def burst(host):
     for _ in range(100):
         socket.socket(type=socket.SOCK_DGRAM).sendto(b"burst", (host, 80))
