@@ -44,6 +44,10 @@ const PRINTED: [&str; 10] = [
     "Connection",
 ];
 
+/// The objects that a watch carries. They are boxed, as in `manifest::Object`.
+const WATCHED: [&str; 10] =
+    ["stateful_set", "pod", "claim", "volume", "storage_class", "node", "service", "budget", "config_map", "secret"];
+
 /// Fields whose camelCase is not Kubernetes' own spelling.
 const SPELLINGS: [(&str, &str); 9] = [
     ("pod_ip", "podIP"),
@@ -117,6 +121,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Every change in a stream has the size of the largest kind, unless that is boxed.
     for kind in ["stateful_set", "claim", "volume"] {
         builder = builder.boxed(format!(".holdfast.v1.CommitRequest.mutation.apply_{kind}"));
+    }
+    builder = builder
+        .field_attribute(".holdfast.v1.WatchReply.objects", "#[serde(skip)]")
+        .field_attribute(".holdfast.v1.WatchReply.has_more", "#[serde(skip)]")
+        .field_attribute(".holdfast.v1.Event.derived", "#[serde(skip)]");
+    for kind in WATCHED {
+        builder = builder.boxed(format!(".holdfast.v1.WatchedObject.object.{kind}"));
     }
     builder = read_and_written_as_kubernetes_does(builder, objects)?;
     for message in PRINTED {

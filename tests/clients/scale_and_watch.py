@@ -8,6 +8,7 @@ import importlib
 import sys
 import tempfile
 import threading
+import uuid
 
 import grpc
 from grpc_tools import protoc
@@ -67,8 +68,10 @@ def main():
     history = pb["watch"].HistoryStub(channel)
     requests = pb["statefulsets"]
 
-    first = sets.Apply(requests.ApplyStatefulSetRequest(object=sample_set(pb, "busybox:1"), request_id="py-1"), timeout=30)
-    again = sets.Apply(requests.ApplyStatefulSetRequest(object=sample_set(pb, "busybox:1"), request_id="py-1"), timeout=30)
+    # Each change has an id of its own, and only a repetition has the same.
+    creation, scaling, update = (uuid.uuid4().hex for _ in range(3))
+    first = sets.Apply(requests.ApplyStatefulSetRequest(object=sample_set(pb, "busybox:1"), request_id=creation), timeout=30)
+    again = sets.Apply(requests.ApplyStatefulSetRequest(object=sample_set(pb, "busybox:1"), request_id=creation), timeout=30)
     assert again.object.metadata.uid == first.object.metadata.uid, "a retry is applied once"
 
     seen, done = [], threading.Event()
@@ -88,10 +91,10 @@ def main():
 
     thread = threading.Thread(target=follow, daemon=True)
     thread.start()
-    sets.Scale(requests.ScaleStatefulSetRequest(namespace="default", name="py", replicas=2, request_id="py-2"), timeout=30)
+    sets.Scale(requests.ScaleStatefulSetRequest(namespace="default", name="py", replicas=2, request_id=scaling), timeout=30)
     updated = sample_set(pb, "busybox:2")
     updated.spec.replicas = 2
-    sets.Apply(requests.ApplyStatefulSetRequest(object=updated, request_id="py-3"), timeout=30)
+    sets.Apply(requests.ApplyStatefulSetRequest(object=updated, request_id=update), timeout=30)
     assert done.wait(timeout=80), f"the update did not reach every pod: {seen}"
     stream.cancel()
     names = names_in_pages(pb["pods"].PodsStub(channel), pb)

@@ -32,10 +32,10 @@ def main():
     token = grpc.access_token_call_credentials(os.environ["HOLDFAST_TOKEN"])
     channel = grpc.secure_channel(address, grpc.composite_channel_credentials(certificate, token))
 
-    reply = pods.PodsStub(channel).List(common.ListRequest(), timeout=30)
+    reply = pods.PodsStub(channel).List(common.ListRequest(limit=500), timeout=30)
     print(f"{len(reply.items)} pods at revision {reply.revision}")
     try:
-        configs.ConfigsStub(channel).ListSecrets(common.ListRequest(), timeout=30)
+        configs.ConfigsStub(channel).ListSecrets(common.ListRequest(limit=500), timeout=30)
         sys.exit("a token with the role view reads secrets")
     except grpc.RpcError as error:
         assert error.code() == grpc.StatusCode.PERMISSION_DENIED, error

@@ -310,27 +310,49 @@ fn is_capital_word(word: &str) -> bool {
 }
 
 #[test]
-fn clients_are_told_every_reason_and_every_type_of_event() {
+fn clients_are_told_every_type_of_event() {
     let told = read(&root().join("docs/reference/events-and-errors.md"));
     let mut expected = Vec::new();
-    let sources = ["crates/server/src", "crates/agent/src/tunnel"].iter().flat_map(|place| files_below(place, ".rs"));
-    for path in sources.chain(["crates/api/src/reason.rs".to_owned()]) {
-        let text = read(&root().join(&path));
-        let lines = text.lines().take_while(|line| *line != "#[cfg(test)]");
-        // A success has no reason.
-        let lines = lines.filter(|line| !line.contains("Code::Ok"));
-        for line in lines.filter(|line| line.contains("Code::") || line.contains(": &str = ")) {
-            let quoted = line.split('"').skip(1).step_by(2);
-            expected.extend(quoted.filter(|word| is_capital_word(word)).map(str::to_owned));
-        }
-    }
+    expected.push(api::watched::SET_STATUS_CHANGED.to_owned());
     let events = read(&root().join("crates/domain/src/event.rs"));
     let (_, events) = events.split_once("pub enum Event {").expect("the events are there");
     let words = events.lines().take_while(|line| *line != "}").filter_map(|line| line.split_whitespace().next());
     expected.extend(words.filter(|word| is_capital_word(word)).map(str::to_owned));
-    assert!(90 < expected.len(), "{expected:?}");
+    assert!(60 < expected.len(), "{expected:?}");
     let missing: Vec<&String> = expected.iter().filter(|word| !told.contains(&format!("`{word}`"))).collect();
     assert!(missing.is_empty(), "docs/reference/events-and-errors.md does not have {missing:?}");
+}
+
+/// The rows of the table under a heading: the words in the first column, and the second column.
+fn reasons_below(heading: &str) -> Vec<(String, String)> {
+    let told = read(&root().join("docs/reference/events-and-errors.md"));
+    let (_, section) = told.split_once(&format!("\n## {heading}\n")).expect("the section is there");
+    let rows = section.lines().take_while(|line| !line.starts_with("## ")).filter(|line| line.starts_with("| `"));
+    let mut reasons = Vec::new();
+    for cells in rows.map(|row| row.split('|').collect::<Vec<_>>()) {
+        reasons
+            .extend(cells[1].split('`').skip(1).step_by(2).map(|word| (word.to_owned(), cells[2].trim().to_owned())));
+    }
+    reasons.sort();
+    reasons
+}
+
+#[test]
+fn the_lists_of_reasons_are_those_of_the_code() {
+    let in_capitals = |code: tonic::Code| {
+        let letters = format!("{code:?}")
+            .chars()
+            .map(|char| if char.is_uppercase() { format!("_{char}") } else { char.to_string() })
+            .collect::<String>();
+        format!("`{}`", letters[1..].to_uppercase())
+    };
+    let mut errors: Vec<_> =
+        api::reason::ALL.iter().map(|(word, code)| ((*word).to_owned(), in_capitals(*code))).collect();
+    errors.sort();
+    assert_eq!(reasons_below("Errors"), errors);
+    let mut whys: Vec<_> = domain::Reason::ALL.iter().map(|reason| reason.word()).collect();
+    whys.sort_unstable();
+    assert_eq!(reasons_below("Reasons of Why").into_iter().map(|(word, _)| word).collect::<Vec<_>>(), whys);
 }
 
 /// The lines of a document that are no blocks of code.

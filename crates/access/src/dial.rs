@@ -46,7 +46,13 @@ type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// The tokens that are sent with each call: none, one, or those of a server, one for each authority that it knows.
 #[derive(Clone, Default)]
-pub struct Credentials(Arc<[MetadataValue<Ascii>]>);
+pub struct Credentials {
+    tokens: Arc<[MetadataValue<Ascii>]>,
+    more: Option<(&'static str, LateValue)>,
+}
+
+/// The value of metadata that is known only after the first answer.
+pub type LateValue = Arc<std::sync::OnceLock<MetadataValue<Ascii>>>;
 
 impl Credentials {
     fn new<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Result<Self, NoToken> {
@@ -56,14 +62,17 @@ impl Credentials {
             authorization.set_sensitive(true);
             all.push(authorization);
         }
-        Ok(Self(all.into()))
+        Ok(Self { tokens: all.into(), more: None })
     }
 }
 
 impl Interceptor for Credentials {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        for authorization in self.0.iter() {
+        for authorization in self.tokens.iter() {
             request.metadata_mut().append("authorization", authorization.clone());
+        }
+        if let Some((key, value)) = self.more.as_ref().and_then(|(key, value)| Some((*key, value.get()?))) {
+            request.metadata_mut().insert(key, value.clone());
         }
         Ok(request)
     }
@@ -72,7 +81,7 @@ impl Interceptor for Credentials {
 /// Without the token, which must not get into logs.
 impl fmt::Debug for Credentials {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "Credentials({} tokens)", self.0.len())
+        write!(formatter, "Credentials({} tokens)", self.tokens.len())
     }
 }
 
@@ -163,6 +172,13 @@ impl Dialer {
         let signed: Vec<String> = signed.collect();
         let credentials = Credentials::new(signed.iter().map(String::as_str)).expect("invariant: a token is ASCII");
         Self { credentials, authorities: authorities.iter().map(Authority::fingerprint).collect(), listeners: None }
+    }
+
+    /// Sends this metadata with each call, once it has a value.
+    #[must_use]
+    pub fn with_metadata(mut self, key: &'static str, value: LateValue) -> Self {
+        self.credentials.more = Some((key, value));
+        self
     }
 
     /// Refuses servers that run as another user, before anything is sent. For addresses of this machine, which other users can

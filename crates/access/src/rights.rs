@@ -113,6 +113,7 @@ const CALLS: [(&str, &[(&str, Right)]); 17] = [
             ("Get", View),
             ("List", View),
             ("Scale", Admin),
+            ("SetImage", Admin),
             ("Delete", Admin),
             ("RolloutStatus", View),
             ("RolloutHistory", View),
@@ -185,6 +186,11 @@ const STREAMS: &[&str] = &[
     "Tunnel",
     "Watch",
 ];
+
+/// The full names of all services.
+pub fn services() -> impl Iterator<Item = &'static str> {
+    CALLS.iter().map(|(service, _)| *service)
+}
 
 /// Whether the call with this path may go on for long.
 #[must_use]

@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// The time before another attempt to attach a volume.
 pub const ATTACH_RETRY_MS: u64 = 1_000;
 /// The reason, in the word of Kubernetes, why a container waits for earlier ones.
-pub const REASON_INITIALIZING: &str = "PodInitializing";
+pub const REASON_INITIALIZING: &str = domain::object::INITIALIZING;
 /// The time before another attempt to remove the storage of a volume.
 pub const REMOVE_RETRY_MS: u64 = 5_000;
 

@@ -7,6 +7,9 @@ use tonic::metadata::MetadataValue;
 /// The metadata that names the caller's cluster.
 const METADATA: &str = "holdfast-cluster-bin";
 
+/// The metadata in which each public answer names its cluster. A call that has it is refused by other clusters.
+pub const ID_METADATA: &str = "holdfast-cluster-id";
+
 /// Further metadata of such a call. Version 0.1.0 sends none of it, and ignores it.
 #[derive(Clone, Copy, Debug)]
 pub enum Detail {

@@ -35,14 +35,17 @@ pub mod cluster_file;
 pub mod convert;
 mod kept;
 pub mod manifest;
+pub mod mask;
 pub mod name;
 pub mod patch;
 pub mod quantity;
 pub mod reason;
+pub mod rollout;
 pub mod routes;
 pub mod selector;
 mod text;
 pub mod time;
+pub mod watched;
 mod wire;
 
 /// The encoded descriptors of everything in `proto/`, for server reflection.

@@ -32,8 +32,8 @@ fn every_service_is_published() {
             "holdfast.v1.Nodes: Get List Cordon Uncordon Mark Remove ConfirmRestart",
             "holdfast.v1.Pods: Get List Delete Evict Apply Mark Logs Exec Attach Copy PortForward",
             "holdfast.v1.Services: Apply Get List Delete GetEndpoints ListEndpoints",
-            "holdfast.v1.StatefulSets: Apply Get List Scale Delete RolloutStatus RolloutHistory RolloutUndo Restart Pause \
-             Resume GetRevision ListRevisions",
+            "holdfast.v1.StatefulSets: Apply Get List Scale SetImage Delete RolloutStatus RolloutHistory RolloutUndo Restart \
+             Pause Resume GetRevision ListRevisions",
             "holdfast.v1.Storage: ApplyClaim GetClaim ListClaims DeleteClaim ApplyVolume GetVolume ListVolumes DeleteVolume \
              ApplyClass GetClass ListClasses DeleteClass GetAttachment ListAttachments GetClaimUsage",
             "holdfast.v1.Tokens: Create List Revoke Require Rotate GetAuthority",
@@ -55,4 +55,25 @@ fn generated_code_has_the_same_packages_for_ever() {
         let found = (options.go_package(), options.java_package(), options.java_multiple_files());
         assert_eq!(found, (go_package, java_package, true), "{}", file.name());
     }
+}
+
+/// A field that one call needs would be in the requests of all others. The released calls cannot be changed.
+#[test]
+fn no_further_call_shares_its_request_message() {
+    let files = FileDescriptorSet::decode(api::FILE_DESCRIPTOR_SET).unwrap();
+    let public = files.file.iter().filter(|file| file.package() == "holdfast.v1");
+    let mut uses = std::collections::BTreeMap::<&str, usize>::new();
+    for method in public.flat_map(|file| &file.service).flat_map(|service| &service.method) {
+        *uses.entry(method.input_type().trim_start_matches(".holdfast.v1.")).or_default() += 1;
+    }
+    uses.retain(|_, count| 1 < *count);
+    let released = [
+        ("DeleteRequest", 7),
+        ("GetRequest", 16),
+        ("ListRequest", 13),
+        ("MarkRequest", 2),
+        ("NodeRequest", 3),
+        ("RolloutRequest", 3),
+    ];
+    assert_eq!(uses, released.into());
 }

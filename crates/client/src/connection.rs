@@ -1,5 +1,5 @@
-//! Calls to a cluster of several servers: the one that answered last is asked first, and a call that got no answer goes to
-//! the next server with the same request. Knows nothing of the messages that it carries.
+//! Calls to a cluster of several servers. A call that got no answer goes to the next server with the same request. Knows nothing
+//! of the messages that it carries.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -19,11 +19,14 @@ use tonic_health::pb::health_client::HealthClient;
 
 use crate::address::ClusterAddress;
 use crate::error::Error;
+use crate::lasting::Lasting;
 use crate::own_connection::OwnConnection;
 use crate::token::caller_for;
 
 /// How long a call tries to get an answer.
 pub const ANSWER_MS_MAX: u64 = 10_000;
+/// The same for a [lasting](Client::lasting) client.
+const LASTING_ANSWER_MS_MAX: u64 = 30_000;
 /// The longest reply that is taken. Lists of many objects are long.
 pub const REPLY_BYTES_MAX: usize = 256 << 20;
 /// How long one server may take to answer while the others have not been asked yet: it may be paused, and they may not.
@@ -48,6 +51,8 @@ pub(crate) const ROUND_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug)]
 pub struct Client {
     inner: Arc<Inner>,
+    /// How long a call tries to get an answer.
+    pub(crate) answer_ms: u64,
 }
 
 #[derive(Debug)]
@@ -57,6 +62,7 @@ struct Inner {
     servers: Result<Vec<Server>, Error>,
     /// Counts up; the remainder is the server to ask first.
     preferred: AtomicUsize,
+    lasting: Option<Lasting>,
 }
 
 #[derive(Debug)]
@@ -70,6 +76,14 @@ impl Server {
     fn new(caller: &Caller, address: String) -> Result<Self, Error> {
         let door = caller.door(&address)?;
         Ok(Self { channel: door.connect_lazy(), door, address })
+    }
+
+    fn named_in(&self, status: &Status) -> Status {
+        Status::with_metadata(
+            status.code(),
+            format!("{}: {}", self.address, status.message()),
+            status.metadata().clone(),
+        )
     }
 
     fn silent(&self) -> Status {
@@ -151,7 +165,46 @@ impl From<Unanswered> for Error {
 }
 
 impl Client {
-    /// A client of this cluster, with the [token](crate::token()) of this process. Nothing is connected yet: an address without a
+    /// A [lasting](Self::lasting) client of the cluster that the command line would use: that of `HOLDFAST_CLUSTER`, or else the
+    /// nearest `.holdfast` directory.
+    ///
+    /// # Errors
+    /// If there is no cluster, or the token cannot be read.
+    pub fn find() -> Result<Self, Error> {
+        Self::lasting(&ClusterAddress::from_environment()?)
+    }
+
+    /// A client for a program that runs for long, in a runtime of tokio. It checks the health of the servers, and calls the healthy
+    /// ones in turn. It stays with the cluster that answers first: another one at the same addresses refuses its calls, because its
+    /// revisions mean something else.
+    ///
+    /// # Errors
+    /// If there is no cluster at the address, or the token cannot be read.
+    pub fn lasting(address: &ClusterAddress) -> Result<Self, Error> {
+        let (mut caller, cluster) = (caller_for(address)?, access::dial::LateValue::default());
+        caller.dialer = caller.dialer.with_metadata(api::cluster::ID_METADATA, Arc::clone(&cluster));
+        let servers = address.servers()?.into_iter().map(|address| Server::new(&caller, address));
+        let servers = servers.collect::<Result<Vec<_>, _>>()?;
+        let lasting = Some(Lasting::start(servers.iter().map(|server| server.channel.clone()), cluster));
+        let inner = Arc::new(Inner { caller, servers: Ok(servers), preferred: AtomicUsize::new(0), lasting });
+        Ok(Self { inner, answer_ms: LASTING_ANSWER_MS_MAX })
+    }
+
+    /// The same connections, with another time for which each call tries to get an answer.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self {
+            inner: Arc::clone(&self.inner),
+            answer_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).into(),
+        }
+    }
+
+    pub(crate) fn is_lasting(&self) -> bool {
+        self.inner.lasting.is_some()
+    }
+
+    /// A client of this cluster for a few calls, with the [token](crate::token()) of this process. It asks the server that
+    /// answered last. Nothing is connected yet: an address without a
     /// cluster is reported by the first call.
     #[must_use]
     pub fn new(address: &ClusterAddress) -> Self {
@@ -180,13 +233,18 @@ impl Client {
     pub fn through(channel: tonic::transport::Channel, name: &str) -> Result<Self, Error> {
         let (caller, channel) = (Caller::default(), Channel::new(channel, access::dial::Credentials::default()));
         let servers = Ok(vec![Server { address: name.to_owned(), door: caller.door(name)?, channel }]);
-        Ok(Self { inner: Arc::new(Inner { caller, servers, preferred: AtomicUsize::new(0) }) })
+        Ok(Self::of(caller, servers))
     }
 
     fn with(caller: Caller, addresses: Result<Vec<String>, Error>) -> Self {
         let server = |address| Server::new(&caller, address);
         let servers = addresses.and_then(|addresses| addresses.into_iter().map(server).collect());
-        Self { inner: Arc::new(Inner { caller, servers, preferred: AtomicUsize::new(0) }) }
+        Self::of(caller, servers)
+    }
+
+    fn of(caller: Caller, servers: Result<Vec<Server>, Error>) -> Self {
+        let inner = Inner { caller, servers, preferred: AtomicUsize::new(0), lasting: None };
+        Self { inner: Arc::new(inner), answer_ms: ANSWER_MS_MAX }
     }
 
     /// Opens another connection to the server at this address, `host:port`, with the token of this client.
@@ -211,13 +269,13 @@ impl Client {
     /// Calls a method that only reads.
     ///
     /// # Errors
-    /// The refusal of a server, or the reason why none answered within [`ANSWER_MS_MAX`].
+    /// The refusal of a server, or the reason why none answered [in time](Self::with_timeout).
     pub async fn read<T, F>(&self, call: impl FnMut(Channel) -> F + Send) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>> + Send,
         T: Send,
     {
-        self.read_within(ANSWER_MS_MAX, call).await
+        self.read_within(self.answer_ms, call).await
     }
 
     /// Calls a method that only reads, and gives up after this time.
@@ -243,7 +301,7 @@ impl Client {
         F: Future<Output = Result<Response<T>, Status>> + Send,
         T: Send,
     {
-        self.change_within(ANSWER_MS_MAX, request_id, call).await
+        self.change_within(self.answer_ms, request_id, call).await
     }
 
     async fn change_within<T, F>(
@@ -323,6 +381,9 @@ impl Client {
             let answer = call(channel);
             Box::pin(async move {
                 let response = answer.await?;
+                if let Some(lasting) = &self.inner.lasting {
+                    lasting.note_answer(response.metadata());
+                }
                 *reply.lock().unwrap_or_else(PoisonError::into_inner) = Some(response.into_inner());
                 Ok(())
             })
@@ -347,9 +408,11 @@ impl Client {
         let (mut is_first_round, mut is_any_running, mut may_be_done) = (true, false, false);
         let (mut last, mut distrusted) = (no_server(), None);
         let mut attempts = Attempts(servers.iter().map(|_| None).collect());
+        let lasting = self.inner.lasting.as_ref();
+        let first = lasting.map_or_else(|| self.preferred(servers), Lasting::next_healthy);
         loop {
-            for _ in servers {
-                let index = self.preferred(servers);
+            let mut other_count = 0;
+            for index in (first..servers.len()).chain(0..first) {
                 let server = &servers[index];
                 let is_leaderless = is_change && !may_be_done && is_not_done(&last);
                 if is_leaderless && deadline < Instant::now() + NO_LEADER_ANSWER_MAX {
@@ -369,14 +432,13 @@ impl Client {
                     Some((_, Ok(()))) => return Ok(()),
                     Some((_, Err(status))) if !is_worth_another_try(&status) => return Err(Unanswered::Status(status)),
                     Some((asked, Err(status))) => {
-                        let address = &servers[asked].address;
                         let (is_refused, why) = (is_refused_connection(&status), why_distrusted(&status));
                         let is_sent = !is_refused && why.is_none();
                         is_any_running |= is_sent;
                         may_be_done |= is_sent && !is_not_done(&status);
                         distrusted = why.or(distrusted);
-                        let message = format!("{address}: {}", status.message());
-                        Status::with_metadata(status.code(), message, status.metadata().clone())
+                        other_count += usize::from(reason::of(&status) == reason::OTHER_CLUSTER);
+                        servers[asked].named_in(&status)
                     }
                     None => {
                         is_any_running = true;
@@ -385,14 +447,22 @@ impl Client {
                     }
                 };
                 self.inner.preferred.store(index + 1, Ordering::Relaxed);
+                if let Some(lasting) = lasting {
+                    lasting.note_failure(index);
+                }
                 if deadline <= Instant::now() {
                     return Err(Unanswered::Status(last));
                 }
             }
-            if servers.is_empty() {
-                return Err(Unanswered::Status(last));
+            if servers.len() <= other_count {
+                // There are no servers, or all belong to another cluster.
+                return Err(if may_be_done || servers.is_empty() {
+                    Unanswered::Status(last)
+                } else {
+                    Unanswered::NotDone(last)
+                });
             }
-            if !is_any_running && starting_until <= Instant::now() {
+            if !is_any_running && starting_until <= Instant::now() && !lasting.is_some_and(Lasting::was_answered) {
                 // Every connection was refused: no server runs, and waiting would not start one.
                 return Err(distrusted.map_or(Unanswered::NotRunning, Unanswered::Distrusted));
             }
@@ -425,13 +495,17 @@ pub(crate) fn is_worth_another_try(status: &Status) -> bool {
     if reason::of(status) == reason::NODE_UNREACHABLE {
         return false;
     }
+    // Another cluster may have taken the address of a server that is down.
+    if reason::of(status) == reason::OTHER_CLUSTER {
+        return true;
+    }
     // The transport reports a connection that broke as Unknown or Cancelled.
     matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown)
 }
 
-/// Whether a server says that it did nothing, because it could not reach a leader.
+/// Whether a server says that it did nothing, because it could not reach a leader of the cluster.
 fn is_not_done(status: &Status) -> bool {
-    [reason::NO_LEADER, reason::NOT_LEADER].contains(&reason::of(status))
+    [reason::NO_LEADER, reason::NOT_LEADER, reason::OTHER_CLUSTER].contains(&reason::of(status))
 }
 
 fn is_refused_connection(status: &Status) -> bool {

@@ -74,6 +74,12 @@ pub enum Error {
     /// A server's reply lacks the object.
     #[error("the reply of the server contains no object")]
     NoObject,
+    /// A rollout waits for something that the cluster cannot bring about itself.
+    #[error("the rollout is stuck: {}", .0.sentence)]
+    Stuck(Box<api::v1::RolloutObstacle>),
+    /// The time for a rollout is over. The text says how far it is.
+    #[error("the rollout is not done in time: {0}")]
+    RolloutLate(String),
     /// There are no random numbers to draw a request id from.
     #[error("cannot create a request id: {0}")]
     Random(String),
@@ -93,7 +99,28 @@ impl Error {
     /// Whether another client has changed the object meanwhile. Read it again, and repeat the change.
     #[must_use]
     pub fn is_conflict(&self) -> bool {
-        matches!(self, Self::Status(status) if status.code() == Code::Aborted)
+        [reason::REVISION_MOVED, reason::REPLICAS_MOVED, reason::UID_MOVED].contains(&self.reason())
+    }
+
+    /// Whether no server could answer now. The same call may succeed later.
+    #[must_use]
+    pub fn is_unavailable(&self) -> bool {
+        match self {
+            Self::Status(status) | Self::NotDone(status) | Self::OutcomeUnknown { status, .. } => {
+                crate::connection::is_worth_another_try(status) && reason::of(status) != reason::OTHER_CLUSTER
+            }
+            _ => matches!(self, Self::NotRunning | Self::Silent(_)),
+        }
+    }
+
+    /// The word of [`reason`] that a server gave; empty if none did.
+    #[must_use]
+    pub fn reason(&self) -> &str {
+        match self {
+            Self::Status(status) | Self::NotDone(status) | Self::OutcomeUnknown { status, .. } => reason::of(status),
+            Self::NotFound { .. } => reason::NOT_FOUND,
+            _ => "",
+        }
     }
 }
 

@@ -1,36 +1,32 @@
-//! A client of a Holdfast cluster: finds its servers, calls whichever answers, and repeats a call that got no answer.
+//! A client of a Holdfast cluster: finds its servers, calls whichever answers, and repeats a call that got no answer. It prints
+//! nothing, and its errors have no instructions for users.
 //!
-//! [`Client::read`] and [`Client::change`] call any method of the published services; [`read!`] and [`change!`] are
-//! their short forms. [`objects`] gets, lists, applies and deletes objects of any kind, and [`Watch`] follows the
-//! events of the cluster from server to server. A cluster on another machine asks for a [`token()`]. This crate prints nothing, and its errors have no instructions for
-//! users.
-//!
-//! ```no_run
-//! use client::{Client, ClusterAddress, Resource, objects};
-//!
-//! # async fn example() -> Result<(), client::Error> {
-//! let client = Client::new(&ClusterAddress::from_environment()?);
-//! let (revision, sets) = objects::list(&client, Resource::StatefulSet, "default", "app=web").await?;
-//! println!("{} sets at revision {revision}", sets.len());
-//! # Ok(())
-//! # }
-//! ```
+#![doc = include_str!("../../../docs/guide/rust.md")]
 
 mod address;
+mod cache;
 mod connection;
 mod error;
+mod lasting;
 pub mod objects;
 mod own_connection;
 mod resource;
+mod set;
+pub mod testing;
 mod token;
+mod typed;
 mod watch;
 
 pub use access::Channel;
 pub use address::{CLUSTER_VARIABLE, ClusterAddress, DATA_DIR};
+pub use api::manifest::{Object, Typed};
+pub use api::{reason, v1};
+pub use cache::Cache;
 pub use connection::{ANSWER_MS_MAX, Client, REPLY_BYTES_MAX, new_request_id, request_id_or_new};
 pub use error::Error;
 pub use own_connection::OwnConnection;
 pub use resource::Resource;
+pub use set::Set;
 pub use token::{TOKEN_FILE_VARIABLE, TOKEN_VARIABLE, token, use_token_file};
 pub use watch::{Watch, past_events, whole_history};
 

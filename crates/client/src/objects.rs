@@ -19,7 +19,11 @@ use crate::resource::Resource;
 use crate::watch::{past_events, whole_history};
 use crate::{change, read};
 
-/// Every object of a kind, and the revision of the answer. Every namespace if `namespace` is empty.
+/// How many objects are asked for at once. Servers send fewer if these are large.
+const PAGE: u32 = 1_000;
+
+/// Every object of a kind, and the revision of the first page: a watch from there misses no change. Every namespace if `namespace`
+/// is empty.
 ///
 /// # Errors
 /// As [`Client::read`].
@@ -29,15 +33,34 @@ pub async fn list(
     namespace: &str,
     selector: &str,
 ) -> Result<(u64, Vec<Object>), Error> {
-    let request = v1::ListRequest {
-        namespace: namespace.to_owned(),
-        label_selector: selector.to_owned(),
-        ..v1::ListRequest::default()
-    };
+    let (revision, mut objects, mut continue_token) =
+        page(client, resource, namespace, selector, String::new()).await?;
+    while !continue_token.is_empty() {
+        let more;
+        (_, more, continue_token) = page(client, resource, namespace, selector, continue_token).await?;
+        objects.extend(more);
+    }
+    Ok((revision, objects))
+}
+
+/// One page of a list: its revision, its objects, and the token of the next page, which is empty after the last one.
+///
+/// # Errors
+/// As [`Client::read`].
+pub async fn page(
+    client: &Client,
+    resource: Resource,
+    namespace: &str,
+    selector: &str,
+    continue_token: String,
+) -> Result<(u64, Vec<Object>, String), Error> {
+    let label_selector = selector.to_owned();
+    let request =
+        v1::ListRequest { namespace: namespace.to_owned(), label_selector, stale: false, limit: PAGE, continue_token };
     macro_rules! all {
         ($client:ident.$method:ident) => {{
             let reply = read!(client, $client.$method(request))?;
-            (reply.revision, reply.items.into_iter().map(Object::from).collect())
+            (reply.revision, reply.items.into_iter().map(Object::from).collect(), reply.continue_token)
         }};
     }
     Ok(match resource {
@@ -57,7 +80,11 @@ pub async fn list(
         Resource::Event => {
             let filter = v1::WatchRequest { namespace: namespace.to_owned(), ..whole_history() };
             let events = past_events(client, filter).await?;
-            (events.last().map_or(0, |event| event.revision), events.into_iter().map(event_object).collect())
+            (
+                events.last().map_or(0, |event| event.revision),
+                events.into_iter().map(event_object).collect(),
+                String::new(),
+            )
         }
     })
 }
@@ -113,6 +140,22 @@ pub struct ApplyOptions {
     pub expected_revision: Option<u64>,
     /// The id of the request; a new one if there is none.
     pub request_id: Option<String>,
+    /// The paths of the fields that are changed; all others stay. Empty means the whole object.
+    pub update_mask: Vec<String>,
+}
+
+impl ApplyOptions {
+    /// For an object that was read as `before`: only the fields that differ are changed, so those that this program does not know
+    /// stay. It is refused if somebody else has changed the object meanwhile.
+    #[must_use]
+    pub fn changing(self, before: &Object, after: &Object) -> Self {
+        let mut update_mask = api::mask::paths_between(before, after);
+        if update_mask.is_empty() {
+            update_mask.push("metadata.name".to_owned());
+        }
+        let expected_revision = before.metadata().and_then(|metadata| metadata.resource_version.parse().ok());
+        Self { expected_revision, update_mask, ..self }
+    }
 }
 
 /// Creates or changes an object. Returns the new object, and warnings.
@@ -123,23 +166,28 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
     check_if_large(&object).map_err(|error| Status::invalid_argument(error.to_string()))?;
     let request_id = request_id_or_new(options.request_id.as_ref())?;
     let ApplyOptions { dry_run, expected_revision, .. } = *options;
+    let update_mask = (!options.update_mask.is_empty()).then(|| v1::FieldMask { paths: options.update_mask.clone() });
     macro_rules! put {
         ($client:ident.$method:ident($request:ident, $object:expr)) => {{
-            let request = v1::$request { object: Some(*$object), request_id, expected_revision, dry_run };
+            let request = v1::$request { object: Some(*$object), request_id, expected_revision, dry_run, update_mask };
             let reply = change!(client, $client.$method(request))?;
             Object::from(reply.object.ok_or(Error::NoObject)?)
         }};
     }
     let applied = match object {
         Object::StatefulSet(set) => {
-            let request = v1::ApplyStatefulSetRequest { object: Some(*set), request_id, expected_revision, dry_run };
+            let request =
+                v1::ApplyStatefulSetRequest { object: Some(*set), request_id, expected_revision, dry_run, update_mask };
             let reply = change!(client, StatefulSetsClient.apply(request))?;
             return Ok((Object::from(reply.object.ok_or(Error::NoObject)?), reply.warnings));
         }
         Object::PersistentVolumeClaim(claim) => {
             let names = claim.metadata.as_ref().map_or_else(Vec::new, |metadata| metadata.finalizers.clone());
-            let (finalizers, object) = (Some(v1::Finalizers { names }), Some((*claim).clone()));
-            let request = v1::ApplyClaimRequest { object, request_id, expected_revision, dry_run, finalizers };
+            let are_meant =
+                update_mask.is_none() || options.update_mask.iter().any(|path| path == "metadata.finalizers");
+            let (finalizers, object) = (are_meant.then_some(v1::Finalizers { names }), Some((*claim).clone()));
+            let request =
+                v1::ApplyClaimRequest { object, request_id, expected_revision, dry_run, finalizers, update_mask };
             let reply = change!(client, StorageClient.apply_claim(request))?;
             // If this removed its last finalizer, the object may be gone already. Then the sent one is returned.
             Object::from(reply.object.unwrap_or(*claim))

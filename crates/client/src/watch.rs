@@ -7,9 +7,12 @@ use tonic::{Status, Streaming};
 
 use std::time::Duration;
 
-use crate::connection::{ANSWER_MS_MAX, Client, ROUND_PAUSE, is_worth_another_try};
+use crate::connection::{Client, ROUND_PAUSE, is_worth_another_try};
 use crate::error::Error;
 use crate::read;
+
+/// Servers send a bookmark at least every three seconds. One that is silent for so long is frozen, or cut off.
+const SILENCE_MAX: Duration = Duration::from_secs(7);
 
 /// A filter for every event that the servers keep, up to the present.
 #[must_use]
@@ -39,6 +42,8 @@ pub struct Watch {
     stream: Streaming<v1::WatchReply>,
     /// When the stream broke from which nothing has come since.
     broken_at: Option<Instant>,
+    /// Since when a reply is waited for. It outlasts a call of [`Self::next`] that is dropped.
+    waiting_since: Option<Instant>,
 }
 
 impl Watch {
@@ -46,9 +51,13 @@ impl Watch {
     ///
     /// # Errors
     /// As [`Client::read`]; a status with the code `OUT_OF_RANGE` if events after `since_revision` are not kept any more.
-    pub async fn start(client: &Client, request: v1::WatchRequest) -> Result<Self, Error> {
+    pub async fn start(client: &Client, mut request: v1::WatchRequest) -> Result<Self, Error> {
+        if client.is_lasting() && request.since_revision.is_none() && !request.from_oldest {
+            // Without a revision, the watch could not go on if it breaks before its first reply.
+            request.since_revision = Some(crate::objects::status(client, false, client.answer_ms).await?.revision);
+        }
         let stream = read!(client, HistoryClient.watch(request.clone()))?;
-        Ok(Self { client: client.clone(), request, stream, broken_at: None })
+        Ok(Self { client: client.clone(), request, stream, broken_at: None, waiting_since: None })
     }
 
     /// The next events, which happened together. `None` at the end of a watch that ends at the present.
@@ -57,9 +66,18 @@ impl Watch {
     /// As [`Watch::start`], if no server goes on with the watch.
     pub async fn next(&mut self) -> Result<Option<v1::WatchReply>, Error> {
         loop {
-            let status = match self.stream.message().await {
+            let silent_at = *self.waiting_since.get_or_insert_with(Instant::now) + SILENCE_MAX;
+            let message = tokio::select! {
+                biased;
+                message = self.stream.message() => message,
+                // Other clients also talk to servers of version 0.1.0, which send nothing while nothing happens.
+                () = tokio::time::sleep_until(silent_at), if self.client.is_lasting() => {
+                    Err(Status::unavailable("the server of the watch is silent"))
+                }
+            };
+            let status = match message {
                 Ok(Some(reply)) => {
-                    self.broken_at = None;
+                    (self.broken_at, self.waiting_since) = (None, None);
                     self.request.from_oldest = false;
                     self.request.since_revision = Some(reply.revision);
                     return Ok(Some(reply));
@@ -80,12 +98,13 @@ impl Watch {
             return Err(Error::Status(status));
         }
         let broken_at = *self.broken_at.get_or_insert_with(Instant::now);
-        if Duration::from_millis(ANSWER_MS_MAX) <= broken_at.elapsed() {
+        if Duration::from_millis(self.client.answer_ms) <= broken_at.elapsed() {
             return Err(Error::Status(status));
         }
         self.client.prefer_next();
         tokio::time::sleep(ROUND_PAUSE).await;
         self.stream = read!(self.client, HistoryClient.watch(self.request.clone()))?;
+        self.waiting_since = None;
         Ok(())
     }
 }

@@ -1,16 +1,18 @@
 //! Requests of clients while some servers still run an older version of the program.
 
-use domain::id::Name;
+use domain::id::{Name, RequestId};
 use domain::{Command, EventLevel, Rejection, Request, State};
 use std::sync::Arc;
 
-/// Older servers do not know the callers of requests.
+/// Older servers do not know the callers of requests, and would take the checksum in an id for a part of its name.
 const CALLERS_SINCE: EventLevel = EventLevel(1);
 
-/// Removes the caller of a request, if some server does not know the field. Its events are then recorded without it.
+/// Removes the caller of a request and the checksum in its id, if some server does not know them. Its events are then recorded
+/// without these.
 pub(crate) fn forget_unknown_caller(level: EventLevel, request: &mut Request) {
     if level < CALLERS_SINCE {
         request.caller = Name::default();
+        request.id = request.id.as_ref().map(|id| RequestId::new(id.name()));
     }
 }
 

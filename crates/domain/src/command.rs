@@ -179,6 +179,14 @@ pub enum Rejection {
     /// The object moved on.
     #[error("{kind} \"{name}\" was changed at revision {actual}, after {expected}: read it again")]
     RevisionMoved { kind: &'static str, name: String, expected: Revision, actual: Revision },
+    /// The caller has its revision from another cluster, or from changes that were lost.
+    #[error(
+        "the cluster is at revision {actual}, and has not reached {expected}: is that of another cluster, or from before a restore?"
+    )]
+    RevisionAhead { expected: Revision, actual: Revision },
+    /// The id was used for another change.
+    #[error("request id {id} belongs to the change of revision {revision}, and cannot be used to {change}")]
+    RequestIdReused { id: String, revision: Revision, change: String },
     /// Another pod has the name by now.
     #[error("pod \"{name}\" has uid {actual}, not {expected}: a new pod has replaced it")]
     UidMoved { name: String, expected: String, actual: String },

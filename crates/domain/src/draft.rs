@@ -89,10 +89,17 @@ impl Draft {
     /// # Errors
     /// The reason for the rejection.
     pub fn submit(&mut self, request: &Request, at_ms: u64) -> Result<Outcome, Rejection> {
-        if let Some(revision) = request.id.as_ref().and_then(|id| self.state.requests.get(id))
+        if let Some(id) = &request.id
+            && let Some((revision, earlier)) = self.state.requests.of_name(id)
             && !is_on(Mutant::RequestAppliedTwice)
         {
-            return Ok(Outcome::Repeat(revision));
+            // A client that reads the object again before it repeats a change sends another one, which has nothing left to do.
+            let is_done = || decide(&self.state, request, at_ms).is_ok_and(|events| events.is_empty());
+            if earlier.is_same_change(id) || is_done() {
+                return Ok(Outcome::Repeat(revision));
+            }
+            let change = request.command.summary();
+            return Err(Rejection::RequestIdReused { id: id.name().to_owned(), revision, change });
         }
         let base = self.state.revision;
         let begins_term = self.begins_term && ROLL_CALLS_SINCE <= self.state.event_level;

@@ -77,7 +77,8 @@ text_id! {
     BootId;
     /// Which machine this is, over all its boots.
     MachineId;
-    /// A client's name for one attempt to change something; a retry carries the same.
+    /// A client's name for one attempt to change something; a retry carries the same. From event level 1 on, a space and the
+    /// checksum of the change may follow the name, which has no spaces.
     RequestId;
     /// The name of a template revision, `<set>-<hash>`.
     RevisionName;
@@ -193,10 +194,32 @@ impl fmt::Debug for Key {
 }
 
 impl RequestId {
-    /// A number for it. Others may have the same.
+    /// The id of a client's request for the change with this checksum.
+    #[must_use]
+    pub fn of_change(name: &str, checksum: u32) -> Self {
+        let mut text = String::with_capacity(name.len() + 9);
+        text.push_str(name);
+        text.push(' ');
+        text.extend((0..8).rev().filter_map(|digit| char::from_digit((checksum >> (4 * digit)) & 0xf, 16)));
+        text.into()
+    }
+
+    /// The name that the client gave.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.as_str().split_once(' ').map_or(self.as_str(), |(name, _)| name)
+    }
+
+    /// Whether another id with this name may be of the same change. Without a checksum, that is assumed.
+    #[must_use]
+    pub fn is_same_change(&self, other: &Self) -> bool {
+        self == other || [self, other].iter().any(|id| id.name() == id.as_str())
+    }
+
+    /// A number for its name. Others may have the same.
     #[must_use]
     pub(crate) fn digest(&self) -> u64 {
-        fnv1a(self.as_str())
+        fnv1a(self.name())
     }
 }
 

@@ -30,6 +30,7 @@ pub mod small_map;
 pub mod spec;
 mod state;
 mod subject;
+mod summary;
 pub mod why;
 
 pub use applied::AppliedBatch;

@@ -208,6 +208,8 @@ impl PodStatus {
 
 /// The reason of a container that ends again and again, as Kubernetes calls it.
 pub const CRASHING: &str = "CrashLoopBackOff";
+/// The reason, in the word of Kubernetes, why a container waits for earlier ones.
+pub const INITIALIZING: &str = "PodInitializing";
 /// The reason of a container of a bare pod that has ended for good with exit code 0.
 pub const COMPLETED: &str = "Completed";
 /// The same with another exit code.

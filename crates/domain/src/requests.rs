@@ -3,7 +3,7 @@
 //! Each change reads and writes these ids, so this must be fast. The ids are in a map by age, which grows at one end
 //! and shrinks at the other. An index finds an id in this map by its digest. The index consists of a few latest
 //! digests, and of sorted runs that never change, each at least twice as long as the next. A found entry counts only if
-//! it has the very same id and has not been dropped.
+//! it has the very same name and has not been dropped.
 
 use crate::id::{RequestId, Revision};
 use imbl::OrdMap;
@@ -32,11 +32,18 @@ impl Requests {
     /// The revision that a request led to; the last one, should it have been applied more than once.
     #[must_use]
     pub fn get(&self, request: &RequestId) -> Option<Revision> {
+        self.of_name(request).map(|(revision, _)| revision)
+    }
+
+    /// The same, and the id of that request: it has the same name, and may be of another change.
+    #[must_use]
+    pub fn of_name(&self, request: &RequestId) -> Option<(Revision, &RequestId)> {
         let digest = request.digest();
         let runs = self.runs.iter().map(|run| &run[run.partition_point(|(other, _)| *other < digest)..]);
         let in_runs = runs.flat_map(|rest| rest.iter().take_while(|(other, _)| *other == digest));
         let found = self.latest.iter().filter(|(other, _)| *other == digest).chain(in_runs);
-        found.map(|(_, revision)| *revision).filter(|revision| self.by_age.get(revision) == Some(request)).max()
+        let found = found.filter_map(|(_, revision)| Some((*revision, self.by_age.get(revision)?)));
+        found.filter(|(_, other)| other.name() == request.name()).max()
     }
 
     /// Whether a request was applied.

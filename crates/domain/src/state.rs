@@ -203,6 +203,35 @@ impl State {
         self.index.pods_by_set.get(set).into_iter().flatten().filter_map(|key| self.pods.get_key_value(key))
     }
 
+    /// All pods in the order of lists, from a namespace and a name on: by namespace, by the name of the set or of the bare pod, and
+    /// by ordinal. It takes time only for the sets that are reached.
+    pub fn pods_from<'a>(&'a self, first: &Key) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> + use<'a> {
+        let by_set = &self.index.pods_by_set;
+        // Bare pods are in the index as those of a set without a name.
+        let start_of = |namespace: &str| Key::new(namespace, "");
+        let next_namespace = move |key: &Key| {
+            let (next, _) = by_set.range(start_of(&format!("{}\0", key.namespace))..).next()?;
+            Some(start_of(next.namespace.as_str()))
+        };
+        let of_namespace = move |first: Key| {
+            let all_bare = by_set.get(&start_of(first.namespace.as_str()));
+            let mut bare = all_bare.map(|pods| pods.range(first.clone()..)).into_iter().flatten().peekable();
+            let sets = by_set.range(first.clone()..).take_while(move |(set, _)| set.namespace == first.namespace);
+            let mut sets = sets.filter(|(set, _)| !set.name.as_str().is_empty()).peekable();
+            let groups = std::iter::from_fn(move || {
+                let next_set = sets.next_if(|(set, _)| bare.peek().is_none_or(|pod| set <= pod));
+                let Some((_, pods)) = next_set else { return Some(vec![bare.next()?]) };
+                let mut pods: Vec<&Key> = pods.iter().collect();
+                // The names differ only in their ordinals, and are in the order of texts.
+                pods.sort_by_key(|pod| pod.name.as_str().len());
+                Some(pods)
+            });
+            groups.flatten()
+        };
+        let keys = std::iter::successors(Some(first.clone()), next_namespace).flat_map(of_namespace);
+        keys.filter_map(|key| self.pods.get_key_value(key))
+    }
+
     /// The number of these pods.
     pub(crate) fn named_count(&self, set: &Key) -> u64 {
         self.index.pods_by_set.get(set).map_or(0, |pods| pods.len() as u64)

@@ -17,6 +17,7 @@ pub use claim::{missing_classes, storage_refusal};
 pub use pod::exits;
 pub use problems::{Problem, problems};
 pub use reason::Reason;
+pub use set::obstacle;
 
 /// An answer to `why`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

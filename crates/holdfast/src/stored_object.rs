@@ -57,7 +57,7 @@ impl StoredObject<'_> {
             return Err(CliError::refused("the kind, namespace and name of an object cannot be changed"));
         }
         let options =
-            ApplyOptions { expected_revision, request_id: self.request_id.cloned(), ..ApplyOptions::default() };
+            ApplyOptions { request_id: self.request_id.cloned(), ..ApplyOptions::default() }.changing(object, &changed);
         objects::apply(self.client, changed, &options).await?;
         Ok(())
     }

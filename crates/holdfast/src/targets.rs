@@ -218,9 +218,7 @@ pub(crate) async fn pods_with_labels(
     namespace: &str,
     selector: &str,
 ) -> Result<Vec<v1::Pod>, CliError> {
-    let (namespace, label_selector) = (namespace.to_owned(), selector.to_owned());
-    Ok(read!(client, PodsClient.list(v1::ListRequest { namespace, label_selector, ..v1::ListRequest::default() }))?
-        .items)
+    Ok(client.list(namespace, selector).await?)
 }
 
 fn selector_of(labels: impl IntoIterator<Item = (String, String)>) -> String {

@@ -3,6 +3,7 @@
 //! that have been silent for longest. A connection over HTTP/2 is never silent, because it answers the pings of the
 //! server.
 
+use crate::address_lists::AddressLists;
 use crate::peers::KEEPALIVE;
 use crate::transport::{Certificates, Encryption, Transport};
 use ::access::same_machine;
@@ -185,7 +186,15 @@ impl Connections {
         drop(open);
         let stream = Transport::new(stream, self.certificates.clone());
         let origin = Origin { encryption: stream.encryption(), ..origin };
-        Connection { stream, origin, closing, activity, number, connections: self.clone() }
+        Connection {
+            stream,
+            origin,
+            lists: AddressLists::default(),
+            closing,
+            activity,
+            number,
+            connections: self.clone(),
+        }
     }
 
     fn now_ms(&self) -> u64 {
@@ -232,6 +241,7 @@ impl Open {
 pub(crate) struct Connection {
     stream: Transport,
     origin: Origin,
+    lists: AddressLists,
     closing: oneshot::Receiver<()>,
     activity: Arc<Activity>,
     number: u64,
@@ -256,8 +266,10 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = into.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, into);
         if read.is_ready() {
+            self.lists.mend(&mut into.filled_mut()[before..]);
             self.activity.received_at_ms.store(self.connections.now_ms(), Ordering::Relaxed);
             return read;
         }

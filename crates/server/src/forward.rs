@@ -6,9 +6,9 @@ use crate::peers::Channels;
 use crate::status;
 use api::internal::ProposeRequest;
 use api::internal::peer_client::PeerClient;
-use control_core::Reply;
+use control_core::{CallError, Reply};
 use domain::id::{RequestId, Revision};
-use domain::{Request, State};
+use domain::{Rejection, Request, State};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -87,7 +87,7 @@ impl Forward {
         let mut results = Vec::with_capacity(answers.len());
         let mut given_up: Option<Status> = None;
         for (request, answer) in requests.iter().zip(answers) {
-            results.push(match (result_of(answer), &given_up) {
+            results.push(match (self.result_of(answer), &given_up) {
                 // A later change must not be executed without the earlier ones.
                 (Err(why), Some(given_up)) if is_retryable(&why) => Err(given_up.clone()),
                 (Err(why), None) if is_retryable(&why) => {
@@ -136,7 +136,25 @@ impl Forward {
 
     /// Makes one attempt on this server.
     pub(crate) async fn propose_once(&self, request: Box<Request>) -> Result<Reply, Status> {
-        result_of(self.core.call(request).await.map_err(|_| status::stopping())?)
+        self.result_of(self.core.call(request).await.map_err(|_| status::stopping())?)
+    }
+
+    /// Converts an answer for the caller.
+    fn result_of(&self, answer: CoreAnswer) -> Result<Reply, Status> {
+        match answer {
+            CoreAnswer::Done(reply) => Ok(reply),
+            CoreAnswer::Failed(CallError::Rejected(rejection @ Rejection::RequestIdReused { revision, .. })) => {
+                // The state has only the checksum of the earlier change, and the events say what it was.
+                let batches = self.core.ring().between(Revision(revision.0.saturating_sub(1)), revision);
+                let event = batches.first().and_then(|applied| applied.batch.events.first());
+                let earlier = event.map(|event| format!("; the earlier change: {}", api::convert::sentence(event)));
+                let text = format!("{rejection}{}", earlier.unwrap_or_default());
+                Err(status::status(api::reason::REQUEST_ID_REUSED, text, &[("revision", revision.to_string())]))
+            }
+            CoreAnswer::Failed(error) => Err(status::call_error(&error)),
+            CoreAnswer::NotLeader { leader } => Err(status::not_leader(leader)),
+            CoreAnswer::State(_) => Err(Status::internal("a call was answered like a read")),
+        }
     }
 
     async fn propose_here(&self, request: &Request) -> Attempt<Reply> {
@@ -207,7 +225,7 @@ impl Forward {
                 let text = format!(
                     "the change is committed at revision {revision}, but this server has not applied it in time"
                 );
-                Err(status::status(Code::DeadlineExceeded, "Behind", text, &[("revision", revision.to_string())]))
+                Err(status::status(api::reason::BEHIND, text, &[("revision", revision.to_string())]))
             }
         }
     }
@@ -224,16 +242,6 @@ async fn unless_replaced<T>(
         biased;
         outcome = call => Some(outcome),
         _ = topology.wait_for(|seen| seen.leader.is_some_and(|now| now != leader)) => None,
-    }
-}
-
-/// Converts an answer for the caller.
-fn result_of(answer: CoreAnswer) -> Result<Reply, Status> {
-    match answer {
-        CoreAnswer::Done(reply) => Ok(reply),
-        CoreAnswer::Failed(error) => Err(status::call_error(&error)),
-        CoreAnswer::NotLeader { leader } => Err(status::not_leader(leader)),
-        CoreAnswer::State(_) => Err(Status::internal("a call was answered like a read")),
     }
 }
 
@@ -275,7 +283,7 @@ pub(crate) fn deadline<T>(request: &tonic::Request<T>) -> Instant {
 }
 
 /// Parses a timeout as gRPC defines it: at most eight digits and a unit, for example `100m` or `5S`.
-fn parse_timeout(text: &str) -> Option<Duration> {
+pub(crate) fn parse_timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let count: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
     match unit {
@@ -317,7 +325,7 @@ fn leader_of(why: &Status) -> Option<u64> {
 
 fn outcome_unknown(leader: u64) -> Status {
     let text = format!("the leader, server {leader}, did not answer: the change may or may not have been carried out");
-    status::status(Code::Unavailable, status::OUTCOME_UNKNOWN, text, &[])
+    status::status(status::OUTCOME_UNKNOWN, text, &[])
 }
 
 fn no_quorum(leader: Option<u64>) -> Status {
@@ -326,7 +334,7 @@ fn no_quorum(leader: Option<u64>) -> Status {
             let text = format!(
                 "no quorum confirms that server {id} is still the leader; with `stale`, this server returns its own state"
             );
-            status::status(Code::Unavailable, "NoQuorum", text, &[(status::LEADER, id.to_string())])
+            status::status(api::reason::NO_QUORUM, text, &[(status::LEADER, id.to_string())])
         }
         None => status::no_leader(),
     }
@@ -336,8 +344,8 @@ fn no_quorum(leader: Option<u64>) -> Status {
 fn add_request_id(why: Status, request: &Request) -> Status {
     match &request.id {
         Some(id) if status::reason(&why) == status::OUTCOME_UNKNOWN => {
-            let text = format!("{} (request id {id})", why.message());
-            status::status(why.code(), status::OUTCOME_UNKNOWN, text, &[("request-id", id.to_string())])
+            let text = format!("{} (request id {})", why.message(), id.name());
+            status::status(status::OUTCOME_UNKNOWN, text, &[("request-id", id.name().to_owned())])
         }
         _ => why,
     }

@@ -32,7 +32,7 @@ impl JoiningService {
     /// Records that a token is used by this request, unless another one has used it.
     async fn use_token(&self, grant: &Grant, id: &str, caller: Name, until: Instant) -> Result<(), Status> {
         if id.is_empty() {
-            return Err(status::invalid("request_id", "must be given"));
+            return Err(status::invalid("requestId", "must be given"));
         }
         // The caller may have another token when it asks again.
         self.api.use_token(grant, &format!("{id}.{}", grant.number), caller, until).await
@@ -51,7 +51,7 @@ fn grant_for(caller: &Caller, role: Role) -> Result<&Grant, Status> {
         _ => {
             let what = if role == Role::JoinServer { "server" } else { "node NAME" };
             let text = format!("this call needs a join token, as `holdfast token create --join {what}` prints it");
-            Err(status::status(tonic::Code::PermissionDenied, api::reason::ROLE, text, &[]))
+            Err(status::status(api::reason::ROLE, text, &[]))
         }
     }
 }

@@ -4,6 +4,7 @@
 //! core into bytes. All decisions are made by the core, in order, on one thread.
 
 mod access;
+mod address_lists;
 mod addresses;
 mod agents;
 pub mod backup;
@@ -13,6 +14,7 @@ mod connections;
 mod core;
 mod data_dir;
 mod engine;
+mod envelope;
 mod error;
 mod forward;
 mod founding;
@@ -20,6 +22,7 @@ mod gathering;
 mod http;
 mod identity;
 mod joining;
+mod library_errors;
 mod long_work;
 mod membership;
 mod metrics;

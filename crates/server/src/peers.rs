@@ -30,7 +30,7 @@ use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 
 /// How many messages may wait for one peer; more are dropped.
 const OUTBOX_MAX: usize = 4_096;
@@ -393,9 +393,7 @@ impl PeerService {
     fn check_sender(&self, caller: &Caller, from: u64) -> Result<(), Status> {
         check_sender(&self.forward.core().state(), number_of(caller), from).map_err(|refused| match refused {
             SenderRefused::OtherNumber { from, .. } => of_other_name(caller, &format!("server {}", from.name())),
-            SenderRefused::Removed { .. } => {
-                status::status(Code::PermissionDenied, status::REMOVED, refused.to_string(), &[])
-            }
+            SenderRefused::Removed { .. } => status::status(status::REMOVED, refused.to_string(), &[]),
         })
     }
 

@@ -6,6 +6,7 @@ use crate::agents::AgentService;
 use crate::connections::{ACCEPTED_MAX, Connections, OpenFiles};
 use crate::core::{Core, CoreMessage, INPUTS_MAX, Latest};
 use crate::engine::{Engine, Opened};
+use crate::envelope::Enveloped;
 use crate::forward::Forward;
 use crate::gathering::Gathering;
 use crate::http::Guarded;
@@ -167,6 +168,7 @@ async fn answer(
         .add_service(reflection_builder().build_v1().expect(reflection))
         .add_service(reflection_builder().build_v1alpha().expect(reflection));
     let routes = Guarded::new(http::with_monitoring(routes, &monitor).prepare(), guard.clone());
+    let routes = Enveloped::new(routes, core.clone(), config.cluster_id.clone());
     let (accepted, incoming) = mpsc::channel(ACCEPTED_MAX);
     let authorities = guard.clone();
     let certificates = Certificates::new(transport::names_of(config), move || authorities.authorities());
@@ -222,7 +224,10 @@ async fn announce_health(core: Core, health: HealthReporter) {
         if was_healthy != Some(is_healthy) {
             was_healthy = Some(is_healthy);
             let status = if is_healthy { ServingStatus::Serving } else { ServingStatus::NotServing };
-            health.set_service_status("", status).await;
+            // Clients ask for the whole server, or for the service that they use.
+            for service in ::access::rights::services().chain([""]) {
+                health.set_service_status(service, status).await;
+            }
         }
         if topology.changed().await.is_err() {
             return;

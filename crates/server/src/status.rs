@@ -1,5 +1,9 @@
 //! The errors that callers get: a gRPC code, a sentence, and a `google.rpc.ErrorInfo`.
 
+use api::reason;
+pub(crate) use api::reason::{
+    NO_LEADER, NOT_FOUND, NOT_LEADER, OTHER_CLUSTER, OUTCOME_UNKNOWN, REMOVED, REVISION_MOVED, SERVERS_CHANGING,
+};
 use control_core::CallError;
 use domain::Rejection;
 use prost::Message as _;
@@ -10,28 +14,9 @@ use tonic::{Code, Status};
 pub(crate) const REASON: &str = api::reason::METADATA;
 /// Metadata that names the leader's number.
 pub(crate) const LEADER: &str = "holdfast-leader";
-/// The reason when only the leader can answer the call.
-pub(crate) const NOT_LEADER: &str = api::reason::NOT_LEADER;
-/// The reason when there is no leader.
-pub(crate) const NO_LEADER: &str = api::reason::NO_LEADER;
-/// The reason when an object does not exist.
-pub(crate) const NOT_FOUND: &str = api::reason::NOT_FOUND;
-/// The reason when the caller expected another revision.
-pub(crate) const REVISION_MOVED: &str = "RevisionMoved";
-/// The reason when it is not known whether the call was executed.
-pub(crate) const OUTCOME_UNKNOWN: &str = "OutcomeUnknown";
-
-/// The reason when the previous change of the servers is not finished yet.
-pub(crate) const SERVERS_CHANGING: &str = "ServersChanging";
-/// The reason when the caller is a server that was removed from the cluster.
-pub(crate) const REMOVED: &str = "Removed";
-/// The reason when the call was meant for another cluster.
-pub(crate) const OTHER_CLUSTER: &str = "OtherCluster";
-
 /// There is no leader, as far as this server knows.
 pub(crate) fn no_leader() -> Status {
     status(
-        Code::Unavailable,
         NO_LEADER,
         "this server knows no leader: a majority of the servers is down, or this server is disconnected from them",
         &[],
@@ -67,7 +52,12 @@ struct ErrorInfo {
 }
 
 /// A status with its reason, and more facts for programs.
-pub(crate) fn status(code: Code, reason: &str, message: impl Into<String>, facts: &[(&str, String)]) -> Status {
+pub(crate) fn status(reason: &str, message: impl Into<String>, facts: &[(&str, String)]) -> Status {
+    with_code(reason::code(reason), reason, message, facts)
+}
+
+/// The same for the reason of an agent, whose version may have more of them.
+pub(crate) fn with_code(code: Code, reason: &str, message: impl Into<String>, facts: &[(&str, String)]) -> Status {
     let message = shortened(message.into(), MESSAGE_BYTES_MAX);
     let fact = |(name, value): &(&str, String)| ((*name).to_owned(), shortened(value.clone(), FACT_BYTES_MAX));
     let metadata = facts.iter().map(fact).collect();
@@ -108,12 +98,9 @@ pub(crate) use api::reason::of as reason;
 /// The call was not executed, and another server can execute it.
 pub(crate) fn not_leader(leader: Option<u64>) -> Status {
     match leader {
-        Some(id) => status(
-            Code::Unavailable,
-            NOT_LEADER,
-            format!("this server is not the leader: server {id} is"),
-            &[(LEADER, id.to_string())],
-        ),
+        Some(id) => {
+            status(NOT_LEADER, format!("this server is not the leader: server {id} is"), &[(LEADER, id.to_string())])
+        }
         None => no_leader(),
     }
 }
@@ -121,7 +108,7 @@ pub(crate) fn not_leader(leader: Option<u64>) -> Status {
 /// The caller belongs to another cluster than this server.
 pub(crate) fn other_cluster(own: &str, other: &str) -> Status {
     let text = format!("this server belongs to cluster {own}, and the caller to cluster {other}: check the addresses");
-    status(Code::PermissionDenied, OTHER_CLUSTER, text, &[("cluster", own.to_owned())])
+    status(OTHER_CLUSTER, text, &[("cluster", own.to_owned())])
 }
 
 /// The caller belongs to another cluster, which may have the same name.
@@ -130,7 +117,7 @@ pub(crate) fn other_identity(cluster: &str, own: &str, other: &str) -> Status {
         "this server belongs to cluster {cluster} with the identity {own}, and the caller to another cluster (identity: \
          {other}): check the addresses"
     );
-    status(Code::PermissionDenied, OTHER_CLUSTER, text, &[("cluster", cluster.to_owned())])
+    status(OTHER_CLUSTER, text, &[("cluster", cluster.to_owned())])
 }
 
 /// The caller wants another server, which had this address before.
@@ -140,68 +127,73 @@ pub(crate) fn other_server(own: u64, wanted: &str) -> Status {
 
 /// The server is stopping.
 pub(crate) fn stopping() -> Status {
-    status(Code::Unavailable, "Stopping", "this server is stopping", &[])
+    status(api::reason::STOPPING, "this server is stopping", &[])
 }
 
 /// The object does not exist.
 pub(crate) fn not_found(kind: &str, name: &str) -> Status {
-    status(Code::NotFound, NOT_FOUND, format!("{kind} \"{name}\" not found"), &[("kind", kind.to_owned())])
+    status(NOT_FOUND, format!("{kind} \"{name}\" not found"), &[("kind", kind.to_owned())])
 }
 
-/// A field of the call breaks a rule.
+/// A field of the call breaks a rule. Its path is spelled as in JSON, like those of objects.
 pub(crate) fn invalid(path: &str, rule: &str) -> Status {
-    status(Code::InvalidArgument, "Invalid", format!("{path}: {rule}"), &[("field", path.to_owned())])
+    status(reason::INVALID, format!("{path}: {rule}"), &[("field", path.to_owned())])
 }
 
 /// Why a call was not carried out.
 pub(crate) fn call_error(error: &CallError) -> Status {
     match error {
         CallError::Rejected(rejection) => rejected(rejection),
-        CallError::OutcomeUnknown => status(Code::Unavailable, OUTCOME_UNKNOWN, error.to_string(), &[]),
-        CallError::NotTakenOver => status(Code::FailedPrecondition, "NotTakenOver", error.to_string(), &[]),
-        CallError::Overloaded => status(Code::ResourceExhausted, "Overloaded", error.to_string(), &[]),
+        CallError::OutcomeUnknown => status(OUTCOME_UNKNOWN, error.to_string(), &[]),
+        CallError::NotTakenOver => status(api::reason::NOT_TAKEN_OVER, error.to_string(), &[]),
+        CallError::Overloaded => status(api::reason::OVERLOADED, error.to_string(), &[]),
     }
 }
 
 /// Why a request was refused.
 pub(crate) fn rejected(rejection: &Rejection) -> Status {
-    let (code, reason) = match rejection {
-        Rejection::NotFound { .. } => (Code::NotFound, NOT_FOUND),
-        Rejection::AlreadyExists { .. } => (Code::AlreadyExists, "AlreadyExists"),
-        Rejection::Immutable { .. } => (Code::FailedPrecondition, "Immutable"),
-        Rejection::RevisionMoved { .. } => (Code::Aborted, REVISION_MOVED),
-        Rejection::UidMoved { .. } => (Code::Aborted, "UidMoved"),
-        Rejection::ReplicasMoved { .. } => (Code::Aborted, "ReplicasMoved"),
-        Rejection::NodeIsAlive { .. } => (Code::FailedPrecondition, "NodeIsAlive"),
-        Rejection::NodeIsReachable { .. } => (Code::FailedPrecondition, api::reason::NODE_IS_REACHABLE),
-        Rejection::IncarnationSuperseded { .. } => (Code::FailedPrecondition, "IncarnationSuperseded"),
-        Rejection::NameBelongsToOtherMachine { .. } => (Code::FailedPrecondition, "NameBelongsToOtherMachine"),
-        Rejection::NameIsInUse { .. } => (Code::FailedPrecondition, "NameIsInUse"),
-        Rejection::FollowsOtherBoot { .. } => (Code::FailedPrecondition, "FollowsOtherBoot"),
-        Rejection::RollCallUnanswered { .. } => (Code::FailedPrecondition, "RollCallUnanswered"),
-        Rejection::RevisionUnknown { .. } => (Code::NotFound, "RevisionUnknown"),
-        Rejection::NothingToUndo { .. } => (Code::FailedPrecondition, "NothingToUndo"),
-        Rejection::RolloutIsPaused { .. } => (Code::FailedPrecondition, "RolloutIsPaused"),
-        Rejection::BudgetExhausted { .. } => (Code::ResourceExhausted, "BudgetExhausted"),
-        Rejection::BudgetsOverlap { .. } => (Code::FailedPrecondition, "BudgetsOverlap"),
-        Rejection::PodIsHeld { .. } => (Code::FailedPrecondition, "PodIsHeld"),
-        Rejection::ClaimsCollide { .. } => (Code::FailedPrecondition, "ClaimsCollide"),
-        Rejection::ServersChanging => (Code::FailedPrecondition, SERVERS_CHANGING),
-        Rejection::ServerIsLast { .. } => (Code::FailedPrecondition, "ServerIsLast"),
-        Rejection::WouldLoseQuorum { .. } => (Code::FailedPrecondition, "WouldLoseQuorum"),
-        Rejection::TokenRefused { .. } => (Code::PermissionDenied, "TokenRefused"),
-        Rejection::ServersOutdated { .. } => (Code::FailedPrecondition, "ServersOutdated"),
-        Rejection::Invalid { .. } => (Code::InvalidArgument, "Invalid"),
+    let reason = match rejection {
+        Rejection::RevisionAhead { .. } => reason::REVISION_AHEAD,
+        Rejection::RequestIdReused { .. } => reason::REQUEST_ID_REUSED,
+        Rejection::NotFound { .. } => NOT_FOUND,
+        Rejection::AlreadyExists { .. } => reason::ALREADY_EXISTS,
+        Rejection::Immutable { .. } => reason::IMMUTABLE,
+        Rejection::RevisionMoved { .. } => REVISION_MOVED,
+        Rejection::UidMoved { .. } => reason::UID_MOVED,
+        Rejection::ReplicasMoved { .. } => reason::REPLICAS_MOVED,
+        Rejection::NodeIsAlive { .. } => reason::NODE_IS_ALIVE,
+        Rejection::NodeIsReachable { .. } => reason::NODE_IS_REACHABLE,
+        Rejection::IncarnationSuperseded { .. } => reason::INCARNATION_SUPERSEDED,
+        Rejection::NameBelongsToOtherMachine { .. } => reason::NAME_BELONGS_TO_OTHER_MACHINE,
+        Rejection::NameIsInUse { .. } => reason::NAME_IS_IN_USE,
+        Rejection::FollowsOtherBoot { .. } => reason::FOLLOWS_OTHER_BOOT,
+        Rejection::RollCallUnanswered { .. } => reason::ROLL_CALL_UNANSWERED,
+        Rejection::RevisionUnknown { .. } => reason::REVISION_UNKNOWN,
+        Rejection::NothingToUndo { .. } => reason::NOTHING_TO_UNDO,
+        Rejection::RolloutIsPaused { .. } => reason::ROLLOUT_IS_PAUSED,
+        Rejection::BudgetExhausted { .. } => reason::BUDGET_EXHAUSTED,
+        Rejection::BudgetsOverlap { .. } => reason::BUDGETS_OVERLAP,
+        Rejection::PodIsHeld { .. } => reason::POD_IS_HELD,
+        Rejection::ClaimsCollide { .. } => reason::CLAIMS_COLLIDE,
+        Rejection::ServersChanging => SERVERS_CHANGING,
+        Rejection::ServerIsLast { .. } => reason::SERVER_IS_LAST,
+        Rejection::WouldLoseQuorum { .. } => reason::WOULD_LOSE_QUORUM,
+        Rejection::TokenRefused { .. } => reason::TOKEN_REFUSED,
+        Rejection::ServersOutdated { .. } => reason::SERVERS_OUTDATED,
+        Rejection::Invalid { .. } => reason::INVALID,
     };
     let facts = match rejection {
         Rejection::Immutable { field, .. } | Rejection::Invalid { field, .. } => vec![("field", (*field).to_owned())],
-        Rejection::RevisionMoved { actual, .. } => vec![("revision", actual.to_string())],
+        Rejection::RequestIdReused { revision, .. } => vec![("revision", revision.to_string())],
+        Rejection::RevisionMoved { actual, .. } | Rejection::RevisionAhead { actual, .. } => {
+            vec![("revision", actual.to_string())]
+        }
         Rejection::UidMoved { actual, .. } => vec![("uid", actual.clone())],
         Rejection::ReplicasMoved { actual, .. } => vec![("replicas", actual.to_string())],
         Rejection::PodIsHeld { node, .. } => vec![("node", node.to_string())],
         _ => Vec::new(),
     };
-    status(code, reason, rejection.to_string(), &facts)
+    status(reason, rejection.to_string(), &facts)
 }
 
 #[cfg(test)]

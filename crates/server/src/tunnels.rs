@@ -15,6 +15,7 @@ use ::access::Caller;
 use api::internal::peer_client::PeerClient;
 use api::internal::tunnel_frame::Frame;
 use api::internal::{LogGap, TunnelEnd, TunnelFrame, TunnelRequest};
+use api::reason::NO_LINE;
 use bytes::Bytes;
 use domain::id::NodeName;
 use std::collections::BTreeMap;
@@ -40,9 +41,6 @@ const WISHES_MAX: usize = 64;
 const OPEN_MS_MAX: u64 = 4_000;
 /// How long an agent may take to open a requested tunnel.
 const ANSWER_MS_MAX: u64 = 3_000;
-
-/// The reason when this server has no line to the agent. Another server, or this one a moment later, may have it.
-const NO_LINE: &str = "NoLine";
 
 /// The tunnels of this server: a shared handle.
 #[derive(Clone, Debug)]
@@ -259,7 +257,7 @@ impl Tunnel {
 fn ended(end: &TunnelEnd) -> Result<Piece, Status> {
     match Code::from_i32(end.code) {
         Code::Ok => Ok(Piece::End { exit_code: end.exit_code }),
-        code => Err(status::status(code, &end.reason, &end.message, &[])),
+        code => Err(status::with_code(code, &end.reason, &end.message, &[])),
     }
 }
 
@@ -437,8 +435,7 @@ impl Tunnels {
     }
 
     async fn open_at(&self, leader: u64, request: TunnelRequest, until: Instant) -> Result<Ends, Status> {
-        let lost =
-            || status::status(Code::Unavailable, NO_LINE, format!("the leader, server {leader}, does not answer"), &[]);
+        let lost = || status::status(NO_LINE, format!("the leader, server {leader}, does not answer"), &[]);
         let (outgoing, frames) = mpsc::channel(FRAMES_MAX);
         let frame = TunnelFrame { frame: Some(Frame::Request(request)) };
         let _ = outgoing.try_send(frame);
@@ -475,7 +472,7 @@ impl Tunnels {
                 "{} streams of logs, commands and connections are open through server {}, and it takes no more",
                 self.max, self.id
             );
-            status::status(Code::ResourceExhausted, "TooManyTunnels", text, &[])
+            status::status(api::reason::TOO_MANY_TUNNELS, text, &[])
         })
     }
 
@@ -499,16 +496,16 @@ impl Drop for Wish<'_> {
 
 fn no_line(id: u64, node: &str) -> Status {
     let text = format!("its agent is not connected to server {id}");
-    status::status(Code::Unavailable, NO_LINE, text, &[("node", node.to_owned())])
+    status::status(NO_LINE, text, &[("node", node.to_owned())])
 }
 
 /// The error when no server can reach the node now.
 fn unreachable(node: &str, why: &str) -> Status {
     let text = format!("node {node} cannot be reached: {why}");
-    status::status(Code::Unavailable, api::reason::NODE_UNREACHABLE, text, &[("node", node.to_owned())])
+    status::status(api::reason::NODE_UNREACHABLE, text, &[("node", node.to_owned())])
 }
 
 fn broken(node: &str, why: &str) -> Status {
     let text = format!("the connection to node {node} broke, and data may be missing: {why}");
-    status::status(Code::Unavailable, "TunnelBroke", text, &[("node", node.to_owned())])
+    status::status(api::reason::TUNNEL_BROKE, text, &[("node", node.to_owned())])
 }

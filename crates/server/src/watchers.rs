@@ -6,13 +6,14 @@
 
 use crate::core::Core;
 use crate::status;
+use api::watched;
 use control_core::watch::Poll;
 use domain::id::{Key, Revision};
 use domain::{AppliedBatch, Event, ObjectKind};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// More watches than this are refused: each takes some 12 KiB.
 const WATCHERS_MAX: usize = 32_768;
@@ -26,6 +27,8 @@ pub(crate) struct Filter {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) caller: String,
+    /// Whether it gets the objects, too.
+    pub(crate) with_objects: bool,
 }
 
 impl Filter {
@@ -34,10 +37,36 @@ impl Filter {
         if !self.caller.is_empty() && self.caller != caller {
             return false;
         }
-        let (kind, Key { namespace, name }) = event.object();
-        (self.name.is_empty() || self.name == name.as_str())
-            && (self.namespace.is_empty() || self.namespace == namespace.as_str())
+        let (kind, key) = event.object();
+        self.selects(kind, &key)
+    }
+
+    /// Whether an object is wanted.
+    pub(crate) fn selects(&self, kind: ObjectKind, key: &Key) -> bool {
+        (self.name.is_empty() || self.name == key.name.as_str())
+            && (self.namespace.is_empty() || self.namespace == key.namespace.as_str())
             && (self.kinds.is_empty() || self.kinds.contains(&kind))
+    }
+
+    /// The wanted set whose status an event of a pod may change. Released clients expect each revision once, so a watch without
+    /// objects that shows the event of the pod has no second one.
+    pub(crate) fn set_counting(&self, event: &Event) -> Option<Key> {
+        if !self.caller.is_empty() || (!self.with_objects && self.shows(event, "")) {
+            return None;
+        }
+        watched::set_counting(event).filter(|set| self.selects(ObjectKind::StatefulSet, set))
+    }
+
+    /// Whether the watcher has to look at an event.
+    fn is_concerned(&self, event: &Event, caller: &str) -> bool {
+        let is_source = || self.kinds.iter().any(|kind| watched::sources(*kind).contains(&event.object().0));
+        self.shows(event, caller) || self.set_counting(event).is_some() || (self.with_objects && is_source())
+    }
+
+    /// Whether only events about its name concern it, or about the pods of a set with this name.
+    fn goes_by_name(&self) -> bool {
+        let has_sources = self.with_objects && self.kinds.iter().any(|kind| !watched::sources(*kind).is_empty());
+        !self.name.is_empty() && !has_sources
     }
 }
 
@@ -97,7 +126,7 @@ impl Watchers {
         Arc::clone(&self.permits).try_acquire_owned().map_err(|_| {
             let text =
                 format!("{WATCHERS_MAX} watches are open through this server, and it takes no more: use another one");
-            status::status(Code::ResourceExhausted, "TooManyWatches", text, &[])
+            status::status(api::reason::TOO_MANY_WATCHES, text, &[])
         })
     }
 
@@ -137,10 +166,10 @@ impl Watchers {
         let mut table = self.table();
         table.last_number += 1;
         let (number, since) = (table.last_number, table.cursor);
-        if filter.name.is_empty() {
-            table.broad.insert(number);
-        } else {
+        if filter.goes_by_name() {
             table.by_name.entry(filter.name.clone()).or_default().push(number);
+        } else {
+            table.broad.insert(number);
         }
         table.entries.insert(number, Entry { filter, queue });
         drop(table);
@@ -186,9 +215,20 @@ impl Table {
         for (index, event) in applied.batch.events.iter().enumerate() {
             let caller = applied.batch.called_by(index);
             let (_, key) = event.object();
-            let by_name = self.by_name.get(key.name.as_str()).into_iter().flatten();
-            let wants = |number: &&u64| self.entries.get(number).is_some_and(|entry| entry.filter.shows(event, caller));
-            concerned.extend(by_name.chain(&self.broad).filter(wants).copied());
+            let set = watched::set_counting(event).filter(|_| !self.by_name.is_empty());
+            let by_name = set.iter().chain([&key]).filter_map(|key| self.by_name.get(key.name.as_str())).flatten();
+            for &number in by_name.chain(&self.broad) {
+                if !concerned.contains(&number)
+                    && self.entries.get(&number).is_some_and(|entry| entry.filter.is_concerned(event, caller))
+                {
+                    concerned.insert(number);
+                }
+            }
+            if matches!(event, Event::RollCallBegan { .. }) {
+                concerned.extend(
+                    self.entries.iter().filter(|(_, entry)| entry.filter.with_objects).map(|(number, _)| number),
+                );
+            }
         }
         for number in concerned {
             let entry = self.entries.get(&number).expect("invariant: only who has an entry wants something");

@@ -16,6 +16,7 @@ mod durability;
 mod exec;
 mod experiments;
 mod finalizers;
+mod grpc;
 mod harness;
 mod identity;
 mod joining;

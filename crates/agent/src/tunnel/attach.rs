@@ -10,7 +10,7 @@ use container_runtime::logs::Stream;
 use domain::id::Uid;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 use super::exec::running;
 use super::{End, send};
@@ -42,7 +42,7 @@ pub(crate) async fn attach(
 }
 
 fn failed(error: &io::Error) -> End {
-    End::failed(Code::Internal, "AttachFailed", format!("attaching to the container on the node: {error}"))
+    End::failed(api::reason::ATTACH_FAILED, format!("attaching to the container on the node: {error}"))
 }
 
 async fn hear(mut reader: OwnedReadHalf, outgoing: &mpsc::Sender<TunnelFrame>) -> End {
@@ -52,7 +52,7 @@ async fn hear(mut reader: OwnedReadHalf, outgoing: &mpsc::Sender<TunnelFrame>) -
             Ok(Some(SessionFrame::Output(Stream::Stderr, data))) => send(outgoing, Frame::Errors(data)).await,
             Ok(Some(SessionFrame::TooSlow)) => {
                 let message = "the container writes faster than this is read: what follows is in its log only";
-                return End::failed(Code::ResourceExhausted, "ReaderTooSlow", message.to_owned());
+                return End::failed(api::reason::READER_TOO_SLOW, message.to_owned());
             }
             Ok(Some(
                 SessionFrame::InputBegin | SessionFrame::Input(_) | SessionFrame::InputEnd | SessionFrame::Resize(..),

@@ -16,7 +16,7 @@ use container_runtime::streams::{Sink, Source};
 use container_runtime::terminal::Terminal;
 use domain::id::Uid;
 use tokio::sync::{mpsc, watch};
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 use super::{End, FRAMES_MAX, send};
 use crate::layout;
@@ -37,7 +37,7 @@ pub(crate) async fn exec(
     incoming: &mut Streaming<TunnelFrame>,
 ) -> Option<End> {
     let failed = |error: &dyn std::error::Error| {
-        End::failed(Code::Internal, "ExecFailed", format!("starting the command on the node: {}", with_causes(error)))
+        End::failed(api::reason::EXEC_FAILED, format!("starting the command on the node: {}", with_causes(error)))
     };
     let (dir, target) = match running(&layout::pod_dir(&context.data_dir, Uid(pod)), container) {
         Ok(found) => found,
@@ -80,9 +80,7 @@ pub(super) fn running(pod_dir: &Path, container: &str) -> Result<(PathBuf, Ident
         let file = ShimFile::read(&dir).ok()??;
         file.container.is_alive().then_some((dir, file.container))
     });
-    found.ok_or_else(|| {
-        End::failed(Code::FailedPrecondition, api::reason::NOT_RUNNING, format!("container {container} is not running"))
-    })
+    found.ok_or_else(|| End::failed(api::reason::NOT_RUNNING, format!("container {container} is not running")))
 }
 
 /// Passes on input and output until the command has ended and all of its output is sent.

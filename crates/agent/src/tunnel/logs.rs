@@ -17,7 +17,6 @@ use container_runtime::logs::{LogFollower, LogPosition, LogQuery, has_readers};
 use domain::id::Uid;
 use jiff::Timestamp;
 use tokio::sync::mpsc;
-use tonic::Code;
 
 use super::log_lines::LogLines;
 use super::{End, send};
@@ -39,9 +38,8 @@ pub(crate) async fn send_log(
     wish: LogsWish,
     outgoing: &mpsc::Sender<TunnelFrame>,
 ) -> End {
-    let failed = |error: io::Error| {
-        End::failed(Code::Internal, "LogUnreadable", format!("reading the log on the node: {error}"))
-    };
+    let failed =
+        |error: io::Error| End::failed(api::reason::LOG_UNREADABLE, format!("reading the log on the node: {error}"));
     let real_dir = layout::pod_dir(&data_dir, Uid(pod));
     // While this is open, the logs can be read where they are moved when the pod is removed.
     let open_dir = match File::open(&real_dir) {
@@ -58,11 +56,11 @@ pub(crate) async fn send_log(
         }
         Some(_) => {
             let message = "the position is in the log of an earlier pod".to_owned();
-            return End::failed(Code::FailedPrecondition, "OtherPod", message);
+            return End::failed(api::reason::OTHER_POD, message);
         }
         None => {
             let message = format!("invalid position {:?}: expected that of an earlier answer", wish.after);
-            return End::failed(Code::InvalidArgument, "Invalid", message);
+            return End::failed(api::reason::INVALID, message);
         }
     };
     let mut dir = match found {
@@ -233,7 +231,7 @@ fn known(pod_dir: &Path, container: &str) -> Option<String> {
 
 fn not_started(container: &str) -> End {
     let message = format!("container {container} has not started on the node");
-    End::failed(Code::FailedPrecondition, NOT_STARTED, message)
+    End::failed(NOT_STARTED, message)
 }
 
 /// The directory of the requested run.
@@ -246,7 +244,7 @@ fn attempt(pod_dir: &Path, container: &str, is_previous: bool) -> Result<PathBuf
     }
     begun.next().ok_or_else(|| {
         let message = format!("container {container} has no earlier run whose log is kept");
-        End::failed(Code::FailedPrecondition, "NoPrevious", message)
+        End::failed(api::reason::NO_PREVIOUS, message)
     })
 }
 

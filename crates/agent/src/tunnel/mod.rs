@@ -56,8 +56,8 @@ impl End {
         Self { code: Code::Ok, reason: "", message: String::new(), exit_code: 0 }
     }
 
-    pub(crate) const fn failed(code: Code, reason: &'static str, message: String) -> Self {
-        Self { code, reason, message, exit_code: 0 }
+    pub(crate) fn failed(reason: &'static str, message: String) -> Self {
+        Self { code: api::reason::code(reason), reason, message, exit_code: 0 }
     }
 }
 
@@ -118,7 +118,7 @@ async fn serve(
         },
         Err(_) => {
             let message = format!("{TUNNELS_MAX} streams are open on the node, and its agent takes no more");
-            End::failed(Code::ResourceExhausted, "TooManyTunnels", message)
+            End::failed(api::reason::TOO_MANY_TUNNELS, message)
         }
     };
     let End { code, reason, message, exit_code } = end;
@@ -138,7 +138,7 @@ async fn work(
 ) -> Option<End> {
     let Some(context) = context else {
         let message = "the node is simulated, and so are its pods".to_owned();
-        return Some(End::failed(Code::Unimplemented, "Simulated", message));
+        return Some(End::failed(api::reason::SIMULATED, message));
     };
     let TunnelRequest { pod, container, what, .. } = request;
     match what {
@@ -153,7 +153,7 @@ async fn work(
         Some(What::Port(wish)) => port::forward(&context, pod, wish.port, outgoing, incoming).await,
         None => {
             let message = "the agent's version does not know what the tunnel is for".to_owned();
-            Some(End::failed(Code::Unimplemented, "UnknownTunnel", message))
+            Some(End::failed(api::reason::UNKNOWN_TUNNEL, message))
         }
     }
 }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 use super::{End, send};
 use crate::containers;
@@ -47,16 +47,16 @@ pub(crate) async fn forward(
     let pod_dir = layout::pod_dir(&context.data_dir, Uid(pod));
     let Some(address) = containers::running_address(&pod_dir) else {
         let message = "no container of the pod is running".to_owned();
-        return Some(End::failed(Code::FailedPrecondition, api::reason::NOT_RUNNING, message));
+        return Some(End::failed(api::reason::NOT_RUNNING, message));
     };
     let Some(port) = u16::try_from(port).ok().filter(|port| 0 < *port) else {
-        return Some(End::failed(Code::InvalidArgument, "Invalid", format!("{port} is no port")));
+        return Some(End::failed(api::reason::INVALID, format!("{port} is no port")));
     };
     let network = containers::running_network(&pod_dir).map(|file| PodNamespace(file.into()));
     let address = SocketAddrV4::new(address, if network.is_some() { port } else { ports::effective(port) });
     let refused = |error: io::Error| {
         let message = format!("the pod does not answer at {address}: {error}");
-        Some(End::failed(Code::FailedPrecondition, "PortRefused", message))
+        Some(End::failed(api::reason::PORT_REFUSED, message))
     };
     let connected = tokio::select! {
         connected = tokio::time::timeout(CONNECT_TIMEOUT, connect(network, address)) => connected,
@@ -70,7 +70,7 @@ pub(crate) async fn forward(
     let _ = stream.set_nodelay(true);
     let (reader, writer) = stream.into_split();
     let broke = |error: io::Error| {
-        End::failed(Code::Aborted, "ConnectionBroke", format!("the connection to {address} broke: {error}"))
+        End::failed(api::reason::CONNECTION_BROKE, format!("the connection to {address} broke: {error}"))
     };
     let (mut hearing, mut saying) = (std::pin::pin!(hear(reader, outgoing)), std::pin::pin!(say(writer, incoming)));
     let first = tokio::select! {

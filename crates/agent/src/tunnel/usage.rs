@@ -5,7 +5,6 @@ use api::internal::{TunnelFrame, Usage, UsageWish};
 use container_runtime::errors::with_causes;
 use prost::Message as _;
 use tokio::sync::mpsc;
-use tonic::Code;
 
 use super::{End, send};
 use crate::node_context::NodeContext;
@@ -14,7 +13,7 @@ use crate::node_context::NodeContext;
 pub(crate) async fn usage(context: &NodeContext, wish: UsageWish, outgoing: &mpsc::Sender<TunnelFrame>) -> End {
     let volumes = context.volumes.clone();
     let measure = move || volumes.stats(&wish.driver, &wish.handle, wish.capacity_bytes);
-    let failed = |message| End::failed(Code::FailedPrecondition, "NotMeasured", message);
+    let failed = |message| End::failed(api::reason::NOT_MEASURED, message);
     let stats = match tokio::task::spawn_blocking(measure).await {
         Ok(Ok(stats)) => stats,
         Ok(Err(error)) => return failed(with_causes(&error)),

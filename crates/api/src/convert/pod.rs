@@ -165,7 +165,10 @@ fn container_to_wire(pod: &Pod, status: &ContainerStatus) -> v1::ContainerStatus
         },
         (false, Some(ended)) if is_over => ended.clone(),
         (false, _) => v1::ContainerState {
-            waiting: Some(v1::ContainerStateWaiting { reason: status.reason.to_string(), message: String::new() }),
+            waiting: Some(v1::ContainerStateWaiting {
+                reason: status.reason.to_string(),
+                message: waiting_message(pod, status),
+            }),
             ..v1::ContainerState::default()
         },
     };
@@ -179,6 +182,22 @@ fn container_to_wire(pod: &Pod, status: &ContainerStatus) -> v1::ContainerStatus
         image_id: status.runs.to_string(),
         container_id: if status.pid == 0 { String::new() } else { format!("process://{}", status.pid) },
         started: Some(status.is_running && !status.is_starting),
+    }
+}
+
+/// Agents report one sentence for each pod: that of its first container with a failure, or of the pod itself.
+fn waiting_message(pod: &Pod, status: &ContainerStatus) -> String {
+    let mut containers = pod.status.init_containers.iter().chain(&pod.status.containers);
+    let first = containers.find(|other| other.reason == pod.status.reason && !other.is_running);
+    let is_about_it = first.is_some_and(|first| first.name == status.name);
+    match (status.reason.as_str(), status.last_exit) {
+        _ if is_about_it && !pod.status.message.as_str().is_empty() => pod.status.message.to_string(),
+        (domain::object::CRASHING, Some(code)) => format!("container {} ended with exit code {code}", status.name),
+        ("", _) => pod.status.message.to_string(),
+        (reason, _) if reason == domain::object::INITIALIZING => {
+            "the init containers before it are not done".to_owned()
+        }
+        (reason, _) => format!("container {} cannot start: {reason}", status.name),
     }
 }
 

@@ -18,6 +18,15 @@ pub struct Kind {
     pub is_namespaced: bool,
 }
 
+/// The message of one kind of object.
+pub trait Typed: Clone + Into<Object> + Send + Sync + 'static {
+    /// The kind.
+    const KIND: Kind;
+
+    /// The message within an object, if that has this kind.
+    fn of(object: Object) -> Option<Self>;
+}
+
 macro_rules! objects {
     ($($(#[$doc:meta])* $variant:ident($message:ty) = $api_version:literal $kind:literal $is_namespaced:literal,)*) => {
         /// One object, as users write and read it.
@@ -45,6 +54,16 @@ macro_rules! objects {
                 match self { $(Self::$variant(object) => object.metadata.as_ref(),)* }
             }
 
+            /// Its message as protobuf.
+            pub(crate) fn encoded(&self) -> Vec<u8> {
+                match self { $(Self::$variant(object) => prost::Message::encode_to_vec(object),)* }
+            }
+
+            /// Decodes another object of the same kind.
+            pub(crate) fn decode_another(&self, bytes: &[u8]) -> Result<Self, prost::DecodeError> {
+                match self { $(Self::$variant(_) => prost::Message::decode(bytes).map(Self::$variant),)* }
+            }
+
             /// Reads an object of the kind.
             pub(super) fn read<'de, D: Deserializer<'de>>(kind: &str, deserializer: D) -> Result<Option<Self>, D::Error> {
                 match kind {
@@ -59,6 +78,17 @@ macro_rules! objects {
                 object.api_version = $api_version.to_owned();
                 object.kind = $kind.to_owned();
                 Self::$variant(Box::new(object))
+            }
+        })*
+
+        $(impl Typed for $message {
+            const KIND: Kind = Kind { api_version: $api_version, kind: $kind, is_namespaced: $is_namespaced };
+
+            fn of(object: Object) -> Option<Self> {
+                match object {
+                    Object::$variant(object) => Some(*object),
+                    _ => None,
+                }
             }
         })*
 

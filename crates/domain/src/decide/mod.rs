@@ -121,6 +121,9 @@ fn not_found(kind: &'static str, name: impl ToString) -> Rejection {
 fn check_expected(state: &State, request: &Request) -> Result<(), Rejection> {
     let Some(expected) = request.expected else { return Ok(()) };
     let Some((kind, name, actual)) = target(state, &request.command) else { return Ok(()) };
+    if state.revision < expected {
+        return Err(Rejection::RevisionAhead { expected, actual: state.revision });
+    }
     match actual {
         Some(actual) if actual <= expected => Ok(()),
         Some(actual) => Err(Rejection::RevisionMoved { kind, name, expected, actual }),

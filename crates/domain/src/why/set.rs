@@ -3,10 +3,13 @@
 use super::{Exit, Explanation, Reason, claim, pod};
 use crate::draft::display_name;
 use crate::id::{Key, Ordinal};
-use crate::object::Set;
+use crate::object::{COMPLETED, INITIALIZING, Pod, Set};
 use crate::object_kind::ObjectKind;
 use crate::spec::UpdateStrategy;
 use crate::state::State;
+
+/// The reasons of agents for pods that are on their way. All others are failures.
+const PASSING: [&str; 5] = ["", COMPLETED, INITIALIZING, "WaitingForVolume", "EndingLeftovers"];
 
 /// A pod that its set wants, and has not made yet.
 pub(super) fn explain_owed_pod(state: &State, key: &Key) -> Option<Explanation> {
@@ -39,6 +42,30 @@ pub(super) fn explain(state: &State, key: &Key, set: &Set) -> Explanation {
     }
     let sentence = format!("statefulset {name} is as wanted: {0}/{0} pods are Ready", set.spec.replicas);
     Explanation { sentence, ..Explanation::default() }
+}
+
+/// The explanation of an object that keeps a set from its wanted state, and that the cluster cannot mend itself. `None` if the set
+/// only waits for work in progress. A program that runs and is not ready counts as such: nobody knows how long it needs.
+#[must_use]
+pub fn obstacle(state: &State, key: &Key, set: &Set) -> Option<Explanation> {
+    let is_stuck = |pod: &Pod, why: &Explanation| match why.reason {
+        Reason::Held | Reason::NoNodeFits | Reason::PodFinalizing | Reason::RollCall => true,
+        Reason::NotReady => !PASSING.contains(&pod.status.reason.as_str()),
+        _ => false,
+    };
+    let unwell = state.members(key).filter(|(_, pod)| !pod::is_as_wanted(pod));
+    let mut explained = unwell.map(|(key, pod)| (pod, pod::explain(state, key, pod)));
+    if let Some((_, why)) = explained.find(|(pod, why)| is_stuck(pod, why)) {
+        return Some(why);
+    }
+    let why = explain(state, key, set);
+    let inner = why.blocking.as_ref().and_then(|(kind, key)| super::explain(state, *kind, key));
+    match (why.reason, inner) {
+        (Reason::NameIsTaken | Reason::WaitsToMakePod, Some(inner)) if inner.reason == Reason::Stopping => None,
+        (Reason::WaitsToMakePod, inner) => inner,
+        (Reason::NameIsTaken | Reason::RolloutPaused, _) => Some(why),
+        _ => None,
+    }
 }
 
 /// `None`: the pod is there, and available.

@@ -100,3 +100,41 @@ fn what_follows_from_a_request_is_the_planners_and_not_the_callers() {
     ];
     assert_eq!(by, expected, "{:#?}", batch.events);
 }
+
+#[test]
+fn a_revision_that_the_cluster_has_not_reached_is_refused() {
+    let mut story = running(1);
+    let (now, scale) = (story.draft.state().revision.0, apply_set(set(2)));
+    assert!(matches!(story.submit_expecting(Some(now + 1), scale.clone()), Err(Rejection::RevisionAhead { .. })));
+    assert!(matches!(story.submit_expecting(Some(now), scale), Ok(Outcome::Committed(_))));
+}
+
+#[test]
+fn a_request_id_repeats_only_its_own_change() {
+    use domain::id::RequestId;
+    let mut story = running(1);
+    let mut send = |id: RequestId, replicas| {
+        let command = Command::ScaleSet { set: key("web"), replicas, current: None, force_unready: false };
+        let request =
+            domain::Request { actor: "test".into(), caller: "".into(), id: Some(id), expected: None, command };
+        story.draft.submit(&request, story.now_ms)
+    };
+    let Ok(Outcome::Committed(first)) = send(RequestId::of_change("job", 2), 2) else { panic!("it is a change") };
+    let repeat = Ok(Outcome::Repeat(first.revision()));
+    assert_eq!(send(RequestId::of_change("job", 7), 2), repeat, "another request that has nothing left to do");
+    let refusal = send(RequestId::of_change("job", 3), 3).unwrap_err().to_string();
+    let revision = first.revision();
+    assert_eq!(
+        refusal,
+        format!(
+            "request id job belongs to the change of revision {revision}, and cannot be used to scale statefulset web to 3"
+        )
+    );
+    assert!(matches!(send(RequestId::new("plain"), 4), Ok(Outcome::Committed(_))));
+    assert_eq!(send(RequestId::of_change("job", 2), 2), repeat, "the same change after another");
+    assert_eq!(send(RequestId::new("job"), 2), repeat, "through an older server");
+    assert!(
+        matches!(send(RequestId::of_change("plain", 5), 5), Ok(Outcome::Repeat(_))),
+        "first through an older server"
+    );
+}

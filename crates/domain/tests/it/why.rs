@@ -301,6 +301,35 @@ fn every_reason_has_a_story_that_ends_in_it() {
 }
 
 #[test]
+fn a_set_is_stuck_only_if_the_cluster_cannot_go_on_by_itself() {
+    let obstacle = |story: &Story| {
+        let state = story.draft.state();
+        domain::why::obstacle(state, &key("web"), &state.sets[&key("web")]).map(|why| why.reason)
+    };
+    for (reason, expected) in [
+        (Reason::AsWanted, None),
+        (Reason::Stopping, None),
+        (Reason::NotReady, None),
+        (Reason::NotAvailableYet, None),
+        (Reason::WaitsForPodToGo, None),
+        (Reason::RolloutPartitioned, None),
+        (Reason::Held, Some(Reason::Held)),
+        (Reason::NoNodeFits, Some(Reason::NoNodeFits)),
+        (Reason::PodFinalizing, Some(Reason::PodFinalizing)),
+        (Reason::RolloutPaused, Some(Reason::RolloutPaused)),
+        (Reason::NameIsTaken, Some(Reason::NameIsTaken)),
+        (Reason::WaitsToMakePod, Some(Reason::ClaimInUse)),
+    ] {
+        assert_eq!(obstacle(&case(reason).0), expected, "{reason:?}");
+    }
+    for (reported, expected) in [("WaitingForVolume", None), ("CrashLoopBackOff", Some(Reason::NotReady))] {
+        let (mut story, ..) = case(Reason::NotReady);
+        report(&mut story, "web-2", PodStatus { reason: reported.into(), ..PodStatus::default() });
+        assert_eq!(obstacle(&story), expected, "{reported}");
+    }
+}
+
+#[test]
 fn a_pod_that_is_owed_is_explained_by_its_set() {
     let (story, ..) = set_case(Reason::WaitsToMakePod);
     let found = explain(story.draft.state(), ObjectKind::Pod, &key("web-2")).expect("it is wanted");

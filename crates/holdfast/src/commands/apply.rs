@@ -138,9 +138,12 @@ pub(crate) async fn apply_one(
     let mut conflicts = 0;
     loop {
         let before = objects::find(client, resource, object.namespace(), object.name()).await?;
-        let version = before.as_ref().and_then(Object::metadata).map(|metadata| metadata.resource_version.parse().ok());
-        let options = ApplyOptions { expected_revision: version.unwrap_or(Some(0)), ..options.clone() };
-        match objects::apply(client, merge(object, before.as_ref())?, &options).await {
+        let merged = merge(object, before.as_ref())?;
+        let options = match &before {
+            Some(before) => options.clone().changing(before, &merged),
+            None => ApplyOptions { expected_revision: Some(0), ..options.clone() },
+        };
+        match objects::apply(client, merged, &options).await {
             Err(error) if error.is_conflict() && conflicts < CONFLICTS_MAX => conflicts += 1,
             result => {
                 let (after, warnings) = result?;

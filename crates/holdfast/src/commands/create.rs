@@ -173,7 +173,12 @@ async fn create_all(
                 .next()
                 .map_or(Ok((sent, Vec::new())), |first| Err(CliError::refused(first)));
         }
-        let request = ApplyOptions { dry_run, expected_revision: Some(0), request_id: request_id.cloned() };
+        let request = ApplyOptions {
+            dry_run,
+            expected_revision: Some(0),
+            request_id: request_id.cloned(),
+            update_mask: Vec::new(),
+        };
         objects::apply(&client, sent, &request).await.map_err(|error| match error.is_conflict() {
             true => CliError::refused(format!("{}/{} already exists", resource.qualified_name(), object.name()))
                 .hint("holdfast apply changes objects"),

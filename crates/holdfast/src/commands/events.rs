@@ -130,7 +130,9 @@ pub(crate) async fn run(
         if std::mem::take(&mut is_beginning) && reply.revision != 0 {
             print::note(format!("events up to revision {} are no longer available", reply.revision));
         }
-        pending.extend(reply.events.into_iter().filter(|event| event.revision <= upto && args.wants(event)));
+        pending.extend(
+            reply.events.into_iter().filter(|event| !event.derived && event.revision <= upto && args.wants(event)),
+        );
         if args.watch {
             show_events(&pending, args.output, &mut widths, &mut is_first)?;
             pending.clear();

@@ -83,7 +83,7 @@ impl Evaluator<'_> {
                     .log
                     .batches
                     .iter()
-                    .filter_map(|batch| Some(batch.request.as_ref()?.to_string()))
+                    .filter_map(|batch| Some(batch.request.as_ref()?.name().to_owned()))
                     .collect();
                 let done: Vec<_> =
                     facts.changes.iter().filter(|change| change.load == *load && change.is_done).collect();

@@ -6,10 +6,10 @@ use ::access::{Caller, Grant, Right};
 use api::reason;
 use domain::access::{Refusal, Role};
 use std::time::Duration;
-use tonic::{Code, Status};
+use tonic::Status;
 
 fn unauthenticated(reason: &str, text: impl Into<String>) -> Status {
-    status(Code::Unauthenticated, reason, text, &[])
+    status(reason, text, &[])
 }
 
 /// The caller sent no token, and is no trusted user.
@@ -83,7 +83,7 @@ pub(super) fn of_role(caller: &Caller, path: &str, needed: Right) -> Status {
         Caller::Holder(grant) => format!("{} may {}, and {call} needs {needs}", name(grant), allowed(grant.role)),
         Caller::Anybody { .. } | Caller::User { .. } | Caller::Unknown { .. } => format!("{call} needs {needs}"),
     };
-    status(Code::PermissionDenied, reason::ROLE, text, &[])
+    status(reason::ROLE, text, &[])
 }
 
 /// The caller speaks for another node or server than its own.
@@ -94,7 +94,7 @@ pub(crate) fn of_other_name(caller: &Caller, claimed: &str) -> Status {
             format!("this caller may not speak for {claimed}")
         }
     };
-    status(Code::PermissionDenied, reason::OTHER_NAME, text, &[])
+    status(reason::OTHER_NAME, text, &[])
 }
 
 fn name(grant: &Grant) -> String {

@@ -2,7 +2,6 @@
 //! server to the answer of a call that asks for it.
 
 use super::Monitor;
-use crate::services::too_large;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
 use monitoring::{Kind, Page, clock};
@@ -113,8 +112,7 @@ impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for Counte
     type Output = Result<Response<CountedBody>, E>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // A layer of the router would cost every call some allocations.
-        let mut answer = too_large::explain(ready!(Pin::new(&mut self.answer).poll(context))?);
+        let mut answer = ready!(Pin::new(&mut self.answer).poll(context))?;
         if self.wants_time {
             answer.headers_mut().insert(clock::HEADER, clock::wall_ms().into());
         }

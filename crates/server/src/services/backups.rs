@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 /// How many backups a server sends at a time. Each keeps a thread and a state.
 const BACKUPS_MAX: usize = 2;
@@ -42,7 +42,7 @@ impl v1::backups_server::Backups for Backups {
     async fn save(&self, request: Request<SaveBackupRequest>) -> Result<Response<Self::SaveStream>, Status> {
         let room = Arc::clone(&self.room).try_acquire_owned().map_err(|_| {
             let message = format!("this server already sends {BACKUPS_MAX} backups: try again later");
-            status::status(Code::ResourceExhausted, "Overloaded", message, &[])
+            status::status(api::reason::OVERLOADED, message, &[])
         })?;
         let mut state = State::clone(&*self.api.read(false, deadline(&request)).await?);
         // Options and files may close a cluster, too, and the restored server has neither.
@@ -56,7 +56,7 @@ impl v1::backups_server::Backups for Backups {
             };
             if backup::write(&state, |piece| piece.chunks(PIECE_BYTES_MAX).try_for_each(send)).is_err() {
                 let message = format!("the caller has read nothing of the backup for {} s", PATIENCE.as_secs());
-                last.send(Err(status::status(Code::ResourceExhausted, "ReaderTooSlow", message, &[])));
+                last.send(Err(status::status(api::reason::READER_TOO_SLOW, message, &[])));
             }
             drop(room);
         });

@@ -1,26 +1,26 @@
-//! Changes that clients request: first checked as far as possible without the state, then executed.
+//! Changes that clients request: first checked as far as possible without the state, then completed from it, and executed.
 
-use super::{key_of, name_of};
+mod objects;
+mod requests;
+
 use crate::forward::Forward;
 use crate::status;
-use api::convert::{
-    FieldError, WantedService, claim_onto, drops_claim, finalizers_of, marks_of, replicas_from_wire, volume_onto,
-};
-use domain::config::ConfigKind;
+use api::convert::{FieldError, claim_onto, drops_claim, volume_onto};
 use domain::event::USER;
-use domain::id::{BootId, Name, RequestId, Revision};
+use domain::id::{Name, RequestId, Revision};
 use domain::{Command, Draft, Outcome, Rejection, Request, State};
+use objects::Edit;
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tonic::Status;
 
+pub(super) use requests::Deleted;
+
 /// How often a change that depends on the state is repeated because another change came first.
 const READ_AGAIN_MAX: usize = 16;
 const REQUEST_ID_BYTES_MAX: usize = 128;
-/// A year: no stop is worth waiting for longer.
-const GRACE_SECONDS_MAX: u64 = 365 * 24 * 3_600;
 /// The annotation that `kubectl rollout restart` writes into a template to make it differ.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
@@ -32,8 +32,15 @@ pub(super) struct Change {
     id: Option<RequestId>,
     expected: Option<Revision>,
     is_dry_run: bool,
-    needs: Needs,
-    command: Command,
+    wish: Wish,
+}
+
+/// What a client asks for.
+#[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly all are commands, which would each need another allocation")]
+enum Wish {
+    Command(Command, Needs),
+    Edit(Box<Edit>),
 }
 
 /// The data that must be read from the state before the command is complete.
@@ -70,15 +77,39 @@ impl Done {
     }
 }
 
+impl Wish {
+    /// A number that is the same whenever a client sends this change, to whichever server, and that differs for other changes. It
+    /// leaves out what a server makes up for each attempt.
+    fn checksum(&self) -> u32 {
+        let mut checksum = crc32fast::Hasher::new();
+        match self {
+            Self::Edit(edit) => edit.add_to(&mut checksum),
+            Self::Command(Command::AddAuthority { .. }, _) => checksum.update(b"authority"),
+            Self::Command(Command::CreateToken { token, role, .. }, _) => {
+                checksum.update(format!("token {token} {}", role.word()).as_bytes());
+            }
+            Self::Command(command, needs) => {
+                checksum.update(&codec::encode(command));
+                // The command has a default where the client gave nothing.
+                checksum.update(&[matches!(needs, Needs::Replicas | Needs::Finalizers).into()]);
+            }
+        }
+        checksum.finalize()
+    }
+}
+
 impl Change {
     pub(super) fn new(id: &str, expected: Option<u64>, command: Command) -> Result<Self, Status> {
+        Self::of(id, expected, Wish::Command(command, Needs::Nothing))
+    }
+
+    fn of(id: &str, expected: Option<u64>, wish: Wish) -> Result<Self, Status> {
         if REQUEST_ID_BYTES_MAX < id.len() || !id.bytes().all(|b| b.is_ascii_graphic()) {
             let rule = format!("must be at most {REQUEST_ID_BYTES_MAX} visible ASCII characters");
-            return Err(status::invalid("request_id", &rule));
+            return Err(status::invalid("requestId", &rule));
         }
-        let id = (!id.is_empty()).then(|| RequestId::new(id));
-        let (caller, expected) = (Name::default(), expected.map(Revision));
-        Ok(Self { caller, id, expected, is_dry_run: false, needs: Needs::Nothing, command })
+        let id = (!id.is_empty()).then(|| RequestId::of_change(id, wish.checksum()));
+        Ok(Self { caller: Name::default(), id, expected: expected.map(Revision), is_dry_run: false, wish })
     }
 
     /// The same change, with the name that events have for its caller.
@@ -88,18 +119,24 @@ impl Change {
 
     /// Executes the change, and waits until the state of this server contains it.
     pub(super) async fn carry_out(&self, forward: &Forward, until: Instant) -> Result<Done, Status> {
-        if self.is_dry_run {
-            let (change, state) = (self.clone(), forward.read(false, until).await?);
-            // Planning may take long, and this thread answers other calls meanwhile.
-            let rehearsed = spawn_blocking(move || change.rehearse(&state)).await;
-            return rehearsed.map_err(|error| Status::internal(format!("rehearsing a change: {error}")))?;
-        }
         let mut attempt_count = 0;
         loop {
-            let request = match self.needs {
-                Needs::Nothing => self.request(self.command.clone(), self.expected),
+            let request = match &self.wish {
+                Wish::Command(command, Needs::Nothing) if !self.is_dry_run => {
+                    self.request(command.clone(), self.expected)
+                }
                 _ => {
                     let state = forward.read(false, until).await?;
+                    // A repeated change cannot be completed if its object is gone.
+                    if let Some(revision) = self.done_at(&state) {
+                        return Ok(Done { revision, state, changed: true });
+                    }
+                    if self.is_dry_run {
+                        let change = self.clone();
+                        // Planning may take long, and this thread answers other calls meanwhile.
+                        let rehearsed = spawn_blocking(move || change.rehearse(&state)).await;
+                        return rehearsed.map_err(|error| Status::internal(format!("rehearsing a change: {error}")))?;
+                    }
                     self.complete(&state)?
                 }
             };
@@ -114,23 +151,25 @@ impl Change {
 
     /// The request, if it is complete without the state.
     pub(super) fn into_request(self) -> Result<Request, Box<Self>> {
-        if self.is_dry_run || self.needs != Needs::Nothing {
-            return Err(Box::new(self));
+        match self.wish {
+            Wish::Command(command, Needs::Nothing) if !self.is_dry_run => {
+                Ok(Request { actor: USER.into(), caller: self.caller, id: self.id, expected: self.expected, command })
+            }
+            _ => Err(Box::new(self)),
         }
-        Ok(Request {
-            actor: USER.into(),
-            caller: self.caller,
-            id: self.id,
-            expected: self.expected,
-            command: self.command,
-        })
+    }
+
+    /// The revision that this very change has led to, if it is a repetition.
+    fn done_at(&self, state: &State) -> Option<Revision> {
+        let id = self.id.as_ref()?;
+        state.requests.of_name(id).filter(|(_, earlier)| earlier.is_same_change(id)).map(|(revision, _)| revision)
     }
 
     /// Whether it was refused only because the state has changed since it was read.
     fn may_read_again(&self, why: &Status) -> bool {
         // The object may also have been deleted in between.
         let is_lost_race = [status::REVISION_MOVED, status::NOT_FOUND].contains(&status::reason(why));
-        self.needs != Needs::Nothing && self.expected.is_none() && is_lost_race
+        !matches!(self.wish, Wish::Command(_, Needs::Nothing)) && self.expected.is_none() && is_lost_race
     }
 
     fn request(&self, command: Command, expected: Option<Revision>) -> Request {
@@ -140,13 +179,15 @@ impl Change {
     /// Completes the command from `state`. It is refused if the data that it depends on has changed when it is
     /// executed.
     fn complete(&self, state: &State) -> Result<Request, Status> {
-        let mut command = self.command.clone();
-        // The core answers a repeated request from memory, even if its object does not exist any more.
-        if self.id.as_ref().is_some_and(|id| state.requests.contains(id)) {
-            return Ok(self.request(command, self.expected));
-        }
+        let (mut command, needs, expected) = match &self.wish {
+            Wish::Command(command, needs) => (command.clone(), needs.clone(), self.expected),
+            Wish::Edit(edit) => {
+                let (command, needs, modified) = edit.command(state)?;
+                (command, needs, self.expected.or(Some(modified)))
+            }
+        };
         let mut seen = None;
-        match (&self.needs, &mut command) {
+        match (&needs, &mut command) {
             (Needs::Nothing, _) => {}
             (Needs::RestartedAt(at), Command::ApplySet { set, labels, annotations, spec }) => {
                 let known = state.sets.get(set).ok_or_else(|| status::not_found("statefulset", set.name.as_str()))?;
@@ -170,7 +211,7 @@ impl Change {
             (Needs::Known | Needs::Finalizers, Command::ApplyClaim { claim, spec, finalizers, .. }) => {
                 if let Some(known) = state.claims.get(claim) {
                     *spec = claim_onto(known, spec.clone());
-                    if self.needs == Needs::Finalizers {
+                    if needs == Needs::Finalizers {
                         seen = Some(known.meta.modified);
                         finalizers.clone_from(&known.finalizers);
                     }
@@ -186,7 +227,7 @@ impl Change {
                 if let Some(known) = state.volumes.get(volume) {
                     // The answer depends on the phase of the volume.
                     seen = Some(known.meta.modified);
-                    *drops = drops_claim(state, known, claim.as_ref(), self.expected.is_some());
+                    *drops = drops_claim(state, known, claim.as_ref(), expected.is_some());
                     *spec = volume_onto(known, spec.clone(), *drops);
                 }
             }
@@ -194,7 +235,7 @@ impl Change {
                 return Err(Status::internal("the objects that the command needs were not read"));
             }
         }
-        Ok(self.request(command, self.expected.or(seen)))
+        Ok(self.request(command, expected.or(seen)))
     }
 
     /// A dry run: decides the change on a copy of the state, with the same refusals, and changes nothing.
@@ -210,301 +251,6 @@ impl Change {
 
 fn refused(error: &FieldError) -> Status {
     status::invalid(&error.path, &error.rule)
-}
-
-/// The object in an apply request, which must not be missing.
-fn given<T>(object: Option<&T>) -> Result<&T, Status> {
-    object.ok_or_else(|| status::invalid("object", "must be given"))
-}
-
-impl TryFrom<&api::v1::ApplyStatefulSetRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyStatefulSetRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let (set, labels, annotations, spec) = api::convert::set_from_wire(object).map_err(|error| refused(&error))?;
-        let names_replicas = object.spec.as_ref().is_some_and(|spec| spec.replicas.is_some());
-        let command = Command::ApplySet { set, labels, annotations, spec };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        let needs = if names_replicas { Needs::Nothing } else { Needs::Replicas };
-        Ok(Self { is_dry_run: request.dry_run, needs, ..change })
-    }
-}
-
-impl TryFrom<&api::v1::ScaleStatefulSetRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ScaleStatefulSetRequest) -> Result<Self, Status> {
-        let count = |field, value| replicas_from_wire(value, field).map_err(|error| refused(&error));
-        let set = key_of(&request.namespace, &request.name)?;
-        let replicas = request.replicas.ok_or_else(|| status::invalid("replicas", "must be given, even if it is 0"))?;
-        let replicas = count("replicas", replicas)?;
-        let current = request.current_replicas.map(|current| count("current_replicas", current)).transpose()?;
-        let force_unready = request.force_unready;
-        let command = Command::ScaleSet { set, replicas, current, force_unready };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-}
-
-impl TryFrom<&api::v1::DeleteStatefulSetRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::DeleteStatefulSetRequest) -> Result<Self, Status> {
-        let set = key_of(&request.namespace, &request.name)?;
-        let command = Command::DeleteSet { set, orphan: request.orphan };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-}
-
-impl TryFrom<&api::v1::DeletePodRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::DeletePodRequest) -> Result<Self, Status> {
-        let command = Command::DeletePod {
-            pod: key_of(&request.namespace, &request.name)?,
-            grace_ms: request.grace_period_seconds.map(grace_ms).transpose()?,
-            force: request.force,
-            uid: (!request.uid.is_empty()).then(|| request.uid.as_str().into()),
-        };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-}
-
-impl TryFrom<&api::v1::EvictPodRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::EvictPodRequest) -> Result<Self, Status> {
-        let command = Command::EvictPod {
-            pod: key_of(&request.namespace, &request.name)?,
-            grace_ms: request.grace_period_seconds.map(grace_ms).transpose()?,
-            uid: (!request.uid.is_empty()).then(|| request.uid.as_str().into()),
-        };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-}
-
-impl TryFrom<&api::v1::RolloutUndoRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::RolloutUndoRequest) -> Result<Self, Status> {
-        let set = key_of(&request.namespace, &request.name)?;
-        let number =
-            u64::try_from(request.to_revision).map_err(|_| status::invalid("to_revision", "must not be negative"))?;
-        let command = Command::UndoRollout { set, to: (number != 0).then_some(number) };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-}
-
-impl TryFrom<&api::v1::ApplyPodRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyPodRequest) -> Result<Self, Status> {
-        let (pod, template) =
-            api::convert::pod_from_wire(given(request.object.as_ref())?).map_err(|error| refused(&error))?;
-        let command = Command::ApplyPod { pod, template: Arc::new(template) };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { is_dry_run: request.dry_run, ..change })
-    }
-}
-
-impl TryFrom<&api::v1::ApplyBudgetRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyBudgetRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let (budget, labels, annotations, spec) =
-            api::convert::budget_from_wire(object).map_err(|error| refused(&error))?;
-        let command = Command::ApplyBudget { budget, labels, annotations, spec };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { is_dry_run: request.dry_run, ..change })
-    }
-}
-
-impl TryFrom<&api::v1::ApplyConfigMapRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyConfigMapRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let (config, labels, annotations, spec) =
-            api::convert::config_map_from_wire(object).map_err(|error| refused(&error))?;
-        let spec = Arc::new(spec);
-        let command = Command::ApplyConfig { kind: ConfigKind::ConfigMap, config, labels, annotations, spec };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { is_dry_run: request.dry_run, ..change })
-    }
-}
-
-impl TryFrom<&api::v1::ApplySecretRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplySecretRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let (config, labels, annotations, spec) =
-            api::convert::secret_from_wire(object).map_err(|error| refused(&error))?;
-        let spec = Arc::new(spec);
-        let command = Command::ApplyConfig { kind: ConfigKind::Secret, config, labels, annotations, spec };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { is_dry_run: request.dry_run, ..change })
-    }
-}
-
-fn grace_ms(seconds: i64) -> Result<u64, Status> {
-    let seconds = u64::try_from(seconds).ok().filter(|seconds| *seconds <= GRACE_SECONDS_MAX);
-    let rule = format!("must be from 0 to {GRACE_SECONDS_MAX}");
-    Ok(1_000 * seconds.ok_or_else(|| status::invalid("grace_period_seconds", &rule))?)
-}
-
-impl TryFrom<&api::v1::ApplyClaimRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyClaimRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let (claim, labels, annotations, spec, mut finalizers) =
-            api::convert::claim_from_wire(object).map_err(|error| refused(&error))?;
-        let needs = if request.finalizers.is_none() && finalizers.is_empty() {
-            Needs::Finalizers
-        } else if spec.volume.is_some() {
-            Needs::Known
-        } else {
-            Needs::Nothing
-        };
-        if let Some(wanted) = &request.finalizers {
-            finalizers = finalizers_of(&wanted.names).map_err(|error| refused(&error))?;
-        }
-        let command = Command::ApplyClaim { claim, labels, spec, annotations, finalizers };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { is_dry_run: request.dry_run, needs, ..change })
-    }
-}
-
-impl TryFrom<&api::v1::ApplyVolumeRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyVolumeRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let (volume, labels, annotations, spec) =
-            api::convert::volume_from_wire(object).map_err(|error| refused(&error))?;
-        let command = Command::ApplyVolume { volume, labels, spec, annotations, drops_claim: false };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        let needs = Needs::KnownVolume(object.spec.as_ref().and_then(|spec| spec.claim_ref.clone()));
-        Ok(Self { is_dry_run: request.dry_run, needs, ..change })
-    }
-}
-
-impl TryFrom<&api::v1::ApplyClassRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyClassRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let (class, labels, annotations, spec) =
-            api::convert::class_from_wire(object).map_err(|error| refused(&error))?;
-        let command = Command::ApplyClass { class, spec, labels, annotations };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { is_dry_run: request.dry_run, ..change })
-    }
-}
-
-impl TryFrom<&api::v1::ApplyServiceRequest> for Change {
-    type Error = Status;
-
-    fn try_from(request: &api::v1::ApplyServiceRequest) -> Result<Self, Status> {
-        let object = given(request.object.as_ref())?;
-        let WantedService { key: service, labels, annotations, spec, address } =
-            api::convert::service_from_wire(object).map_err(|error| refused(&error))?;
-        let command = Command::ApplyService { service, labels, annotations, spec, address };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { is_dry_run: request.dry_run, ..change })
-    }
-}
-
-/// Deletions whose requests look the same.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Deleted {
-    Claim,
-    Volume,
-    Class,
-    Service,
-    Budget,
-    Config(ConfigKind),
-}
-
-impl Change {
-    pub(super) fn delete(kind: Deleted, request: &api::v1::DeleteRequest) -> Result<Self, Status> {
-        let name = name_of(&request.name)?;
-        let command = match kind {
-            Deleted::Claim => Command::DeleteClaim { claim: key_of(&request.namespace, name)? },
-            Deleted::Volume => Command::DeleteVolume { volume: name.into() },
-            Deleted::Class => Command::DeleteClass { class: name.into() },
-            Deleted::Service => Command::DeleteService { service: key_of(&request.namespace, name)? },
-            Deleted::Budget => Command::DeleteBudget { budget: key_of(&request.namespace, name)? },
-            Deleted::Config(kind) => Command::DeleteConfig { kind, config: key_of(&request.namespace, name)? },
-        };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-
-    pub(super) fn pause(request: &api::v1::RolloutRequest, is_paused: bool) -> Result<Self, Status> {
-        let command = Command::PauseRollout { set: key_of(&request.namespace, &request.name)?, is_paused };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-
-    /// Adds an annotation to the template, so that the rollout replaces every pod.
-    pub(super) fn restart(request: &api::v1::RolloutRequest) -> Result<Self, Status> {
-        let set = key_of(&request.namespace, &request.name)?;
-        let (labels, annotations, spec) = Default::default();
-        let command = Command::ApplySet { set, labels, annotations, spec };
-        let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let at = api::time::format_ms(u64::try_from(wall.as_millis()).unwrap_or(u64::MAX));
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { needs: Needs::RestartedAt(at), ..change })
-    }
-
-    pub(super) fn mark_pod(request: &api::v1::MarkRequest) -> Result<Self, Status> {
-        let pod = key_of(&request.namespace, &request.name)?;
-        let (labels, annotations) = marks_of(&request.labels, &request.annotations).map_err(|error| refused(&error))?;
-        let (needs, names) = match &request.finalizers {
-            None => (Needs::Finalizers, &[][..]),
-            Some(wanted) => (Needs::Nothing, &wanted.names[..]),
-        };
-        let finalizers = finalizers_of(names).map_err(|error| refused(&error))?;
-        let command = Command::MarkPod { pod, labels, annotations, finalizers };
-        let change = Self::new(&request.request_id, request.expected_revision, command)?;
-        Ok(Self { needs, ..change })
-    }
-
-    pub(super) fn mark_node(request: &api::v1::MarkRequest) -> Result<Self, Status> {
-        let node = name_of(&request.name)?.into();
-        let (labels, annotations) = marks_of(&request.labels, &request.annotations).map_err(|error| refused(&error))?;
-        if request.finalizers.as_ref().is_some_and(|finalizers| !finalizers.names.is_empty()) {
-            return Err(status::invalid("finalizers", "are supported only on pods, pod templates and claims"));
-        }
-        let command = Command::MarkNode { node, labels, annotations };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-
-    pub(super) fn cordon(request: &api::v1::NodeRequest) -> Result<Self, Status> {
-        let command = Command::CordonNode { node: name_of(&request.name)?.into() };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-
-    pub(super) fn uncordon(request: &api::v1::NodeRequest) -> Result<Self, Status> {
-        let command = Command::UncordonNode { node: name_of(&request.name)?.into() };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-
-    pub(super) fn remove_node(request: &api::v1::NodeRequest) -> Result<Self, Status> {
-        let command = Command::RemoveNode { node: name_of(&request.name)?.into() };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
-
-    pub(super) fn confirm_restart(request: &api::v1::ConfirmRestartRequest) -> Result<Self, Status> {
-        let boots = [("ended_boot_id", &request.ended_boot_id), ("boot_id", &request.boot_id)];
-        if let Some((field, _)) = boots.iter().find(|(_, boot)| boot.is_empty()) {
-            return Err(status::invalid(field, "must be given"));
-        }
-        let [ended_boot, new_boot] = boots.map(|(_, boot)| BootId::new(boot));
-        let command = Command::ConfirmRestart { node: name_of(&request.name)?.into(), ended_boot, new_boot };
-        Self::new(&request.request_id, request.expected_revision, command)
-    }
 }
 
 #[cfg(test)]
@@ -525,7 +271,7 @@ mod tests {
         let (labels, annotations) = Default::default();
         let spec = domain::spec::SetSpec { replicas: 1, ..Default::default() };
         let command = Command::ApplySet { set: set.clone(), labels, annotations, spec };
-        let change = Change { needs: Needs::Replicas, ..Change::new("r1", None, command).unwrap() };
+        let change = Change::of("r1", None, Wish::Command(command, Needs::Replicas)).unwrap();
         let mut state = State::default();
         let replicas = |state: &State| match change.complete(state).unwrap() {
             Request { command: Command::ApplySet { spec, .. }, expected, .. } => (spec.replicas, expected),
@@ -590,8 +336,8 @@ mod tests {
             ("object", Change::try_from(&ApplyStatefulSetRequest::default())),
             ("name", Change::try_from(&DeletePodRequest::default())),
             ("replicas", Change::try_from(&scale)),
-            ("grace_period_seconds", Change::try_from(&grace)),
-            ("request_id", Change::try_from(&id)),
+            ("gracePeriodSeconds", Change::try_from(&grace)),
+            ("requestId", Change::try_from(&id)),
         ];
         for (field, change) in table {
             let why = change.unwrap_err();

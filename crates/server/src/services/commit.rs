@@ -2,7 +2,7 @@
 
 use super::change::{Change, Deleted};
 use super::{Api, COMMIT_BYTES_MAX};
-use crate::status;
+use crate::{library_errors, status};
 use api::v1::commit_request::Mutation;
 use api::v1::{CommitManyReply, CommitManyRequest, CommitReply, CommitRequest};
 use domain::config::ConfigKind;
@@ -57,26 +57,35 @@ where
     R: Send + 'static,
     F: Future<Output = R> + Send + 'static,
 {
-    let (begun, mut to_answer) = mpsc::channel::<JoinHandle<R>>(in_flight_max);
+    let (begun, mut to_answer) = mpsc::channel::<Result<JoinHandle<R>, Status>>(in_flight_max);
     let (replies, answers) = mpsc::channel(in_flight_max);
     tokio::spawn(async move {
         // A broken stream ends like a finished one: the changes before its end are executed and answered.
-        while let Ok(Some(request)) = requests.message().await {
+        while let Some(request) = requests.message().await.transpose() {
             let Ok(place) = begun.reserve().await else { return };
+            let request = match request.map_err(|why| library_errors::of_request(&why)) {
+                Ok(request) => request,
+                Err(Some(why)) => return place.send(Err(why)),
+                Err(None) => return,
+            };
             // The largest message has room for itself alone, or else it would wait for ever.
             let bytes = u32::try_from(request.encoded_len().min(COMMIT_BYTES_MAX)).unwrap_or(u32::MAX);
             let Ok(room) = Arc::clone(&room).acquire_many_owned(bytes).await else { return };
             let carried_out = carry_out(request);
-            place.send(tokio::spawn(async move {
+            place.send(Ok(tokio::spawn(async move {
                 let reply = carried_out.await;
                 drop(room);
                 reply
-            }));
+            })));
         }
     });
     tokio::spawn(async move {
         while let Some(change) = to_answer.recv().await {
-            let reply = change.await.map_err(|error| Status::internal(format!("carrying out a change: {error}")));
+            let failed = |error| status::status(api::reason::INTERNAL, format!("carrying out a change: {error}"), &[]);
+            let reply = match change {
+                Ok(change) => change.await.map_err(failed),
+                Err(why) => Err(why),
+            };
             if replies.send(reply).await.is_err() {
                 return;
             }

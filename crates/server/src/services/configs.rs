@@ -42,8 +42,10 @@ fn shown<'a>(
     kind: ConfigKind,
     filter: &'a Filter,
 ) -> impl Iterator<Item = (Position<'a>, (&'a Key, &'a Arc<Config>))> {
-    let of_kind = state.configs.iter().filter(move |((of, _), _)| *of == kind).map(|((_, key), config)| (key, config));
-    let shown = of_kind.filter(|(key, config)| filter.shows(key, &config.meta.labels));
+    let of_kind = state.configs.range((kind, filter.first_key())..).take_while(move |((of, _), _)| *of == kind);
+    let shown = filter
+        .within(of_kind.map(|((_, key), config)| (key, config)))
+        .filter(|(_, config)| filter.selects(&config.meta.labels));
     shown.map(|(key, config)| (Position::of(key), (key, config)))
 }
 

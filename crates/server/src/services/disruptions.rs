@@ -44,7 +44,9 @@ impl disruptions_server::Disruptions for Disruptions {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.budgets.iter().filter(|(key, budget)| filter.shows(key, &budget.meta.labels));
+        let shown = filter
+            .within(state.budgets.range(filter.first_key()..))
+            .filter(|(_, budget)| filter.selects(&budget.meta.labels));
         let shown = shown.map(|(key, budget)| (Position::of(key), (key, budget)));
         let Page { items, continue_token } = filter.page(shown, |(key, budget)| budget_to_wire(&state, key, budget));
         Ok(Response::new(ListBudgetsReply { revision: state.revision.0, items, continue_token }))

@@ -31,7 +31,7 @@ pub(super) async fn exec(
     let what = What::Exec(ExecWish { command, stdin, tty, size: start.size.map(size) });
     let tunnel =
         find(api, [&start.namespace, &start.name], &start.container, until).await?.open(api, what, until).await?;
-    Ok(carry(requests, tunnel, exec_frame, |piece| Some(ExecReply { content: Some(exec_content(piece)?) })))
+    Ok(carry(requests, tunnel, stdin, exec_frame, |piece| Some(ExecReply { content: Some(exec_content(piece)?) })))
 }
 
 fn exec_frame(request: ExecRequest) -> Option<Frame> {
@@ -74,7 +74,9 @@ pub(super) async fn copy(
         copy_request::Content::Start(_) => None,
         copy_request::Content::Data(data) => Some(Frame::Data(data.into())),
     };
-    Ok(carry(requests, tunnel, frame, |piece| Some(CopyReply { content: Some(copy_content(piece)?) })))
+    Ok(carry(requests, tunnel, start.to_container, frame, |piece| {
+        Some(CopyReply { content: Some(copy_content(piece)?) })
+    }))
 }
 
 fn copy_content(piece: Piece) -> Option<copy_reply::Content> {
@@ -103,7 +105,7 @@ pub(super) async fn attach(
         attach_request::Content::Stdin(data) => Some(Frame::Data(data.into())),
         attach_request::Content::Resize(to) => Some(Frame::Resize(size(to))),
     };
-    Ok(carry(requests, tunnel, frame, |piece| Some(AttachReply { content: Some(attach_content(piece)?) })))
+    Ok(carry(requests, tunnel, start.stdin, frame, |piece| Some(AttachReply { content: Some(attach_content(piece)?) })))
 }
 
 fn attach_content(piece: Piece) -> Option<attach_reply::Content> {

@@ -14,7 +14,7 @@ use domain::spec::RestartPolicy;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// Streams the log of a container.
 pub(super) async fn logs(
@@ -56,20 +56,20 @@ fn wish(request: &LogsRequest) -> Result<LogsWish, Status> {
         None => None,
         Some(seconds) => match u64::try_from(seconds) {
             Ok(seconds) if 0 < seconds => Some(seconds.saturating_mul(1_000)),
-            Ok(_) | Err(_) => return Err(status::invalid("since_seconds", "must be greater than 0")),
+            Ok(_) | Err(_) => return Err(status::invalid("sinceSeconds", "must be greater than 0")),
         },
     };
     let since_time_ms = match request.since_time.as_str() {
         "" => None,
-        text => Some(api::time::parse_ms(text).map_err(|error| status::invalid("since_time", &error.to_string()))?),
+        text => Some(api::time::parse_ms(text).map_err(|error| status::invalid("sinceTime", &error.to_string()))?),
     };
     if since_ms.is_some() && since_time_ms.is_some() {
-        return Err(status::invalid("since_time", "must not be given together with since_seconds"));
+        return Err(status::invalid("sinceTime", "must not be given together with since_seconds"));
     }
     let tail_lines = match request.tail_lines.map(u64::try_from) {
         None => None,
         Some(Ok(lines)) => Some(lines),
-        Some(Err(_)) => return Err(status::invalid("tail_lines", "must not be negative")),
+        Some(Err(_)) => return Err(status::invalid("tailLines", "must not be negative")),
     };
     let after = request.after.clone();
     if !after.is_empty() && (tail_lines.is_some() || since_ms.is_some() || since_time_ms.is_some()) {
@@ -111,5 +111,5 @@ pub(super) fn waiting(state: &State, key: &Key, container: &str) -> Status {
         }
     });
     let text = format!("container {container} of pod {} has not started: {reason}", key.name);
-    status::status(Code::FailedPrecondition, NOT_STARTED, text, &[])
+    status::status(NOT_STARTED, text, &[])
 }

@@ -21,7 +21,7 @@ mod stateful_sets;
 mod storage;
 mod stream;
 mod tokens;
-pub(crate) mod too_large;
+mod watch;
 
 use crate::ServerConfig;
 use crate::access::Guard;

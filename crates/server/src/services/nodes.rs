@@ -41,7 +41,10 @@ impl nodes_server::Nodes for Nodes {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.nodes.iter().filter(|(_, node)| filter.selects(&node.meta.labels));
+        let shown = state
+            .nodes
+            .range(NodeName::new(filter.first_name())..)
+            .filter(|(_, node)| filter.selects(&node.meta.labels));
         let shown = shown.map(|(name, node)| (Position::named(name.as_str()), (name, node)));
         let Page { items, continue_token } = filter.page(shown, |(name, node)| node_to_wire(&state, name, node));
         Ok(Response::new(ListNodesReply { revision: state.revision.0, items, continue_token }))

@@ -40,7 +40,8 @@ impl pods_server::Pods for Pods {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.pods.iter().filter(|(key, pod)| filter.shows(key, &pod.meta.labels));
+        let shown =
+            filter.within(state.pods_from(&filter.first_key())).filter(|(_, pod)| filter.selects(&pod.meta.labels));
         let shown = shown.map(|(key, pod)| {
             // By name alone, web-10 would come before web-2.
             let (name, number) =

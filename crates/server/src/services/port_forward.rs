@@ -31,7 +31,7 @@ pub(super) async fn port_forward(
         Content::Start(_) => None,
         Content::Data(data) => Some(Frame::Data(data.into())),
     };
-    Ok(carry(requests, tunnel, frame, |piece| Some(PortForwardReply { content: Some(content(piece)?) })))
+    Ok(carry(requests, tunnel, true, frame, |piece| Some(PortForwardReply { content: Some(content(piece)?) })))
 }
 
 fn content(piece: Piece) -> Option<Reply> {

@@ -62,29 +62,45 @@ impl Filter {
         let selector_bytes = request.label_selector.len();
         if SELECTOR_BYTES_MAX < selector_bytes {
             let rule = format!("may have {SELECTOR_BYTES_MAX} bytes, and has {selector_bytes}");
-            return Err(status::invalid("label_selector", &rule));
+            return Err(status::invalid("labelSelector", &rule));
         }
         let selector = Selector::parse(&request.label_selector);
         Ok(Self {
             namespace: (!request.namespace.is_empty()).then(|| Name::new(&request.namespace)),
-            selector: selector.map_err(|error| status::invalid("label_selector", &error))?,
+            selector: selector.map_err(|error| status::invalid("labelSelector", &error))?,
             selector_bytes,
             limit: (request.limit != 0).then_some(request.limit as usize),
             after: parse_token(&request.continue_token)?,
         })
     }
 
-    pub(super) fn shows(&self, key: &Key, labels: &Labels) -> bool {
-        self.namespace.as_ref().is_none_or(|namespace| *namespace == key.namespace) && self.selects(labels)
+    /// The key before which the page has no object.
+    pub(super) fn first_key(&self) -> Key {
+        let of_namespace = Key::new(self.namespace.as_ref().map_or("", Name::as_str), "");
+        let continued = self.after.as_ref().map(|(namespace, name, _)| Key::new(namespace, name));
+        continued.unwrap_or_default().max(of_namespace)
     }
 
-    /// Whether the filter selects an object without a namespace.
+    /// The same for objects without a namespace.
+    pub(super) fn first_name(&self) -> &str {
+        self.after.as_ref().map_or("", |(_, name, _)| name)
+    }
+
+    /// Of objects in the order of their keys, from [`Self::first_key`] on, those in the namespace.
+    pub(super) fn within<'a, T>(
+        &self,
+        objects: impl Iterator<Item = (&'a Key, T)>,
+    ) -> impl Iterator<Item = (&'a Key, T)> {
+        objects.take_while(|(key, _)| self.namespace.as_ref().is_none_or(|namespace| *namespace == key.namespace))
+    }
+
+    /// Whether the filter selects an object by its labels.
     pub(super) fn selects(&self, labels: &Labels) -> bool {
         self.selector.selects(labels)
     }
 
     /// The requested page of the objects, which are in order. If the client asks for pages, a page is never larger than
-    /// the message that most clients accept.
+    /// the message that most clients accept. Objects after the page are not looked at.
     pub(super) fn page<'a, T, M: prost::Message>(
         &self,
         shown: impl Iterator<Item = (Position<'a>, T)>,
@@ -92,9 +108,9 @@ impl Filter {
     ) -> Page<M> {
         let after = self.after.as_ref().map(|(namespace, name, number)| Position { namespace, name, number: *number });
         let find = || {
-            let mut rest: Vec<_> = shown.filter(|(position, _)| after.is_none_or(|after| after < *position)).collect();
-            rest.sort_by_key(|(position, _)| *position);
-            rest
+            let rest = shown.filter(|(position, _)| after.is_none_or(|after| after < *position));
+            // One more shows whether the list continues.
+            rest.take(self.limit.map_or(usize::MAX, |limit| limit + 1)).collect::<Vec<_>>()
         };
         // A long comparison or conversion must not block the other tasks of this thread, which serve other servers and
         // agents.
@@ -137,7 +153,7 @@ fn parse_token(token: &str) -> Result<Option<(String, String, u64)>, Status> {
     };
     match place {
         Some(place) => Ok(Some(place)),
-        None => Err(status::invalid("continue_token", "must be the token of the previous reply, or empty")),
+        None => Err(status::invalid("continueToken", "must be the token of the previous reply, or empty")),
     }
 }
 
@@ -152,17 +168,26 @@ mod tests {
 
     #[test]
     fn a_namespace_hides_the_others() {
-        let key = Key::new("blue", "web");
-        assert!(filter("", "").unwrap().shows(&key, &Labels::new()));
-        assert!(filter("blue", "").unwrap().shows(&key, &Labels::new()));
-        assert!(!filter("default", "").unwrap().shows(&key, &Labels::new()));
+        let keys = ["amber", "blue", "default"].map(|namespace| Key::new(namespace, "web"));
+        for (namespace, shown) in [("", &keys[..]), ("blue", &keys[1..2]), ("brown", &[])] {
+            let filter = filter(namespace, "").unwrap();
+            let from_first = keys.iter().filter(|key| filter.first_key() <= **key).map(|key| (key, ()));
+            assert!(filter.within(from_first).map(|(key, ())| key).eq(shown), "{namespace}");
+        }
+    }
+
+    #[test]
+    fn a_page_looks_at_no_objects_beyond_the_next() {
+        let endless = (0..).map(|number| (Position { number, ..Position::default() }, number));
+        let filter = Filter::new(&ListRequest { limit: 2, ..ListRequest::default() }).unwrap();
+        assert_eq!(filter.page(endless, |number: u64| number).items, [0, 1]);
     }
 
     #[test]
     fn what_is_no_selector_is_refused_with_its_field() {
         let status = filter("", "a b").unwrap_err();
         assert_eq!(status.code(), tonic::Code::InvalidArgument);
-        assert!(status.message().starts_with("label_selector: "), "{}", status.message());
+        assert!(status.message().starts_with("labelSelector: "), "{}", status.message());
     }
 
     #[test]
@@ -173,12 +198,12 @@ mod tests {
             let pod = |&number: &u64| (Position { namespace: "default", name: "web", number }, number);
             filter.unwrap().page(pods.iter().map(pod), |number| number)
         };
-        let all = [10, 2, 3, 1];
+        let all = [1, 2, 3, 10];
         assert_eq!(page(&all, 0, ""), Page { items: vec![1, 2, 3, 10], continue_token: String::new() });
         let first = page(&all, 2, "");
         assert_eq!(first.items, [1, 2]);
         // Between the pages, the last object of the first page is deleted, and others are created.
-        let second = page(&[0, 10, 3, 1, 11], 2, &first.continue_token);
+        let second = page(&[0, 1, 3, 10, 11], 2, &first.continue_token);
         assert_eq!(second.items, [3, 10]);
         assert_eq!(
             page(&[0, 1, 3, 10], 2, &second.continue_token),
@@ -192,6 +217,6 @@ mod tests {
             });
         assert_eq!((large.items.len(), large.continue_token.as_str()), (1, "//1"));
         let wrong = Filter::new(&ListRequest { continue_token: "web".into(), ..ListRequest::default() }).unwrap_err();
-        assert!(wrong.message().starts_with("continue_token: "), "{}", wrong.message());
+        assert!(wrong.message().starts_with("continueToken: "), "{}", wrong.message());
     }
 }

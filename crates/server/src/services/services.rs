@@ -44,7 +44,9 @@ impl services_server::Services for Services {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.services.iter().filter(|(key, service)| filter.shows(key, &service.meta.labels));
+        let shown = filter
+            .within(state.services.range(filter.first_key()..))
+            .filter(|(_, service)| filter.selects(&service.meta.labels));
         let shown = shown.map(|(key, service)| (Position::of(key), (key, service)));
         let Page { items, continue_token } = filter.page(shown, |(key, service)| service_to_wire(&state, key, service));
         Ok(Response::new(ListServicesReply { revision: state.revision.0, items, continue_token }))
@@ -63,7 +65,9 @@ impl services_server::Services for Services {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.services.iter().filter(|(key, service)| filter.shows(key, &service.meta.labels));
+        let shown = filter
+            .within(state.services.range(filter.first_key()..))
+            .filter(|(_, service)| filter.selects(&service.meta.labels));
         let shown = shown.map(|(key, service)| (Position::of(key), (key, service)));
         let Page { items, continue_token } = filter.page(shown, |(key, service)| {
             endpoints_to_wire(&state, key, service, &NamedService::of(&state, key, service))

@@ -6,11 +6,11 @@ use super::{Api, Done, delete_reply, key_of, key_of_object};
 use crate::access::caller_name;
 use crate::forward::deadline;
 use crate::status;
-use api::convert::{set_revisions_to_wire, set_to_wire};
+use api::convert::{set_revisions_to_wire, set_to_wire, why_to_wire};
 use api::v1::{
     ApplyStatefulSetRequest, DeleteReply, DeleteStatefulSetRequest, GetRequest, ListRequest, ListRevisionsReply,
     ListStatefulSetsReply, RevisionReply, RolloutRequest, RolloutStatusReply, RolloutUndoRequest,
-    ScaleStatefulSetRequest, StatefulSet, StatefulSetReply, stateful_sets_server,
+    ScaleStatefulSetRequest, SetImageRequest, StatefulSet, StatefulSetReply, stateful_sets_server,
 };
 use domain::id::{Key, Name};
 use domain::object::{Pod, Set};
@@ -57,13 +57,20 @@ impl stateful_sets_server::StatefulSets for StatefulSets {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.sets.iter().filter(|(key, set)| filter.shows(key, &set.meta.labels));
+        let shown =
+            filter.within(state.sets.range(filter.first_key()..)).filter(|(_, set)| filter.selects(&set.meta.labels));
         let shown = shown.map(|(key, set)| (Position::of(key), (key, set)));
         let Page { items, continue_token } = filter.page(shown, |(key, set)| set_to_wire(&state, key, set));
         Ok(Response::new(ListStatefulSetsReply { revision: state.revision.0, items, continue_token }))
     }
 
     async fn scale(&self, request: Request<ScaleStatefulSetRequest>) -> Result<Response<StatefulSetReply>, Status> {
+        let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
+        let done = self.0.carry_out(Change::try_from(&request), caller, until).await?;
+        reply(&done, &key_of(&request.namespace, &request.name)?)
+    }
+
+    async fn set_image(&self, request: Request<SetImageRequest>) -> Result<Response<StatefulSetReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
         let done = self.0.carry_out(Change::try_from(&request), caller, until).await?;
         reply(&done, &key_of(&request.namespace, &request.name)?)
@@ -139,20 +146,19 @@ impl stateful_sets_server::StatefulSets for StatefulSets {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let mut shown = Vec::new();
-        for (key, set) in &state.sets {
+        let shown = filter.within(state.sets.range(filter.first_key()..)).flat_map(|(key, set)| {
             let is_shown = |name: &str| {
                 let revision = set.revisions.iter().find(|revision| revision.name.as_str() == name);
-                revision.is_some_and(|revision| filter.shows(key, &revision.template.labels))
+                revision.is_some_and(|revision| filter.selects(&revision.template.labels))
             };
             let mut of_set = set_revisions_to_wire(&state, key, set);
             of_set.retain(|revision| revision.metadata.as_ref().is_some_and(|meta| is_shown(&meta.name)));
-            shown.extend(of_set.into_iter().map(|revision| {
+            of_set.into_iter().map(move |revision| {
                 let number = u64::try_from(revision.revision).unwrap_or_default();
                 (Position { number, ..Position::of(key) }, revision)
-            }));
-        }
-        let Page { items, continue_token } = filter.page(shown.into_iter(), |revision| revision);
+            })
+        });
+        let Page { items, continue_token } = filter.page(shown, |revision| revision);
         Ok(Response::new(ListRevisionsReply { revision: state.revision.0, items, continue_token }))
     }
 }
@@ -200,8 +206,20 @@ pub fn rollout_of(state: &State, key: &Key, set: &Set) -> RolloutStatusReply {
     if !done {
         message = format!("{message}; {}", explanation.sentence);
     }
+    let why = if done { None } else { domain::why::obstacle(state, key, set) };
+    let progress = match (done, &why) {
+        (true, _) => api::rollout::DONE,
+        (false, None) => api::rollout::PROGRESSING,
+        (false, Some(_)) => api::rollout::STUCK,
+    };
     RolloutStatusReply {
         revision: state.revision.0,
+        state: progress.to_owned(),
+        why: why.map(|why| {
+            let api::v1::WhyReply { reason, sentence, blocked_by, since_ms, exits, .. } =
+                why_to_wire(&why, state.revision);
+            api::v1::RolloutObstacle { reason, sentence, blocked_by, since_ms, exits }
+        }),
         done,
         message,
         blocked_by: blocked_by.unwrap_or_default(),

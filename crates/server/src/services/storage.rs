@@ -20,7 +20,7 @@ use domain::id::{ClassName, Key, VolumeName};
 use domain::spec::Labels;
 use prost::Message as _;
 use tokio::time::Instant;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 /// The service.
 #[derive(Clone, Debug)]
@@ -68,7 +68,9 @@ impl storage_server::Storage for Storage {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.claims.iter().filter(|(key, claim)| filter.shows(key, &claim.meta.labels));
+        let shown = filter
+            .within(state.claims.range(filter.first_key()..))
+            .filter(|(_, claim)| filter.selects(&claim.meta.labels));
         let shown = shown.map(|(key, claim)| (Position::of(key), (key, claim)));
         let Page { items, continue_token } = filter.page(shown, |(key, claim)| claim_to_wire(&state, key, claim));
         Ok(Response::new(ListClaimsReply { revision: state.revision.0, items, continue_token }))
@@ -100,7 +102,10 @@ impl storage_server::Storage for Storage {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.volumes.iter().filter(|(_, volume)| filter.selects(&volume.meta.labels));
+        let shown = state
+            .volumes
+            .range(VolumeName::new(filter.first_name())..)
+            .filter(|(_, volume)| filter.selects(&volume.meta.labels));
         let shown = shown.map(|(name, volume)| (Position::named(name.as_str()), (name, volume)));
         let Page { items, continue_token } = filter.page(shown, |(name, volume)| volume_to_wire(&state, name, volume));
         Ok(Response::new(ListVolumesReply { revision: state.revision.0, items, continue_token }))
@@ -131,7 +136,10 @@ impl storage_server::Storage for Storage {
         let (until, request) = (deadline(&request), request.into_inner());
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
-        let shown = state.classes.iter().filter(|(_, class)| filter.selects(&class.meta.labels));
+        let shown = state
+            .classes
+            .range(ClassName::new(filter.first_name())..)
+            .filter(|(_, class)| filter.selects(&class.meta.labels));
         let shown = shown.map(|(name, class)| (Position::named(name.as_str()), (name, class)));
         let Page { items, continue_token } = filter.page(shown, |(name, class)| class_to_wire(&state, name, class));
         Ok(Response::new(ListClassesReply { revision: state.revision.0, items, continue_token }))
@@ -159,12 +167,20 @@ impl storage_server::Storage for Storage {
         let filter = Filter::new(&request)?;
         let state = self.0.read(request.stale, until).await?;
         // Attachments have no labels of their own.
-        let all = if filter.selects(&Labels::new()) { attachments_to_wire(&state) } else { Vec::new() };
-        let shown = all.iter().map(|attachment| {
-            let name = attachment.metadata.as_ref().map_or("", |metadata| &metadata.name);
-            (Position::named(name), attachment)
+        let volumes = state.volumes.iter().filter(|_| filter.selects(&Labels::new()));
+        let all = volumes.flat_map(|(name, volume)| {
+            volume
+                .attachments
+                .iter()
+                .map(move |(node, attachment)| (format!("{name}.{node}"), (name, volume, node, attachment)))
         });
-        let Page { items, continue_token } = filter.page(shown, Clone::clone);
+        // Their names have another order than the names of their volumes.
+        let mut all: Vec<_> = all.filter(|(name, _)| filter.first_name() <= name.as_str()).collect();
+        all.sort_by(|(one, _), (other, _)| one.cmp(other));
+        let shown = all.iter().map(|(name, parts)| (Position::named(name), *parts));
+        let Page { items, continue_token } = filter.page(shown, |(name, volume, node, attachment)| {
+            api::convert::attachment_to_wire(&state, name, volume, node, attachment)
+        });
         Ok(Response::new(ListAttachmentsReply { revision: state.revision.0, items, continue_token }))
     }
 
@@ -187,7 +203,7 @@ async fn usage(api: &Api, state: &State, key: &Key, until: Instant) -> Result<Cl
     });
     let Some((volume, node)) = attached else {
         let text = format!("the volume of claim {} is not attached to a node", key.name);
-        return Err(status::status(Code::FailedPrecondition, "NotAttached", text, &[]));
+        return Err(status::status(api::reason::NOT_ATTACHED, text, &[]));
     };
     let wish = UsageWish {
         driver: volume.spec.driver.to_string(),

@@ -2,8 +2,8 @@
 //! only as fast as they are read. Nothing is stored here.
 
 use super::{Api, key_of, logs};
-use crate::status;
 use crate::tunnels::{FRAMES_MAX, Piece, Tunnel};
+use crate::{library_errors, status};
 use api::internal::tunnel_frame::Frame;
 use api::internal::tunnel_request::What;
 use api::internal::{TunnelFrame, TunnelRequest};
@@ -62,10 +62,12 @@ pub(super) async fn find(
 }
 
 /// Passes on requests and replies in the background, until one side is gone. A request for which `frame` returns `None`
-/// is skipped. The end of the requests is the end of the input.
+/// is skipped. The end of the requests is the end of the input. Data ends the call unless it `takes_data`, and so does a request
+/// that cannot be read: the client must not believe that it has arrived.
 pub(super) fn carry<Q: Send + 'static, R: Send + 'static>(
     requests: Streaming<Q>,
     mut tunnel: Tunnel,
+    takes_data: bool,
     frame: fn(Q) -> Option<Frame>,
     reply: fn(Piece) -> Option<R>,
 ) -> Replies<R> {
@@ -73,14 +75,19 @@ pub(super) fn carry<Q: Send + 'static, R: Send + 'static>(
     tokio::spawn(async move {
         let mouth = tunnel.mouth();
         let requests = async {
-            pass_on_requests(requests, mouth, frame).await;
-            // The end of the input is not that of the output.
-            std::future::pending::<()>().await;
+            match pass_on_requests(requests, mouth, takes_data, frame).await {
+                // The end of the input is not that of the output.
+                Ok(()) => std::future::pending().await,
+                Err(why) => why,
+            }
         };
         // A request may wait for a pod that reads nothing. When the client is gone, it is dropped.
         tokio::select! {
-            () = requests => {}
-            () = pass_on_replies(&mut tunnel, replies, reply, |why| why) => {}
+            why = requests => {
+                // The client may be gone.
+                let _ = replies.send(Err(why)).await;
+            }
+            () = pass_on_replies(&mut tunnel, replies.clone(), reply, |why| why) => {}
         }
     });
     ReceiverStream::new(stream)
@@ -89,19 +96,30 @@ pub(super) fn carry<Q: Send + 'static, R: Send + 'static>(
 async fn pass_on_requests<Q>(
     mut requests: Streaming<Q>,
     mouth: mpsc::WeakSender<TunnelFrame>,
+    takes_data: bool,
     frame: fn(Q) -> Option<Frame>,
-) {
+) -> Result<(), Status> {
     loop {
         let (frame, is_last) = match requests.message().await {
             Ok(Some(request)) => match frame(request) {
+                Some(Frame::Data(data)) if !takes_data && !data.is_empty() => {
+                    return Err(status::invalid(
+                        "start",
+                        "must ask for input (stdin, or toContainer) before data is sent",
+                    ));
+                }
                 Some(frame) => (frame, false),
                 None => continue,
             },
-            Ok(None) | Err(_) => (Frame::DataEnd(true), true),
+            Ok(None) => (Frame::DataEnd(true), true),
+            Err(why) => match library_errors::of_request(&why) {
+                Some(why) => return Err(why),
+                None => (Frame::DataEnd(true), true),
+            },
         };
-        let Some(outgoing) = mouth.upgrade() else { return };
+        let Some(outgoing) = mouth.upgrade() else { return Ok(()) };
         if outgoing.send(TunnelFrame { frame: Some(frame) }).await.is_err() || is_last {
-            return;
+            return Ok(());
         }
     }
 }

@@ -121,7 +121,7 @@ impl Tokens {
                 return Ok(Done::seen(state));
             }
             let text = "no authority is being replaced: `holdfast token rotate` begins that";
-            return Err(status::status(Code::FailedPrecondition, "NotRotating", text, &[]));
+            return Err(status::status(api::reason::NOT_ROTATING, text, &[]));
         }
         if !request.force {
             let signer = signer.map(|signer| Name::new(&signer.to_string()));
@@ -156,7 +156,7 @@ impl Tokens {
         let is_repeated = state.requests.contains(&RequestId::new(&request.request_id));
         if 1 < state.access.authorities.len() && !is_repeated && !request.force {
             let text = "an authority is being replaced already: `holdfast token rotate --finish` ends that";
-            return Err(status::status(Code::FailedPrecondition, "Rotating", text, &[]));
+            return Err(status::status(api::reason::ROTATING, text, &[]));
         }
         let authority =
             Authority::generate().map_err(|error| Status::internal(format!("making an authority: {error}")))?;
@@ -186,7 +186,7 @@ fn refuse_if_any(names: &[String], what: &str) -> Result<(), Status> {
     let (listed, others) = names.split_at(names.len().min(NAMES_MAX));
     let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
     let text = format!("{what}: {}{others}. They would be refused", listed.join(", "));
-    Err(status::status(Code::FailedPrecondition, reason::WOULD_LOCK_OUT, text, &[]))
+    Err(status::status(reason::WOULD_LOCK_OUT, text, &[]))
 }
 
 fn now_ms() -> u64 {
@@ -197,7 +197,7 @@ fn now_ms() -> u64 {
 /// When a new token ends, in whole seconds, because its text has no smaller unit; 0 for never. It never ends early.
 fn end_of(role: Role, seconds: u64, now_ms: u64) -> Result<u64, Status> {
     if EXPIRES_SECONDS_MAX < seconds {
-        return Err(status::invalid("expires_in_seconds", &format!("must be at most {EXPIRES_SECONDS_MAX}")));
+        return Err(status::invalid("expiresInSeconds", &format!("must be at most {EXPIRES_SECONDS_MAX}")));
     }
     let seconds = if seconds == 0 && role.works_once() { JOIN_SECONDS } else { seconds };
     Ok(if seconds == 0 { 0 } else { (now_ms.div_ceil(1_000) + seconds) * 1_000 })
@@ -340,7 +340,7 @@ impl tokens_server::Tokens for Tokens {
 
 fn no_authority() -> Status {
     let text = "this cluster has no authority yet, which signs tokens: the servers make one soon after their start";
-    status::status(Code::FailedPrecondition, "NoAuthority", text, &[])
+    status::status(api::reason::NO_AUTHORITY, text, &[])
 }
 
 #[cfg(test)]

@@ -1,0 +1,8 @@
+//! The words of `RolloutStatusReply.state`.
+
+/// Every pod that should have the present template has it, and is ready.
+pub const DONE: &str = "Done";
+/// The cluster works on it, or waits for a program to become ready.
+pub const PROGRESSING: &str = "Progressing";
+/// It waits for something that the cluster cannot bring about itself.
+pub const STUCK: &str = "Stuck";

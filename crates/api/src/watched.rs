@@ -1,0 +1,236 @@
+//! The objects that a watch carries: finds an object by its kind and key, and says which objects some events may have changed.
+//!
+//! Each event is about one object, but others show its effect, too: a set has the counts of its pods, a claim the size of its
+//! volume. The rules here follow what `convert` writes. They may name an object that has not changed, and must miss none; a test
+//! compares them with all objects of simulated clusters.
+
+use crate::convert;
+use crate::manifest::Object;
+use crate::v1::{self, watched_object};
+use domain::config::ConfigKind;
+use domain::id::{ClassName, Key, Name, NodeName, Revision, VolumeName};
+use domain::{Event, ObjectKind, State};
+use std::collections::BTreeSet;
+
+/// The type of the event that a watch makes when the pods of a set change its status.
+pub const SET_STATUS_CHANGED: &str = "SetStatusChanged";
+
+macro_rules! carried {
+    ($($kind:ident = $field:ident,)*) => {
+        /// The kinds that a watch can carry.
+        pub const KINDS: &[ObjectKind] = &[$(ObjectKind::$kind),*];
+
+        impl v1::WatchedObject {
+            /// An object as a state has it, or the news that it is gone.
+            #[must_use]
+            pub fn of(state: &State, kind: ObjectKind, key: &Key) -> Self {
+                let object = match find(state, kind, key) {
+                    $(Some(Object::$kind(object)) => Some(watched_object::Object::$field(object)),)*
+                    _ => None,
+                };
+                let (namespace, name) = (key.namespace.to_string(), key.name.to_string());
+                Self { kind: kind.to_string(), namespace, name, gone: object.is_none(), object }
+            }
+        }
+
+        impl From<watched_object::Object> for Object {
+            fn from(object: watched_object::Object) -> Self {
+                match object { $(watched_object::Object::$field(object) => Self::$kind(object),)* }
+            }
+        }
+    };
+}
+
+carried! {
+    ConfigMap = ConfigMap,
+    Node = Node,
+    PersistentVolume = Volume,
+    PersistentVolumeClaim = Claim,
+    Pod = Pod,
+    PodDisruptionBudget = Budget,
+    Secret = Secret,
+    Service = Service,
+    StatefulSet = StatefulSet,
+    StorageClass = StorageClass,
+}
+
+/// An object as clients see it. The namespace of kinds without one is ignored.
+#[must_use]
+pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Object> {
+    let name = key.name.as_str();
+    let config = |kind| state.configs.get(&(kind, key.clone()));
+    Some(match kind {
+        ObjectKind::ConfigMap => convert::config_map_to_wire(state, key, config(ConfigKind::ConfigMap)?).into(),
+        ObjectKind::Secret => convert::secret_to_wire(state, key, config(ConfigKind::Secret)?).into(),
+        ObjectKind::Node => convert::node_to_wire(state, &name.into(), state.nodes.get(&NodeName::new(name))?).into(),
+        ObjectKind::PersistentVolume => {
+            convert::volume_to_wire(state, &name.into(), state.volumes.get(&VolumeName::new(name))?).into()
+        }
+        ObjectKind::StorageClass => {
+            convert::class_to_wire(state, &name.into(), state.classes.get(&ClassName::new(name))?).into()
+        }
+        ObjectKind::PersistentVolumeClaim => convert::claim_to_wire(state, key, state.claims.get(key)?).into(),
+        ObjectKind::Pod => convert::pod_to_wire(state, key, state.pods.get(key)?).into(),
+        ObjectKind::PodDisruptionBudget => convert::budget_to_wire(state, key, state.budgets.get(key)?).into(),
+        ObjectKind::Service => convert::service_to_wire(state, key, state.services.get(key)?).into(),
+        ObjectKind::StatefulSet => convert::set_to_wire(state, key, state.sets.get(key)?).into(),
+        ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => return None,
+    })
+}
+
+/// The set whose status an event of a pod may change. It goes by the name of the pod, so there may be no such set.
+#[must_use]
+pub fn set_counting(event: &Event) -> Option<Key> {
+    let (kind, pod) = event.object();
+    let is_counted = !matches!(
+        event,
+        Event::BarePodCreated { .. }
+            | Event::PodBound { .. }
+            | Event::PodUnplaced { .. }
+            | Event::PodMarked { .. }
+            | Event::PodFinalizersChanged { .. }
+    );
+    let (set, _) = pod.name.as_str().rsplit_once('-').filter(|_| kind == ObjectKind::Pod && is_counted)?;
+    Some(Key { name: set.into(), namespace: pod.namespace })
+}
+
+/// The kinds whose events may change objects of this kind, other than their own subjects and those of [`set_counting`].
+#[must_use]
+pub const fn sources(kind: ObjectKind) -> &'static [ObjectKind] {
+    use ObjectKind::{Cluster, Node, PersistentVolume, PersistentVolumeClaim, Pod, StatefulSet, StorageClass};
+    match kind {
+        Node => &[Pod],
+        Pod => &[Cluster, Node, PersistentVolume, PersistentVolumeClaim],
+        PersistentVolume => &[Pod, PersistentVolumeClaim],
+        PersistentVolumeClaim => &[Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass],
+        ObjectKind::PodDisruptionBudget => &[Pod, StatefulSet],
+        ObjectKind::ConfigMap
+        | ObjectKind::Secret
+        | ObjectKind::Service
+        | ObjectKind::Server
+        | ObjectKind::Token
+        | Cluster
+        | StatefulSet
+        | StorageClass => &[],
+    }
+}
+
+/// The events between an earlier revision and a state.
+#[derive(Debug)]
+pub struct Changes<'a> {
+    /// The earlier revision.
+    pub since: Revision,
+    /// The pods that had [former copies](with_former_copies) then, if that is known.
+    pub had_former_copies: Option<&'a BTreeSet<Key>>,
+    /// The events.
+    pub events: Vec<&'a Event>,
+    /// The state after them.
+    pub state: &'a State,
+}
+
+/// The pods that have former copies. The event that ends such a copy does not name its pod.
+#[must_use]
+pub fn with_former_copies(state: &State) -> BTreeSet<Key> {
+    state.left_behind.keys().map(|(pod, _)| pod.clone()).collect()
+}
+
+impl Changes<'_> {
+    /// The objects of a kind that may differ from what they were, including those that are gone.
+    #[must_use]
+    pub fn of_kind(&self, kind: ObjectKind) -> BTreeSet<Key> {
+        let mut keys = self.subjects(kind);
+        match kind {
+            ObjectKind::StatefulSet => {
+                let counting = self.events.iter().filter_map(|event| set_counting(event));
+                keys.extend(counting.filter(|set| self.state.sets.contains_key(set)));
+            }
+            ObjectKind::PodDisruptionBudget => {
+                let counted = sources(kind).iter().flat_map(|kind| self.subjects(*kind));
+                let namespaces: BTreeSet<Name> = counted.map(|key| key.namespace).collect();
+                keys.extend(self.state.budgets.keys().filter(|key| namespaces.contains(&key.namespace)).cloned());
+            }
+            ObjectKind::Node => keys.extend(self.nodes().map(|node| Key::cluster_wide(node.as_str()))),
+            ObjectKind::Pod => self.add_pods(&mut keys),
+            ObjectKind::PersistentVolumeClaim => self.add_claims(&mut keys),
+            ObjectKind::PersistentVolume => {
+                let claims = self.subjects(ObjectKind::PersistentVolumeClaim).into_iter().chain(self.reported_claims());
+                let bound = claims.filter_map(|claim| self.state.claims.get(&claim)?.volume.clone());
+                // A claim may be gone again since it was bound.
+                let once_bound = self.events.iter().filter_map(|event| match event {
+                    Event::ClaimBound { volume, .. } => Some(volume.clone()),
+                    _ => None,
+                });
+                keys.extend(bound.chain(once_bound).map(|volume| Key::cluster_wide(volume.as_str())));
+            }
+            ObjectKind::Cluster
+            | ObjectKind::ConfigMap
+            | ObjectKind::Secret
+            | ObjectKind::Server
+            | ObjectKind::Service
+            | ObjectKind::StorageClass
+            | ObjectKind::Token => {}
+        }
+        keys
+    }
+
+    fn subjects(&self, kind: ObjectKind) -> BTreeSet<Key> {
+        self.events.iter().map(|event| event.object()).filter(|(of, _)| *of == kind).map(|(_, key)| key).collect()
+    }
+
+    fn has(&self, kinds: &[ObjectKind]) -> bool {
+        self.events.iter().any(|event| kinds.contains(&event.object().0))
+    }
+
+    /// A node gets a new revision when a pod comes or goes.
+    fn nodes(&self) -> impl Iterator<Item = &NodeName> {
+        let is_move = |event: &&Event| {
+            matches!(event, Event::PodBound { .. } | Event::PodRemoved { .. } | Event::PodEnded { .. })
+        };
+        let nodes = self.events.iter().any(is_move).then_some(&self.state.nodes).into_iter().flatten();
+        nodes.filter(|(_, node)| self.since < node.meta.modified).map(|(name, _)| name)
+    }
+
+    /// A pod shows the address of its node, the evidence of its hold, and its former copies.
+    fn add_pods(&self, keys: &mut BTreeSet<Key>) {
+        for event in &self.events {
+            if let Event::NodeRegistered { node, .. } | Event::NodeUpdated { node, .. } = event {
+                keys.extend(self.state.pods_on(node).map(|(key, _)| key.clone()));
+            }
+        }
+        if self.has(sources(ObjectKind::Pod)) {
+            keys.extend(self.state.held().map(|(key, _)| key.clone()));
+        }
+        if self.has(&[ObjectKind::Node]) {
+            keys.extend(with_former_copies(self.state));
+            match self.had_former_copies {
+                Some(pods) => keys.extend(pods.iter().cloned()),
+                None => keys.extend(self.state.pods.keys().cloned()),
+            }
+        }
+    }
+
+    /// A claim shows its volume, or why it has none.
+    fn add_claims(&self, keys: &mut BTreeSet<Key>) {
+        let volumes = self.subjects(ObjectKind::PersistentVolume).into_iter();
+        let volumes = volumes.filter_map(|volume| self.state.volumes.get(&VolumeName::new(volume.name.as_str())));
+        keys.extend(volumes.filter_map(|volume| Some(volume.claim.as_ref()?.0.clone())).chain(self.reported_claims()));
+        let are_all_concerned = self.has(&[ObjectKind::Node, ObjectKind::StorageClass]);
+        if are_all_concerned || self.has(sources(ObjectKind::PersistentVolumeClaim)) {
+            let is_concerned = |key: &&Key| {
+                let claim = self.state.claims.get(*key);
+                are_all_concerned
+                    || claim.is_some_and(|claim| claim.spec.volume.is_some() || claim.deleting_at_ms.is_some())
+            };
+            keys.extend(self.state.unbound_claims().filter(is_concerned).cloned());
+        }
+    }
+
+    /// The claims of pods with a new report, which may say that their storage cannot be made.
+    fn reported_claims(&self) -> impl Iterator<Item = Key> {
+        let pods = self.events.iter().filter_map(|event| match event {
+            Event::PodReported { pod, .. } => self.state.pods.get(pod),
+            _ => None,
+        });
+        pods.flat_map(|pod| pod.claims.iter().map(|used| used.claim.clone()))
+    }
+}

@@ -1,0 +1,1 @@
+"""The client for asyncio. The build makes the blocking one from it, but for runtime.py."""

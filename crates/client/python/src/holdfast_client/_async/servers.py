@@ -1,0 +1,176 @@
+"""Calls the servers of one cluster in turn, and repeats what got no answer."""
+
+import itertools
+import math
+import time
+import uuid
+from collections.abc import AsyncGenerator, Iterator
+from pathlib import Path
+from typing import Any
+
+import grpc
+
+from .. import rpc, v1
+from .._location import Location, is_signer, locate
+from .._method import Method, Reply, Request
+from .._status import CLUSTER_ID, had_no_effect, is_worth_another_try
+from ..errors import HoldfastError, NoCluster, OutcomeUnknown, Unavailable
+from .runtime import Channel, Metadata, Stream, sleep
+
+# All in seconds. One server has this long in the first round, because it may be frozen; each round doubles it.
+ATTEMPT = 2.0
+# The pause between two rounds through all servers.
+PAUSE = 0.1
+# A server that has failed is asked last for so long.
+SUSPICION = 5.0
+# Servers send a bookmark at least every three seconds. One that is silent for so long is frozen, or cut off.
+SILENCE = 7.0
+
+
+class Stop:
+    """Ends a watch from another thread."""
+
+    def __init__(self) -> None:
+        self.is_set = False
+        self.stream: Stream | None = None
+
+    def set(self) -> None:
+        """Ends it."""
+        self.is_set = True
+        if self.stream:
+            self.stream.cancel()
+
+
+class Servers:
+    """The connections to one cluster."""
+
+    def __init__(self, cluster: Path | tuple[str, ...], token: str | None, certificate: str | None) -> None:
+        self._source = (cluster, token, certificate)
+        self._location = locate(*self._source)
+        self._channels: dict[tuple[str, str | None], Channel] = {}
+        self._fetched_certificate: str | None = None
+        self._failed_at: dict[str, float] = {}
+        self._turns = itertools.count()
+        # That of the first answer. Another cluster at the same addresses refuses all later calls.
+        self._cluster_id = ""
+
+    async def close(self) -> None:
+        """Closes all connections. A later call opens them again."""
+        channels, self._channels = self._channels, {}
+        for channel in channels.values():
+            await channel.close()
+
+    async def call(self, method: Method[Request, Reply], request: Request, timeout: float) -> Reply:
+        """Calls one server after another until one answers. A change gets a request id if it has none."""
+        if not isinstance(request, method.request):
+            raise TypeError(f"{method.path} takes a {method.request.__name__}, not a {type(request).__name__}")
+        sent: Any = method.request()
+        sent.CopyFrom(request)
+        is_change = hasattr(sent, "request_id")
+        if is_change and not sent.request_id:
+            sent.request_id = uuid.uuid4().hex
+        deadline, may_be_done = time.monotonic() + timeout, False
+        last = HoldfastError("there was no time for a call", grpc.StatusCode.DEADLINE_EXCEEDED)
+        for number in itertools.count():
+            reasons = set()
+            for address in self._in_turn():
+                patience = min(ATTEMPT * 2 ** min(number, 4), deadline - time.monotonic())
+                if patience <= 0:
+                    break
+                channel = None
+                try:
+                    channel = await self._channel(address, patience)
+                    reply, cluster_id = await channel.call(method, sent, patience, self._metadata())
+                except HoldfastError as error:
+                    if not is_worth_another_try(error):
+                        raise
+                    self._failed_at[address] = time.monotonic()
+                    may_be_done |= is_change and channel is not None and not had_no_effect(error)
+                    reasons.add(error.reason)
+                    # The reason that a server gave says more than silence.
+                    last = error if error.reason or not last.reason else last
+                else:
+                    self._cluster_id = self._cluster_id or cluster_id
+                    return reply
+            is_other_cluster = reasons == {"OtherCluster"}
+            if is_other_cluster or deadline <= time.monotonic() + PAUSE:
+                break
+            await sleep(PAUSE)
+            self._look_again()
+        if may_be_done:
+            raise OutcomeUnknown(sent.request_id, last)
+        if is_other_cluster:
+            raise last
+        raise Unavailable(
+            f"no server answered in {timeout:g} s: {last}", last.code, {**last.facts, "reason": last.reason}
+        )
+
+    async def watch(self, request: v1.WatchRequest, timeout: float, stop: Stop) -> AsyncGenerator[v1.WatchReply, None]:
+        """The replies of a watch that goes on from server to server. It fails after `timeout` without any reply."""
+        heard_at = time.monotonic()
+        while not stop.is_set:
+            reasons, last = set(), HoldfastError("the server ended the watch", grpc.StatusCode.UNAVAILABLE)
+            for address in self._in_turn():
+                try:
+                    stream = stop.stream = (await self._channel(address, ATTEMPT)).watch(request, self._metadata())
+                    try:
+                        while not stop.is_set and (reply := await stream.read(SILENCE)) is not None:
+                            request.since_revision, request.from_oldest = reply.revision, False
+                            yield reply
+                            heard_at = time.monotonic()
+                    finally:
+                        stream.cancel()
+                    if request.until_now:
+                        return
+                except HoldfastError as error:
+                    if not is_worth_another_try(error):
+                        raise
+                    last = error
+                if stop.is_set:
+                    return
+                self._failed_at[address] = time.monotonic()
+                reasons.add(last.reason)
+            if reasons == {"OtherCluster"}:
+                raise last
+            if heard_at + timeout <= time.monotonic():
+                raise Unavailable(f"no server went on with the watch in {timeout:g} s: {last}", last.code)
+            await sleep(PAUSE)
+            self._look_again()
+
+    def _in_turn(self) -> Iterator[str]:
+        """All addresses, each time from the next one on. Those that failed lately come last."""
+        now, addresses = time.monotonic(), self._location.addresses
+        suspects = [one for one in addresses if now < self._failed_at.get(one, -math.inf) + SUSPICION]
+        others = [one for one in addresses if one not in suspects]
+        first = next(self._turns) % max(len(others), 1)
+        return iter(others[first:] + others[:first] + sorted(suspects, key=self._failed_at.__getitem__))
+
+    def _look_again(self) -> None:
+        """A local cluster may have other servers by now, or another authority."""
+        self._location = locate(*self._source)
+
+    def _metadata(self) -> Metadata:
+        token = self._location.token
+        both = [("authorization", f"Bearer {token}" if token else ""), (CLUSTER_ID, self._cluster_id)]
+        return tuple((key, value) for key, value in both if value)
+
+    async def _channel(self, address: str, timeout: float) -> Channel:
+        location = self._location
+        certificate = location.certificate or await self._certificate_for(location, address, timeout)
+        if (address, certificate) not in self._channels:
+            self._channels[address, certificate] = Channel(address, certificate)
+        return self._channels[address, certificate]
+
+    async def _certificate_for(self, location: Location, address: str, timeout: float) -> str | None:
+        """Asks for the certificate that the token names. The token is sent only to servers that prove to have it."""
+        if location.token and not self._fetched_certificate:
+            plain = Channel(address, None)
+            try:
+                reply, _ = await plain.call(rpc.Tokens.GetAuthority, v1.GetAuthorityRequest(), timeout, ())
+            finally:
+                await plain.close()
+            if not is_signer(reply.object.certificate, location.token):
+                message = f"the token is not of the cluster at {address}, or of an authority that it replaces"
+                raise NoCluster(message, facts={"reason": "OtherCluster"})
+            self._fetched_certificate = reply.object.certificate
+        return self._fetched_certificate
