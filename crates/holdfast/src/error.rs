@@ -125,6 +125,9 @@ impl From<Status> for CliError {
         let message = if status.message().is_empty() { status.code().description() } else { status.message() };
         match status.code() {
             Code::NotFound if api::reason::of(&status) == api::reason::NOT_FOUND => Self::not_found(message),
+            Code::Aborted if api::reason::of(&status) == api::reason::REQUEST_ID_REUSED => {
+                Self::refused(message).hint("nothing was changed; run the command without --request-id")
+            }
             Code::Aborted => {
                 Self { cause: Cause::Conflict, ..Self::refused(message) }.hint("holdfast get KIND NAME, then try again")
             }

@@ -143,3 +143,14 @@ fn a_rollout_to_a_missing_image_is_stuck_until_it_is_undone() {
         web.wait_for_rollout(PATIENCE).await.expect("it is as before");
     });
 }
+
+#[test]
+fn the_command_line_repeats_a_change_by_its_id_and_refuses_another() {
+    let cluster = crate::harness::Cluster::up_with(&SMALL);
+    let file = cluster.file("web.yaml", &idle("web", 0, ""));
+    for _ in 0..2 {
+        cluster.ok(&["apply", "-f", file.to_str().expect("it is text"), "--request-id", "job"]);
+    }
+    let said = cluster.refused(&["set", "image", "sts/web", "idle=busybox:2", "--request-id", "job"]);
+    assert!(said.contains("request id job belongs to") && said.contains("without --request-id"), "{said}");
+}
