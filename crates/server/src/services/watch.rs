@@ -178,7 +178,7 @@ impl Watcher {
             }
         }
         self.cursor = applied.revision;
-        self.send_events(events, WatchReply { at_ms: applied.batch.at_ms, ..WatchReply::default() }).await
+        self.send_events(events, Vec::new(), applied.batch.at_ms).await
     }
 
     /// Sends all events after `since` up to the present, which is not before `at_least`, with the objects as they are now. The
@@ -223,7 +223,7 @@ impl Watcher {
             &state,
         );
         self.cursor = state.revision;
-        self.send_events(events, WatchReply { at_ms: state.at_ms, objects, ..WatchReply::default() }).await
+        self.send_events(events, objects, state.at_ms).await
     }
 
     /// The wanted events of a batch that come after the cursor.
@@ -241,18 +241,23 @@ impl Watcher {
             .collect()
     }
 
-    /// Sends the events up to the cursor. The first reply has the rest of `reply`, too.
-    async fn send_events(&mut self, events: Vec<v1::Event>, mut reply: WatchReply) -> Result<(), Ended> {
+    /// Sends the events up to the cursor. The first reply has the objects, too.
+    async fn send_events(
+        &mut self,
+        events: Vec<v1::Event>,
+        mut objects: Vec<WatchedObject>,
+        at_ms: u64,
+    ) -> Result<(), Ended> {
         let mut rest = events.into_iter().peekable();
-        while rest.peek().is_some() || !reply.objects.is_empty() {
+        while rest.peek().is_some() || !objects.is_empty() {
             let mut events: Vec<_> = rest.by_ref().take(EVENTS_PER_REPLY_MAX).collect();
             let last = events.last().map_or(0, |event| event.revision);
             events.extend(rest.next_if(|event| event.revision == last));
             let is_last = rest.peek().is_none();
             let (revision, has_more) =
                 (if is_last { self.cursor.0 } else { last }, !is_last && self.filter.with_objects);
-            let objects = std::mem::take(&mut reply.objects);
-            self.send(WatchReply { revision, at_ms: reply.at_ms, events, bookmark: false, objects, has_more }).await?;
+            let objects = std::mem::take(&mut objects);
+            self.send(WatchReply { revision, at_ms, events, bookmark: false, objects, has_more }).await?;
         }
         Ok(())
     }

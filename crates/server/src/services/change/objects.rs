@@ -124,10 +124,15 @@ fn wish_of<T: Applied>(object: Option<&T>, mask: Option<&FieldMask>) -> Result<W
             return Err(status::invalid(field, &format!("must be {own} or empty, and is {stated:?}")));
         }
     }
-    match mask.filter(|mask| !mask.paths.is_empty() && mask.paths != [ALL]) {
+    match mask.filter(|mask| names_a_part(mask)) {
         Some(mask) => edit_of(object.clone().into(), mask),
         None => object.command().map(|(command, needs)| Wish::Command(command, needs)).map_err(|error| refused(&error)),
     }
+}
+
+/// Whether a mask names less than the whole object.
+fn names_a_part(mask: &FieldMask) -> bool {
+    !mask.paths.is_empty() && mask.paths != [ALL]
 }
 
 fn edit_of(given: Object, mask: &FieldMask) -> Result<Wish, Status> {
@@ -187,7 +192,7 @@ impl TryFrom<&v1::ApplyClaimRequest> for Change {
         let (mut object, mut mask) = (request.object.clone(), request.update_mask.clone());
         if let (Some(wanted), Some(object)) = (&request.finalizers, &mut object) {
             object.metadata.get_or_insert_default().finalizers.clone_from(&wanted.names);
-            if let Some(mask) = mask.as_mut().filter(|mask| !mask.paths.is_empty() && mask.paths != [ALL]) {
+            if let Some(mask) = mask.as_mut().filter(|mask| names_a_part(mask)) {
                 mask.paths.push("metadata.finalizers".to_owned());
             }
         }
