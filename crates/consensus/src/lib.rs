@@ -4,6 +4,7 @@
 //! caller executes the [`Output`]s strictly in order, and finishes each `Persist` before the next output. Every
 //! durability promise of the protocol depends on this one rule, so no other part of this crate has to wait.
 
+mod buffer;
 mod error;
 mod incoming;
 mod interface;

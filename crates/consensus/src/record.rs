@@ -11,6 +11,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use raft::eraftpb::{Entry, EntryType, HardState};
 
+use crate::buffer::Buffers;
 use crate::error::RecordError;
 use crate::members::Members;
 use crate::store::SnapshotMeta;
@@ -32,8 +33,20 @@ pub(crate) struct Record {
 }
 
 pub(crate) fn encode(hard_state: &HardState, reset: Option<&SnapshotMeta>, entries: &[Entry]) -> Bytes {
+    encode_in(&mut Buffers::default(), hard_state, reset, entries)
+}
+
+pub(crate) fn encode_in(
+    buffers: &mut Buffers,
+    hard_state: &HardState,
+    reset: Option<&SnapshotMeta>,
+    entries: &[Entry],
+) -> Bytes {
     let payload_bytes: usize = entries.iter().map(|entry| entry.data.len() + entry.context.len() + 17).sum();
-    let mut out = BytesMut::with_capacity(64 + payload_bytes);
+    buffers.fill(64 + payload_bytes, |out| put_record(out, hard_state, reset, entries))
+}
+
+fn put_record(out: &mut BytesMut, hard_state: &HardState, reset: Option<&SnapshotMeta>, entries: &[Entry]) {
     out.put_u8(FORMAT);
     out.put_u64_le(hard_state.term);
     out.put_u64_le(hard_state.vote);
@@ -52,10 +65,9 @@ pub(crate) fn encode(hard_state: &HardState, reset: Option<&SnapshotMeta>, entri
     for entry in entries {
         out.put_u64_le(entry.term);
         out.put_u8(kind_to_byte(entry.get_entry_type()));
-        put_bytes(&mut out, &entry.data);
-        put_bytes(&mut out, &entry.context);
+        put_bytes(out, &entry.data);
+        put_bytes(out, &entry.context);
     }
-    out.freeze()
 }
 
 pub(crate) fn decode(bytes: Bytes) -> Result<Record, RecordError> {

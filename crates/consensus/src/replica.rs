@@ -5,11 +5,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use bytes::Bytes;
+use bytes::{BufMut as _, Bytes};
 use mutants::{Mutant, is_on};
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{INVALID_ID, Progress, ProgressState, RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole};
 
+use crate::buffer::Buffers;
 use crate::error::ConsensusError;
 use crate::incoming;
 use crate::interface::{Config, Input, Output};
@@ -46,6 +47,7 @@ pub struct Replica {
     leaving: Leaving,
     /// The members that have answered a message of this leader since [`Replica::take_answered`].
     answered: BTreeSet<u64>,
+    buffers: Buffers,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,6 +111,7 @@ impl Replica {
             diverged_term: 0,
             leaving: Leaving::default(),
             answered: BTreeSet::new(),
+            buffers: Buffers::default(),
         };
         replica.pin_election_timeout();
         Ok(replica)
@@ -293,6 +296,7 @@ impl Replica {
             Input::Tick => {
                 let expired = self.reads.expire_on_tick();
                 out.extend(expired.into_iter().map(|ctx| Output::ReadDropped { ctx }));
+                self.buffers.release_one();
                 self.node.tick();
                 self.succession.tick(&mut self.node);
             }
@@ -346,11 +350,7 @@ impl Replica {
                 self.answered.insert(message.from);
             }
             let notice = CommitNotice::of(&message);
-            let taken = match message.get_msg_type() {
-                MessageType::MsgRequestPreVote => self.succession.on_pre_vote(&mut self.node, message),
-                _ => self.node.step(message),
-            };
-            let is_taken = taken.is_ok();
+            let is_taken = self.succession.step(&mut self.node, message).is_ok();
             self.leaving.note_commit(notice.filter(|notice| is_taken && notice.is_from_leader(&self.node.raft)));
         }
     }
@@ -491,23 +491,23 @@ impl Replica {
         self.persist_change(&committed, out);
         // A leader may replicate entries before it has written them itself, because its own copy counts only
         // afterwards.
-        out.extend(ready.take_messages().into_iter().map(send));
+        out.extend(ready.take_messages().iter().map(|message| send(&mut self.buffers, message)));
         // These entries are committed, and an earlier record made them durable here. They need not wait for the sync of
         // this record.
         self.commit(committed, out);
         if is_on(Mutant::PersistedMessageEarly) || has_vote(&ready) && is_on(Mutant::VoteBeforeSync) {
-            out.extend(ready.take_persisted_messages().into_iter().map(send));
+            out.extend(ready.take_persisted_messages().iter().map(|message| send(&mut self.buffers, message)));
         }
         self.persist(&ready, out);
         // Votes and acknowledgements are promises. They may only be sent after the record that keeps them.
-        out.extend(ready.take_persisted_messages().into_iter().map(send));
+        out.extend(ready.take_persisted_messages().iter().map(|message| send(&mut self.buffers, message)));
         let mut light = self.node.advance_append(ready);
         if let Some(commit) = light.commit_index() {
             self.node.mut_store().set_commit(commit);
         }
         let committed = light.take_committed_entries();
         self.persist_change(&committed, out);
-        out.extend(light.take_messages().into_iter().map(send));
+        out.extend(light.take_messages().iter().map(|message| send(&mut self.buffers, message)));
         self.commit(committed, out);
         self.node.advance_apply();
         out.extend(answered.into_iter().map(|(ctx, index)| {
@@ -549,7 +549,10 @@ impl Replica {
         if must_sync {
             self.durable_commit = hard_state.commit;
         }
-        out.push(Output::Persist { record: record::encode(hard_state, reset, entries), must_sync });
+        out.push(Output::Persist {
+            record: record::encode_in(&mut self.buffers, hard_state, reset, entries),
+            must_sync,
+        });
     }
 
     /// Applies a change of the members. From now on, the new members count for elections, for commits and as receivers.
@@ -611,7 +614,11 @@ impl Replica {
     fn pin_election_timeout(&mut self) {
         let raft = &mut self.node.raft;
         let base_ticks = raft.election_timeout();
-        let spread = mix(self.seed ^ mix(raft.id) ^ mix(mix(raft.term))) % base_ticks as u64;
+        let spread = match raft.leader_id {
+            INVALID_ID => mix(self.seed ^ mix(raft.id) ^ mix(mix(raft.term))) % base_ticks as u64,
+            // The succession notices a silent leader earlier.
+            _ => base_ticks as u64 - 1,
+        };
         raft.set_randomized_election_timeout(
             base_ticks + usize::try_from(spread).expect("invariant: below base_ticks"),
         );
@@ -625,8 +632,14 @@ fn has_vote(ready: &Ready) -> bool {
     ready.persisted_messages().iter().any(is_vote)
 }
 
-fn send(message: Message) -> Output {
-    let bytes = encode(&message);
+fn send(buffers: &mut Buffers, message: &Message) -> Output {
+    use protobuf::Message as _;
+    let len = message.compute_size() as usize;
+    let bytes = buffers.fill(len, |out| {
+        out.put_bytes(0, len);
+        let written = message.write_to_with_cached_sizes(&mut protobuf::CodedOutputStream::bytes(out));
+        written.expect("invariant: the size of the message was computed");
+    });
     if message.get_msg_type() == MessageType::MsgSnapshot {
         let index = message.get_snapshot().get_metadata().index;
         return Output::SendSnapshot { to: message.to, message: bytes, index };

@@ -5,14 +5,19 @@
 //! nor casts them: raft does.
 //!
 //! The members start elections in turn, because if all started at once, each would vote for itself. Turns are measured
-//! in ticks, but usually no tick is needed to replace a leader that has ended:
-//! * The first member in the order starts an election as soon as its connection from the leader breaks.
-//! * A member that notices the broken connection later keeps the request until then.
-//! * A member that refuses the request because it holds more of the log starts an election itself, at once if no other
-//!   member is before it.
+//! in ticks, but no tick is needed to replace a leader that has ended, however many members there are:
+//! * The first member in the order starts an election as soon as its connection from the leader breaks, or as soon as the leader
+//!   has been silent for longer than the election timeout.
+//! * A member that notices this later keeps the request until then.
+//! * A member that refuses the request because it holds more of the log starts an election itself.
+//! * Of several that ask for pre-votes, the one with the highest [`Rank`] goes on. The others withdraw when they get its request.
+//! * If the votes are split nevertheless, the candidate with the highest rank starts again.
 //!
 //! An election starts with raft's pre-vote, which cannot depose a leader: members that still receive its messages
 //! refuse.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{INVALID_ID, RawNode, StateRole};
@@ -29,7 +34,16 @@ pub(crate) struct Succession {
     /// A pre-vote request that arrived while there was a leader, and the number of ticks for which it is kept.
     early_request: Option<(Message, u64)>,
     precedence: Precedence,
+    /// Whether this member leaves the election to another one, until its next turn.
+    is_deferring: bool,
+    /// Whether it has withdrawn since it last had a leader. It does so only once, because the other one may reach no majority.
+    has_withdrawn: bool,
+    /// The members that have answered the present request for votes.
+    answered: BTreeSet<u64>,
 }
+
+/// The end of a member's log, and among equal logs its place in the order.
+type Rank = (u64, u64, Reverse<u64>);
 
 /// How a member treats pre-vote requests of members that started an election at the same time, and come after it in the
 /// order.
@@ -52,6 +66,9 @@ impl Succession {
             lost_leader: INVALID_ID,
             early_request: None,
             precedence: Precedence::Unused,
+            is_deferring: false,
+            has_withdrawn: false,
+            answered: BTreeSet::new(),
         }
     }
 
@@ -61,7 +78,10 @@ impl Succession {
             self.early_request.take().and_then(|(request, ticks)| Some((request, ticks.checked_sub(1)?)));
         if has_leader(node) {
             self.wait_ticks = period_ticks(node);
-            self.precedence = Precedence::Unused;
+            (self.precedence, self.is_deferring, self.has_withdrawn) = (Precedence::Unused, false, false);
+            if node.raft.election_timeout() < node.raft.election_elapsed {
+                self.on_disconnect(node, node.raft.leader_id);
+            }
             return;
         }
         if self.precedence == Precedence::Asserted {
@@ -77,7 +97,7 @@ impl Succession {
             return;
         }
         node.raft.become_follower(node.raft.term, INVALID_ID);
-        self.lost_leader = member;
+        (self.lost_leader, self.is_deferring, self.has_withdrawn) = (member, false, false);
         self.wait_ticks = position(node, &[member]);
         if let Some((request, _)) = self.early_request.take() {
             // raft returns no errors for a pre-vote request.
@@ -86,25 +106,73 @@ impl Succession {
         self.campaign_if_due(node);
     }
 
-    /// Handles a pre-vote request of another member.
-    pub(crate) fn on_pre_vote(&mut self, node: &mut RawNode<Store>, request: Message) -> raft::Result<()> {
+    /// Gives raft a message of another member.
+    pub(crate) fn step(&mut self, node: &mut RawNode<Store>, message: Message) -> raft::Result<()> {
+        match message.get_msg_type() {
+            MessageType::MsgRequestPreVote => self.on_pre_vote(node, message),
+            MessageType::MsgRequestVote => self.on_vote_request(node, message),
+            MessageType::MsgRequestVoteResponse => self.on_vote(node, message),
+            _ => node.step(message),
+        }
+    }
+
+    fn on_pre_vote(&mut self, node: &mut RawNode<Store>, request: Message) -> raft::Result<()> {
+        let is_following = has_leader(node) && node.raft.state == StateRole::Follower;
+        if is_following && node.raft.election_timeout() <= node.raft.election_elapsed {
+            // The ticks of the members differ, so the other one has noticed the silence first.
+            self.early_request = Some((request, 0));
+            self.on_disconnect(node, node.raft.leader_id);
+            return Ok(());
+        }
         if has_leader(node) {
             self.early_request = Some((request.clone(), period_ticks(node)));
             return node.step(request);
         }
-        let from = request.from;
-        let is_granted = if self.precedence != Precedence::Spent && has_precedence(node, &request) {
+        let is_asking = node.raft.state == StateRole::PreCandidate;
+        if self.precedence != Precedence::Spent && has_precedence(node, &request) {
             self.precedence = Precedence::Asserted;
-            false
-        } else {
-            node.step(request)?;
-            let is_grant =
-                |answer: &Message| answer.get_msg_type() == MessageType::MsgRequestPreVoteResponse && !answer.reject;
-            node.raft.msgs.last().is_some_and(is_grant)
-        };
-        self.wait_ticks = if is_granted { period_ticks(node) } else { position(node, &[self.lost_leader, from]) };
-        self.campaign_if_due(node);
+            return Ok(());
+        }
+        node.step(request)?;
+        let is_grant =
+            |answer: &Message| answer.get_msg_type() == MessageType::MsgRequestPreVoteResponse && !answer.reject;
+        if node.raft.msgs.last().is_some_and(is_grant) {
+            self.defer(node);
+            if is_asking && !std::mem::replace(&mut self.has_withdrawn, true) {
+                node.raft.become_follower(node.raft.term, INVALID_ID);
+            }
+        } else if !self.is_deferring && !is_asking {
+            self.wait_ticks = 0;
+            self.campaign_if_due(node);
+        }
         Ok(())
+    }
+
+    fn on_vote_request(&mut self, node: &mut RawNode<Store>, request: Message) -> raft::Result<()> {
+        let (from, is_higher) = (request.from, own_rank(node) < rank_of(&request));
+        node.step(request)?;
+        if is_higher || node.raft.vote == from {
+            self.defer(node);
+        }
+        Ok(())
+    }
+
+    fn on_vote(&mut self, node: &mut RawNode<Store>, vote: Message) -> raft::Result<()> {
+        if vote.term == node.raft.term {
+            self.answered.insert(vote.from);
+        }
+        node.step(vote)?;
+        // A candidate that a majority has refused is a follower by now. So no other one has won either.
+        let is_open = |voter: &u64| ![node.raft.id, self.lost_leader].contains(voter) && !self.answered.contains(voter);
+        let is_split = node.raft.state == StateRole::Candidate && !node.store().members().voters.iter().any(is_open);
+        if is_split && !self.is_deferring {
+            self.campaign(node);
+        }
+        Ok(())
+    }
+
+    fn defer(&mut self, node: &RawNode<Store>) {
+        (self.wait_ticks, self.is_deferring) = (period_ticks(node), true);
     }
 
     fn campaign_if_due(&mut self, node: &mut RawNode<Store>) {
@@ -113,11 +181,27 @@ impl Succession {
         }
         self.wait_ticks = period_ticks(node);
         // An election that has started is not interrupted: raft repeats it if it fails.
-        if node.raft.promotable() && node.raft.state != StateRole::Candidate {
+        if node.raft.state != StateRole::Candidate {
+            self.campaign(node);
+        }
+    }
+
+    fn campaign(&mut self, node: &mut RawNode<Store>) {
+        self.is_deferring = false;
+        self.answered.clear();
+        if node.raft.promotable() {
             // This returns no errors here.
             let _ = node.campaign();
         }
     }
+}
+
+fn own_rank(node: &RawNode<Store>) -> Rank {
+    (node.raft.raft_log.last_term(), node.raft.raft_log.last_index(), Reverse(node.raft.id))
+}
+
+fn rank_of(request: &Message) -> Rank {
+    (request.log_term, request.index, Reverse(request.from))
 }
 
 fn has_leader(node: &RawNode<Store>) -> bool {

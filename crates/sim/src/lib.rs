@@ -6,6 +6,7 @@
 pub mod chance;
 pub mod checker;
 pub mod digest;
+pub mod elections;
 pub mod focus;
 pub mod generate;
 pub mod history;
