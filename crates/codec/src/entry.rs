@@ -1,6 +1,6 @@
 //! An entry of the log: the batches that were decided one after another. Encoded and decoded as a whole.
 
-use super::texts::{RecentTexts, Texts};
+use super::texts::RecentTexts;
 use super::{CodecError, Decoder, Encoder, Record, decode_strictly};
 use domain::{Batch, Event, EventLevel};
 
@@ -57,11 +57,10 @@ impl EntryWriter {
 /// If the bytes are not an entry, or if it takes a newer version to go on after it.
 pub fn decode_entry(entry: &[u8], known: EventLevel) -> Result<Vec<Batch>, CodecError> {
     let Some((&MANY_BATCHES, many)) = entry.split_first() else { return Ok(vec![decode_strictly(entry)?]) };
-    let all_texts = Texts::default();
     let texts;
     let mut input = Decoder::new(many).strict();
     if LARGE_BYTES_MIN <= many.len() {
-        texts = RecentTexts::new(&all_texts, many.len());
+        texts = RecentTexts::new(None, many.len());
         input = input.with_texts(&texts);
     }
     let mut batches = Vec::new();

@@ -31,7 +31,7 @@ pub fn encode_history<'a, E>(
 /// If the bytes are no such part, or were written by a newer version.
 pub fn decode_history(part: &[u8]) -> Result<Vec<AppliedBatch>, CodecError> {
     let all_texts = Texts::default();
-    let texts = RecentTexts::new(&all_texts, part.len());
+    let texts = RecentTexts::new(Some(&all_texts), part.len());
     let mut input = Decoder::new(part).strict().with_texts(&texts);
     let mut batches = Vec::new();
     while let Some((number, wire)) = input.key()? {

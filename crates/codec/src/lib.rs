@@ -99,7 +99,8 @@ pub trait Variants {
 /// Encodes a value.
 #[must_use]
 pub fn encode<T: Record>(value: &T) -> Vec<u8> {
-    let mut out = Encoder::default();
+    // Most commands and messages fit into this, and growing takes as long as encoding them.
+    let mut out = Encoder::with_capacity(512);
     value.encode_fields(&mut out);
     out.into_bytes()
 }

@@ -130,7 +130,7 @@ impl Record for State {
         let (whole, texts) = (input.rest(), Texts::default());
         let bytes = whole.strip_prefix(RAISED).unwrap_or(whole);
         // Each thread has its own cache.
-        let recent = || RecentTexts::new(&texts, bytes.len());
+        let recent = || RecentTexts::new(Some(&texts), bytes.len());
         let templates = templates(Decoder::new(bytes).strict().with_texts(&recent()))?;
         let read_pods = || pods(Decoder::new(bytes).strict().with_texts(&recent()).with_templates(&templates));
         let read_rest = || all_but_pods(Decoder::new(bytes).strict().with_texts(&recent()).with_templates(&templates));

@@ -31,7 +31,9 @@ impl Texts {
 /// One thread's cache in front of [`Texts`]: a text that repeats soon needs neither the lock nor the large table.
 #[derive(Debug)]
 pub(super) struct RecentTexts<'a> {
-    all: &'a Texts,
+    /// `None` for an entry of the log, in which equal texts are near each other, and most others occur once.
+    all: Option<&'a Texts>,
+    hasher: foldhash::fast::RandomState,
     /// Each text has one place, which its digest gives.
     recent: RefCell<Vec<ArcStr>>,
 }
@@ -40,19 +42,20 @@ impl<'a> RecentTexts<'a> {
     const PLACES_MAX: usize = 1 << 12;
 
     /// A cache whose size fits the number of bytes to decode: small inputs have few texts and are decoded often.
-    pub(super) fn new(all: &'a Texts, len_bytes: usize) -> Self {
+    pub(super) fn new(all: Option<&'a Texts>, len_bytes: usize) -> Self {
         let places = (len_bytes / 64).next_power_of_two().min(Self::PLACES_MAX);
-        Self { all, recent: RefCell::new(vec![ArcStr::new(); places]) }
+        let hasher = all.map(|all| all.hasher).unwrap_or_default();
+        Self { all, hasher, recent: RefCell::new(vec![ArcStr::new(); places]) }
     }
 
     /// The shared copy of a text.
     pub(super) fn share(&self, text: &str) -> ArcStr {
-        let digest = self.all.hasher.hash_one(text);
+        let digest = self.hasher.hash_one(text);
         let mut recent = self.recent.borrow_mut();
         let place = (digest >> 32) as usize % recent.len();
         let known = &mut recent[place];
         if known.as_str() != text {
-            *known = self.all.share(text, digest);
+            *known = self.all.map_or_else(|| text.into(), |all| all.share(text, digest));
         }
         known.clone()
     }

@@ -9,7 +9,9 @@ use domain::id::{ArcStr, Name, Uid};
 use domain::small_map::SmallMap;
 use domain::spec::{Labels, Template};
 use imbl::OrdMap;
-use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field};
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, encoded_len_varint, skip_field,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -145,9 +147,10 @@ impl Encoder {
         match u8::try_from(length) {
             Ok(byte) if byte < 0x80 => self.bytes[length_at] = byte,
             _ => {
-                let mut varint = Vec::with_capacity(10);
-                encode_varint(length as u64, &mut varint);
-                self.bytes.splice(length_at..begin, varint);
+                let (end, added) = (self.bytes.len(), encoded_len_varint(length as u64) - 1);
+                self.bytes.resize(end + added, 0);
+                self.bytes.copy_within(begin..end, begin + added);
+                encode_varint(length as u64, &mut &mut self.bytes[length_at..]);
             }
         }
         0 < length

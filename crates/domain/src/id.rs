@@ -216,10 +216,16 @@ impl RequestId {
         self == other || [self, other].iter().any(|id| id.name() == id.as_str())
     }
 
-    /// A number for its name. Others may have the same.
+    /// A number for its name. Others may have the same, and it is never stored.
     #[must_use]
     pub(crate) fn digest(&self) -> u64 {
-        fnv1a(self.name())
+        let mix = |digest: u64, word: u64| {
+            let product = u128::from(digest ^ word) * 0x9e37_79b9_7f4a_7c15;
+            (product >> 64) as u64 ^ product as u64
+        };
+        let (words, rest) = self.name().as_bytes().as_chunks::<8>();
+        let last = rest.iter().fold(1, |word, byte| word << 8 | u64::from(*byte));
+        mix(words.iter().map(|word| u64::from_le_bytes(*word)).chain([last]).fold(0, mix), 1)
     }
 }
 

@@ -1,31 +1,48 @@
 //! The requests that were applied lately, so that a retry is answered and not carried out again. A copy costs nothing.
 //!
-//! Each change reads and writes these ids, so this must be fast. The ids are in a map by age, which grows at one end
-//! and shrinks at the other. An index finds an id in this map by its digest. The index consists of a few latest
-//! digests, and of sorted runs that never change, each at least twice as long as the next. A found entry counts only if
-//! it has the very same name and has not been dropped.
+//! Each change reads and writes these ids, so this must be fast. The ids are in blocks by age, and a full block never changes.
+//! Each block has a Bloom filter, so a search looks into hardly any block that lacks the id.
 
 use crate::id::{RequestId, Revision};
-use imbl::OrdMap;
+use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
 /// How many are remembered; the oldest is forgotten first, and its retry would be applied again.
 pub const REQUESTS_MAX: usize = 16_384;
 
-/// How many are looked through one by one before they become a run.
-const LATEST_MAX: usize = 256;
-
-/// The digest of a request, and the revision that it led to.
-type Trace = (u64, Revision);
+/// The number of requests in a full block. The block that is not full is copied whenever the state is.
+const BLOCK_REQUESTS: usize = 256;
+/// With three bits in one word for each request, a full block is searched in vain for about one id in 400.
+const FILTER_WORDS: usize = 128;
 
 /// Requests, and the revision that each led to.
 #[derive(Clone, Default)]
 pub struct Requests {
-    by_age: OrdMap<Revision, RequestId>,
-    latest: Arc<Vec<Trace>>,
-    /// The longest first.
-    runs: Vec<Arc<[Trace]>>,
+    /// The oldest first.
+    full: Arc<VecDeque<Arc<Block>>>,
+    latest: Arc<Block>,
+    /// The number of requests at the beginning of the oldest block that count as forgotten.
+    forgotten: usize,
+}
+
+#[derive(Clone)]
+struct Block {
+    filter: [u64; FILTER_WORDS],
+    /// Each request with its digest and its revision, the oldest first.
+    requests: Vec<(u64, Revision, RequestId)>,
+}
+
+impl Default for Block {
+    fn default() -> Self {
+        Self { filter: [0; FILTER_WORDS], requests: Vec::new() }
+    }
+}
+
+/// The word of a filter that stands for a digest, and the bits in it.
+const fn filter_bits(digest: u64) -> (usize, u64) {
+    let bits = 1 << (digest & 63) | 1 << ((digest >> 6) & 63) | 1 << ((digest >> 12) & 63);
+    ((digest >> 32) as usize % FILTER_WORDS, bits)
 }
 
 impl Requests {
@@ -39,11 +56,12 @@ impl Requests {
     #[must_use]
     pub fn of_name(&self, request: &RequestId) -> Option<(Revision, &RequestId)> {
         let digest = request.digest();
-        let runs = self.runs.iter().map(|run| &run[run.partition_point(|(other, _)| *other < digest)..]);
-        let in_runs = runs.flat_map(|rest| rest.iter().take_while(|(other, _)| *other == digest));
-        let found = self.latest.iter().filter(|(other, _)| *other == digest).chain(in_runs);
-        let found = found.filter_map(|(_, revision)| Some((*revision, self.by_age.get(revision)?)));
-        found.filter(|(_, other)| other.name() == request.name()).max()
+        let (word, bits) = filter_bits(digest);
+        let mut likely = self.blocks().rev().filter(|block| block.filter[word] & bits == bits);
+        let is_meant = |(other, _, id): &&(u64, Revision, RequestId)| *other == digest && id.name() == request.name();
+        let (_, revision, id) = likely.find_map(|block| block.requests.iter().rfind(is_meant))?;
+        let (_, oldest) = self.iter().next()?;
+        (oldest <= *revision).then_some((*revision, id))
     }
 
     /// Whether a request was applied.
@@ -52,16 +70,20 @@ impl Requests {
         self.get(request).is_some()
     }
 
-    /// Remembers a request; no two lead to the same revision. If that makes them too many, the oldest is forgotten.
+    /// Remembers a request, whose revision is higher than all others. If that makes them too many, the oldest is forgotten.
     pub fn insert(&mut self, request: RequestId, revision: Revision) {
-        Arc::make_mut(&mut self.latest).push((request.digest(), revision));
-        self.by_age.insert(revision, request);
-        while REQUESTS_MAX < self.by_age.len() {
-            let Some(oldest) = self.by_age.get_min().map(|(revision, _)| *revision) else { return };
-            self.by_age.remove(&oldest);
+        let (digest, latest) = (request.digest(), Arc::make_mut(&mut self.latest));
+        let (word, bits) = filter_bits(digest);
+        latest.filter[word] |= bits;
+        latest.requests.push((digest, revision, request));
+        if latest.requests.len() == BLOCK_REQUESTS {
+            latest.requests.shrink_to_fit();
+            Arc::make_mut(&mut self.full).push_back(std::mem::take(&mut self.latest));
         }
-        if LATEST_MAX <= self.latest.len() {
-            self.settle();
+        self.forgotten += self.len().saturating_sub(REQUESTS_MAX);
+        if self.forgotten == BLOCK_REQUESTS {
+            Arc::make_mut(&mut self.full).pop_front();
+            self.forgotten = 0;
         }
     }
 
@@ -70,44 +92,33 @@ impl Requests {
     /// others.
     #[must_use]
     pub fn can_follow(&self, earlier: &Self) -> bool {
-        let Some((revision, newest)) = earlier.by_age.get_max() else { return true };
-        match self.by_age.get(revision) {
-            Some(found) => found == newest,
-            None => {
-                REQUESTS_MAX <= self.by_age.len() && self.by_age.get_min().is_some_and(|(oldest, _)| revision < oldest)
-            }
+        let Some((newest, revision)) = earlier.iter().last() else { return true };
+        match self.iter().find(|(_, other)| *other == revision) {
+            Some((found, _)) => found == newest,
+            None => REQUESTS_MAX <= self.len() && self.iter().next().is_some_and(|(_, oldest)| revision < oldest),
         }
-    }
-
-    /// Merges the latest digests and the runs that are less than twice as long into one run, and drops the digests of
-    /// forgotten ids.
-    fn settle(&mut self) {
-        let mut run = std::mem::take(Arc::make_mut(&mut self.latest));
-        while let Some(shorter) = self.runs.pop_if(|last| last.len() < 2 * run.len()) {
-            run.extend_from_slice(&shorter);
-        }
-        let oldest = self.by_age.get_min().map(|(revision, _)| *revision).unwrap_or_default();
-        run.retain(|(_, revision)| oldest <= *revision);
-        // Stable, because that is fast where runs follow each other.
-        run.sort();
-        self.runs.push(run.into());
     }
 
     /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.by_age.len()
+        self.full.len() * BLOCK_REQUESTS + self.latest.requests.len() - self.forgotten
     }
 
     /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.by_age.is_empty()
+        self.len() == 0
     }
 
     /// All of them, the oldest first.
     pub fn iter(&self) -> impl Iterator<Item = (&RequestId, Revision)> {
-        self.by_age.iter().map(|(revision, request)| (request, *revision))
+        let all = self.blocks().flat_map(|block| &block.requests);
+        all.skip(self.forgotten).map(|(_, revision, request)| (request, *revision))
+    }
+
+    fn blocks(&self) -> impl DoubleEndedIterator<Item = &Arc<Block>> {
+        self.full.iter().chain([&self.latest])
     }
 }
 
@@ -119,8 +130,10 @@ impl fmt::Debug for Requests {
 
 impl FromIterator<(RequestId, Revision)> for Requests {
     fn from_iter<T: IntoIterator<Item = (RequestId, Revision)>>(requests: T) -> Self {
+        let mut by_age: Vec<_> = requests.into_iter().collect();
+        by_age.sort_by_key(|(_, revision)| *revision);
         let mut all = Self::default();
-        requests.into_iter().for_each(|(request, revision)| all.insert(request, revision));
+        by_age.into_iter().for_each(|(request, revision)| all.insert(request, revision));
         all
     }
 }
@@ -161,21 +174,26 @@ mod tests {
     #[test]
     fn what_is_kept_to_find_them_is_of_the_order_of_what_is_remembered() {
         let requests = of(1..=10 * REQUESTS_MAX as u64);
-        assert!(requests.runs.iter().map(|run| run.len()).sum::<usize>() <= 2 * REQUESTS_MAX);
-        assert!(
-            requests.runs.is_sorted_by(|longer, shorter| 2 * shorter.len() <= longer.len()),
-            "each is half as long"
-        );
+        assert!(requests.blocks().count() <= REQUESTS_MAX / BLOCK_REQUESTS + 2);
+    }
+
+    #[test]
+    fn few_blocks_are_searched_in_vain() {
+        let requests = of(1..=REQUESTS_MAX as u64);
+        let searched = |number| {
+            let (word, bits) = filter_bits(id(number).digest());
+            requests.blocks().filter(|block| block.filter[word] & bits == bits).count()
+        };
+        let count: usize = (100_000..101_000).map(searched).sum();
+        assert!(count < 300, "{count} blocks for 1,000 new requests");
     }
 
     #[test]
     fn names_of_one_digest_are_told_apart() {
-        let mut requests: Requests = [(id(2), Revision(2)), (id(1), Revision(5))].into_iter().collect();
+        let mut requests: Requests = [(id(1), Revision(2)), (id(2), Revision(5))].into_iter().collect();
         // As if it had the digest of the other.
-        Arc::make_mut(&mut requests.latest).push((id(1).digest(), Revision(2)));
-        assert_eq!(requests.get(&id(1)), Some(Revision(5)));
-        requests.by_age.remove(&Revision(5));
-        assert_eq!(requests.get(&id(1)), None);
+        Arc::make_mut(&mut requests.latest).requests[1].0 = id(1).digest();
+        assert_eq!(requests.get(&id(1)), Some(Revision(2)));
     }
 
     #[test]

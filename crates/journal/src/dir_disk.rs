@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io;
-use std::os::unix::fs::{FileExt, PermissionsExt as _};
+use std::os::unix::fs::{FileExt, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,6 +16,11 @@ use crate::{DirLock, Disk, hindrance};
 
 /// Files beginning with a dot are not part of the disk's content.
 const PREPARED_FILE: &str = ".prepared";
+/// Removed files that become the next prepared ones: their blocks and their pages in memory exist already. So many segments are
+/// dropped after a snapshot.
+const SPARE_FILES: [&str; 4] = [".spare-0", ".spare-1", ".spare-2", ".spare-3"];
+/// Smaller files are made as quickly as they are used again.
+const SPARE_BYTES_MIN: u64 = 4 << 20;
 /// Zeros are written in pieces of this size, each synced when written ahead, so that other syncs wait little.
 const ZEROS: &[u8] = &[0; 1 << 20];
 /// Beyond this, handles without unsynced writes are closed.
@@ -30,6 +35,8 @@ pub struct DirDisk {
     dir: File,
     handles: BTreeMap<String, Handle>,
     preparing: Option<Preparing>,
+    /// The length of the files that were prepared; 0 if there was none.
+    prepared_len: u64,
     kept: Option<Kept>,
     _lock: DirLock,
 }
@@ -60,7 +67,7 @@ impl DirDisk {
         }
         let dir = File::open(&path)?;
         let lock = DirLock::take(&path, dir.try_clone()?)?;
-        Ok(Self { path, dir, handles: BTreeMap::new(), preparing: None, kept: None, _lock: lock })
+        Ok(Self { path, dir, handles: BTreeMap::new(), preparing: None, prepared_len: 0, kept: None, _lock: lock })
     }
 
     /// The same for a directory that is for its owner alone. If others could read it until now, they no longer can.
@@ -103,6 +110,19 @@ impl DirDisk {
             self.handles.retain(|_, handle| handle.has_unsynced);
         }
         self.handles.insert(name.to_owned(), Handle { file, has_unsynced: false });
+    }
+
+    /// Deletes a file, or makes it a spare one.
+    fn discard(&self, path: &Path) -> io::Result<()> {
+        if SPARE_BYTES_MIN <= self.prepared_len {
+            let metadata = fs::metadata(path)?;
+            let free = SPARE_FILES.iter().map(|name| self.path.join(name)).find(|spare| !spare.exists());
+            // A second link belongs to a copy of the directory.
+            if let Some(spare) = free.filter(|_| metadata.len() == self.prepared_len && metadata.nlink() == 1) {
+                return fs::rename(path, spare);
+            }
+        }
+        fs::remove_file(path)
     }
 
     /// Gives the prepared file its name, if there is one of this length.
@@ -177,14 +197,14 @@ impl Disk for DirDisk {
     fn remove(&mut self, name: &str) -> io::Result<()> {
         self.handles.remove(name);
         let path = self.path_of(name);
-        let Some(kept) = &self.kept else { return fs::remove_file(path) };
+        let Some(kept) = &self.kept else { return self.discard(&path) };
         // The past is no reason to stop a server.
         let warn = |error: &io::Error| tracing::warn!(%error, file = name, "keeping the past");
         if kept.take(&path, name).inspect_err(warn).unwrap_or(false) {
             kept.remove_oldest().err().iter().for_each(warn);
             return Ok(());
         }
-        fs::remove_file(path)
+        self.discard(&path)
     }
 
     fn sync_dir(&mut self) -> io::Result<()> {
@@ -195,11 +215,12 @@ impl Disk for DirDisk {
         if self.preparing.is_some() {
             return;
         }
-        let path = self.path.join(PREPARED_FILE);
+        self.prepared_len = len;
+        let dir = self.path.clone();
         let must_stop = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&must_stop);
         let spawned =
-            std::thread::Builder::new().name("disk-prepare".to_owned()).spawn(move || prepare_file(&path, len, &stop));
+            std::thread::Builder::new().name("disk-prepare".to_owned()).spawn(move || prepare_file(&dir, len, &stop));
         // Without a thread the file is zeroed when it is created.
         self.preparing = spawned.ok().map(|thread| Preparing { len, must_stop, thread });
     }
@@ -220,17 +241,34 @@ impl Drop for DirDisk {
     }
 }
 
-fn prepare_file(path: &Path, len: u64, must_stop: &AtomicBool) -> io::Result<()> {
-    match fs::remove_file(path) {
+fn prepare_file(dir: &Path, len: u64, must_stop: &AtomicBool) -> io::Result<()> {
+    let path = dir.join(PREPARED_FILE);
+    match fs::remove_file(&path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = File::create_new(path)?;
+    let file = match SPARE_FILES.iter().map(|name| dir.join(name)).find(|spare| spare.exists()) {
+        Some(spare) => take_spare(&spare, &path, len)?,
+        None => File::create_new(&path)?,
+    };
     let is_whole = write_zeros(&file, len, |file| {
         file.sync_data()?;
         Ok(!must_stop.load(Ordering::Relaxed))
     })?;
     if is_whole { Ok(()) } else { Err(io::ErrorKind::Interrupted.into()) }
+}
+
+/// Opens a spare file under a new name. The name is durable first, so the file cannot come back under an old one with new content.
+fn take_spare(spare: &Path, path: &Path, len: u64) -> io::Result<File> {
+    fs::rename(spare, path)?;
+    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())?;
+    let file = OpenOptions::new().write(true).open(path)?;
+    let metadata = file.metadata()?;
+    if metadata.len() == len && metadata.nlink() == 1 {
+        return Ok(file);
+    }
+    fs::remove_file(path)?;
+    File::create_new(path)
 }
 
 /// Writes `len` zeros; false if `goes_on`, asked after each piece, said no before the end.
@@ -258,4 +296,33 @@ fn create_dir_durably(path: &Path) -> io::Result<()> {
     }
     fs::create_dir(path)?;
     File::open(parent)?.sync_all()
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removed_file_is_used_again_with_zeros_unless_it_has_another_link() {
+        for is_linked in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let mut disk = DirDisk::open(dir.path().join("disk")).unwrap();
+            disk.prepare(SPARE_BYTES_MIN);
+            disk.create("old", SPARE_BYTES_MIN).unwrap();
+            disk.write_at("old", 100, b"old").unwrap();
+            // While it is open, no new file gets its number.
+            let old = File::open(disk.path_of("old")).unwrap();
+            if is_linked {
+                fs::hard_link(disk.path_of("old"), dir.path().join("copy")).unwrap();
+            }
+            disk.remove("old").unwrap();
+            disk.prepare(SPARE_BYTES_MIN);
+            disk.create("new", SPARE_BYTES_MIN).unwrap();
+            assert_eq!(disk.list().unwrap(), ["new"]);
+            assert!(disk.read("new").unwrap().iter().all(|byte| *byte == 0));
+            let is_same = fs::metadata(disk.path_of("new")).unwrap().ino() == old.metadata().unwrap().ino();
+            assert_eq!(is_same, !is_linked);
+        }
+    }
 }
