@@ -33,14 +33,42 @@ pub async fn list(
     namespace: &str,
     selector: &str,
 ) -> Result<(u64, Vec<Object>), Error> {
-    let (revision, mut objects, mut continue_token) =
-        page(client, resource, namespace, selector, String::new()).await?;
-    while !continue_token.is_empty() {
-        let more;
-        (_, more, continue_token) = page(client, resource, namespace, selector, continue_token).await?;
+    let mut pages = Pages::new(client, resource, namespace, selector);
+    let (revision, mut objects) = pages.next().await?.unwrap_or_default();
+    while let Some((_, more)) = pages.next().await? {
         objects.extend(more);
     }
     Ok((revision, objects))
+}
+
+/// A list that is read page by page, so that its objects need not all be in memory.
+#[derive(Debug)]
+pub struct Pages<'a> {
+    client: &'a Client,
+    resource: Resource,
+    namespace: &'a str,
+    selector: &'a str,
+    /// `None` after the last page.
+    continue_token: Option<String>,
+}
+
+impl<'a> Pages<'a> {
+    /// The pages of the objects that [`list`] returns.
+    #[must_use]
+    pub const fn new(client: &'a Client, resource: Resource, namespace: &'a str, selector: &'a str) -> Self {
+        Self { client, resource, namespace, selector, continue_token: Some(String::new()) }
+    }
+
+    /// The revision and the objects of the next page. There is at least one page.
+    ///
+    /// # Errors
+    /// As [`Client::read`].
+    pub async fn next(&mut self) -> Result<Option<(u64, Vec<Object>)>, Error> {
+        let Some(token) = self.continue_token.clone() else { return Ok(None) };
+        let (revision, objects, token) = page(self.client, self.resource, self.namespace, self.selector, token).await?;
+        self.continue_token = Some(token).filter(|token| !token.is_empty());
+        Ok(Some((revision, objects)))
+    }
 }
 
 /// One page of a list: its revision, its objects, and the token of the next page, which is empty after the last one.

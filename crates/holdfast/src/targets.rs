@@ -106,8 +106,10 @@ pub(crate) async fn find_objects(
         Targets::Kinds(kinds) if selection.is_given() => {
             let mut chosen = Vec::new();
             for resource in kinds {
-                let (_, found) = objects::list(client, resource, namespace, &selection.selector).await?;
-                chosen.extend(found.iter().map(|object| (resource, object.name().to_owned())));
+                let mut pages = objects::Pages::new(client, resource, namespace, &selection.selector);
+                while let Some((_, found)) = pages.next().await? {
+                    chosen.extend(found.iter().map(|object| (resource, object.name().to_owned())));
+                }
             }
             Ok(chosen)
         }

@@ -22,7 +22,7 @@ use std::fmt;
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
 pub use node::Place;
-pub use object::{KINDS, Kind, Object, Typed, list_to_json, list_to_yaml, to_json, to_yaml};
+pub use object::{KINDS, Kind, ListWriter, Object, Typed, list_to_json, list_to_yaml, to_json, to_yaml};
 pub(crate) use unsupported::is_kept;
 pub use value::{parse_value, parse_values};
 

@@ -245,3 +245,54 @@ pub fn list_to_yaml(items: &[Object]) -> Result<String, serde_json::Error> {
 pub fn list_to_json(items: &[Object]) -> Result<String, serde_json::Error> {
     to_json(&List::new(items))
 }
+
+/// Writes a `List` page by page, with the same text as [`list_to_json`] or [`list_to_yaml`] give for all objects at once.
+#[derive(Debug)]
+pub struct ListWriter {
+    is_yaml: bool,
+    has_begun: bool,
+}
+
+impl ListWriter {
+    const JSON_END: &str = "\n    ]\n}\n";
+
+    /// A writer of YAML, or else of JSON.
+    #[must_use]
+    pub const fn new(is_yaml: bool) -> Self {
+        Self { is_yaml, has_begun: false }
+    }
+
+    /// The text for the next objects.
+    ///
+    /// # Errors
+    /// As [`to_json`].
+    pub fn page(&mut self, items: &[Object]) -> Result<String, serde_json::Error> {
+        if items.is_empty() {
+            return Ok(String::new());
+        }
+        let whole = self.whole(items)?;
+        let (before_items, separator, end) =
+            if self.is_yaml { ("items:\n", "", "") } else { ("[", ",", Self::JSON_END) };
+        let text = whole.strip_suffix(end).unwrap_or(&whole);
+        Ok(match text.split_once(before_items).filter(|_| std::mem::replace(&mut self.has_begun, true)) {
+            Some((_, items)) => format!("{separator}{items}"),
+            None => text.to_owned(),
+        })
+    }
+
+    /// The text after the last object.
+    ///
+    /// # Errors
+    /// As [`to_json`].
+    pub fn end(self) -> Result<String, serde_json::Error> {
+        match (self.has_begun, self.is_yaml) {
+            (false, _) => self.whole(&[]),
+            (true, true) => Ok(String::new()),
+            (true, false) => Ok(Self::JSON_END.to_owned()),
+        }
+    }
+
+    fn whole(&self, items: &[Object]) -> Result<String, serde_json::Error> {
+        if self.is_yaml { list_to_yaml(items) } else { list_to_json(items) }
+    }
+}

@@ -318,6 +318,22 @@ fn lists_hold_objects() {
 }
 
 #[test]
+fn a_list_in_pages_has_the_text_of_the_whole_list() {
+    let config = |name| {
+        format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata: {{a: \"items:\\n[\\n\\n\"}}\n")
+    };
+    let objects: Vec<_> =
+        parse("f.yaml", &["a", "b", "c"].map(config).concat()).unwrap().into_iter().map(|found| found.object).collect();
+    for (count, is_yaml) in (0..=3).flat_map(|count| [(count, false), (count, true)]) {
+        let (all, mut writer) = (&objects[..count], ListWriter::new(is_yaml));
+        let pages: String =
+            std::iter::once(&[][..]).chain(all.chunks(2)).map(|page| writer.page(page).unwrap()).collect();
+        let whole = if is_yaml { list_to_yaml(all) } else { list_to_json(all) };
+        assert_eq!(pages + &writer.end().unwrap(), whole.unwrap());
+    }
+}
+
+#[test]
 fn what_the_server_sets_is_accepted() {
     let text = "apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata:\n  name: a\n  uid: u-1\n  resourceVersion: \"7\"\n  \
                 generation: 2\n  creationTimestamp: null\n  ownerReferences: []\nspec:\n  storageClassName: \"\"\n  \

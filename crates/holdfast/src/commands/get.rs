@@ -1,14 +1,13 @@
 //! `get`: prints objects as tables, JSON, YAML, names or through a template, once or after every change.
 
-use std::collections::BTreeSet;
+mod watch;
+
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use api::manifest::{self, Object};
-use api::selector::Selector;
-use api::v1;
+use api::manifest::{self, ListWriter, Object};
 use clap::{Args, ValueEnum as _};
-use client::{Client, Resource, Watch, objects};
-use domain::spec::Labels;
+use client::{Client, Resource, objects};
 
 use crate::error::CliError;
 use crate::kinds::list_of_kinds;
@@ -59,6 +58,13 @@ pub(crate) struct Get {
     no_headers: bool,
     #[command(flatten)]
     pub(crate) at: At,
+}
+
+impl Get {
+    /// Whether nothing can be printed before the last object is known.
+    fn needs_whole_list(&self) -> bool {
+        self.sort_by.is_some() || (matches!(self.output, Some(Form::Template(_))) && !self.watch && !self.watch_only)
+    }
 }
 
 /// How objects are printed.
@@ -128,6 +134,17 @@ pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), 
     let client = view.client_for(args.watch || args.watch_only)?;
     let targets = Targets::parse(&args.targets)?;
     let namespace = if args.all_namespaces { "" } else { namespace };
+    if let Targets::Kinds(kinds) = &targets
+        && !args.needs_whole_list()
+    {
+        let is_mixed = 1 < kinds.len() && !matches!(args.output, Some(Form::Columns(_)));
+        let mut printer = Printer { args, is_mixed, widths: BTreeMap::new(), is_first: true };
+        let revision = printer.print_pages(client, kinds, namespace).await?;
+        if args.watch || args.watch_only {
+            watch::run(client, &targets, namespace, revision, &mut printer).await?;
+        }
+        return Ok(());
+    }
     let (revision, mut found, missing) = find(client, &targets, namespace, &args.selector).await?;
     for found in &mut found {
         args.field_selector.check(found.resource.kind())?;
@@ -140,7 +157,7 @@ pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), 
     if let Some(path) = &args.sort_by {
         filter::sort(found.iter_mut().map(|found| &mut found.objects).collect(), path)?;
     }
-    let mut printer = Printer { args, is_mixed: 1 < found.len(), widths: Vec::new(), is_first: true };
+    let mut printer = Printer { args, is_mixed: 1 < found.len(), widths: BTreeMap::new(), is_first: true };
     match &args.output {
         _ if args.watch_only => {}
         Some(form) if form.is_document() && !args.watch => print_documents(form, found, is_single)?,
@@ -149,7 +166,7 @@ pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), 
         _ => printer.print_all(&found, namespace)?,
     }
     if (args.watch || args.watch_only) && missing.is_empty() {
-        watch(client, &targets, namespace, revision, &mut printer).await?;
+        watch::run(client, &targets, namespace, revision, &mut printer).await?;
     }
     match missing.into_iter().next() {
         Some(error) => Err(error),
@@ -224,23 +241,60 @@ fn print_documents(form: &Form, found: Vec<Found>, is_single: bool) -> Result<()
 struct Printer<'a> {
     args: &'a Get,
     is_mixed: bool,
-    widths: Vec<usize>,
+    /// The widths of the columns so far: for each kind, or for the only table.
+    widths: BTreeMap<Option<Resource>, Vec<usize>>,
     is_first: bool,
 }
 
 impl Printer<'_> {
     fn print_all(&mut self, found: &[Found], namespace: &str) -> Result<(), CliError> {
-        if found.iter().all(|found| found.objects.is_empty()) && self.args.output.as_ref().is_none_or(Form::is_table) {
+        for found in found.iter().filter(|found| !found.objects.is_empty()) {
+            self.print(found.resource, &found.objects, true)?;
+        }
+        self.note_if_empty(namespace);
+        Ok(())
+    }
+
+    /// Prints each page when it arrives, as kubectl does: a column gets wider if a later page needs that. Returns the revision from
+    /// which a watch misses no change.
+    async fn print_pages(&mut self, client: &Client, kinds: &[Resource], namespace: &str) -> Result<u64, CliError> {
+        let args = self.args;
+        kinds.iter().try_for_each(|resource| args.field_selector.check(resource.kind()))?;
+        let document = args.output.as_ref().filter(|form| form.is_document() && !args.watch && !args.watch_only);
+        let mut list = document.map(|form| ListWriter::new(*form == Form::Common(Output::Yaml)));
+        let mut revision = u64::MAX;
+        for &resource in kinds {
+            let mut pages = objects::Pages::new(client, resource, namespace, &args.selector);
+            let mut has_header = self.is_first || self.is_mixed;
+            while let Some((at, objects)) = pages.next().await? {
+                revision = revision.min(at);
+                if args.watch_only || print::is_closed() {
+                    break;
+                }
+                let mut found = Found { resource, objects };
+                found.choose(&args.field_selector)?;
+                match &mut list {
+                    Some(list) => print::data(list.page(&found.objects)?.as_bytes()),
+                    None if found.objects.is_empty() => {}
+                    None => self.print(resource, &found.objects, std::mem::take(&mut has_header))?,
+                }
+            }
+        }
+        match list {
+            Some(list) => print::data(list.end()?.as_bytes()),
+            None if args.watch_only => {}
+            None => self.note_if_empty(namespace),
+        }
+        Ok(revision)
+    }
+
+    fn note_if_empty(&self, namespace: &str) {
+        if self.is_first && self.args.output.as_ref().is_none_or(Form::is_table) {
             match namespace {
                 "" => print::note("No resources found"),
                 _ => print::note(format!("No resources found in {namespace} namespace.")),
             }
-            return Ok(());
         }
-        for found in found.iter().filter(|found| !found.objects.is_empty()) {
-            self.print(found.resource, &found.objects, true)?;
-        }
-        Ok(())
     }
 
     fn print(&mut self, resource: Resource, objects: &[Object], has_header: bool) -> Result<(), CliError> {
@@ -274,9 +328,9 @@ impl Printer<'_> {
             if self.is_mixed && has_header && !self.is_first {
                 print::line("");
             }
-            let before: &[usize] = if self.is_mixed { &[] } else { &self.widths };
-            self.widths = table.widths(before);
-            print::data(table.render(&self.widths, has_header && !self.args.no_headers).as_bytes());
+            let widths = self.widths.entry(self.is_mixed.then_some(resource)).or_default();
+            *widths = table.widths(widths);
+            print::data(table.render(widths, has_header && !self.args.no_headers).as_bytes());
         }
         self.is_first = false;
         Ok(())
@@ -294,64 +348,4 @@ fn table_of(columns: &[(String, Path)], objects: &[Object]) -> Result<Table, Cli
         table.row(columns.iter().map(|(_, path)| cell(path)).collect());
     }
     Ok(table)
-}
-
-fn labels_of(object: &Object) -> Labels {
-    let labels = object.metadata().into_iter().flat_map(|metadata| &metadata.labels);
-    labels.map(|(label, value)| (label.as_str().into(), value.as_str().into())).collect()
-}
-
-/// Prints an object again whenever an event is about it.
-async fn watch(
-    client: &Client,
-    targets: &Targets,
-    namespace: &str,
-    revision: u64,
-    printer: &mut Printer<'_>,
-) -> Result<(), CliError> {
-    let kinds: Vec<Resource> = match targets {
-        Targets::Kinds(kinds) => kinds.clone(),
-        Targets::Objects(objects) => objects.iter().map(|(resource, _)| *resource).collect(),
-    };
-    let is_wanted = |resource: Resource, name: &str| match targets {
-        Targets::Kinds(kinds) => kinds.contains(&resource),
-        Targets::Objects(objects) => objects.iter().any(|(kind, wanted)| *kind == resource && wanted == name),
-    };
-    let since = if revision == u64::MAX { None } else { Some(revision) };
-    let request = v1::WatchRequest { since_revision: since, ..v1::WatchRequest::default() };
-    // The server has accepted the selector already, when it listed the objects.
-    let selector = Selector::parse(&printer.args.selector).map_err(CliError::usage)?;
-    let mut watch = Watch::start(client, request).await?;
-    while let Some(reply) = watch.next().await? {
-        let mut changed = BTreeSet::new();
-        for event in reply.events {
-            // The numbers of a set change with its pods.
-            if let Some(resource) = Resource::of_kind(&event.kind).filter(|kind| kinds.contains(kind)) {
-                if is_wanted(resource, &event.name) {
-                    changed.insert((resource, event.namespace, event.name));
-                }
-            } else if event.kind == "Pod"
-                && kinds.contains(&Resource::StatefulSet)
-                && let Some((set, _)) = event.name.rsplit_once('-')
-                && is_wanted(Resource::StatefulSet, set)
-            {
-                changed.insert((Resource::StatefulSet, event.namespace, set.to_owned()));
-            }
-        }
-        for (resource, of_namespace, name) in changed {
-            let is_here = namespace.is_empty() || !resource.is_namespaced() || namespace == of_namespace;
-            if is_here
-                && let Some(object) = objects::find(client, resource, &of_namespace, &name).await?
-                && selector.selects(&labels_of(&object))
-                && printer.args.field_selector.selects(&object)?
-            {
-                let is_first = printer.is_first;
-                printer.print(resource, &[object], is_first)?;
-            }
-        }
-        if print::is_closed() {
-            return Ok(());
-        }
-    }
-    Ok(())
 }
