@@ -5,6 +5,7 @@
 //! changes. Nothing is started while a pod of a former assignment is still running.
 
 use crate::ledger::Ledger;
+use crate::lookout::Lookout;
 use crate::message::{Config, Failure, Input, LivePod, Output};
 use crate::outbox::Outbox;
 use crate::pod::{NodeFacts, Pod, REMOVE_RETRY_MS};
@@ -37,6 +38,9 @@ pub struct AgentCore {
     removals: BTreeMap<VolumeName, Removal>,
     outbox: Outbox,
     session: SessionState,
+    lookout: Lookout,
+    /// The time between two heartbeats: the configured one, or a longer one that the leader has asked for.
+    heartbeat_ms: u64,
     /// The pods that the last registration listed as running. The control plane waits for the end of those that are not
     /// assigned.
     registered_pods: BTreeSet<Uid>,
@@ -123,6 +127,8 @@ impl AgentCore {
             pods.put(found.uid, pod);
         }
         Self {
+            heartbeat_ms: config.heartbeat_ms,
+            lookout: Lookout::GivenUp,
             config,
             ledger: Arc::new(ledger),
             pods,
@@ -164,6 +170,7 @@ impl AgentCore {
         }
         self.advance(now_ms, &mut out);
         self.update_session(now_ms, &mut out);
+        self.lookout.advance(now_ms, self.heartbeat_ms, &mut out);
         self.end_if_shut_down(now_ms, &mut out);
         self.stepped_at_ms = now_ms;
         out
@@ -188,6 +195,7 @@ impl AgentCore {
             .into_iter()
             .chain(removals)
             .chain(session)
+            .chain(self.lookout.next_at_ms())
             .chain(shutdown)
             .filter(|at_ms| self.stepped_at_ms < *at_ms)
             .min()
@@ -202,7 +210,11 @@ impl AgentCore {
         }
         match message {
             ToAgent::Registered { incarnation } => self.on_registered(now_ms, incarnation, out),
-            ToAgent::HeartbeatAcked { seen, .. } => self.on_heartbeat_acked(now_ms, seen, out),
+            ToAgent::HeartbeatAcked { sent_at_ms, seen, heartbeat_ms } => {
+                self.lookout.end(Lookout::Answered, out);
+                self.set_heartbeat(sent_at_ms, heartbeat_ms);
+                self.on_heartbeat_acked(now_ms, seen, out);
+            }
             ToAgent::RollCall => self.on_roll_call(now_ms, out),
             ToAgent::ReportAcked { number } => self.outbox.on_acked(number),
             ToAgent::Assign(assignment) => self.on_assigned(assignment, out),
@@ -224,7 +236,18 @@ impl AgentCore {
             self.save_ledger(out);
         }
         self.outbox.on_session();
+        self.lookout.end(Lookout::Answered, out);
         self.session = SessionState::Registered { last_message_at_ms: now_ms, heartbeat_at_ms: now_ms, assigned: None };
+    }
+
+    /// Takes the interval that the leader has renewed the lease for, from the heartbeat that was sent at this time.
+    fn set_heartbeat(&mut self, sent_at_ms: u64, asked_ms: u64) {
+        let heartbeat_ms = self.config.heartbeat_ms.max(asked_ms);
+        if std::mem::replace(&mut self.heartbeat_ms, heartbeat_ms) != heartbeat_ms
+            && let SessionState::Registered { heartbeat_at_ms, .. } = &mut self.session
+        {
+            *heartbeat_at_ms = sent_at_ms.saturating_add(heartbeat_ms);
+        }
     }
 
     fn on_heartbeat_acked(&mut self, now_ms: u64, seen: Seen, out: &mut Vec<Output>) {
@@ -466,13 +489,17 @@ impl AgentCore {
             self.register(now_ms, None, out);
         }
         match self.session {
-            SessionState::Closed | SessionState::Open => {}
+            SessionState::Closed => self.lookout.expect_answer(now_ms, self.heartbeat_ms),
+            SessionState::Open => {}
             SessionState::Registering { last_message_at_ms } => self.close_if_silent(now_ms, last_message_at_ms, out),
             SessionState::Registered { last_message_at_ms, heartbeat_at_ms, assigned } => {
                 if heartbeat_at_ms <= now_ms {
                     let shutdown_within_ms = self.shutdown.map(|shutdown| shutdown.grace_ms);
-                    out.push(Output::Send(FromAgent::Heartbeat { sent_at_ms: now_ms, shutdown_within_ms }));
-                    let heartbeat_at_ms = now_ms + self.config.heartbeat_ms.max(1);
+                    let heartbeat =
+                        FromAgent::Heartbeat { sent_at_ms: now_ms, shutdown_within_ms, looks_for_leader: true };
+                    out.push(Output::Send(heartbeat));
+                    self.lookout.expect_answer(now_ms, self.heartbeat_ms);
+                    let heartbeat_at_ms = now_ms + self.heartbeat_ms.max(1);
                     self.session = SessionState::Registered { last_message_at_ms, heartbeat_at_ms, assigned };
                 }
                 out.extend(self.outbox.take_due(now_ms, self.ledger.incarnation).map(Output::Send));
@@ -542,7 +569,7 @@ impl AgentCore {
     }
 
     const fn times_out_at_ms(&self, last_message_at_ms: u64) -> u64 {
-        last_message_at_ms + silence_ms_max(self.config.heartbeat_ms)
+        last_message_at_ms + silence_ms_max(self.heartbeat_ms)
     }
 
     fn close_if_silent(&mut self, now_ms: u64, last_message_at_ms: u64, out: &mut Vec<Output>) {
@@ -559,6 +586,7 @@ impl AgentCore {
     /// Ends a session in which the node cannot be registered.
     fn refuse(&mut self, reason: &str, out: &mut Vec<Output>) {
         self.session = SessionState::Closed;
+        self.lookout.end(Lookout::GivenUp, out);
         let reason = format!("registration refused: {reason}");
         out.push(Output::CloseSession { leader: None, reason, is_refused: true });
     }

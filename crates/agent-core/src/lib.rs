@@ -10,6 +10,7 @@ mod core;
 mod ledger;
 mod limits;
 mod local;
+mod lookout;
 mod message;
 mod outbox;
 mod pod;

@@ -20,6 +20,8 @@ pub struct LeaderSearch {
     back_off_ms: u64,
     /// Whether the present session is registered.
     is_registered: bool,
+    /// Whether there is an attempt or a session, and not the pause after one.
+    is_trying: bool,
 }
 
 impl Default for LeaderSearch {
@@ -31,6 +33,7 @@ impl Default for LeaderSearch {
             redirect_count: 0,
             back_off_ms: BACK_OFF_MS_FIRST,
             is_registered: false,
+            is_trying: false,
         }
     }
 }
@@ -45,7 +48,7 @@ impl LeaderSearch {
         };
         // The server that was tried last may still be unreachable, so it is skipped.
         let chosen = named.or_else(|| in_turn().filter(|server| Some(*server) != self.tried)).or_else(in_turn);
-        self.tried = chosen;
+        (self.tried, self.is_trying) = (chosen, true);
         chosen
     }
 
@@ -66,11 +69,21 @@ impl LeaderSearch {
         self.named = Some(leader);
     }
 
+    /// Handles a server that says that it leads. Returns whether the present attempt, session or pause should end for it.
+    #[must_use]
+    pub fn on_leader_found(&mut self, leader: u64) -> bool {
+        let is_other = !self.is_trying || self.tried != Some(leader);
+        if is_other {
+            (self.named, self.redirect_count) = (Some(leader), 0);
+        }
+        is_other
+    }
+
     /// Ends an attempt or a session. Returns the pause before the next attempt.
     pub fn end(&mut self) -> u64 {
         // The leader of a registered agent names itself to make the agent register again.
         let is_wanted = self.named != self.tried || self.is_registered;
-        self.is_registered = false;
+        (self.is_registered, self.is_trying) = (false, false);
         if self.named.is_some() && is_wanted && self.redirect_count < REDIRECTS_MAX {
             self.redirect_count += 1;
             return 0;
@@ -119,6 +132,17 @@ mod tests {
         assert_eq!((search.end(), search.next(&SERVERS)), (0, leader));
         search.on_message(&ToAgent::Redirect { leader });
         assert_eq!(search.end(), 100, "a server that refuses the agent and names itself has failed");
+    }
+
+    #[test]
+    fn a_leader_that_is_found_ends_everything_but_an_attempt_to_reach_it() {
+        let mut search = LeaderSearch::default();
+        assert_eq!(search.next(&SERVERS), Some(2));
+        assert!(!search.on_leader_found(2));
+        assert!(search.on_leader_found(1));
+        assert_eq!((search.end(), search.next(&SERVERS), search.end()), (0, Some(1), 100));
+        assert!(search.on_leader_found(1), "the pause ends");
+        assert_eq!(search.next(&SERVERS), Some(1));
     }
 
     #[test]

@@ -196,13 +196,14 @@ impl World {
                 Input::FromServer(ToAgent::ReportAcked { number })
             }
             Output::Send(FromAgent::Heartbeat { sent_at_ms, .. }) => {
-                Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms, seen: Default::default() })
+                Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms, seen: Default::default(), heartbeat_ms: 0 })
             }
             // The exit comes anyway, some time after the start.
             Output::StopContainer { .. }
             | Output::Send(_)
             | Output::SaveLedger(_)
             | Output::SaveMilestones { .. }
+            | Output::LookForLeader { .. }
             | Output::End => return,
             Output::CloseSession { .. } => return self.pending.push(Input::SessionClosed),
         };

@@ -132,6 +132,11 @@ impl Agent {
         agent
     }
 
+    /// Ends the session, and waits until the agent has stopped asking for a leader.
+    fn lose_servers(&mut self) {
+        assert_eq!([self.step(Input::SessionClosed), self.after(500), self.after(6_000)], [[], [], []]);
+    }
+
     fn register(&mut self) -> Vec<Output> {
         let mut out = self.step(Input::SessionOpened);
         out.extend(self.hear(ToAgent::Registered { incarnation: Incarnation(1) }));
@@ -139,7 +144,7 @@ impl Agent {
     }
 
     /// The outputs, without the records of milestones, which are no part of a conversation, and without the memory in
-    /// registrations, which has its own test.
+    /// registrations and the search for a leader, which have their own tests.
     fn step(&mut self, input: Input) -> Vec<Output> {
         let mut out = self.core.step(self.now_ms, input);
         for output in &mut out {
@@ -147,7 +152,9 @@ impl Agent {
                 registration.memory = None;
             }
         }
-        out.into_iter().filter(|output| !matches!(output, Output::SaveMilestones { .. })).collect()
+        out.into_iter()
+            .filter(|output| !matches!(output, Output::SaveMilestones { .. } | Output::LookForLeader { .. }))
+            .collect()
     }
 
     fn hear(&mut self, message: ToAgent) -> Vec<Output> {
@@ -252,7 +259,7 @@ fn register(boot: &str, running: &[u64]) -> Output {
 }
 
 const fn heartbeat(sent_at_ms: u64) -> Output {
-    Output::Send(FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms: None })
+    Output::Send(FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms: None, looks_for_leader: true })
 }
 
 /// The outputs that concern containers and pods, without reports, heartbeats and the ledger.
@@ -556,7 +563,7 @@ fn a_ledger_remembers_the_last_boots_and_the_first_id_of_its_directory() {
 fn without_a_session_crashed_containers_start_again_with_growing_waits() {
     let pod = web(7, 0);
     let mut agent = Agent::running(&pod);
-    assert_eq!(agent.step(Input::SessionClosed), []);
+    agent.lose_servers();
     assert_eq!(agent.exited(7, 1), [start(&pod, 1)]);
     agent.started(7, 42);
     for (attempt, wait_ms) in [(2, 1_000), (3, 2_000), (4, 4_000)] {
@@ -688,6 +695,46 @@ fn reports_are_sent_again_until_they_are_acknowledged() {
 }
 
 #[test]
+fn the_other_servers_are_asked_while_an_answer_is_late() {
+    let looks = |agent: &mut Agent, now_ms, input| {
+        agent.core.step(now_ms, input).into_iter().find_map(|output| match output {
+            Output::LookForLeader { is_on } => Some(is_on),
+            _ => None,
+        })
+    };
+    let answer =
+        || Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms: 1_000, seen: Default::default(), heartbeat_ms: 0 });
+    let mut agent = Agent::registered();
+    assert_eq!(agent.core.next_tick_at_ms(), Some(1_500));
+    let table = [
+        (1_499, Input::Tick, None),
+        (1_500, Input::Tick, Some(true)),
+        (1_600, answer(), Some(false)),
+        (1_700, Input::SessionClosed, None),
+        (2_200, Input::Tick, Some(true)),
+        (8_200, Input::Tick, Some(false)),
+        (20_000, Input::SessionClosed, None),
+        (21_000, Input::Tick, None),
+    ];
+    for (now_ms, input, expected) in table {
+        assert_eq!(looks(&mut agent, now_ms, input), expected, "at {now_ms} ms");
+    }
+}
+
+#[test]
+fn heartbeats_are_as_far_apart_as_the_leader_asks_and_never_closer_than_configured() {
+    for (heartbeat_ms, next_at_ms) in [(0, 2_000), (100, 2_000), (10_000, 11_000)] {
+        let mut agent = Agent::registered();
+        assert_eq!(
+            agent.hear(ToAgent::HeartbeatAcked { sent_at_ms: 1_000, seen: Default::default(), heartbeat_ms }),
+            []
+        );
+        assert_eq!(agent.core.next_tick_at_ms(), Some(next_at_ms));
+        assert_eq!(agent.after(next_at_ms - 1_000), [heartbeat(next_at_ms)]);
+    }
+}
+
+#[test]
 fn a_silent_server_is_left() {
     let mut agent = Agent::registered();
     let out = agent.after(HEARTBEAT_MS * 5);
@@ -751,7 +798,8 @@ fn a_node_that_is_shut_down_ends_its_pods_and_then_its_agent_when_all_of_it_is_k
     let pod = web(7, 3);
     let mut agent = Agent::running(&pod);
     let told = agent.step(Input::ShutDown { grace_ms: 9_000 });
-    let word = FromAgent::Heartbeat { sent_at_ms: agent.now_ms, shutdown_within_ms: Some(9_000) };
+    let word =
+        FromAgent::Heartbeat { sent_at_ms: agent.now_ms, shutdown_within_ms: Some(9_000), looks_for_leader: true };
     let noted = save(ledger("b1", 5, &[stopping(pod.clone(), 9_000)]));
     assert_eq!(told, [noted, stop(7, 9_000), Output::Send(word)], "no pod gets longer than the node has");
     assert_eq!(deeds(agent.step(Input::ShutDown { grace_ms: 1 })), [], "once is enough");
@@ -766,7 +814,7 @@ fn a_node_that_is_shut_down_ends_its_pods_and_then_its_agent_when_all_of_it_is_k
 fn a_node_that_is_cut_off_and_shut_down_ends_its_pods_and_waits_for_nobody_for_ever() {
     let pod = web(7, 3);
     let mut agent = Agent::running(&pod);
-    agent.step(Input::SessionClosed);
+    agent.lose_servers();
     assert_eq!(deeds(agent.step(Input::ShutDown { grace_ms: 9_000 })), [stop(7, 9_000)]);
     agent.exited(7, 0);
     agent.cleaned(7);
@@ -861,7 +909,7 @@ fn a_roll_call_is_answered_with_the_newest_state_and_all_pods_are_reported_again
     let seen = Seen { revision: Revision(9), at_ms: WALL_MS, joins: 2 };
     for (now_ms, is_saved) in [(2_000, false), (300_000, true), (900_000, false)] {
         agent.now_ms = now_ms;
-        let out = agent.hear(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen });
+        let out = agent.hear(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen, heartbeat_ms: 0 });
         assert_eq!(matches!(out.first(), Some(Output::SaveLedger(_))), is_saved, "{now_ms}");
     }
 

@@ -81,8 +81,12 @@ impl Agent {
                 self.status = report.status.clone();
             }
         }
-        let is_record =
-            |output: &Output| matches!(output, Output::Send(_) | Output::SaveLedger(_) | Output::SaveMilestones { .. });
+        let is_record = |output: &Output| {
+            matches!(
+                output,
+                Output::Send(_) | Output::SaveLedger(_) | Output::SaveMilestones { .. } | Output::LookForLeader { .. }
+            )
+        };
         out.into_iter().filter(|output| !is_record(output)).collect()
     }
 

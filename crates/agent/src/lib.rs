@@ -10,6 +10,7 @@ pub mod image;
 mod joining;
 pub mod layout;
 mod local_volume;
+mod lookout;
 mod machine;
 mod membership;
 mod milestones;

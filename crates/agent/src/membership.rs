@@ -110,6 +110,16 @@ impl Membership {
         Detail::Identity.add(&known.saved.identity, api::cluster::call(&known.cluster, message))
     }
 
+    /// The call that asks a server for its cluster and its members.
+    pub(crate) fn servers_request(&self) -> Request<ServersRequest> {
+        api::cluster::call(&self.lock().cluster, ServersRequest {})
+    }
+
+    /// Refuses a server whose cluster has another identity than that of this node.
+    pub(crate) fn check(&self, identity: &str, address: &str) -> Result<(), Status> {
+        self.lock().check(identity, address)
+    }
+
     /// Asks a server for its cluster and its members, and refuses it if the cluster is another one. The returned future
     /// receives later changes, and ends only with an error.
     pub(crate) async fn ask<'a>(
@@ -117,8 +127,7 @@ impl Membership {
         channel: Channel,
         address: &'a str,
     ) -> Result<impl Future<Output = Status> + 'a, Status> {
-        let request = api::cluster::call(&self.lock().cluster, ServersRequest {});
-        let mut frames = match AgentsClient::new(channel).servers(request).await {
+        let mut frames = match AgentsClient::new(channel).servers(self.servers_request()).await {
             Ok(response) => Some(response.into_inner()),
             // Version 0.1.0 does not know this call.
             Err(status) if status.code() == Code::Unimplemented => None,
@@ -126,7 +135,7 @@ impl Membership {
         };
         match &mut frames {
             Some(frames) => self.receive(frames, address).await?,
-            None => self.lock().check("", address)?,
+            None => self.check("", address)?,
         }
         Ok(async move {
             while let Some(frames) = &mut frames {

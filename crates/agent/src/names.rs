@@ -13,7 +13,7 @@ use tonic::Status;
 
 /// The pause before names are requested again from a server that does not send them.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The maximum size of a message: it has room for a service with a hundred thousand pods.
+/// The maximum size of a message: it has room for a service with a hundred thousand pods, as version 0.1.0 sends it.
 const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The known names, and whether a server keeps them up to date.
@@ -55,7 +55,7 @@ impl NamesReceiver {
 
     async fn receive(&self, channel: Channel) -> Result<(), Status> {
         let mut client = AgentsClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
-        let mut frames = client.names(NamesRequest {}).await?.into_inner();
+        let mut frames = client.names(NamesRequest { takes_selectors: true }).await?.into_inner();
         let mut next = Names::default();
         while let Some(frame) = frames.message().await? {
             let update: NamesUpdate =

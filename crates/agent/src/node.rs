@@ -24,13 +24,14 @@ use domain::agent::{AssignedVolume, ToAgent};
 use domain::event::Registration;
 use domain::id::NodeName;
 use journal::{DirDisk, Options};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::config::{AgentConfig, AgentError, RuntimeChoice};
 use crate::joining::Renewal;
 use crate::layout;
+use crate::lookout::Lookout;
 use crate::machine;
 use crate::membership::{Membership, Saved};
 use crate::monitor::Monitor;
@@ -40,7 +41,7 @@ use crate::pod_names::PodNames;
 use crate::pods::{PodAction, Pods, Runtime};
 use crate::privacy;
 use crate::service_proxy;
-use crate::session::{self, Closing, Session, SessionConfig, SessionEvent};
+use crate::session::{self, Closing, Endings, Session, SessionConfig, SessionEvent};
 use crate::tunnel::Tunnels;
 use crate::volume::{self, Support};
 
@@ -185,11 +186,15 @@ pub(crate) async fn serve(
     let (closings, closing_inbox) = mpsc::unbounded_channel();
     let (events, event_inbox) = mpsc::channel(SESSION_EVENTS_MAX);
     let monitor = session_config.monitor.clone();
-    let connecting = tokio::spawn(session::run(session_config, closing_inbox, events));
-    let node =
-        Node { core, started: Instant::now(), ledger_file, pods, session: None, closings, monitor, is_over: false };
+    let ((found, leaders), (is_looking, is_on)) = (mpsc::channel(1), watch::channel(false));
+    let (membership, token_file) = (session_config.membership.clone(), session_config.token_file.clone());
+    let looking = tokio::spawn(Lookout { membership, token_file, found }.run(is_on));
+    let connecting = tokio::spawn(session::run(session_config, Endings { closings: closing_inbox, leaders }, events));
+    let started = Instant::now();
+    let node = Node { core, started, ledger_file, pods, session: None, closings, is_looking, monitor, is_over: false };
     let result = node.serve(inbox, event_inbox, ends).await;
     connecting.abort();
+    looking.abort();
     result
 }
 
@@ -202,6 +207,8 @@ struct Node<R> {
     pods: R,
     session: Option<Session>,
     closings: mpsc::UnboundedSender<Closing>,
+    /// Whether the [`Lookout`] asks the servers.
+    is_looking: watch::Sender<bool>,
     monitor: Monitor,
     /// Whether the core has returned [`Output::End`].
     is_over: bool,
@@ -291,6 +298,7 @@ impl<R: Runtime> Node<R> {
                     session.close(leader, &self.closings);
                 }
             }
+            Output::LookForLeader { is_on } => drop(self.is_looking.send_replace(is_on)),
             Output::AttachVolume { uid, pod, volume } => self.pods.start_action(uid, PodAction::Attach { pod, volume }),
             Output::PlaceVolume { uid, pod, volume, content } => {
                 self.pods.start_action(uid, PodAction::Place { pod, volume, content });

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use container_runtime::files;
 use domain::Names;
 use domain::agent::{AssignedPod, ip_of};
-use domain::id::{Key, Revision};
+use domain::id::{Key, Name, Revision};
 use domain::names::{CLUSTER_DOMAIN, pod_host, service_host};
 use serde::{Deserialize, Serialize};
 
@@ -95,8 +95,13 @@ impl PodNames {
     /// Keeps the files of all pods up to date, until the future is dropped.
     pub(crate) async fn keep_up(self: Arc<Self>) {
         let mut names = self.known.names.clone();
+        let mut written: Option<Names> = None;
         while names.changed().await.is_ok() {
-            names.mark_unchanged();
+            let now = names.borrow_and_update().clone();
+            // The pods behind a service with an address of its own have no lines.
+            if written.replace(now.clone()).is_some_and(|written| now.has_addresses_of(&written)) {
+                continue;
+            }
             let files = Arc::clone(&self);
             if let Err(error) = tokio::task::spawn_blocking(move || files.write_all()).await {
                 tracing::warn!(%error, "writing pods' names");
@@ -168,19 +173,18 @@ fn hosts(owner: &Owner, names: &Names) -> String {
     let own_name =
         if owner.service.is_empty() { String::new() } else { pod_host(&service, &owner.name.as_str().into()) + " " };
     let _ = writeln!(text, "{address} {own_name}{}", owner.name);
-    let (near, far): (Vec<_>, Vec<_>) =
-        names.services().partition(|(key, _)| key.namespace.as_str() == owner.namespace);
-    let lines = near.into_iter().chain(far).flat_map(|(key, service)| {
-        let is_near = key.namespace.as_str() == owner.namespace;
+    let namespace = Name::new(&owner.namespace);
+    let far = names.services().filter(|(key, _)| key.namespace != namespace);
+    let lines = names.services_of(&namespace).chain(far).flat_map(|(key, service)| {
+        let is_near = key.namespace == namespace;
         let of_service = aliases(&service_host(key), is_near);
-        if service.address != 0 {
-            return vec![(service.address, of_service)];
-        }
-        let line = |(pod, endpoint): (&domain::id::Name, &domain::names::Endpoint)| {
+        let own = (service.address != 0).then(|| (service.address, of_service.clone()));
+        let line = move |(pod, endpoint): (&Name, domain::names::Endpoint)| {
             let of_pod = if endpoint.is_member { aliases(&pod_host(key, pod), is_near) + " " } else { String::new() };
             (endpoint.address, format!("{of_pod}{of_service}"))
         };
-        service.named().map(line).collect()
+        let pods = own.is_none().then(|| names.named(key).map(line));
+        own.into_iter().chain(pods.into_iter().flatten())
     });
     for (number, (address, aliases)) in lines.enumerate() {
         if number == LINES_MAX {
@@ -218,8 +222,7 @@ mod tests {
             is_member: true,
             ..Endpoint::default()
         };
-        let pods =
-            (0..count).map(|number| (domain::id::Name::from(format!("db-{number}")), endpoint(number))).collect();
+        let pods = (0..count).map(|number| (Name::from(format!("db-{number}")), endpoint(number))).collect();
         let db = NamedService { pods, ..NamedService::default() };
         let api = NamedService { address: 0x7f70_0001, ..NamedService::default() };
         let services = vec![(Key::new("default", "db"), Arc::new(db)), (Key::new("a", "api"), Arc::new(api))];

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use domain::Names;
 use domain::id::{Key, Name, Uid};
-use domain::names::NamedService;
 use pod_network::addresses::Addresses;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -84,15 +83,19 @@ pub(crate) async fn run_for_pods(mode: ServiceProxy, known: Known, pods: Address
 
 async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>, node: &[Ipv4Addr]) {
     let mut doors = Doors { open: BTreeMap::new(), known: known.clone(), permits: permits(), pods };
+    if mode == ServiceProxy::Off {
+        return;
+    }
+    let mut served = Names::default();
     loop {
-        let mut wanted = match mode {
-            ServiceProxy::Off => return,
-            ServiceProxy::Node | ServiceProxy::Shared => wanted(&known.names.borrow_and_update(), node),
-        };
-        if mode == ServiceProxy::Shared && is_left_alone(&mut known.is_told).await {
-            wanted.clear();
+        let is_released = mode == ServiceProxy::Shared && is_left_alone(&mut known.is_told).await;
+        let names = known.names.borrow_and_update().clone();
+        let names = if is_released { Names::default() } else { names };
+        // Most changes are those of pods, which open and close no port.
+        if !names.has_services_of(&served) {
+            doors.make(&wanted(&names, node));
         }
-        doors.make(&wanted);
+        served = names;
         tokio::select! {
             changed = known.names.changed() => if changed.is_err() {
                 return;
@@ -237,8 +240,7 @@ async fn pass_on(
 
 /// The pods for a connection, in an order that begins with the next pod each time.
 fn behind(names: &Names, (key, port): &Door, first: usize) -> Vec<(Name, Uid, SocketAddr)> {
-    let Some(service) = names.service(key) else { return Vec::new() };
-    let mut pods = addresses(service, *port);
+    let mut pods = addresses(names, key, *port);
     if !pods.is_empty() {
         let by = first % pods.len();
         pods.rotate_left(by);
@@ -246,24 +248,22 @@ fn behind(names: &Names, (key, port): &Door, first: usize) -> Vec<(Name, Uid, So
     pods
 }
 
-fn addresses(service: &NamedService, port: u32) -> Vec<(Name, Uid, SocketAddr)> {
-    let Some(index) = service.ports.iter().position(|own| own.port == port && own.protocol.as_str() == "TCP") else {
+fn addresses(names: &Names, key: &Key, port: u32) -> Vec<(Name, Uid, SocketAddr)> {
+    let mut ports = names.service(key).into_iter().flat_map(|service| &service.ports);
+    let Some(index) = ports.position(|own| own.port == port && own.protocol.as_str() == "TCP") else {
         return Vec::new();
     };
-    let address = |(pod, endpoint): (&Name, &domain::names::Endpoint)| {
+    let address = |(pod, endpoint): (&Name, domain::names::Endpoint)| {
         let port = endpoint.ports.get(index).and_then(|port| u16::try_from(*port).ok()).filter(|port| *port != 0)?;
         let address = (Ipv4Addr::from(endpoint.address), ports::effective(port)).into();
         Some((pod.clone(), endpoint.uid, address))
     };
-    service.named().filter_map(address).collect()
+    names.named(key).filter_map(address).collect()
 }
 
 /// Waits until a pod does not belong to its service any more. It still belongs to it while it is not ready.
 async fn gone(names: &mut watch::Receiver<Names>, key: &Key, pod: &Name, uid: Uid) {
-    let is_gone = |names: &Names| {
-        let endpoint = names.service(key).and_then(|service| service.pods.get(pod));
-        endpoint.is_none_or(|endpoint| endpoint.uid != uid)
-    };
+    let is_gone = |names: &Names| names.endpoint(key, pod).is_none_or(|endpoint| endpoint.uid != uid);
     if names.wait_for(is_gone).await.is_err() {
         // No change will be received any more.
         std::future::pending::<()>().await;
@@ -273,7 +273,7 @@ async fn gone(names: &mut watch::Receiver<Names>, key: &Key, pod: &Name, uid: Ui
 #[cfg(test)]
 mod tests {
     use super::*;
-    use domain::names::{Endpoint, NamesUpdate};
+    use domain::names::{Endpoint, NamedService, NamesUpdate};
     use domain::spec::ServicePort;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -312,7 +312,8 @@ mod tests {
             (Name::from(format!("web-{number}")), endpoint)
         });
         let port = ServicePort { port, protocol: "TCP".into(), ..ServicePort::default() };
-        let service = NamedService { address: SERVICE, ports: vec![port], pods: pods.collect() };
+        let service =
+            NamedService { address: SERVICE, ports: vec![port], pods: pods.collect(), ..NamedService::default() };
         let mut names = Names::default();
         let services = vec![(Key::new("default", "web"), Arc::new(service))];
         names.update(NamesUpdate { services, ..NamesUpdate::default() });

@@ -2,6 +2,7 @@
 //! to try.
 
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use access::dial::{DialError, Door};
@@ -52,6 +53,34 @@ pub(crate) struct Closing {
     leader: Option<u64>,
 }
 
+/// The reasons to end a session or an attempt that come from other tasks.
+#[derive(Debug)]
+pub(crate) struct Endings {
+    pub(crate) closings: mpsc::UnboundedReceiver<Closing>,
+    /// The servers that say that they lead.
+    pub(crate) leaders: mpsc::Receiver<u64>,
+}
+
+/// The search, for the futures of a session that run side by side.
+#[derive(Debug, Default)]
+struct Search(Mutex<LeaderSearch>);
+
+impl Search {
+    fn lock(&self) -> MutexGuard<'_, LeaderSearch> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for a leader to which the agent should go now.
+    async fn find_other(&self, leaders: &mut mpsc::Receiver<u64>) {
+        while let Some(leader) = leaders.recv().await {
+            if self.lock().on_leader_found(leader) {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+}
+
 impl Session {
     /// Sends a message. If the connection breaks, the message is lost, and [`SessionEvent::Closed`] follows.
     pub(crate) fn send(&self, message: &FromAgent) {
@@ -79,19 +108,15 @@ pub(crate) struct SessionConfig {
 }
 
 /// Keeps a connection to a server, until the receiver of the events is dropped.
-pub(crate) async fn run(
-    mut session_config: SessionConfig,
-    mut closings: mpsc::UnboundedReceiver<Closing>,
-    events: mpsc::Sender<SessionEvent>,
-) {
-    let (mut search, mut number, mut refusal) = (LeaderSearch::default(), 0, None);
+pub(crate) async fn run(mut session_config: SessionConfig, mut endings: Endings, events: mpsc::Sender<SessionEvent>) {
+    let (search, mut number, mut refusal) = (Search::default(), 0, None);
     while !events.is_closed() {
         number += 1;
         let servers = session_config.membership.servers();
-        let chosen = search.next(&servers.keys().copied().collect::<Vec<_>>());
+        let chosen = search.lock().next(&servers.keys().copied().collect::<Vec<_>>());
         if let Some(address) = chosen.and_then(|id| servers.get(&id)) {
             session_config.membership.begin_attempt(address);
-            match run_session(number, address, &mut session_config, &mut closings, &events, &mut search).await {
+            match run_session(number, address, &mut session_config, &mut endings, &events, &search).await {
                 Ok(()) => tracing::info!(server = address, "session ended"),
                 Err(error) => {
                     session_config.monitor.note_failure(address, &error);
@@ -107,9 +132,12 @@ pub(crate) async fn run(
                 }
             }
         }
-        match search.end() {
-            0 => {}
-            wait_ms => tokio::time::sleep(Duration::from_millis(wait_ms)).await,
+        let pause = Duration::from_millis(search.lock().end());
+        if !pause.is_zero() {
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                () = search.find_other(&mut endings.leaders) => {}
+            }
         }
     }
 }
@@ -118,11 +146,15 @@ async fn run_session(
     number: u64,
     address: &str,
     session_config: &mut SessionConfig,
-    closings: &mut mpsc::UnboundedReceiver<Closing>,
+    endings: &mut Endings,
     events: &mpsc::Sender<SessionEvent>,
-    search: &mut LeaderSearch,
+    search: &Search,
 ) -> Result<(), tonic::transport::Error> {
-    let channel = door(address, session_config.token_file.as_deref())?.connect().await?;
+    let way = door(address, session_config.token_file.as_deref())?;
+    let channel = tokio::select! {
+        channel = way.connect() => channel?,
+        () = search.find_other(&mut endings.leaders) => return Ok(()),
+    };
     // The channel is unbounded: the core closes a session in which it has received nothing for a few seconds, and
     // repeats no message before that.
     let (outbox, frames) = mpsc::unbounded_channel();
@@ -159,10 +191,11 @@ async fn run_session(
         () = receiving_messages => None,
         () = receiving_names => None,
         () = comparing_clocks => None,
-        leader = wait_for_close(number, closings) => leader,
+        () = search.find_other(&mut endings.leaders) => None,
+        leader = wait_for_close(number, &mut endings.closings) => leader,
     };
     if let Some(leader) = leader {
-        search.set_leader(leader);
+        search.lock().set_leader(leader);
     }
     let _ = events.send(SessionEvent::Closed).await;
     Ok(())
@@ -193,7 +226,7 @@ async fn receive_messages(
     mut on_tunnel: impl FnMut(u64, bool),
     events: &mpsc::Sender<SessionEvent>,
     on_registered: impl Fn(),
-    search: &mut LeaderSearch,
+    search: &Search,
 ) {
     let mut client = AgentsClient::new(channel).max_decoding_message_size(FRAME_BYTES_MAX);
     let mut stream: Streaming<ServerFrame> = match client.connect(frames).await {
@@ -218,7 +251,7 @@ async fn receive_messages(
         }
         match codec::decode::<ToAgent>(&frame.payload) {
             Ok(message) => {
-                search.on_message(&message);
+                search.lock().on_message(&message);
                 if let ToAgent::Registered { .. } = message {
                     on_registered();
                 }
@@ -255,7 +288,7 @@ async fn wait_for_close(number: u64, closings: &mut mpsc::UnboundedReceiver<Clos
 }
 
 /// The way to a server, with the present token of the node.
-fn door(address: &str, token_file: Option<&Path>) -> Result<Door, tonic::transport::Error> {
+pub(crate) fn door(address: &str, token_file: Option<&Path>) -> Result<Door, tonic::transport::Error> {
     let token = token_file.map(private_file::load).transpose().unwrap_or_else(|error| {
         tracing::warn!(%error, "the token of the node cannot be read");
         None

@@ -16,7 +16,7 @@ use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::event::{Batch, Event, Registration, RemovalCause};
 use domain::id::Key;
-use domain::names::{Endpoint, NamedService, NamesUpdate};
+use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Node, Phase,
     Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, TemplateRevision, Unplaced, Unreachable, Volume,
@@ -207,13 +207,13 @@ variants! {
 
     FromAgent {
         1: Register { 1: node, 2: registration, 3: running, 4: takes_changes },
-        2: Heartbeat { 1: sent_at_ms, 2: shutdown_within_ms },
+        2: Heartbeat { 1: sent_at_ms, 2: shutdown_within_ms, 3: looks_for_leader },
         3: Report { 1: number, 2: incarnation, 3: pods, 4: ended, 5: removed_volumes },
     }
 
     ToAgent {
         1: Registered { 1: incarnation },
-        2: HeartbeatAcked { 1: sent_at_ms, 2: seen },
+        2: HeartbeatAcked { 1: sent_at_ms, 2: seen, 3: heartbeat_ms },
         3: ReportAcked { 1: number },
         4: Assign(1: assignment),
         5: Redirect { 1: leader },
@@ -393,9 +393,10 @@ record! {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,
     }
     VolumeRemoval { 1: volume, 2: driver, 3: handle }
-    NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more }
-    NamedService { 1: address, 2: ports, 3: pods }
+    NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }
+    NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready }
+    NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports }
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports }
 }
 
-shared! { Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedService, Token }
+shared! { Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

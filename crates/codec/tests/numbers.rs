@@ -5,7 +5,7 @@ use domain::EventLevel;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What agents and servers send each other, and what an agent stores. Each side skips fields that it does not know.
-const OF_AGENTS: [&str; 12] = [
+const OF_AGENTS: [&str; 13] = [
     "AssignedConfig",
     "AssignedPod",
     "AssignedVolume",
@@ -14,6 +14,7 @@ const OF_AGENTS: [&str; 12] = [
     "Endpoint",
     "FromAgent",
     "LedgerChange",
+    "NamedPod",
     "NamedService",
     "NamesUpdate",
     "ToAgent",

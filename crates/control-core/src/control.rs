@@ -1,10 +1,12 @@
 //! [`Control`]: takes inputs in groups, decides, proposes, applies and answers. Knows no transport and no disk.
 
 mod agents;
+mod leases;
 mod levels;
 mod members;
 mod roll_call;
 
+use crate::heartbeats::Heartbeats;
 use crate::io::{CallError, Config, Input, Output, RecoverError, Recovered, SnapshotBytes};
 use crate::leader::{Answer, CALLS_MAX, Call, InFlight, Leader, Submitted, Waiter};
 use crate::lease::{Leases, Moment};
@@ -12,9 +14,9 @@ use crate::read::{PendingRead, Reads};
 use crate::session::Sessions;
 use bytes::Bytes;
 use consensus::{Input as ReplicaInput, Output as ReplicaOutput, Replica, SnapshotMeta};
-use domain::agent::{ToAgent, silence_ms_max};
+use domain::agent::ToAgent;
 use domain::id::{Revision, ServerId};
-use domain::{AppliedBatch, Batch, Command, Event, EventLevel, Rejection, Request, State, Touched};
+use domain::{AppliedBatch, Batch, Command, Event, EventLevel, Rejection, Request, Share, State, Touched};
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -40,6 +42,9 @@ pub struct Control {
     calls: VecDeque<Call>,
     reads: Reads,
     sessions: Sessions,
+    heartbeats: Heartbeats,
+    /// The time of the last message from a leader.
+    led_at_ms: Option<u64>,
     /// The nodes whose agents may need a new assignment.
     touched: Touched,
     snapshots: Snapshots,
@@ -142,6 +147,8 @@ impl Control {
             calls: VecDeque::new(),
             reads: Reads::default(),
             sessions: Sessions::default(),
+            heartbeats: Heartbeats::default(),
+            led_at_ms: None,
             touched: Touched::default(),
             snapshots: Snapshots::default(),
             received_snapshot: None,
@@ -195,10 +202,13 @@ impl Control {
         if let Some(leader) = &mut self.leader
             && self.config.grace_ms < elapsed_ms
         {
-            leader.leases.restart(self.at);
+            leader.leases.restart(now_ms);
         }
         for input in inputs {
             self.on_input(input);
+        }
+        if self.has_work() {
+            self.calls.push_back(Call::own(self.config.id, "clock", Command::PassTime));
         }
         self.settle();
         self.publish_state();
@@ -212,6 +222,18 @@ impl Control {
         std::mem::take(&mut self.out)
     }
 
+    /// Whether the next step has something to do without an input: it goes on with objects that did not fit into a batch.
+    #[must_use]
+    pub fn has_work(&self) -> bool {
+        self.leader.as_ref().is_some_and(|leader| leader.may_plan(&self.state))
+    }
+
+    /// How much of a step work in bulk should take: little while clients make small changes.
+    #[must_use]
+    pub fn share(&self) -> Share {
+        self.leader.as_ref().map_or(Share::Whole, |leader| leader.share(self.at.now_ms))
+    }
+
     /// Takes back the emptied outputs of a step, so that the next step does not need new memory.
     pub fn reuse(&mut self, outputs: Vec<Output>) {
         assert!(outputs.is_empty() && self.out.is_empty(), "an output would be lost or repeated");
@@ -223,10 +245,14 @@ impl Control {
             Input::Tick => self.on_tick(),
             Input::PeerMessages { from, event_level, messages } => {
                 self.peer_message_at_ms.insert(from, self.at.now_ms);
+                if self.leader_id == Some(from) {
+                    self.led_at_ms = Some(self.at.now_ms);
+                }
                 self.note_event_level(from, event_level);
                 let input = |message| ReplicaInput::Message { from, message };
                 self.raft_inputs.extend(messages.into_iter().map(input));
             }
+            Input::PeerHeartbeats(ages) => self.on_peer_heartbeats(ages),
             Input::PeerUnreachable { peer } => {
                 self.peer_answer_at_ms.remove(&peer);
                 self.raft_inputs.push(ReplicaInput::Unreachable(peer));
@@ -236,7 +262,9 @@ impl Control {
                 self.forget_event_level(peer);
                 self.raft_inputs.push(ReplicaInput::Disconnected(peer));
             }
-            Input::SnapshotReceived { from, message, bytes } => self.on_snapshot(from, message, bytes),
+            Input::SnapshotReceived { from, message, bytes, decoded } => {
+                self.on_snapshot(from, message, bytes, decoded)
+            }
             Input::SnapshotWritten { index } => {
                 self.snapshots.is_writing = false;
                 self.compacted = Some(index);
@@ -270,6 +298,7 @@ impl Control {
         self.expire_transfers();
         self.promote_learners();
         self.complete_omitted();
+        self.heartbeats.limit(&self.state);
         let Some(leader) = &mut self.leader else { return };
         if leader.draft().is_none() {
             return;
@@ -277,12 +306,7 @@ impl Control {
         if leader.waits_for_time() {
             self.calls.push_back(Call::own(self.config.id, "clock", Command::PassTime));
         }
-        for expired in leader.leases.take_expired(self.at.now_ms) {
-            let Some(node) = self.state.nodes.get(&expired.node) else { continue };
-            let (incarnation, heard_at_ms) = (node.incarnation, leader.stamp_before(self.at, expired.silent_ms));
-            let command = Command::NoteSilence { node: expired.node, incarnation, heard_at_ms };
-            self.calls.push_back(Call::own(self.config.id, "leases", command));
-        }
+        self.expire_leases();
     }
 
     fn on_call(&mut self, waiter: Waiter, request: Request) {
@@ -295,11 +319,13 @@ impl Control {
         }
     }
 
-    fn on_snapshot(&mut self, from: Option<u64>, message: Bytes, bytes: Bytes) {
+    fn on_snapshot(&mut self, from: Option<u64>, message: Bytes, bytes: Bytes, decoded: Option<Box<State>>) {
         // Whether the snapshot is wanted depends on all inputs before it.
         self.settle();
         if let Some(meta) = self.replica.wanted_snapshot(from, &message) {
-            let state = match decode_state(&bytes, self.config.event_level) {
+            let decoded = decoded.filter(|state| state.event_level <= self.config.event_level);
+            let state = match decoded.map_or_else(|| decode_state(&bytes, self.config.event_level), |state| Ok(*state))
+            {
                 Ok(state) => state,
                 Err(source) if source.needs_newer_version() => {
                     self.fail(meta.index, source);
@@ -329,6 +355,7 @@ impl Control {
         loop {
             self.decide_calls();
             if let Some(context) = self.reads.next_read_index() {
+                self.share_heartbeats();
                 self.raft_inputs.push(ReplicaInput::ReadIndex(context));
             }
             if self.raft_inputs.is_empty() {
@@ -451,6 +478,9 @@ impl Control {
 
     fn on_role(&mut self, term: u64, leader: Option<u64>, is_leader: bool) {
         self.leader_id = leader;
+        if let Some(leader) = leader.filter(|_| !is_leader) {
+            self.send_heartbeats(leader, self.heartbeats.all(self.at.now_ms));
+        }
         self.out.push(Output::Role { term, leader, is_leader });
         let is_same_term = is_leader && self.leader.as_ref().is_some_and(|current| current.term == term);
         if is_same_term {
@@ -464,14 +494,7 @@ impl Control {
         }
         if is_leader {
             self.elected_at_ms = self.at.now_ms;
-            let leases = if is_on(Mutant::ImpatientLeader) {
-                Leases::new(0, 0, self.at)
-            } else {
-                // The agents of a leader that is cut off stay connected to it for a while, and the next server that
-                // they try may not answer either.
-                let return_ms = 2 * silence_ms_max(self.config.heartbeat_ms);
-                Leases::new(self.config.lease_ms + self.config.grace_ms, return_ms, self.at)
-            };
+            let leases = Leases::new(self.timing(), self.at.now_ms, self.led_at_ms.take());
             let mut leader = Leader::new(term, leases, self.at);
             if is_on(Mutant::DecidesTooEarly) || is_on(Mutant::BatchAtWrongBase) {
                 leader.begin(&self.state);
@@ -659,8 +682,9 @@ impl Control {
                 Err(Rejection::IncarnationSuperseded { .. } | Rejection::ServersOutdated { .. }),
             ) => self.redirect(session),
             (Waiter::Report { session, number }, _) => self.send_to_agent(session, ToAgent::ReportAcked { number }),
-            (Waiter::Heartbeat { session, sent_at_ms }, _) => {
-                self.send_to_agent(session, ToAgent::HeartbeatAcked { sent_at_ms, seen: self.state.seen() });
+            (Waiter::Heartbeat { session, sent_at_ms, heartbeat_ms }, _) => {
+                let seen = self.state.seen();
+                self.send_to_agent(session, ToAgent::HeartbeatAcked { sent_at_ms, seen, heartbeat_ms });
             }
             (Waiter::Nobody, _) => {}
         }

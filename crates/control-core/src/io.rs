@@ -1,6 +1,7 @@
 //! Every input and output of [`Control`](crate::Control). Plain data, no rules.
 
 use crate::callers::AgentCaller;
+use crate::heartbeats::HeartbeatAges;
 use bytes::Bytes;
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::{Name, Revision};
@@ -34,9 +35,9 @@ pub struct Config {
     pub election_ticks: usize,
     /// Ticks between the heartbeats that the leader sends to its peers.
     pub peer_heartbeat_ticks: usize,
-    /// Time between the heartbeats of an agent, as agents are configured.
+    /// Time between the heartbeats of an agent, as agents are configured. In a large cluster, the leader asks for more.
     pub heartbeat_ms: u64,
-    /// How long a node counts as reachable after a heartbeat.
+    /// How long a node counts as reachable after a heartbeat. It grows with the time between heartbeats.
     pub lease_ms: u64,
     /// Time that must pass after the end of a lease before the node is marked unreachable.
     pub grace_ms: u64,
@@ -150,6 +151,8 @@ pub enum Input {
         /// The bytes of its [`Output::Send`]s, in order.
         messages: Vec<Bytes>,
     },
+    /// The content of another server's [`Output::SendHeartbeats`] arrived.
+    PeerHeartbeats(HeartbeatAges),
     /// Messages to another server were lost.
     PeerUnreachable {
         /// The server.
@@ -168,6 +171,8 @@ pub enum Input {
         message: Bytes,
         /// The encoded state.
         bytes: Bytes,
+        /// The same state, if the shell has decoded it: for a large one, that takes seconds.
+        decoded: Option<Box<State>>,
     },
     /// The snapshot of an [`Output::WriteSnapshot`] is durable.
     SnapshotWritten {
@@ -233,6 +238,13 @@ pub enum Output {
         to: u64,
         /// The message.
         message: Bytes,
+    },
+    /// Tell another server of the last heartbeats of nodes; this may be lost.
+    SendHeartbeats {
+        /// The receiver.
+        to: u64,
+        /// The heartbeats.
+        ages: HeartbeatAges,
     },
     /// Append to the journal.
     Persist {

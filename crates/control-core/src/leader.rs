@@ -9,7 +9,7 @@ use bytes::Bytes;
 use codec::EntryWriter;
 use domain::access::Role;
 use domain::id::{NodeName, Revision, ServerId};
-use domain::{Batch, Command, Draft, EventLevel, Outcome, Rejection, Request, State};
+use domain::{Batch, Command, Draft, EventLevel, Outcome, Rejection, Request, Share, State};
 use std::collections::VecDeque;
 
 /// How many batches may be proposed and not yet applied.
@@ -27,6 +27,11 @@ const REFRESH_EVENTS: u64 = 1_024;
 /// This many batches in flight double the interval, twice as many triple it, and so on.
 const REFRESH_IN_FLIGHT: u64 = 16;
 
+/// Planning takes small batches for so long after a client's change that needed none. It is longer if the change has met objects
+/// that wait to be planned.
+const SHARING_MS: u64 = 10;
+const SHARING_AFTER_MEETING_MS: u64 = 1_000;
+
 /// The receiver of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Waiter {
@@ -36,8 +41,8 @@ pub(crate) enum Waiter {
     Register { session: u64, node: NodeName },
     /// An agent's report.
     Report { session: u64, number: u64 },
-    /// An agent's heartbeat.
-    Heartbeat { session: u64, sent_at_ms: u64 },
+    /// An agent's heartbeat, and the interval that its lease was renewed for, as in the answer.
+    Heartbeat { session: u64, sent_at_ms: u64, heartbeat_ms: u64 },
     /// No receiver: the server made the request itself.
     Nobody,
 }
@@ -97,6 +102,10 @@ pub(crate) struct Leader {
     next_count: usize,
     /// The revision at which the draft was last replaced by a copy of the committed state.
     refreshed_at: Revision,
+    /// The revision after the last batch that went on with postponed objects.
+    planned_until: Revision,
+    /// Until this time, planning leaves room for the changes of clients.
+    sharing_until_ms: u64,
     pub(crate) leases: Leases,
     /// The event level at which something that an agent sent was decided without its newest fields.
     pub(crate) omitted_at: Option<EventLevel>,
@@ -113,6 +122,8 @@ impl Leader {
             next_entry: EntryWriter::default(),
             next_count: 0,
             refreshed_at: Revision::default(),
+            planned_until: Revision::default(),
+            sharing_until_ms: 0,
             leases,
             omitted_at: None,
             time: LogTime::new(at),
@@ -145,6 +156,17 @@ impl Leader {
         self.draft.as_ref().is_some_and(waits)
     }
 
+    /// Whether objects wait to be planned, and the batch before is committed. One such batch at a time leaves room for requests.
+    pub(crate) fn may_plan(&self, committed: &State) -> bool {
+        let has_postponed = self.draft.as_ref().is_some_and(Draft::has_postponed);
+        has_postponed && self.may_decide() && self.planned_until <= committed.revision
+    }
+
+    /// How much of a batch planning may take.
+    pub(crate) const fn share(&self, now_ms: u64) -> Share {
+        if now_ms < self.sharing_until_ms { Share::Small } else { Share::Whole }
+    }
+
     /// Whether another request can be decided now.
     pub(crate) fn may_decide(&self) -> bool {
         self.draft.is_some() && self.in_flight.len() < IN_FLIGHT_MAX
@@ -160,9 +182,19 @@ impl Leader {
     pub(crate) fn submit(&mut self, call: Call, at: Moment) -> Submitted {
         let at_ms = self.time.at_ms(at);
         let Call { waiter, request } = call;
+        let is_planning = request.command == Command::PassTime;
         let known = self.known_to_all(&waiter, request);
+        let share = self.share(at.now_ms);
         let draft = self.draft.as_mut().expect("invariant: asked only when it may decide");
-        let answer = match known.and_then(|request| draft.submit(&request, at_ms)) {
+        draft.set_share(share);
+        let outcome = known.and_then(|request| draft.submit(&request, at_ms));
+        if is_planning {
+            self.planned_until = draft.state().revision;
+        } else if matches!((&waiter, &outcome), (Waiter::Call(_), Ok(Outcome::Committed(Batch { planned: 0, .. })))) {
+            let sharing_ms = if draft.has_postponed() { SHARING_AFTER_MEETING_MS } else { SHARING_MS };
+            self.sharing_until_ms = self.sharing_until_ms.max(at.now_ms + sharing_ms);
+        }
+        let answer = match outcome {
             Ok(Outcome::Committed(batch)) => {
                 self.next_entry.push(&batch);
                 let (needed, level) = (self.next_entry.level(), draft.state().event_level);
@@ -252,6 +284,8 @@ impl Leader {
         for in_flight in &self.in_flight {
             assert!(state.apply_batch(&in_flight.batch), "batches in flight follow each other");
         }
+        // Raft would drop the next proposal, too, so planning waits for a tick.
+        self.planned_until = Revision(u64::MAX);
         self.draft = Some(Draft::resumed(state));
         // The end of a lease may have been among the dropped batches, and is reported only once.
         self.start_leases(committed);
@@ -267,6 +301,8 @@ impl Leader {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::heartbeats::Heartbeats;
+    use crate::lease::Timing;
 
     #[test]
     fn the_silence_of_a_node_does_not_depend_on_any_wall_clock() {
@@ -274,11 +310,12 @@ mod tests {
         // A former leader was ahead; the own clock is put forward; it is put back.
         for (log_hours, later_hours) in [(3, 2), (2, 3), (2, 1)] {
             let start = Moment { now_ms: 0, wall_ms: 2 * HOUR_MS };
-            let mut leader = Leader::new(1, Leases::new(2_500, 0, start), start);
+            let timing = Timing { heartbeat_ms: 1_000, silence_max_ms: 2_500 };
+            let mut leader = Leader::new(1, Leases::new(timing, 0, None), start);
             leader.time.advance_to(log_hours * HOUR_MS);
-            leader.leases.renew(&NodeName::new("n1"), start);
+            leader.leases.renew(&NodeName::new("n1"), timing, 0);
             let later = Moment { now_ms: 2_601, wall_ms: later_hours * HOUR_MS };
-            let silent_ms = leader.leases.take_expired(later.now_ms)[0].silent_ms;
+            let silent_ms = leader.leases.take_expired(timing, &Heartbeats::default(), later.now_ms)[0].silent_ms;
             let heard_at_ms = leader.stamp_before(later, silent_ms);
             assert_eq!(leader.time.at_ms(later) - heard_at_ms, 2_601);
         }

@@ -1,8 +1,15 @@
-//! The lease of each node: how long its agent may send nothing. Kept in the memory of the leader only; the consequences
-//! of an expired lease are decided elsewhere.
+//! The lease of each node: how long its agent may send nothing. Only the leader has leases, in its memory; the consequences of an
+//! expired one are decided elsewhere.
 
+use crate::heartbeats::Heartbeats;
+use crate::io::Config;
+use domain::agent::{answer_ms_max, silence_ms_max};
 use domain::id::NodeName;
-use std::collections::{BTreeMap, BTreeSet};
+use mutants::{Mutant, is_on};
+use std::collections::BTreeMap;
+
+/// All nodes together send at most so many heartbeats a second.
+const HEARTBEATS_PER_SECOND_MAX: u64 = 500;
 
 /// A point in time on both clocks: the monotonic one for durations, the wall clock for users.
 #[derive(Clone, Copy, Debug, Default)]
@@ -13,86 +20,136 @@ pub(crate) struct Moment {
     pub(crate) wall_ms: u64,
 }
 
+/// The heartbeats and leases of a cluster of a certain size.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Timing {
+    /// The time between two heartbeats of a node.
+    pub(crate) heartbeat_ms: u64,
+    /// The duration of a lease and its grace together.
+    pub(crate) silence_max_ms: u64,
+}
+
+impl Timing {
+    /// The configured timing, or a slower one for many nodes. A lease then still outlasts one lost heartbeat.
+    pub(crate) fn of(config: &Config, nodes: usize) -> Self {
+        let added_ms = (nodes as u64 * 1_000 / HEARTBEATS_PER_SECOND_MAX).saturating_sub(config.heartbeat_ms);
+        Self {
+            heartbeat_ms: config.heartbeat_ms + added_ms,
+            silence_max_ms: config.lease_ms + config.grace_ms + 2 * added_ms,
+        }
+    }
+
+    /// The time in which any agent finds a new leader. One that does not ask the other servers stays connected to a leader that is
+    /// cut off for a while, and the next server that it tries may not answer either.
+    const fn search_ms(self) -> u64 {
+        2 * silence_ms_max(self.heartbeat_ms)
+    }
+
+    /// The time in which an agent arrives that asks the other servers, after the election or after the agent before it.
+    const fn arrival_ms(self) -> u64 {
+        3 * answer_ms_max(self.heartbeat_ms) / 2
+    }
+}
+
 /// The leases of all nodes that are not known to be unreachable.
 #[derive(Clone, Debug)]
 pub(crate) struct Leases {
-    /// The duration of a lease and its grace together.
-    silence_max_ms: u64,
-    /// The time that agents may need to find this server after the former leader ended.
-    reconnect_max_ms: u64,
-    /// Silence before this moment does not count, because this server did not receive heartbeats then.
-    active_since: Moment,
-    renewed_at: BTreeMap<NodeName, Renewal>,
-    /// The next time at which each lease must be checked. A heartbeat does not change it, which makes heartbeats cheap.
-    due: BTreeSet<(u64, NodeName)>,
+    elected_at_ms: u64,
+    /// When the former leader last sent a message, if the leases go on from the heartbeats that it has received. After a long time
+    /// without a leader they do not, because the agents have stopped asking for one.
+    taken_over_ms: Option<u64>,
+    /// The election, or the last arrival of an agent of the former leader. Others may wait behind it.
+    arrived_at_ms: u64,
+    /// Silence before this moment does not count, because this server did not run then.
+    resumed_at_ms: u64,
+    by_node: BTreeMap<NodeName, Lease>,
 }
 
-/// The start of a lease, in monotonic time.
 #[derive(Clone, Copy, Debug)]
-struct Renewal {
-    now_ms: u64,
-    /// The last heartbeat, or the beginning of the leadership if there was none.
-    silent_since_ms: u64,
+enum Lease {
+    /// The agent has sent this leader nothing yet.
+    Inherited,
+    /// Its registration is not decided yet.
+    Arrived,
+    /// It lasts at least as long as it did for the timing that the agent was told.
+    Renewed { at_ms: u64, silence_max_ms: u64 },
 }
 
 /// A node whose lease and grace have expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ExpiredLease {
     pub(crate) node: NodeName,
-    /// How long this leader has received no heartbeat from it, on the monotonic clock.
+    /// The time since its last heartbeat, or since the election if none is known, on the monotonic clock.
     pub(crate) silent_ms: u64,
 }
 
 impl Leases {
-    pub(crate) fn new(silence_max_ms: u64, reconnect_max_ms: u64, at: Moment) -> Self {
-        Self { silence_max_ms, reconnect_max_ms, active_since: at, renewed_at: BTreeMap::new(), due: BTreeSet::new() }
+    /// The leases of a server that is elected now. `led_at_ms` is the time of the last message of a former leader.
+    pub(crate) fn new(timing: Timing, now_ms: u64, led_at_ms: Option<u64>) -> Self {
+        let taken_over_ms = led_at_ms.filter(|at_ms| now_ms <= at_ms + silence_ms_max(timing.heartbeat_ms));
+        Self { elected_at_ms: now_ms, taken_over_ms, arrived_at_ms: now_ms, resumed_at_ms: 0, by_node: BTreeMap::new() }
     }
 
     /// Starts a lease for a node that may not have connected to this server yet.
     pub(crate) fn start(&mut self, node: &NodeName) {
-        if !self.renewed_at.contains_key(node) {
-            // The lease starts once the agent has had time to reconnect.
-            let silent_since_ms = self.active_since.now_ms;
-            let first_expected = Renewal { now_ms: silent_since_ms + self.reconnect_max_ms, silent_since_ms };
-            self.renewed_at.insert(node.clone(), first_expected);
-            self.due.insert((first_expected.now_ms + self.silence_max_ms, node.clone()));
+        self.by_node.entry(node.clone()).or_insert(Lease::Inherited);
+    }
+
+    /// Notes that an agent wants to register this node.
+    pub(crate) fn note_arrival(&mut self, node: &NodeName, now_ms: u64) {
+        if let Some(lease @ Lease::Inherited) = self.by_node.get_mut(node) {
+            (*lease, self.arrived_at_ms) = (Lease::Arrived, now_ms);
         }
     }
 
     /// Renews a node's lease.
-    pub(crate) fn renew(&mut self, node: &NodeName, at: Moment) {
-        let before = self.renewed_at.insert(node.clone(), Renewal { now_ms: at.now_ms, silent_since_ms: at.now_ms });
-        // Only the first heartbeat makes the lease end earlier: until then, the lease starts in the future.
-        if before.is_none_or(|before| at.now_ms < before.now_ms) {
-            if let Some(before) = before {
-                self.due.remove(&(before.now_ms + self.silence_max_ms, node.clone()));
-            }
-            self.due.insert((at.now_ms + self.silence_max_ms, node.clone()));
-        }
+    pub(crate) fn renew(&mut self, node: &NodeName, timing: Timing, now_ms: u64) {
+        self.note_arrival(node, now_ms);
+        self.by_node.insert(node.clone(), Lease::Renewed { at_ms: now_ms, silence_max_ms: timing.silence_max_ms });
     }
 
     /// Starts every lease anew. This server was suspended, so it cannot know which nodes sent nothing meanwhile.
-    pub(crate) fn restart(&mut self, at: Moment) {
-        self.active_since = at;
+    pub(crate) fn restart(&mut self, now_ms: u64) {
+        self.resumed_at_ms = now_ms;
     }
 
     /// The nodes whose lease has expired. Each is returned once, until its next heartbeat.
-    pub(crate) fn take_expired(&mut self, now_ms: u64) -> Vec<ExpiredLease> {
+    pub(crate) fn take_expired(&mut self, timing: Timing, heartbeats: &Heartbeats, now_ms: u64) -> Vec<ExpiredLease> {
         let mut expired = Vec::new();
-        while let Some((at_ms, _)) = self.due.first()
-            && *at_ms <= now_ms
-        {
-            let (_, node) = self.due.pop_first().expect("invariant: just seen");
-            let Some(renewed_at) = self.renewed_at.get(&node).copied() else { continue };
-            let over_at_ms = renewed_at.now_ms.max(self.active_since.now_ms) + self.silence_max_ms;
-            if now_ms < over_at_ms {
-                self.due.insert((over_at_ms, node));
-            } else {
-                self.renewed_at.remove(&node);
-                expired.push(ExpiredLease { node, silent_ms: now_ms - renewed_at.silent_since_ms });
+        for (node, lease) in &self.by_node {
+            let (since_ms, end_ms) = self.span(node, *lease, timing, heartbeats);
+            if end_ms <= now_ms || is_on(Mutant::ImpatientLeader) {
+                expired.push(ExpiredLease { node: node.clone(), silent_ms: now_ms.saturating_sub(since_ms) });
             }
         }
+        for ExpiredLease { node, .. } in &expired {
+            self.by_node.remove(node);
+        }
         expired
+    }
+
+    /// Since when a node is silent, and when its lease ends.
+    fn span(&self, node: &NodeName, lease: Lease, timing: Timing, heartbeats: &Heartbeats) -> (u64, u64) {
+        let end_after = |at_ms: u64| at_ms.max(self.resumed_at_ms) + timing.silence_max_ms;
+        let latest_ms = end_after(self.elected_at_ms + timing.search_ms());
+        match lease {
+            Lease::Renewed { at_ms, silence_max_ms } => {
+                (at_ms, end_after(at_ms) + silence_max_ms.saturating_sub(timing.silence_max_ms))
+            }
+            Lease::Arrived => (self.elected_at_ms, latest_ms),
+            Lease::Inherited => {
+                // The former leader would have ended the lease after an older heartbeat, so a newer one was not passed on.
+                let is_last = |at_ms: &u64| {
+                    self.taken_over_ms.is_some_and(|led_at_ms| led_at_ms < at_ms + 2 * timing.silence_max_ms)
+                };
+                match heartbeats.last_of(node).filter(is_last) {
+                    Some(at_ms) => {
+                        (at_ms, end_after(at_ms).max(self.arrived_at_ms + timing.arrival_ms()).min(latest_ms))
+                    }
+                    None => (self.elected_at_ms, latest_ms),
+                }
+            }
+        }
     }
 }
 
@@ -100,38 +157,69 @@ impl Leases {
 mod tests {
     use super::*;
 
-    fn at(now_ms: u64) -> Moment {
-        Moment { now_ms, wall_ms: 1_000_000 + now_ms }
+    const USUAL: Timing = Timing { heartbeat_ms: 1_000, silence_max_ms: 2_500 };
+
+    /// When the lease of `n1` ends, and how long the node has been silent then.
+    fn end(leases: &mut Leases, timing: Timing, heartbeats: &Heartbeats) -> (u64, u64) {
+        let ends = |now_ms| {
+            let expired = leases.take_expired(timing, heartbeats, now_ms);
+            expired.into_iter().find(|lease| lease.node.as_str() == "n1").map(|lease| (now_ms, lease.silent_ms))
+        };
+        (0..100_000).step_by(50).find_map(ends).expect("every lease ends")
     }
 
     #[test]
     fn a_lease_expires_once_after_its_grace() {
-        let mut leases = Leases::new(100, 0, at(0));
-        let node = NodeName::new("n1");
-        leases.start(&node);
-        leases.renew(&node, at(50));
-        assert_eq!(leases.take_expired(149), []);
-        assert_eq!(leases.take_expired(150), [ExpiredLease { node, silent_ms: 100 }]);
-        assert_eq!(leases.take_expired(1_000), []);
+        let (mut leases, none) = (Leases::new(USUAL, 0, None), Heartbeats::default());
+        leases.renew(&"n1".into(), USUAL, 50);
+        assert_eq!(end(&mut leases, USUAL, &none), (2_550, 2_500));
+        assert_eq!(leases.take_expired(USUAL, &none, 100_000), []);
     }
 
     #[test]
     fn leases_restart_after_the_server_was_suspended() {
-        let mut leases = Leases::new(100, 0, at(0));
-        let node = NodeName::new("n1");
-        leases.renew(&node, at(10));
-        leases.restart(at(5_000));
-        assert_eq!(leases.take_expired(5_099), []);
-        assert_eq!(leases.take_expired(5_100), [ExpiredLease { node, silent_ms: 5_090 }]);
+        let mut leases = Leases::new(USUAL, 0, None);
+        leases.renew(&"n1".into(), USUAL, 10);
+        leases.restart(5_000);
+        assert_eq!(end(&mut leases, USUAL, &Heartbeats::default()), (7_500, 7_490));
     }
 
     #[test]
-    fn a_new_leader_gives_agents_time_to_reconnect() {
-        let mut leases = Leases::new(100, 300, at(1_000));
-        let nodes = ["n1", "n2"].map(NodeName::new);
-        nodes.iter().for_each(|node| leases.start(node));
-        leases.renew(&nodes[0], at(1_200));
-        assert_eq!(leases.take_expired(1_399), [ExpiredLease { node: nodes[0].clone(), silent_ms: 199 }]);
-        assert_eq!(leases.take_expired(1_400), [ExpiredLease { node: nodes[1].clone(), silent_ms: 400 }]);
+    fn a_new_leader_goes_on_from_the_last_heartbeat_if_it_can() {
+        let (n1, n2) = (NodeName::new("n1"), NodeName::new("n2"));
+        // The election is at 20 s.
+        let table = [
+            ("the lease goes on", Some(19_500), Some(19_900), None, (22_000, 2_500)),
+            ("the agents get time to arrive", Some(18_000), Some(18_800), None, (20_750, 2_750)),
+            ("and more while others arrive", Some(18_000), Some(18_800), Some((&n2, 20_600)), (21_350, 3_350)),
+            ("a registration may take long", Some(19_500), Some(19_900), Some((&n1, 20_100)), (28_500, 8_500)),
+            ("an older agent or leader", None, Some(19_900), None, (28_500, 8_500)),
+            ("an outdated heartbeat", Some(10_000), Some(19_900), None, (28_500, 8_500)),
+            ("long without a leader", Some(16_000), Some(16_500), None, (28_500, 8_500)),
+            ("a server that has just started", Some(19_500), None, None, (28_500, 8_500)),
+        ];
+        for (case, heartbeat_ms, led_at_ms, arrival, expected) in table {
+            let (mut leases, mut heartbeats) = (Leases::new(USUAL, 20_000, led_at_ms), Heartbeats::default());
+            [&n1, &n2].into_iter().for_each(|node| leases.start(node));
+            heartbeat_ms.into_iter().for_each(|at_ms| heartbeats.note(&n1, at_ms));
+            arrival.into_iter().for_each(|(node, at_ms)| leases.note_arrival(node, at_ms));
+            assert_eq!(end(&mut leases, USUAL, &heartbeats), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn more_than_five_hundred_nodes_get_slower_heartbeats_and_longer_leases() {
+        let config = Config::new(1, vec![1], "c".into(), 0);
+        let timing = |nodes| Timing::of(&config, nodes);
+        assert_eq!([timing(3), timing(500)], [USUAL; 2]);
+        assert_eq!(timing(5_000), Timing { heartbeat_ms: 10_000, silence_max_ms: 20_500 });
+        let slow = Config { heartbeat_ms: 15_000, lease_ms: 60_000, ..config.clone() };
+        assert_eq!(Timing::of(&slow, 5_000), Timing { heartbeat_ms: 15_000, silence_max_ms: 60_500 });
+        // The longer of the two leases counts when the cluster grows or shrinks.
+        for (told, present) in [(3, 5_000), (5_000, 3)] {
+            let mut leases = Leases::new(timing(told), 0, None);
+            leases.renew(&"n1".into(), timing(told), 0);
+            assert_eq!(end(&mut leases, timing(present), &Heartbeats::default()).0, 20_500);
+        }
     }
 }

@@ -105,7 +105,7 @@ mod tests {
 
     fn heartbeat(session: u64) -> PendingRead {
         let answer = Ok(Reply { revision: Revision(1), changed: false });
-        PendingRead::Answer(Waiter::Heartbeat { session, sent_at_ms: 5 }, answer)
+        PendingRead::Answer(Waiter::Heartbeat { session, sent_at_ms: 5, heartbeat_ms: 0 }, answer)
     }
 
     #[test]

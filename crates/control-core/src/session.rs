@@ -72,6 +72,11 @@ impl Sessions {
         self.by_number.get(&session).map(|record| record.caller.name.clone()).unwrap_or_default()
     }
 
+    /// How many agents are connected.
+    pub(crate) fn len(&self) -> usize {
+        self.by_number.len()
+    }
+
     /// How many nodes have a registered session.
     pub(crate) fn registered(&self) -> usize {
         self.by_node.len()

@@ -137,6 +137,13 @@ impl TestCluster {
 
     /// Decides the command on the draft, then decodes the entry and applies it to the follower.
     fn submit(&mut self, command: Command) {
+        self.submit_one(command);
+        while self.draft.has_postponed() {
+            self.submit_one(Command::PassTime);
+        }
+    }
+
+    fn submit_one(&mut self, command: Command) {
         self.now_ms += 1;
         let request = request(command);
         let outcome = self.draft.submit(&request, self.now_ms).expect("the command is accepted");

@@ -198,7 +198,7 @@ mod tests {
         let port = ServicePort { name: "http".into(), port: 80, protocol: "TCP".into(), target: None, node_port: 0 };
         let pods =
             (0..3).map(|ordinal| (domain::id::Name::from(format!("web-{ordinal}")), endpoint(ordinal))).collect();
-        let service = Arc::new(NamedService { address: 0, ports: vec![port], pods });
+        let service = Arc::new(NamedService { address: 0, ports: vec![port], pods, ..NamedService::default() });
         let mut names = Names::default();
         names.update(NamesUpdate { services: vec![(Key::new("default", "web"), service)], ..NamesUpdate::default() });
         names

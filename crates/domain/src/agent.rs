@@ -24,6 +24,12 @@ pub const fn silence_ms_max(heartbeat_ms: u64) -> u64 {
     if silence_ms < SILENCE_MS_MIN { SILENCE_MS_MIN } else { silence_ms }
 }
 
+/// How long an agent waits for an answer of its leader, before it asks the other servers whether one of them leads.
+#[must_use]
+pub const fn answer_ms_max(heartbeat_ms: u64) -> u64 {
+    if heartbeat_ms < HEARTBEAT_MS { HEARTBEAT_MS / 2 } else { heartbeat_ms / 2 }
+}
+
 /// Where a pod with this address listens. All of 127/8 is there, so one that has none yet gets the host's own.
 #[must_use]
 pub const fn ip_of(address: u32) -> Ipv4Addr {
@@ -36,8 +42,8 @@ pub enum FromAgent {
     /// The first message of a session. `takes_changes`: the agent understands [`ToAgent::Change`].
     Register { node: NodeName, registration: Registration, running: Vec<Uid>, takes_changes: bool },
     /// The agent lives; `sent_at_ms` is its own clock, echoed. With `shutdown_within_ms`, its node is being shut down, and
-    /// its pods get at most this time to end.
-    Heartbeat { sent_at_ms: u64, shutdown_within_ms: Option<u64> },
+    /// its pods get at most this time to end. `looks_for_leader`: the agent asks the other servers after [`answer_ms_max`].
+    Heartbeat { sent_at_ms: u64, shutdown_within_ms: Option<u64>, looks_for_leader: bool },
     /// News, resent until acknowledged. `number` goes up.
     Report {
         number: u64,
@@ -53,8 +59,9 @@ pub enum FromAgent {
 pub enum ToAgent {
     /// The session stands.
     Registered { incarnation: Incarnation },
-    /// Heard; committed members agree that this server leads.
-    HeartbeatAcked { sent_at_ms: u64, seen: Seen },
+    /// Heard; committed members agree that this server leads. If `heartbeat_ms` is not 0, the cluster has so many nodes that
+    /// heartbeats should be at least this far apart.
+    HeartbeatAcked { sent_at_ms: u64, seen: Seen, heartbeat_ms: u64 },
     /// A report is committed, or refused for good.
     ReportAcked { number: u64 },
     /// Everything that should be here, at a revision. The first word about that in a session.

@@ -6,11 +6,17 @@ use crate::decide::decide;
 use crate::event::{Batch, Event};
 use crate::id::{ClassName, Key, Name, Revision, VolumeName};
 use crate::plan::placement::Memo;
-use crate::plan::turn::{EVENT_WORK, Planner, Turn};
+use crate::plan::set::Creating;
+use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, Share, Turn};
 use crate::plan::{self, Awaited, Dirty};
 use crate::roll_call::ROLL_CALLS_SINCE;
 use crate::state::State;
 use mutants::{Mutant, is_on};
+use std::collections::BTreeMap;
+
+/// While objects are postponed, those that wait for time are marked at most so often. Otherwise many of them would never all be
+/// planned.
+const TIME_STEP_MS: u64 = 200;
 
 /// The state after all batches in flight are committed.
 #[derive(Clone, Debug, Default)]
@@ -22,7 +28,7 @@ pub struct Draft {
     /// The changes of the current event that objects wait for. Empty between events; the allocation is kept.
     changes: Vec<Awaited>,
     pub(crate) dirty: Dirty,
-    /// The objects that did not fit into earlier batches. They are planned as time passes.
+    /// The objects that did not fit into earlier batches. The next `PassTime` plans them.
     postponed: Dirty,
     /// The objects that a former leader may have left unplanned. They are planned as time passes, or with the next command that
     /// concerns them.
@@ -35,7 +41,11 @@ pub struct Draft {
     turns: [Turn; 4],
     /// The turn of the object that is being planned.
     turn: usize,
+    pub(crate) share: Share,
     pub(crate) memo: Memo,
+    pub(crate) creating: BTreeMap<Key, Creating>,
+    /// When the objects that wait for time were last marked.
+    time_passed_at_ms: u64,
 }
 
 /// The result of a request.
@@ -69,6 +79,11 @@ impl Draft {
     #[must_use]
     pub fn has_postponed(&self) -> bool {
         !self.postponed.is_empty() || !self.inherited.is_empty()
+    }
+
+    /// Sets how much planning the next batches take.
+    pub const fn set_share(&mut self, share: Share) {
+        self.share = share;
     }
 
     /// Replaces the state by an equal one that was built elsewhere: the two share their memory until one of them is
@@ -110,8 +125,11 @@ impl Draft {
         }
         let asked = self.events.len();
         if request.command == crate::Command::PassTime {
-            self.dirty.pods.extend(self.state.ready_unavailable().cloned());
-            self.dirty.sets.extend(self.state.sets_with_stuck_pods());
+            if self.postponed.is_empty() || self.time_passed_at_ms + TIME_STEP_MS <= at_ms {
+                self.time_passed_at_ms = at_ms;
+                self.dirty.pods.extend(self.state.ready_unavailable().cloned());
+                self.dirty.sets.extend(self.state.sets_with_stuck_pods());
+            }
             self.dirty.append(&mut self.postponed);
             self.dirty.append(&mut self.inherited);
         }
@@ -173,7 +191,12 @@ impl Draft {
 
     /// Counts the nodes or pods that a planner has looked at.
     pub(crate) const fn count_work(&mut self, work: u64) {
-        self.turns[self.turn].count(work);
+        self.turns[self.turn].count(work.saturating_mul(self.share.divisor() as u64));
+    }
+
+    /// Leaves no more room in the batch for this kind of object.
+    pub(crate) const fn end_turn(&mut self) {
+        self.turns[self.turn].use_up();
     }
 
     /// Whether the batch has no more room for this kind of object. A planner that has not finished then marks its object again.
@@ -197,7 +220,7 @@ impl Draft {
         while let Some((turn, key, plan)) = self.next_object() {
             self.turn = turn;
             self.are_unplaced_awake = false;
-            self.count_work(1);
+            self.count_work(CALL_WORK);
             plan(self, &key);
             last[turn] = Some(key);
         }

@@ -43,6 +43,7 @@ pub use id::uid_text;
 pub use level::EventLevel;
 pub use names::Names;
 pub use object_kind::ObjectKind;
+pub use plan::turn::Share;
 pub use plan::{Assignments, Touch, Touched, assignment};
 pub use requests::{REQUESTS_MAX, Requests};
 pub use server::{SERVERS_MAX, changes_members};

@@ -104,9 +104,9 @@ impl Agents for AgentService {
         Ok(Response::new(Box::pin(messages.map_while(|frame| frame))))
     }
 
-    async fn names(&self, _: Request<NamesRequest>) -> Result<Response<Self::NamesStream>, Status> {
+    async fn names(&self, request: Request<NamesRequest>) -> Result<Response<Self::NamesStream>, Status> {
         let (sender, frames) = mpsc::channel(names::FRAMES_MAX);
-        tokio::spawn(names::tell(self.names.clone(), sender));
+        tokio::spawn(names::tell(self.names.clone(), request.into_inner().takes_selectors, sender));
         Ok(Response::new(ReceiverStream::new(frames)))
     }
 

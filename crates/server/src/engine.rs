@@ -6,15 +6,16 @@ use crate::core::{Core, CoreAnswer, CoreMessage, Latest};
 use crate::data_dir::{ServerStore, founders, open_store};
 use crate::monitor::Observer;
 use crate::pace::Pace;
-use crate::peers::{Channels, Outboxes};
+use crate::peers::{Channels, Outboxes, PeerMessage};
+use crate::queues::{Queue, pods_compared, pods_of, queue_of};
 use crate::saved_history::{self, SavedHistory};
 use crate::snapshots::{Files, Snapshots};
 use crate::tickets::Tickets;
 use crate::{ServerConfig, ServerError};
 use bytes::Bytes;
 use control_core::{Control, Input, Output};
-use domain::agent::{FromAgent, ToAgent};
-use domain::{AppliedBatch, Command};
+use domain::AppliedBatch;
+use domain::agent::ToAgent;
 use journal::DirDisk;
 use server_store::{OwnerFile, ServerLog};
 use std::collections::{BTreeMap, VecDeque};
@@ -154,12 +155,15 @@ impl Engine {
     }
 
     async fn run_steps(&mut self) -> Result<(), ServerError> {
-        let (mut received, mut waiting, mut inputs) = (Vec::new(), VecDeque::new(), Vec::new());
+        // Clients have a queue of their own, so that their calls do not wait behind the reports of thousands of pods.
+        let (mut of_agents, mut of_clients) = (VecDeque::new(), VecDeque::new());
+        let (mut received, mut inputs) = (Vec::new(), Vec::new());
         let mut tick_at = tokio::time::Instant::now() + self.tick;
         loop {
             inputs.append(&mut self.own_inputs);
             // Inputs that resulted from executing outputs must not wait for a message to arrive.
-            let has_work = !inputs.is_empty() || !waiting.is_empty();
+            let waiting = of_agents.len() + of_clients.len();
+            let has_work = !inputs.is_empty() || waiting != 0 || self.control.has_work();
             if !has_work {
                 let coming = self.messages.recv_many(&mut received, STEP_INPUTS_MAX);
                 if tokio::time::timeout_at(tick_at, coming).await == Ok(0) {
@@ -169,16 +173,16 @@ impl Engine {
             if GATHERING_CALLS_MIN <= self.tickets.single_count() {
                 tokio::time::sleep(GATHERING).await;
             }
-            while waiting.len() + received.len() < STEP_INPUTS_MAX
+            while waiting + received.len() < STEP_INPUTS_MAX
                 && let Ok(message) = self.messages.try_recv()
             {
                 received.push(message);
             }
             for message in received.drain(..) {
-                if is_urgent(&message) {
-                    inputs.push(self.register(message));
-                } else {
-                    waiting.push_back(message);
+                match queue_of(&message) {
+                    Queue::Urgent => inputs.push(self.register(message)),
+                    Queue::Agents => of_agents.push_back(message),
+                    Queue::Clients => of_clients.push_back(message),
                 }
             }
             let now = tokio::time::Instant::now();
@@ -189,32 +193,44 @@ impl Engine {
                 inputs.push(Input::Tick);
                 tick_at = tick_at.max(now) + self.tick;
             }
-            let mut pods = 0;
-            while pods < self.pace.pods_max()
-                && let Some(message) = waiting.pop_front()
-            {
-                pods += pods_of(&message);
-                match message {
-                    CoreMessage::Stop => return Ok(()),
-                    CoreMessage::Failed(ServerError::Removed { .. }) => return Err(self.end_removed()?),
-                    CoreMessage::Failed(error) => return Err(error),
-                    CoreMessage::Calls { requests, reply } => {
-                        let first = self.tickets.issue_many(requests.len(), reply);
-                        let has_long = requests.iter().any(|request| 0 < pods_compared(&request.command));
-                        let calls = (first..).zip(requests).map(|(ticket, request)| Input::Call { ticket, request });
-                        if has_long {
-                            // Thousands of them need several steps.
-                            let calls: Vec<_> = calls.map(CoreMessage::Input).collect();
-                            calls.into_iter().rev().for_each(|call| waiting.push_front(call));
-                        } else {
-                            inputs.extend(calls);
-                        }
-                    }
-                    other => inputs.push(self.register(other)),
-                }
-            }
-            self.step(&mut inputs, pods).await?;
+            let Some(reported) = self.take_share(&mut of_agents, &mut inputs)? else { return Ok(()) };
+            let Some(compared) = self.take_share(&mut of_clients, &mut inputs)? else { return Ok(()) };
+            self.step(&mut inputs, reported + compared).await?;
         }
+    }
+
+    /// Moves as many messages of a queue to the inputs as fit into a step. Returns the number of pods that they concern, or `None`
+    /// if the core is to stop.
+    fn take_share(
+        &mut self,
+        waiting: &mut VecDeque<CoreMessage>,
+        inputs: &mut Vec<Input>,
+    ) -> Result<Option<usize>, ServerError> {
+        let mut pods = 0;
+        while pods < self.pace.pods_max(self.control.share())
+            && let Some(message) = waiting.pop_front()
+        {
+            pods += pods_of(&message);
+            match message {
+                CoreMessage::Stop => return Ok(None),
+                CoreMessage::Failed(ServerError::Removed { .. }) => return Err(self.end_removed()?),
+                CoreMessage::Failed(error) => return Err(error),
+                CoreMessage::Calls { requests, reply } => {
+                    let first = self.tickets.issue_many(requests.len(), reply);
+                    let has_long = requests.iter().any(|request| 0 < pods_compared(&request.command));
+                    let calls = (first..).zip(requests).map(|(ticket, request)| Input::Call { ticket, request });
+                    if has_long {
+                        // Thousands of them need several steps.
+                        let calls: Vec<_> = calls.map(CoreMessage::Input).collect();
+                        calls.into_iter().rev().for_each(|call| waiting.push_front(call));
+                    } else {
+                        inputs.extend(calls);
+                    }
+                }
+                other => inputs.push(self.register(other)),
+            }
+        }
+        Ok(Some(pods))
     }
 
     /// Gives the core its inputs, which concern so many pods, and executes its outputs.
@@ -272,9 +288,10 @@ impl Engine {
         self.observer.on_output(&output);
         match output {
             Output::Send { to, message } => {
-                self.outboxes.send(to, message);
+                self.outboxes.send(to, PeerMessage::Raft(message));
                 self.has_sent = true;
             }
+            Output::SendHeartbeats { to, ages } => self.outboxes.send(to, PeerMessage::Heartbeats(ages)),
             Output::Persist { record, must_sync } => {
                 if must_sync {
                     self.yield_to_connections().await;
@@ -376,58 +393,6 @@ impl Engine {
 
     fn now_ms(&self) -> u64 {
         millis(self.started_at.elapsed())
-    }
-}
-
-/// Whether an input must not wait behind the calls of clients and the reports of agents: those that keep the Raft group
-/// and the node leases alive.
-fn is_urgent(message: &CoreMessage) -> bool {
-    match message {
-        CoreMessage::Input(
-            Input::Tick
-            | Input::PeerMessages { .. }
-            | Input::PeerUnreachable { .. }
-            | Input::PeerDisconnected { .. }
-            | Input::SnapshotReceived { .. }
-            | Input::SnapshotWritten { .. }
-            | Input::SnapshotSent { .. }
-            // A late heartbeat would make the leader mark a node as unreachable that is not.
-            | Input::AgentFrame { frame: FromAgent::Heartbeat { .. }, .. },
-        ) => true,
-        CoreMessage::Input(
-            Input::Call { .. }
-            | Input::Read { .. }
-            | Input::TransferLeader { .. }
-            | Input::AgentOpened { .. }
-            | Input::AgentFrame { frame: FromAgent::Register { .. } | FromAgent::Report { .. }, .. }
-            | Input::AgentClosed { .. },
-        )
-        | CoreMessage::Call { .. }
-        | CoreMessage::Calls { .. }
-        | CoreMessage::Read { .. }
-        | CoreMessage::Transfer { .. }
-        | CoreMessage::AgentOpened { .. }
-        | CoreMessage::Failed(_)
-        | CoreMessage::Stop => false,
-    }
-}
-
-/// The number of pods that a message concerns, for the messages whose duration depends on it.
-fn pods_of(message: &CoreMessage) -> usize {
-    match message {
-        CoreMessage::Input(Input::AgentFrame { frame: FromAgent::Report { pods, .. }, .. }) => pods.len(),
-        CoreMessage::Input(Input::AgentFrame { frame: FromAgent::Register { running, .. }, .. }) => running.len(),
-        CoreMessage::Input(Input::Call { request, .. }) => pods_compared(&request.command),
-        CoreMessage::Call { request, .. } => pods_compared(&request.command),
-        _ => 0,
-    }
-}
-
-/// The number of pods that a call counts for, if its decision looks at all pods or all volumes.
-fn pods_compared(command: &Command) -> usize {
-    match command {
-        Command::EvictPod { .. } | Command::ApplyVolume { .. } => 32,
-        _ => 0,
     }
 }
 

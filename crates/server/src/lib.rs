@@ -31,6 +31,7 @@ mod names;
 mod own_tokens;
 mod pace;
 mod peers;
+mod queues;
 mod saved_history;
 mod serve;
 mod services;

@@ -2,7 +2,7 @@
 //! the identity of the cluster, and agents the addresses of all servers.
 
 use crate::addresses::Addresses;
-use crate::core::Core;
+use crate::core::{Core, Topology};
 use crate::forward::Forward;
 use crate::{ServerConfig, ServerError};
 use access::private_file;
@@ -45,10 +45,10 @@ pub(crate) async fn keep(config: &ServerConfig, addresses: Addresses, forward: F
 pub(crate) fn frames(core: &Core, addresses: Addresses) -> impl Stream<Item = ServersFrame> + use<> {
     let topology = core.topology();
     let identities = WatchStream::from_changes(addresses.identity().subscribe()).map(drop);
-    WatchStream::new(core.topology()).map(drop).merge(identities).map(move |()| ServersFrame {
-        id: addresses.own_id(),
-        identity: addresses.identity().borrow().clone(),
-        servers: topology.borrow().servers.clone(),
+    WatchStream::new(core.topology()).map(drop).merge(identities).map(move |()| {
+        let Topology { leader, servers } = topology.borrow().clone();
+        let (id, identity) = (addresses.own_id(), addresses.identity().borrow().clone());
+        ServersFrame { id, identity, servers, is_leader: leader == Some(id) }
     })
 }
 

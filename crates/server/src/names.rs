@@ -8,13 +8,14 @@ use crate::core::Core;
 use crate::long_work::make_room;
 use api::internal::NamesFrame;
 use domain::Names;
+use domain::names::NamesUpdate;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tonic::Status;
 
-/// The maximum number of services in a message.
-const SERVICES_PER_FRAME_MAX: usize = 64;
+/// The maximum number of services or pods in a message.
+const OBJECTS_PER_FRAME_MAX: usize = 256;
 /// How many messages may wait for one subscriber.
 pub(crate) const FRAMES_MAX: usize = 4;
 /// The minimum time between two updates of the names. Changes during this time are sent together.
@@ -29,7 +30,7 @@ pub(crate) fn keep(core: &Core) -> watch::Receiver<Names> {
     tokio::spawn(async move {
         while states.changed().await.is_ok() {
             let state = Arc::clone(&states.borrow_and_update());
-            // Each pod that has changed is compared with all services of its namespace.
+            // A service with a new selector is compared with all pods of its namespace.
             if make_room(|| names.follow(&seen, &state)) {
                 told.send_replace(names.clone());
             }
@@ -41,15 +42,21 @@ pub(crate) fn keep(core: &Core) -> watch::Receiver<Names> {
 }
 
 /// Sends all names to a subscriber, and then the changes, until it disconnects.
-pub(crate) async fn tell(mut names: watch::Receiver<Names>, frames: mpsc::Sender<Result<NamesFrame, Status>>) {
+pub(crate) async fn tell(
+    mut names: watch::Receiver<Names>,
+    takes_selectors: bool,
+    frames: mpsc::Sender<Result<NamesFrame, Status>>,
+) {
     let mut known = None;
     loop {
         let now = names.borrow_and_update().clone();
-        for update in now.news_since(known.as_ref(), SERVICES_PER_FRAME_MAX) {
-            let frame = NamesFrame { update: codec::encode(&update).into() };
-            if frames.send(Ok(frame)).await.is_err() {
-                return;
-            }
+        let sent = if takes_selectors {
+            send(now.news_since(known.as_ref(), OBJECTS_PER_FRAME_MAX), &frames).await
+        } else {
+            send(now.listed_news_since(known.as_ref()), &frames).await
+        };
+        if sent.is_none() {
+            return;
         }
         known = Some(now);
         tokio::select! {
@@ -59,4 +66,15 @@ pub(crate) async fn tell(mut names: watch::Receiver<Names>, frames: mpsc::Sender
             },
         }
     }
+}
+
+/// `None` if the subscriber has disconnected.
+async fn send(
+    news: impl Iterator<Item = NamesUpdate>,
+    frames: &mpsc::Sender<Result<NamesFrame, Status>>,
+) -> Option<()> {
+    for update in news {
+        frames.send(Ok(NamesFrame { update: codec::encode(&update).into() })).await.ok()?;
+    }
+    Some(())
 }

@@ -6,6 +6,7 @@ use crate::access::{Connected, caller, of_other_name};
 use crate::addresses::{Addresses, Announcement};
 use crate::core::{Core, CoreMessage};
 use crate::forward::{Forward, deadline, encode_reply};
+use crate::long_work::at_low_priority;
 use crate::own_tokens::OwnTokens;
 use crate::snapshots::Snapshots;
 use crate::status;
@@ -19,13 +20,14 @@ use api::internal::{
     FoundingReply, FoundingRequest, ProposeReply, ProposeRequest, RaftBatch, RaftReply, SnapshotChunk, SnapshotReply,
     TunnelFrame,
 };
-use bytes::{Bytes, BytesMut};
-use control_core::{Input, SenderRefused, check_sender};
+use bytes::Bytes;
+use control_core::{HeartbeatAges, Input, SenderRefused, check_sender};
 use domain::EventLevel;
 use domain::id::ServerId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
@@ -142,16 +144,26 @@ pub(crate) struct Outboxes {
     core: Core,
     snapshots: Snapshots,
     by_peer: BTreeMap<u64, Outbox>,
+    /// The runtime that serves requests. Snapshots are sent there, because they would keep the core's thread busy.
+    serving: Handle,
 }
 
 #[derive(Debug)]
 struct Outbox {
     address: String,
-    messages: mpsc::Sender<Bytes>,
+    messages: mpsc::Sender<PeerMessage>,
     snapshots: mpsc::Sender<(Bytes, u64)>,
 }
 
+/// A message for the stream to a peer.
+#[derive(Debug)]
+pub(crate) enum PeerMessage {
+    Raft(Bytes),
+    Heartbeats(HeartbeatAges),
+}
+
 impl Outboxes {
+    /// Must be called within the runtime that serves requests.
     pub(crate) fn new(
         own_id: u64,
         event_level: EventLevel,
@@ -159,7 +171,8 @@ impl Outboxes {
         core: Core,
         snapshots: Snapshots,
     ) -> Self {
-        Self { own_id, event_level, channels: channels.clone(), core, snapshots, by_peer: BTreeMap::new() }
+        let serving = Handle::current();
+        Self { own_id, event_level, channels: channels.clone(), core, snapshots, by_peer: BTreeMap::new(), serving }
     }
 
     /// Connects to peers that are new or have a new address, and disconnects from removed ones. Must be called within
@@ -199,13 +212,16 @@ impl Outboxes {
         };
         let (messages, waiting) = mpsc::channel(OUTBOX_MAX);
         let (snapshots, requested) = mpsc::channel(1);
-        let own = PeerConnection::new(address.clone(), self.channels.tokens.dialer())?;
-        tokio::spawn(Link { connection: own, ..link.clone() }.send_messages(waiting));
-        tokio::spawn(link.send_snapshots(requested));
+        let connection = {
+            let _within = self.serving.enter();
+            PeerConnection::new(address.clone(), self.channels.tokens.dialer())?
+        };
+        self.serving.spawn(Link { connection, ..link.clone() }.send_snapshots(requested));
+        tokio::spawn(link.send_messages(waiting));
         Ok(Outbox { address, messages, snapshots })
     }
 
-    pub(crate) fn send(&self, to: u64, message: Bytes) {
+    pub(crate) fn send(&self, to: u64, message: PeerMessage) {
         if let Some(outbox) = self.by_peer.get(&to) {
             // A full queue drops the message, as a broken connection would.
             let _ = outbox.messages.try_send(message);
@@ -249,7 +265,7 @@ impl Link {
         self.channels.by_id.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.peer);
     }
 
-    async fn send_messages(mut self, mut waiting: mpsc::Receiver<Bytes>) {
+    async fn send_messages(mut self, mut waiting: mpsc::Receiver<PeerMessage>) {
         let (mut is_reported, mut is_in_clear) = (false, false);
         while !waiting.is_closed() {
             let began_at = Instant::now();
@@ -291,7 +307,7 @@ impl Link {
         &self,
         channel: Channel,
         is_in_clear: bool,
-        waiting: &mut mpsc::Receiver<Bytes>,
+        waiting: &mut mpsc::Receiver<PeerMessage>,
     ) -> Result<(), Status> {
         let (batches, stream) = mpsc::channel(BATCHES_MAX);
         let mut client = PeerClient::new(channel);
@@ -321,18 +337,23 @@ impl Link {
         }
     }
 
-    async fn send_batches(&self, waiting: &mut mpsc::Receiver<Bytes>, batches: mpsc::Sender<RaftBatch>) {
+    async fn send_batches(&self, waiting: &mut mpsc::Receiver<PeerMessage>, batches: mpsc::Sender<RaftBatch>) {
         while let Some(first) = waiting.recv().await {
-            let mut byte_count = first.len();
-            let mut messages = vec![first];
-            while messages.len() < BATCH_MESSAGES_MAX
-                && byte_count < BATCH_BYTES_MAX
-                && let Ok(next) = waiting.try_recv()
-            {
-                byte_count += next.len();
-                messages.push(next);
+            let mut batch = RaftBatch { from: self.from, event_level: self.event_level.0, ..RaftBatch::default() };
+            let (mut next, mut byte_count) = (Some(first), 0);
+            while let Some(message) = next {
+                match message {
+                    PeerMessage::Raft(message) => {
+                        byte_count += message.len();
+                        batch.messages.push(message);
+                    }
+                    PeerMessage::Heartbeats(ages) => {
+                        batch.heartbeat_ages.extend(ages.into_iter().map(|(node, age_ms)| (node.to_string(), age_ms)));
+                    }
+                }
+                let has_room = batch.messages.len() < BATCH_MESSAGES_MAX && byte_count < BATCH_BYTES_MAX;
+                next = has_room.then(|| waiting.try_recv().ok()).flatten();
             }
-            let batch = RaftBatch { messages, from: self.from, event_level: self.event_level.0 };
             if batches.send(batch).await.is_err() {
                 // The stream is broken. The call that owns it returns the reason, so this future only has to stay
                 // pending.
@@ -444,7 +465,7 @@ impl Peer for PeerService {
         let mut peer = None;
         let ended = loop {
             match batches.message().await {
-                Ok(Some(RaftBatch { messages, from, event_level })) => {
+                Ok(Some(RaftBatch { messages, from, event_level, heartbeat_ages })) => {
                     self.check_sender(&caller, from)?;
                     if peer.is_none() {
                         self.check_known(from, has_identity)?;
@@ -454,6 +475,10 @@ impl Peer for PeerService {
                     // counted, this group would draw its own identity, and the sender would never notice that its log differs.
                     let may_be_foreign = has_identity && self.addresses.identity().borrow().is_empty();
                     let event_level = if may_be_foreign { EventLevel::default() } else { EventLevel(event_level) };
+                    if !heartbeat_ages.is_empty() {
+                        let ages = heartbeat_ages.into_iter().map(|(node, age_ms)| (node.into(), age_ms)).collect();
+                        self.send_input(Input::PeerHeartbeats(ages)).await?;
+                    }
                     self.send_input(Input::PeerMessages { from, event_level, messages }).await?;
                 }
                 // The peer opens another one at once, with other tokens.
@@ -477,7 +502,7 @@ impl Peer for PeerService {
         }
         let mut chunks = request.into_inner();
         let mut message = Bytes::new();
-        let mut bytes = BytesMut::new();
+        let mut bytes = Vec::new();
         let mut size_bytes = 0;
         while let Some(chunk) = chunks.next().await.transpose()? {
             if chunk.offset == 0 {
@@ -487,13 +512,24 @@ impl Peer for PeerService {
             if !is_next || SNAPSHOT_BYTES_MAX < size_bytes || size_bytes < chunk.offset + chunk.data.len() as u64 {
                 return Err(status::invalid("offset", "the pieces must follow each other and fit the size"));
             }
+            if chunk.offset == 0 {
+                // A buffer that grows is copied, and meanwhile this thread serves nobody.
+                bytes
+                    .try_reserve_exact(usize::try_from(size_bytes).unwrap_or(usize::MAX))
+                    .map_err(|_| Status::resource_exhausted("no memory for the snapshot"))?;
+            }
             bytes.extend_from_slice(&chunk.data);
         }
         let received_bytes = bytes.len() as u64;
         if received_bytes != size_bytes || message.is_empty() {
             return Err(Status::data_loss("the snapshot is not whole"));
         }
-        self.send_input(Input::SnapshotReceived { from, message, bytes: bytes.freeze() }).await?;
+        let bytes = Bytes::from(bytes);
+        let encoded = bytes.clone();
+        // The core goes on meanwhile, and so do other servers on this machine. If this fails, the core finds the reason itself.
+        let decode = move || at_low_priority("snapshot", || codec::decode_state(&encoded, EventLevel::NEWEST).ok());
+        let decoded = tokio::task::spawn_blocking(decode).await.map_err(|_| status::stopping())?.map(Box::new);
+        self.send_input(Input::SnapshotReceived { from, message, bytes, decoded }).await?;
         Ok(Response::new(SnapshotReply { received_bytes }))
     }
 

@@ -3,21 +3,19 @@
 
 use crate::ServerError;
 use crate::core::{Core, CoreMessage};
+use crate::long_work::at_low_priority;
 use crate::saved_history::{SavedHistory, Unsaved};
 use bytes::Bytes;
 use control_core::{Input, SnapshotBytes};
 use domain::State;
 use journal::{DirDisk, FileError, SnapshotStore};
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use tokio::sync::{mpsc, oneshot};
 
 /// How many jobs may wait.
 const JOBS_MAX: usize = 16;
-
-/// Gives the thread a tenth of the usual share of the processor.
-const NICENESS: i32 = 10;
 
 #[derive(Debug)]
 enum Job {
@@ -100,7 +98,9 @@ fn run_jobs(mut files: Files, mut waiting: mpsc::Receiver<Job>, core: &Core, not
             Job::Write { index, term, state } => {
                 // A thread of low priority could hold the lock of the ring for long, and the core waits for this lock.
                 let unsaved = files.history.unsaved(&core.ring(), state.revision);
-                match write_at_low_priority(&mut files, &unsaved, index, term, &state) {
+                // Writing a large state takes seconds, on every server at the same time. This thread keeps its priority, because
+                // the core waits for it after receiving a snapshot.
+                match at_low_priority("snapshot", || write(&mut files, &unsaved, index, term, &state)) {
                     Ok(bytes) => {
                         tracing::info!(index, bytes, revision = state.revision.0, "snapshot written");
                         notify_core(CoreMessage::Input(Input::SnapshotWritten { index }));
@@ -113,36 +113,14 @@ fn run_jobs(mut files: Files, mut waiting: mpsc::Receiver<Job>, core: &Core, not
                 let _ = done.send(files.snapshots.save(snapshot.index, snapshot.term, &snapshot.bytes));
             }
             Job::Read { index, found } => {
-                let _ = found.send(read(&files.snapshots, index));
+                let _ = found.send(at_low_priority("snapshot", || read(&files.snapshots, index)));
             }
             Job::End => return,
         }
     }
 }
 
-/// Writes the new batches and a state in a thread of low priority, and returns the size of the state. Writing a large
-/// state takes seconds, on every server at the same time. The calling thread keeps its priority, because the core waits
-/// for it after receiving a snapshot.
-fn write_at_low_priority(
-    files: &mut Files,
-    unsaved: &Unsaved,
-    index: u64,
-    term: u64,
-    state: &State,
-) -> Result<usize, FileError> {
-    let written = std::thread::scope(|scope| {
-        let write = || {
-            // If the system refuses this, the thread keeps its normal priority.
-            let _ = rustix::process::nice(NICENESS);
-            write(files, unsaved, index, term, state)
-        };
-        let thread = std::thread::Builder::new().name("snapshot".to_owned()).spawn_scoped(scope, write).ok()?;
-        Some(thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
-    });
-    // If no thread can be started, the calling thread writes the state itself.
-    written.unwrap_or_else(|| write(files, unsaved, index, term, state))
-}
-
+/// Writes the new batches and a state, and returns the size of the state.
 fn write(files: &mut Files, unsaved: &Unsaved, index: u64, term: u64, state: &State) -> Result<usize, FileError> {
     // The batches come first, because the journal may delete them after the snapshot. If they cannot be written, the
     // server continues with the snapshot: the batches are no state, and on a full disk, the journal makes room after the

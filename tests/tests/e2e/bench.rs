@@ -16,12 +16,26 @@ fn measured(arguments: &[&str]) -> Value {
 
 #[test]
 fn pods_of_simulated_agents_become_ready() {
-    let found = measured(&["schedule", "--pods", "30", "--sets", "2", "--agents", "3"]);
+    let found = measured(&["schedule", "--pods", "30", "--sets", "2", "--agents", "3", "--calm", "1"]);
+    assert_eq!(found.pointer("/calm/0/nodes_ready"), Some(&Value::from(3)), "{found}");
     assert_eq!(found.pointer("/schedule/0/pods"), Some(&Value::from(30)));
     assert_eq!(found["processes"].as_array().map(Vec::len), Some(4), "three servers and the agents: {found}");
     // Usually, a snapshot is due after 64 MiB.
     let found = measured(&["state", "--pods", "30", "--server-argument=--snapshot-bytes=1000000"]);
     assert_eq!(found.pointer("/state/0/pods"), Some(&Value::from(30)), "{found}");
+}
+
+#[test]
+fn large_work_long_lists_many_services_and_elections_are_measured() {
+    let found = measured(&["large", "--set-pods", "300", "--snapshot-pods", "300", "--seconds", "1"]);
+    assert_eq!(found["large"].as_array().map(Vec::len), Some(3), "{found}");
+    // Two pages, and one header.
+    let found = measured(&["list", "--pods", "1100"]);
+    assert_eq!(found.pointer("/list/0/lines"), Some(&Value::from(1_101)), "{found}");
+    let found = measured(&["names", "--pods", "5", "--services", "1", "--rounds", "2"]);
+    assert!(found.pointer("/names/0/agent_peak_mib").and_then(Value::as_f64).is_some_and(|mib| 0.0 < mib), "{found}");
+    let found = measured(&["election", "--rounds", "2", "--servers", "5", "--links", "10"]);
+    assert_eq!(found.pointer("/election/1/leader"), Some(&Value::from("silent")), "{found}");
 }
 
 #[test]
@@ -42,8 +56,8 @@ fn local_clusters_are_measured_with_their_pods_and_faults() {
     let found = measured(&["network", "--each", "20ms"]);
     assert!(found.pointer("/network/3/gbit_s").and_then(Value::as_f64).is_some_and(|rate| 0.0 < rate), "{found}");
     let found = measured(&["exit", "--rounds", "1"]);
-    assert_eq!(found["exit"].as_array().map(Vec::len), Some(3), "{found}");
-    let found = measured(&["failover", "--kills", "1", "--clients", "2", "--calm", "1"]);
+    assert_eq!(found["exit"].as_array().map(Vec::len), Some(5), "{found}");
+    let found = measured(&["failover", "--link", "1", "--kills", "1", "--clients", "2", "--calm", "1"]);
     assert_eq!(found.pointer("/calm/0/elections"), Some(&Value::from(0)), "{found}");
     assert_eq!(found.pointer("/failover/0/kills"), Some(&Value::from(1)), "{found}");
     let found = measured(&["up", "--rounds", "1", "--idle", "1"]);

@@ -109,8 +109,9 @@ impl Monitor {
 
 #[derive(Debug)]
 struct Observed {
-    heartbeat: Duration,
-    silence_max: Duration,
+    configured_heartbeat_ms: u64,
+    /// The same, or the longer interval that the leader has asked for.
+    heartbeat_ms: u64,
     /// The leader's answers to registrations and heartbeats.
     pulse: Pulse,
     is_registered: bool,
@@ -137,8 +138,8 @@ struct Counts {
 impl Observed {
     fn new(heartbeat_ms: u64, now: Instant) -> Self {
         Self {
-            heartbeat: Duration::from_millis(heartbeat_ms),
-            silence_max: Duration::from_millis(silence_ms_max(heartbeat_ms)),
+            configured_heartbeat_ms: heartbeat_ms,
+            heartbeat_ms,
             pulse: Pulse::new(now),
             is_registered: false,
             failure: "no server has registered the node yet".to_owned(),
@@ -157,8 +158,9 @@ impl Observed {
                 (self.is_registered, self.pulse) = (true, Pulse::new(now));
                 "the leader has stopped answering".clone_into(&mut self.failure);
             }
-            Input::FromServer(ToAgent::HeartbeatAcked { .. }) => {
-                self.counts.missed_heartbeats += self.pulse.beat(now, self.heartbeat);
+            Input::FromServer(ToAgent::HeartbeatAcked { heartbeat_ms, .. }) => {
+                self.counts.missed_heartbeats += self.pulse.beat(now, Duration::from_millis(self.heartbeat_ms));
+                self.heartbeat_ms = self.configured_heartbeat_ms.max(*heartbeat_ms);
             }
             Input::SessionClosed => self.is_registered = false,
             Input::ContainerStarted { .. } => self.counts.starts += 1,
@@ -172,7 +174,7 @@ impl Observed {
     /// No heartbeat is due before the first registration.
     fn count_missed(&mut self, now: Instant) {
         if self.counts.registrations != 0 {
-            self.counts.missed_heartbeats += self.pulse.take_missed(now, self.heartbeat);
+            self.counts.missed_heartbeats += self.pulse.take_missed(now, Duration::from_millis(self.heartbeat_ms));
         }
     }
 
@@ -184,7 +186,8 @@ impl Observed {
     }
 
     fn is_connected(&self, now: Instant) -> bool {
-        self.is_registered && now.duration_since(self.pulse.last_at()) < self.silence_max
+        let silence_max = Duration::from_millis(silence_ms_max(self.heartbeat_ms));
+        self.is_registered && now.duration_since(self.pulse.last_at()) < silence_max
     }
 
     fn find_problems(&self, now: Instant, problems: &mut Problems) {
@@ -241,7 +244,7 @@ mod tests {
             .before_step(&Input::FromServer(ToAgent::Registered { incarnation: domain::id::Incarnation(1) }), at(100));
         assert!(observed.is_connected(at(102)) && !observed.is_connected(at(103)));
         observed.before_step(
-            &Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen: Default::default() }),
+            &Input::FromServer(ToAgent::HeartbeatAcked { sent_at_ms: 0, seen: Default::default(), heartbeat_ms: 0 }),
             at(103),
         );
         assert!(observed.is_connected(at(103)));

@@ -90,7 +90,11 @@ impl Line {
             let message = tokio::time::timeout(PATIENCE, self.heard.recv()).await.unwrap().unwrap();
             match &message {
                 FromAgent::Heartbeat { sent_at_ms, .. } => {
-                    self.say(&ToAgent::HeartbeatAcked { sent_at_ms: *sent_at_ms, seen: Default::default() });
+                    self.say(&ToAgent::HeartbeatAcked {
+                        sent_at_ms: *sent_at_ms,
+                        seen: Default::default(),
+                        heartbeat_ms: 0,
+                    });
                     continue;
                 }
                 FromAgent::Report { number, .. } => self.say(&ToAgent::ReportAcked { number: *number }),

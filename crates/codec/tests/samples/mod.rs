@@ -791,8 +791,8 @@ pub(crate) fn from_agents() -> Vec<FromAgent> {
             running: vec![Uid(1), Uid(2)],
             takes_changes: true,
         },
-        FromAgent::Heartbeat { sent_at_ms: 9, shutdown_within_ms: None },
-        FromAgent::Heartbeat { sent_at_ms: 9, shutdown_within_ms: Some(30_000) },
+        FromAgent::Heartbeat { sent_at_ms: 9, shutdown_within_ms: None, looks_for_leader: false },
+        FromAgent::Heartbeat { sent_at_ms: 9, shutdown_within_ms: Some(30_000), looks_for_leader: true },
         FromAgent::Report {
             number: 3,
             incarnation: Incarnation(2),
@@ -807,7 +807,7 @@ pub(crate) fn from_agents() -> Vec<FromAgent> {
 pub(crate) fn to_agents() -> Vec<ToAgent> {
     vec![
         ToAgent::Registered { incarnation: Incarnation(2) },
-        ToAgent::HeartbeatAcked { sent_at_ms: 9, seen: SEEN },
+        ToAgent::HeartbeatAcked { sent_at_ms: 9, seen: SEEN, heartbeat_ms: 10_000 },
         ToAgent::RollCall,
         ToAgent::ReportAcked { number: 3 },
         ToAgent::Assign(assignment()),

@@ -43,17 +43,16 @@ impl Control {
             }
             FromAgent::Register { node, registration, running, takes_changes } => {
                 self.sessions.note_agent(session, takes_changes);
+                if let Some(leader) = &mut self.leader {
+                    leader.leases.note_arrival(&node, self.at.now_ms);
+                }
                 let command = Command::RegisterNode { node: node.clone(), registration, running };
                 let request = agent_request(&node, self.sessions.caller(session), command);
                 self.on_call(Waiter::Register { session, node }, request);
             }
-            FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms } => {
+            FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms, looks_for_leader } => {
                 let Some(node) = self.sessions.node(session).cloned() else { return };
-                if let Some(leader) = &mut self.leader {
-                    leader.leases.renew(&node, self.at);
-                }
-                let answer = Ok(crate::Reply { revision: self.state.revision, changed: false });
-                self.answer_confirmed(Waiter::Heartbeat { session, sent_at_ms }, answer);
+                self.on_heartbeat(session, &node, sent_at_ms, looks_for_leader);
                 self.note_shutdown(session, node, shutdown_within_ms);
             }
             FromAgent::Report { number, incarnation, pods, ended, removed_volumes } => {
@@ -93,9 +92,7 @@ impl Control {
 
     pub(super) fn finish_registration(&mut self, session: u64, node: &NodeName) {
         // The node exists even if its agent has disconnected meanwhile, so its lease starts now.
-        if let Some(leader) = &mut self.leader {
-            leader.leases.renew(node, self.at);
-        }
+        self.renew_lease(node);
         if !self.sessions.is_open(session) {
             return;
         }

@@ -166,7 +166,7 @@ fn a_silent_node_becomes_unreachable_and_its_pod_is_held() {
 }
 
 const fn heartbeat(sent_at_ms: u64, shutdown_within_ms: Option<u64>) -> FromAgent {
-    FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms }
+    FromAgent::Heartbeat { sent_at_ms, shutdown_within_ms, looks_for_leader: true }
 }
 
 #[test]
@@ -210,6 +210,78 @@ fn a_new_leader_gives_every_node_a_whole_lease() {
         world.control(new).state().nodes[&NodeName::new("n1")].unreachable.is_some()
     });
     assert!(elected_at_ms + 2_400 <= world.now_ms());
+}
+
+#[test]
+fn a_node_that_fails_together_with_the_leader_is_noticed_when_its_lease_ends() {
+    for (servers, looks_for_leader, expected_ms) in
+        [(3, true, 2_500..3_000), (5, true, 2_500..3_000), (3, false, 8_500..11_000)]
+    {
+        let mut world = World::new(servers);
+        let old = world.elect();
+        let session = world.register(old, "n1", "boot-1");
+        world.run_until("the node is there", |world| 1 < world.frames(session).len());
+        world.say(old, session, FromAgent::Heartbeat { sent_at_ms: 1, shutdown_within_ms: None, looks_for_leader });
+        let sent_at_ms = world.now_ms();
+        world.run_until("it is answered", |world| {
+            world.frames(session).iter().any(|frame| matches!(frame, ToAgent::HeartbeatAcked { .. }))
+        });
+        world.cut_off(old);
+        let new = world.elect_other_than(old);
+        world.run_until("the silent node is noticed", |world| {
+            world.control(new).state().nodes[&NodeName::new("n1")].unreachable.is_some()
+        });
+        let took_ms = world.now_ms() - sent_at_ms;
+        assert!(expected_ms.contains(&took_ms), "{servers} servers: {took_ms} ms");
+    }
+}
+
+#[test]
+fn the_agents_of_a_large_cluster_are_asked_for_fewer_heartbeats() {
+    let mut world = World::new(1);
+    let leader = world.elect();
+    let session = world.register(leader, "n1", "boot-1");
+    world.run_until("the node is there", |world| 1 < world.frames(session).len());
+    for (others, expected_ms) in [(0, 0), (999, 2_000)] {
+        for _ in 0..others {
+            world.open_session(leader);
+        }
+        world.say(leader, session, heartbeat(others, None));
+        let asked = |world: &World| {
+            world.frames(session).iter().find_map(|frame| match frame {
+                ToAgent::HeartbeatAcked { sent_at_ms, heartbeat_ms, .. } if *sent_at_ms == others => {
+                    Some(*heartbeat_ms)
+                }
+                _ => None,
+            })
+        };
+        world.run_until("it is answered", |world| asked(world).is_some());
+        assert_eq!(asked(&world), Some(expected_ms));
+    }
+}
+
+#[test]
+fn a_large_set_is_created_in_small_batches_while_other_changes_arrive() {
+    let mut world = World::new(1);
+    let leader = world.elect();
+    world.steps(10);
+    let service = |number: u64| Command::ApplyService {
+        service: Key::new("default", &format!("s{number}")),
+        labels: Default::default(),
+        annotations: Default::default(),
+        spec: Default::default(),
+        address: None,
+    };
+    let mut large = Some(control_core::testing::set_of(0, 500));
+    for round in 0..100 {
+        let commands = [Some(service(round)), large.take()].into_iter().flatten();
+        let call = |(command, ticket)| Input::Call { ticket, request: request(&format!("r{ticket}"), command) };
+        let before = world.control(leader).state().pods.len();
+        world.step_raw(leader, commands.zip(1_000 + 2 * round..).map(call).collect());
+        assert!(world.control(leader).state().pods.len() <= before + 16, "round {round}");
+    }
+    // No tick was needed.
+    assert_eq!((world.control(leader).state().pods.len(), world.control(leader).has_work()), (500, false));
 }
 
 #[test]

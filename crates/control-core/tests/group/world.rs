@@ -209,12 +209,17 @@ impl World {
                 let event_level = self.configs[&id].event_level;
                 self.deliver(id, to, Input::PeerMessages { from: id, event_level, messages: vec![message] });
             }
+            Output::SendHeartbeats { to, ages } => drop(self.deliver(id, to, Input::PeerHeartbeats(ages))),
             Output::Persist { record, .. } => self.disks.get_mut(&id).unwrap().records.push(record.to_vec()),
             Output::SaveSnapshot(snapshot) => self.disks.get_mut(&id).unwrap().snapshot = Some(snapshot),
             Output::SnapshotRefused { index, source } => panic!("snapshot {index} cannot be read: {source}"),
             Output::SendSnapshot { to, message, index } => {
                 let held = self.disks[&id].snapshot.clone().filter(|snapshot| snapshot.index == index).unwrap();
-                let ok = self.deliver(id, to, Input::SnapshotReceived { from: Some(id), message, bytes: held.bytes });
+                let ok = self.deliver(
+                    id,
+                    to,
+                    Input::SnapshotReceived { from: Some(id), message, bytes: held.bytes, decoded: None },
+                );
                 self.waiting.entry(id).or_default().push(Input::SnapshotSent { to, ok });
             }
             Output::WriteSnapshot { index, term, state } => {

@@ -5,9 +5,10 @@ use super::set_claim::{self, creation};
 use super::set_owner;
 use super::set_revision::{finish_rollout, retarget};
 use super::set_stuck::{Stuck, is_being_replaced, stuck};
+use super::turn::CALL_WORK;
 use crate::draft::Draft;
 use crate::event::Event;
-use crate::id::{Key, Ordinal};
+use crate::id::{Generation, Key, Ordinal, Uid};
 use crate::object::{Phase, Pod, Set};
 use crate::spec::{PodManagement, UpdateStrategy};
 use crate::state::State;
@@ -17,17 +18,39 @@ use std::sync::Arc;
 /// One step of a set makes no more events than about this many, and ends with the last whole pod.
 pub(super) const STEP_EVENTS_MAX: usize = 4_096;
 
+/// A parallel set whose last step has created only some of its missing pods. While its spec stays the same, the next steps go on
+/// from there, without a look at all its pods. That look follows the last of them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Creating {
+    set: (Uid, Generation),
+    last: Ordinal,
+}
+
 /// Takes all steps that are possible for a set now.
 pub(crate) fn settle(draft: &mut Draft, key: &Key) {
     while let Some(set) = draft.state().sets.get(key).cloned() {
-        let events = next_step(draft.state(), key, &set);
+        let events_max = STEP_EVENTS_MAX / draft.share.divisor();
+        let version = (set.meta.uid, set.meta.generation);
+        let creating = draft.creating.remove(key).filter(|creating| creating.set == version);
+        let mut events = creating
+            .map(|creating| creations_after(draft.state(), key, &set, creating.last, events_max))
+            .unwrap_or_default();
+        if events.is_empty() {
+            draft.count_work(CALL_WORK * draft.state().named_count(key));
+            events = next_step(draft.state(), key, &set);
+        }
         if events.is_empty() {
             return;
         }
+        let last = cut_creations(&mut events, events_max).filter(|_| set.spec.policy == PodManagement::Parallel);
+        draft.creating.extend(last.map(|last| (key.clone(), Creating { set: version, last })));
         for event in events {
             draft.record(event);
         }
-        draft.count_work(draft.state().named_count(key));
+        if last.is_some() {
+            // The new pods have the rest of the batch.
+            draft.end_turn();
+        }
         if draft.is_turn_over() {
             draft.dirty.sets.insert(key.clone());
             return;
@@ -35,7 +58,32 @@ pub(crate) fn settle(draft: &mut Draft, key: &Key) {
         // Recording the events has marked this set again, and the loop already handles it.
         draft.dirty.sets.remove(key);
     }
+    draft.creating.remove(key);
     delete_ownerless(draft, key);
+}
+
+/// Drops the events after the creation of a pod that reaches the limit, and returns its ordinal.
+fn cut_creations(events: &mut Vec<Event>, events_max: usize) -> Option<Ordinal> {
+    let (index, ordinal) = events.iter().enumerate().skip(events_max - 1).find_map(|(index, event)| match event {
+        Event::PodCreated { ordinal, .. } => Some((index, *ordinal)),
+        _ => None,
+    })?;
+    events.truncate(index + 1);
+    Some(ordinal)
+}
+
+/// Creates the next missing pods after an ordinal.
+fn creations_after(state: &State, key: &Key, set: &Set, last: Ordinal, events_max: usize) -> Vec<Event> {
+    let mut events = Vec::new();
+    for ordinal in (last.0 + 1..).map(Ordinal).take_while(|ordinal| set.spec.keeps(*ordinal)) {
+        if events_max <= events.len() {
+            break;
+        }
+        if !state.pods.contains_key(&key.pod(ordinal)) {
+            events.extend(creation(state, key, set, ordinal));
+        }
+    }
+    events
 }
 
 /// Deletes the pods of a deleted set, except for released ones.
@@ -178,7 +226,8 @@ fn outdated<'a>(state: &'a State, key: &'a Key, set: &'a Set) -> impl Iterator<I
         UpdateStrategy::OnDelete if !is_on(Mutant::OnDeleteReplaces) => Ordinal(u32::MAX),
         UpdateStrategy::RollingUpdate { .. } | UpdateStrategy::OnDelete => Ordinal(0),
     };
-    set.spec.kept().rev().take_while(move |ordinal| partition <= *ordinal).filter_map(move |ordinal| {
+    let has_any = !state.are_all_at(key, &set.update_revision);
+    set.spec.kept().rev().take_while(move |ordinal| has_any && partition <= *ordinal).filter_map(move |ordinal| {
         let pod_key = key.pod(ordinal);
         match occupant(state, set, &pod_key) {
             Occupant::Member(pod) if pod.revision != set.update_revision && pod.deletion.is_none() => {

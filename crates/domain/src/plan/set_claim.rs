@@ -49,6 +49,9 @@ fn claim_creation(state: &State, set: &Set, template: &ClaimTemplate, claim: &Ke
 
 /// Creates claims again that were deleted while their pod had no node yet.
 pub(super) fn missing(state: &State, key: &Key, set: &Set) -> Vec<Event> {
+    if state.unplaced().next().is_none() {
+        return Vec::new();
+    }
     let waiting = state.members(key).filter(|(_, pod)| pod.binding.is_none() && pod.deletion.is_none());
     let mut events = Vec::new();
     for (_, pod) in waiting.filter(|(_, pod)| set.spec.keeps(pod.ordinal)) {

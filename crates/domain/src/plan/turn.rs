@@ -1,6 +1,5 @@
-//! How much planning goes into one batch. A leader that plans for longer than a second is replaced, and all requests
-//! wait for it in the meantime. So each kind of object has a share of every batch, and the objects that do not fit wait
-//! for the next tick.
+//! How much planning goes into one batch. All requests wait while the leader plans a batch, and again while it applies it.
+//! So each kind of object has a share of every batch, and the objects that do not fit wait for the next one.
 
 use crate::draft::Draft;
 use crate::id::Key;
@@ -12,6 +11,27 @@ use std::ops::Bound;
 const WORK_MAX: u64 = 1 << 19;
 /// Recording an event takes as long as looking at so many pods.
 pub(crate) const EVENT_WORK: u64 = 64;
+/// The same for a call of a planner, and for each pod of a set that its planner checks.
+pub(crate) const CALL_WORK: u64 = 8;
+
+/// How much of a batch planning may take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Share {
+    /// Nobody else waits, and fewer batches cost less.
+    #[default]
+    Whole,
+    /// Other requests arrive, each of which waits for several batches. One then takes about a millisecond.
+    Small,
+}
+
+impl Share {
+    pub(crate) const fn divisor(self) -> usize {
+        match self {
+            Self::Whole => 1,
+            Self::Small => 128,
+        }
+    }
+}
 
 /// One kind of object, and its share of the present batch.
 #[derive(Clone, Debug, Default)]
@@ -43,6 +63,11 @@ impl Turn {
     /// Counts work.
     pub(crate) const fn count(&mut self, work: u64) {
         self.done = self.done.saturating_add(work);
+    }
+
+    /// Uses the rest of the share up.
+    pub(crate) const fn use_up(&mut self) {
+        self.count(WORK_MAX);
     }
 
     /// Whether the share is used up.

@@ -3,7 +3,7 @@
 use crate::story::{Story, key, labels, set};
 use domain::Command;
 use domain::id::Uid;
-use domain::names::{Found, Names, Target, Wanted};
+use domain::names::{Found, NamedService, Names, Target, Wanted};
 use domain::spec::{Labels, Port, ServicePort, ServiceSpec, SetSpec, TargetPort};
 use std::sync::Arc;
 
@@ -13,23 +13,42 @@ struct Told {
     story: Story,
     names: Names,
     seen: domain::State,
+    /// The same as an agent or a server of version 0.1.0 has them.
+    listed: Names,
 }
 
 impl Told {
     fn new() -> Self {
-        Self { story: Story::with_nodes(3), names: Names::default(), seen: domain::State::default() }
+        Self {
+            story: Story::with_nodes(3),
+            names: Names::default(),
+            seen: domain::State::default(),
+            listed: Names::default(),
+        }
     }
 
     fn look(&mut self) -> &Names {
         let now = self.story.draft.state().clone();
+        let before = self.names.clone();
         self.names.follow(&self.seen, &now);
+        for update in self.names.listed_news_since(Some(&before)) {
+            self.listed.update(update);
+        }
+        let lists: Vec<_> =
+            now.services.iter().map(|(key, service)| (key, NamedService::of(&now, key, service))).collect();
+        assert!(
+            self.listed.services().eq(lists.iter().map(|(key, list)| (*key, list))),
+            "both forms have the same pods"
+        );
         self.seen = now;
         assert_eq!(self.names, Names::of(&self.seen), "names kept up are those that follow from the state");
         &self.names
     }
 
     fn find(&mut self, name: &str) -> Found {
-        self.look().find(name, Wanted::Address)
+        let found = self.look().find(name, Wanted::Address);
+        assert_eq!(self.listed.find(name, Wanted::Address), found, "both forms give the same answers");
+        found
     }
 
     #[track_caller]
@@ -233,15 +252,40 @@ fn what_changed_is_told_in_pieces_and_amounts_to_the_whole() {
         count
     };
     let first = told.look().clone();
-    assert_eq!(tell(&mut other, first.news_since(None, 4)), 2);
+    assert_eq!(tell(&mut other, first.news_since(None, 4).collect()), 3);
     assert_eq!(other, first);
     told.story.ask(Command::DeleteService { service: key("s0") });
     told.story.delete_pod("web-0");
     let second = told.look().clone();
-    assert_eq!(tell(&mut other, second.news_since(Some(&first), 4)), 2);
+    assert_eq!(tell(&mut other, second.news_since(Some(&first), 4).collect()), 2);
     assert_eq!(other, second);
-    assert_eq!(second.news_since(Some(&second), 4), []);
-    assert_eq!(Names::default().news_since(None, 4).len(), 1, "that there is nothing is news, too");
+    assert_eq!(second.news_since(Some(&second), 4).count(), 0);
+    assert_eq!(Names::default().news_since(None, 4).count(), 1, "that there is nothing is news, too");
+}
+
+#[test]
+fn a_change_of_a_pod_is_told_once_however_many_services_select_it() {
+    let mut told = three_of_four();
+    for number in 0..20 {
+        told.serve(&format!("s{number}"), web());
+    }
+    let before = told.look().clone();
+    told.story.delete_pod("web-0");
+    let after = told.look();
+    let news: Vec<_> =
+        after.news_since(Some(&before), 256).map(|update| (update.services.len(), update.pods.len())).collect();
+    assert_eq!(news, [(0, 1)]);
+    assert!(after.has_services_of(&before) && !after.has_addresses_of(&before));
+}
+
+#[test]
+fn pods_that_no_service_asks_for_are_not_told() {
+    let mut told = three_of_four();
+    let pods = |told: &mut Told| told.look().news_since(None, 256).flat_map(|update| update.pods).collect::<Vec<_>>();
+    assert!(pods(&mut told).iter().all(|(_, pod)| pod.labels == web().selector), "nor are their other labels");
+    assert_eq!(pods(&mut told).len(), 4);
+    told.story.ask(Command::DeleteService { service: key("web") });
+    assert_eq!(pods(&mut told), []);
 }
 
 #[test]

@@ -2,19 +2,20 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use api::v1;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::commit_request::Mutation;
 use api::v1::services_client::ServicesClient;
 use clap::ValueEnum;
-use client::Channel;
+use client::{Channel, new_request_id};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::load::Latencies;
+use crate::error::CliError;
 
 /// The maximum number of unanswered changes in a stream.
 pub(super) const WINDOW_MAX: usize = 256;
@@ -56,6 +57,20 @@ pub(super) struct Done {
 }
 
 impl Client {
+    /// A client that sends changes of this size for this time.
+    pub(super) fn new(bytes: usize, long: Duration) -> Result<Self, CliError> {
+        let counts_from = Instant::now();
+        Ok(Self {
+            number: 0,
+            run: new_request_id()?.into(),
+            payload: "x".repeat(bytes).into(),
+            sent: 0,
+            window: 16,
+            counts_from,
+            until: counts_from + long,
+        })
+    }
+
     /// Sends requests until the time is over.
     pub(super) async fn run(mut self, mode: Mode, channel: Channel) -> Done {
         let mut done = Done::default();

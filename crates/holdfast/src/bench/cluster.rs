@@ -11,8 +11,12 @@ use access::token::NoToken;
 use access::{Authority, Dialer, Grant, Role, private_file};
 use api::v1;
 use client::{Channel, Client, ClusterAddress, objects};
+use control_core::testing::TestCluster;
+use domain::id::Name;
 use journal::{DirDisk, SnapshotStore};
 use local_cluster::{ClusterFile, HeldPort, Layout, ProcessName, process};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::process::Child;
 use tonic::transport::Endpoint;
 
@@ -59,6 +63,8 @@ struct Own {
     children: Vec<Child>,
     /// The command of each server, by its name.
     servers: BTreeMap<String, Start>,
+    /// A server that lacks the generated state, and does not run yet.
+    late: Option<String>,
 }
 
 /// A command that can start a process several times.
@@ -69,7 +75,22 @@ struct Start {
     log: PathBuf,
 }
 
+impl Start {
+    /// The address at which a server listens.
+    fn address(&self) -> String {
+        let value = self.arguments.iter().skip_while(|argument| *argument != "--listen").nth(1);
+        value.map(|address| address.to_string_lossy().into_owned()).unwrap_or_default()
+    }
+}
+
 impl Own {
+    /// Starts a process, and returns its id.
+    fn spawn(&mut self, start: &Start) -> Result<u32, CliError> {
+        let (child, started) = process::spawn(&start.executable, &start.arguments, &start.log, Stdio::null(), false)?;
+        self.children.push(child);
+        Ok(started.pid.unsigned_abs())
+    }
+
     /// Connections for an administrator of this cluster.
     fn dialer(&self) -> Result<Dialer, NoToken> {
         let grant = Grant { role: Role::Admin, name: "bench".to_owned(), number: 0, expires_at_s: 0 };
@@ -87,19 +108,6 @@ impl Drop for Own {
             crate::output::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
         }
     }
-}
-
-/// Arguments for the heartbeats and the lease in a large cluster, so that all agents together send at most five hundred
-/// heartbeats a second. Without agents, the lease is so long that nodes stay reachable without heartbeats. `None`: the
-/// defaults.
-fn signs_of_life(agents: u32) -> Option<[String; 2]> {
-    const PERIOD_MS: u32 = 2;
-    const USUAL_AGENTS_MAX: u32 = 500;
-    if agents == 0 {
-        return Some(["500ms", "24h"].map(str::to_owned));
-    }
-    let heartbeat_ms = PERIOD_MS * agents;
-    (USUAL_AGENTS_MAX < agents).then(|| [heartbeat_ms, 4 * heartbeat_ms].map(|ms| format!("{ms}ms")))
 }
 
 impl Cluster {
@@ -128,7 +136,7 @@ impl Cluster {
         let root = common.scratch.join(format!("holdfast-bench-{}", std::process::id()));
         let authority = Authority::generate();
         let authority = authority.map_err(|error| CliError::refused(format!("making an authority: {error}")))?;
-        let mut own = Own { root: root.clone(), authority, children: Vec::new(), servers: BTreeMap::new() };
+        let mut own = Own { root: root.clone(), authority, children: Vec::new(), servers: BTreeMap::new(), late: None };
         let io =
             |error: std::io::Error| CliError::refused(format!("cannot start a cluster in {}: {error}", root.display()));
         let layout = Layout::create(&root).map_err(io)?;
@@ -143,13 +151,13 @@ impl Cluster {
         }
         let executable = std::env::current_exe().map_err(io)?;
         let mut pids = BTreeMap::new();
-        let signs = signs_of_life(agents);
         for (&id, &address) in &file.servers {
             let name = ProcessName::Server(id);
             process::write_routes(&layout, name, &file.servers).map_err(io)?;
             let mut arguments = process::server_arguments(&layout, &file, id, address, &file.servers);
-            if let Some([heartbeat, lease]) = &signs {
-                arguments.extend(["--heartbeat".into(), heartbeat.into(), "--lease".into(), lease.into()]);
+            if agents == 0 {
+                // The nodes of a generated state stay reachable without heartbeats.
+                arguments.extend(["--lease".into(), "24h".into()]);
             }
             // The servers stay open to everybody, and have certificates for callers with TLS.
             arguments.extend(["--authority".into(), path.clone().into()]);
@@ -164,9 +172,6 @@ impl Cluster {
             let mut arguments = vec!["agent".into(), "--simulated".into(), agents.to_string().into()];
             for (id, address) in &file.servers {
                 arguments.extend(["--server".into(), format!("{id}={address}").into()]);
-            }
-            if let Some([heartbeat, _]) = &signs {
-                arguments.extend(["--heartbeat".into(), heartbeat.into()]);
             }
             let log = root.join("agents.log");
             let (child, started) = process::spawn(&executable, &arguments, &log, Stdio::null(), false)?;
@@ -185,7 +190,10 @@ impl Cluster {
     ) -> Result<Self, CliError> {
         let deadline = Instant::now() + READY_WITHIN;
         // Each server announces its address soon after the group has started.
-        let is_reached = |status: &v1::StatusReply| status.members.iter().all(|member| !member.address.is_empty());
+        let is_late = |member: &v1::Member| own.as_ref().is_some_and(|own| own.late == Some(member.name.clone()));
+        let is_reached = |status: &v1::StatusReply| {
+            status.members.iter().all(|member| !member.address.is_empty() || is_late(member))
+        };
         let status = loop {
             match objects::status(&client, false, ANSWER_MS_MAX).await {
                 Ok(status) if !status.leader.is_empty() && agents <= status.nodes_ready && is_reached(&status) => {
@@ -250,6 +258,38 @@ impl Cluster {
         servers.map(|(_, watched)| Usage::of(watched.pid).resident_mib).collect()
     }
 
+    /// How many leases have expired since the servers started, by their metrics.
+    pub(super) async fn expired_leases(&self) -> Result<u64, CliError> {
+        let mut count = 0;
+        for address in self.addresses.values() {
+            let page = async {
+                let (mut stream, mut page) = (TcpStream::connect(address).await?, String::new());
+                stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+                stream.read_to_string(&mut page).await.map(|_| page)
+            };
+            let page = page
+                .await
+                .map_err(|error| CliError::unreachable(format!("reading the metrics of {address}: {error}")))?;
+            let found =
+                page.lines().find_map(|line| line.strip_prefix("holdfast_expired_leases_total ")?.parse::<u64>().ok());
+            count += found.ok_or_else(|| CliError::refused(format!("{address} does not count expired leases")))?;
+        }
+        Ok(count)
+    }
+
+    /// Waits until the servers are idle: a new leader first checks all objects.
+    pub(super) async fn wait_until_quiet(&self) {
+        const LOOK: Duration = Duration::from_millis(200);
+        let began_at = Instant::now();
+        while began_at.elapsed() < READY_WITHIN {
+            let before = self.servers_cpu();
+            tokio::time::sleep(LOOK).await;
+            if self.servers_cpu().saturating_sub(before) < LOOK / 5 {
+                return;
+            }
+        }
+    }
+
     /// The number of servers.
     pub(super) fn servers(&self) -> usize {
         self.addresses.len()
@@ -267,62 +307,109 @@ impl Cluster {
     /// Kills a follower, and starts it again. Returns the time until it answers with all acknowledged changes.
     pub(super) async fn restart_follower(&mut self) -> Result<Duration, CliError> {
         let follower = self.addresses.keys().find(|name| **name != self.leader).cloned().unwrap_or_default();
-        let own =
-            self.own.as_mut().ok_or_else(|| CliError::refused("expected a cluster that this measurement started"))?;
-        let start = own.servers.get(&follower).cloned();
-        let start =
-            start.ok_or_else(|| CliError::refused(format!("{follower} was not started by this measurement")))?;
         let pid = self.watched.get(&follower).map_or(0, |watched| watched.pid);
-        for child in own.children.iter_mut().filter(|child| child.id() == Some(pid)) {
+        for child in self.own()?.children.iter_mut().filter(|child| child.id() == Some(pid)) {
             // Waited for: the next one needs its directory.
             let _ = child.kill().await;
         }
+        self.start_server(follower).await
+    }
+
+    /// Starts the server that [`Self::restored`] has left out. Returns the time until it answers with the leader's snapshot.
+    pub(super) async fn start_late_server(&mut self) -> Result<Duration, CliError> {
+        let late = self.own()?.late.take().ok_or_else(|| CliError::refused("all servers run already"))?;
+        self.start_server(late).await
+    }
+
+    /// Starts one real agent, on whose node no pod is placed. Returns the id of its process.
+    pub(super) fn start_idle_agent(&mut self) -> Result<u32, CliError> {
+        let servers: Vec<String> = self.addresses.values().cloned().collect();
+        let own = self.own()?;
+        let flags = ["agent", "--name", "real", "--runtime", "process", "--taint", "bench:NoSchedule", "--data-dir"];
+        let mut arguments: Vec<OsString> = flags.map(Into::into).into();
+        arguments.extend([own.root.join("real").into(), "--storage-root".into(), own.root.join("storage").into()]);
+        arguments.extend(servers.into_iter().flat_map(|address| ["--server".into(), address.into()]));
+        let executable =
+            std::env::current_exe().map_err(|error| CliError::refused(format!("starting an agent: {error}")))?;
+        own.spawn(&Start { executable, arguments, log: own.root.join("real.log") })
+    }
+
+    /// Waits until the cluster has an identity. Servers refuse each other if their directories have different ones.
+    async fn identity(&self) -> Result<String, CliError> {
         let began_at = Instant::now();
-        let (child, started) = process::spawn(&start.executable, &start.arguments, &start.log, Stdio::null(), false)?;
-        own.children.push(child);
-        let pid = started.pid.unsigned_abs();
+        while began_at.elapsed() < READY_WITHIN {
+            match objects::status(&self.client, false, ANSWER_MS_MAX).await?.identity {
+                identity if identity.is_empty() => tokio::time::sleep(POLL).await,
+                identity => return Ok(identity),
+            }
+        }
+        Err(CliError::refused("timed out: the cluster has no identity after 60 s"))
+    }
+
+    fn own(&mut self) -> Result<&mut Own, CliError> {
+        self.own.as_mut().ok_or_else(|| CliError::refused("expected a cluster that this measurement started"))
+    }
+
+    async fn start_server(&mut self, follower: String) -> Result<Duration, CliError> {
+        let own = self.own()?;
+        let start = own.servers.get(&follower).cloned();
+        let start =
+            start.ok_or_else(|| CliError::refused(format!("{follower} was not started by this measurement")))?;
+        let began_at = Instant::now();
+        let pid = own.spawn(&start)?;
         self.watched.insert(follower.clone(), Watched { pid, at_start: Usage::of(pid) });
-        let client = Client::of_servers(self.addresses.get(&follower).cloned().into_iter().collect())?;
+        let client = Client::of_servers(vec![start.address()])?;
         loop {
             let status = objects::status(&client, false, ANSWER_MS_MAX).await;
             if status.is_ok_and(|status| status.answered_by == follower) {
                 return Ok(began_at.elapsed());
             }
-            if RESTARTED_WITHIN < began_at.elapsed() {
+            let has_ended = self.own()?.children.last_mut().is_some_and(|child| !matches!(child.try_wait(), Ok(None)));
+            if has_ended || RESTARTED_WITHIN < began_at.elapsed() {
                 return Err(CliError::unreachable(format!("{follower} does not answer after its restart")));
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    /// Stops all servers, and starts them again with this state, as if each had received it as a snapshot. Returns the
-    /// time that they took.
-    pub(super) async fn restored(mut self, state: &[u8]) -> Result<(Self, Duration), CliError> {
+    /// Stops all servers, and starts them again with a generated state of so many pods, as if each had received it as a
+    /// snapshot. One may be left out. Returns the time that they took.
+    pub(super) async fn restored(mut self, pods: u32, has_late_server: bool) -> Result<(Self, Duration), CliError> {
         // A position in the log that is higher than all existing entries.
         const INDEX: u64 = 1 << 32;
         const TERM: u64 = 1 << 16;
+        let (id, identity) = (self.id.clone(), self.identity().await?);
+        let making = tokio::task::spawn_blocking(move || {
+            [pods, 0].map(|pods| {
+                let mut state = TestCluster::in_cluster(&id, pods).follower;
+                (state.identity, state.event_level) = (Name::new(&identity), domain::EventLevel::NEWEST);
+                codec::encode(&state)
+            })
+        });
+        let [state, empty] =
+            making.await.map_err(|error| CliError::refused(format!("generating the state: {error}")))?;
         let mut own =
             self.own.take().ok_or_else(|| CliError::refused("expected a cluster that this measurement started"))?;
         for mut child in own.children.drain(..) {
             // Waited for: the next one needs its directory.
             let _ = child.kill().await;
         }
+        let mut servers = own.servers.clone();
+        own.late = has_late_server.then(|| servers.pop_last()).flatten().map(|(name, _)| name);
         for name in own.servers.keys() {
+            let (index, state) = if servers.contains_key(name) { (INDEX, &state) } else { (INDEX / 2, &empty) };
             let failed =
                 |error: &dyn std::fmt::Display| CliError::refused(format!("cannot write the state of {name}: {error}"));
             let disk = DirDisk::open(own.root.join(name).join("snapshots")).map_err(|error| failed(&error))?;
             let mut snapshots = SnapshotStore::open(disk).map_err(|error| failed(&error))?;
-            snapshots.save(INDEX, TERM, state).map_err(|error| failed(&error))?;
+            snapshots.save(index, TERM, state).map_err(|error| failed(&error))?;
         }
         let began_at = Instant::now();
         let mut pids = BTreeMap::new();
-        for (name, start) in &own.servers {
-            let (child, started) =
-                process::spawn(&start.executable, &start.arguments, &start.log, Stdio::null(), false)?;
-            pids.insert(name.clone(), started.pid.unsigned_abs());
-            own.children.push(child);
+        for (name, start) in &servers {
+            pids.insert(name.clone(), own.spawn(start)?);
         }
-        let client = Client::of_servers(self.addresses.into_values().collect())?;
+        let client = Client::of_servers(servers.values().map(Start::address).collect())?;
         Ok((Self::ready(client, pids, Some(own), 0).await?, began_at.elapsed()))
     }
 

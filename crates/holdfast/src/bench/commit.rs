@@ -61,10 +61,7 @@ pub(crate) struct Commit {
 pub(super) async fn run(args: &Commit, given: Option<&str>) -> Result<Report, CliError> {
     let machine = Machine::look(&args.common.scratch)?;
     let cluster = Cluster::get(&args.common, given, 0).await?;
-    let etcd = if args.against_etcd { Etcd::start(&args.common.scratch).await? } else { None };
-    if args.against_etcd && etcd.is_none() {
-        crate::output::print::note("warning: etcd is not installed on this machine, so it is not measured");
-    }
+    let etcd = Etcd::start_if(args.against_etcd, &args.common.scratch, 3).await?;
     let began_at = Instant::now();
     let (mut rows, mut compared) = (Rows::new("commit", &COLUMNS), Rows::new("etcd", &COMPARED_COLUMNS));
     let mut encrypted = Rows::new("tls", &TLS_COLUMNS);

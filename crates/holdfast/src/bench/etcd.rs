@@ -1,4 +1,4 @@
-//! Starts three members of the machine's etcd, to measure them with the same clients and on the same disk. The messages
+//! Starts a group of the machine's etcd, to measure them with the same clients and on the same disk. The messages
 //! have only the fields that this needs.
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,9 +17,8 @@ use super::client::{Client, Done, Mode};
 use crate::error::CliError;
 
 const PROGRAM: &str = "etcd";
-const MEMBERS: usize = 3;
 const READY_WITHIN: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(100);
+const POLL: Duration = Duration::from_millis(10);
 
 /// `etcdserverpb.PutRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -61,7 +60,10 @@ struct Anything {}
 #[derive(Debug)]
 pub(super) struct Etcd {
     root: PathBuf,
+    /// Each member's command and process, and its address for clients.
+    commands: Vec<Command>,
     children: Vec<Child>,
+    clients: Vec<String>,
     leader: String,
 }
 
@@ -78,9 +80,13 @@ impl Drop for Etcd {
 }
 
 impl Etcd {
-    /// Starts a group. `None` if this machine has no etcd.
-    pub(super) async fn start(scratch: &Path) -> Result<Option<Self>, CliError> {
+    /// Starts a group if that is wanted. Warns if this machine has no etcd.
+    pub(super) async fn start_if(is_wanted: bool, scratch: &Path, members: u64) -> Result<Option<Self>, CliError> {
+        if !is_wanted {
+            return Ok(None);
+        }
         if Command::new(PROGRAM).arg("--version").stdout(Stdio::null()).status().await.is_err() {
+            crate::output::print::note("warning: etcd is not installed on this machine, so it is not measured");
             return Ok(None);
         }
         let root = scratch.join(format!("holdfast-etcd-{}", std::process::id()));
@@ -88,32 +94,58 @@ impl Etcd {
         std::fs::create_dir_all(&root).map_err(io)?;
         let mut addresses = Vec::new();
         let mut held = Vec::new();
-        for _ in 0..2 * MEMBERS {
+        for _ in 0..2 * members {
             let port = HeldPort::take(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).map_err(io)?;
             addresses.push(format!("http://{}", port.address()));
             held.push(port);
         }
         drop(held);
-        let (clients, peers) = addresses.split_at(MEMBERS);
+        let (clients, peers) = addresses.split_at(addresses.len() / 2);
         let group: Vec<String> = peers.iter().enumerate().map(|(n, peer)| format!("m{n}={peer}")).collect();
-        let mut etcd = Self { root, children: Vec::new(), leader: String::new() };
+        let mut etcd =
+            Self { root, commands: Vec::new(), children: Vec::new(), clients: clients.to_vec(), leader: String::new() };
         for (number, (client, peer)) in clients.iter().zip(peers).enumerate() {
-            let child = Command::new(PROGRAM)
+            let mut command = Command::new(PROGRAM);
+            command
                 .args(["--name", &format!("m{number}"), "--log-level", "error", "--initial-cluster-state", "new"])
                 .args(["--initial-cluster", &group.join(",")])
                 .args(["--listen-client-urls", client, "--advertise-client-urls", client])
                 .args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer])
-                .arg("--data-dir")
+                // Large values would exceed the usual 2 GiB within seconds.
+                .args(["--quota-backend-bytes", "8589934592", "--data-dir"])
                 .arg(etcd.root.join(format!("m{number}")))
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())
-                .kill_on_drop(true)
-                .spawn();
-            let failed = |error| CliError::refused(format!("starting etcd: {error}"));
-            etcd.children.push(child.map_err(failed)?);
+                .kill_on_drop(true);
+            etcd.children.push(spawn(&mut command)?);
+            etcd.commands.push(command);
         }
         etcd.leader = find_leader(clients).await?;
         Ok(Some(etcd))
+    }
+
+    /// Kills the leader, waits until another one acknowledges a change, and starts the member again. Returns the wait.
+    pub(super) async fn kill_leader(&mut self) -> Result<Duration, CliError> {
+        let number = self.clients.iter().position(|address| *address == self.leader).unwrap_or_default();
+        let began_at = Instant::now();
+        self.children[number].kill().await.map_err(|error| CliError::refused(format!("killing etcd: {error}")))?;
+        self.leader = find_leader(&self.clients).await?;
+        let acknowledged = put(&connect(&self.leader).await?, "failover", String::new()).await;
+        acknowledged.map_err(|status| CliError::refused(format!("etcd refused a change: {}", status.message())))?;
+        let took = began_at.elapsed();
+        self.children[number] = spawn(&mut self.commands[number])?;
+        // A change through the restarted member shows that it is back.
+        loop {
+            if let Ok(channel) = connect(&self.clients[number]).await
+                && put(&channel, "failover", String::new()).await.is_ok()
+            {
+                return Ok(took);
+            }
+            if READY_WITHIN < began_at.elapsed() {
+                return Err(CliError::unreachable("a member of etcd has not come back after 30 s"));
+            }
+            tokio::time::sleep(POLL).await;
+        }
     }
 
     /// New connections to the leader.
@@ -124,6 +156,16 @@ impl Etcd {
         }
         Ok(channels)
     }
+}
+
+fn spawn(command: &mut Command) -> Result<Child, CliError> {
+    command.spawn().map_err(|error| CliError::refused(format!("starting etcd: {error}")))
+}
+
+/// Changes one key.
+pub(super) async fn put(channel: &Channel, key: &str, value: String) -> Result<(), Status> {
+    let request = PutRequest { key: key.into(), value: value.into_bytes() };
+    ask::<_, Anything>(channel, "/etcdserverpb.KV/Put", request).await.map(drop)
 }
 
 async fn connect(address: &str) -> Result<Channel, CliError> {
@@ -167,13 +209,13 @@ pub(super) async fn run(mut client: Client, mode: Mode, channel: Channel) -> Don
     let mut done = Done::default();
     let outcome = async {
         loop {
-            let (key, value) = (client.object().into_bytes(), client.next_payload().into_bytes());
+            let (key, value) = (client.object(), client.next_payload());
             let began_at = Instant::now();
             let is_write = mode != Mode::Read || client.sent == 1;
             if is_write {
-                ask::<_, Anything>(&channel, "/etcdserverpb.KV/Put", PutRequest { key, value }).await?;
+                put(&channel, &key, value).await?;
             } else {
-                ask::<_, Anything>(&channel, "/etcdserverpb.KV/Range", RangeRequest { key }).await?;
+                ask::<_, Anything>(&channel, "/etcdserverpb.KV/Range", RangeRequest { key: key.into_bytes() }).await?;
             }
             if !client.note(&mut done, began_at) {
                 return Ok::<(), Status>(());

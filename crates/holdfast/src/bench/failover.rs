@@ -9,10 +9,11 @@ use api::v1;
 use clap::Args;
 use client::Client;
 use client::objects::{self, ApplyOptions};
-use local_cluster::{ProcessName, Request};
+use local_cluster::{Direction, ProcessName, Request};
 use tokio::task::JoinSet;
 
 use super::Common;
+use super::etcd::Etcd;
 use super::load::Latencies;
 use super::local::Local;
 use super::machine::Machine;
@@ -21,8 +22,6 @@ use crate::error::CliError;
 
 /// The duration of the load before and after a kill.
 const STRETCH: Duration = Duration::from_millis(500);
-const ANSWER_MS_MAX: u64 = 2_000;
-const PAUSE: Duration = Duration::from_millis(20);
 
 /// The flags of `bench failover`.
 #[derive(Debug, Args)]
@@ -38,6 +37,15 @@ pub(crate) struct Failover {
     /// Before the kills, load the cluster for this time without faults, and count the elections.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     calm: u64,
+    /// Number of servers.
+    #[arg(long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..))]
+    servers: u64,
+    /// Time of a message between two servers, one way.
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    link: u64,
+    /// Compare with the etcd that is installed on this machine.
+    #[arg(long, conflicts_with = "link")]
+    against_etcd: bool,
 }
 
 /// The observations of the clients.
@@ -60,7 +68,14 @@ impl Load {
 
 pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
     let machine = Machine::look(&args.common.scratch)?;
-    let local = Local::start(&args.common).await?;
+    let local = Local::start_servers(&args.common, args.servers).await?;
+    for id in (1..=args.servers).filter(|_| args.link != 0) {
+        let from =
+            (1..=args.servers).filter(|other| *other != id).map(|other| ProcessName::Server(other).into()).collect();
+        let target = ProcessName::Server(id).into();
+        let (direction, delay_ms) = (Direction::Out, args.link);
+        local.fault(&Request::Delay { target, from, direction, delay_ms, jitter_ms: 0, for_ms: None }).await?;
+    }
     let load = Arc::new(Load {
         began_at: Instant::now(),
         acknowledged_us: AtomicU64::new(0),
@@ -94,7 +109,22 @@ pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
             Cell::count(load.count.load(Ordering::Acquire)),
         ]);
     }
-    Ok(Report::new("failover", machine).with(calm).with(rows))
+    Ok(Report::new("failover", machine).with(calm).with(rows).with(of_etcd(args).await?))
+}
+
+/// The time from the kill of etcd's leader until the others acknowledge a change, without other load.
+async fn of_etcd(args: &Failover) -> Result<Rows, CliError> {
+    let mut rows = Rows::new("etcd", &["ETCD KILLS", "P50 MS", "MAX MS"]);
+    let Some(mut etcd) = Etcd::start_if(args.against_etcd, &args.common.scratch, args.servers).await? else {
+        return Ok(rows);
+    };
+    let mut gaps = Latencies::default();
+    for _ in 0..args.kills {
+        gaps.add(etcd.kill_leader().await?);
+    }
+    let [p50, max] = [0.5, 1.0].map(|part| Cell::Number(gaps.quantile_ms(part), 0));
+    rows.push(vec![Cell::count(args.kills), p50, max]);
+    Ok(rows)
 }
 
 /// Loads the cluster without a fault, and counts the elections.
@@ -103,9 +133,9 @@ async fn stay_calm(local: &Local, load: &Load, seconds: u64) -> Result<Rows, Cli
     if seconds == 0 {
         return Ok(rows);
     }
-    let (before, done_before) = (leader(local).await?, load.count.load(Ordering::Acquire));
+    let (before, done_before) = (local.leader().await?, load.count.load(Ordering::Acquire));
     tokio::time::sleep(Duration::from_secs(seconds)).await;
-    let after = leader(local).await?;
+    let after = local.leader().await?;
     let changes = load.count.load(Ordering::Acquire) - done_before;
     rows.push(vec![Cell::count(seconds), Cell::count(changes), Cell::count(after.1 - before.1)]);
     Ok(rows)
@@ -114,9 +144,7 @@ async fn stay_calm(local: &Local, load: &Load, seconds: u64) -> Result<Rows, Cli
 /// Kills the leader, waits for the first acknowledgement of a later change, and starts the server again.
 async fn kill_leader(local: &Local, load: &Load) -> Result<Duration, CliError> {
     tokio::time::sleep(STRETCH).await;
-    let (name, _) = leader(local).await?;
-    let target = ProcessName::try_from(name.clone())
-        .map_err(|_| CliError::refused(format!("unexpected name of the leader: {name}")))?;
+    let (target, _) = local.leader().await?;
     local.fault(&Request::Kill { target }).await?;
     let killed_us = load.now_us();
     load.asked_after_us.store(killed_us, Ordering::Release);
@@ -130,28 +158,8 @@ async fn kill_leader(local: &Local, load: &Load) -> Result<Duration, CliError> {
     tokio::time::sleep(STRETCH).await;
     local.fault(&Request::Restart { target, new_boot: false }).await?;
     // The next kill must find a complete group.
-    loop {
-        let status = objects::status(local.client(), false, ANSWER_MS_MAX).await;
-        let is_whole = |status: &v1::StatusReply| {
-            let most = status.members.iter().map(|member| member.matched).max().unwrap_or_default();
-            status.members.iter().all(|member| member.reachable && most <= member.matched + 1_000)
-        };
-        if status.is_ok_and(|status| is_whole(&status)) {
-            return Ok(Duration::from_micros(gap_us));
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// The leader and its term.
-async fn leader(local: &Local) -> Result<(String, u64), CliError> {
-    loop {
-        let status = objects::status(local.client(), false, ANSWER_MS_MAX).await?;
-        if !status.leader.is_empty() {
-            return Ok((status.leader, status.term));
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
+    local.wait_for_servers().await?;
+    Ok(Duration::from_micros(gap_us))
 }
 
 async fn change_on_and_on(client: Client, number: u64, load: Arc<Load>) -> Result<(), CliError> {

@@ -20,6 +20,8 @@ use crate::manifests::{STORAGE_CLASSES, read_classes};
 
 /// How long the processes may take to become ready.
 const READY_MS_MAX: u64 = 60_000;
+const ANSWER_MS_MAX: u64 = 5_000;
+const PAUSE: Duration = Duration::from_millis(20);
 /// A measurement fails if no event arrives for this time.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 
@@ -58,10 +60,20 @@ impl Local {
 
     /// The same, with the runtime that is to be measured; one cluster of each may run at a time.
     pub(super) async fn start_with(common: &Common, runtime: Runtime) -> Result<Self, CliError> {
+        Self::launch(common, runtime, None).await
+    }
+
+    /// Starts another number of servers than three.
+    pub(super) async fn start_servers(common: &Common, servers: u64) -> Result<Self, CliError> {
+        Self::launch(common, Runtime::Auto, Some(servers)).await
+    }
+
+    async fn launch(common: &Common, runtime: Runtime, servers: Option<u64>) -> Result<Self, CliError> {
         let own = format!("holdfast-bench-{}-{}", std::process::id(), runtime.name());
         let data_dir = common.scratch.join(own);
         let options = UpOptions {
             data_dir: data_dir.clone(),
+            servers,
             server_arguments: common.server_arguments.clone(),
             agent_arguments: vec![runtime.agent_argument().into()],
             network: common.network.map(Into::into),
@@ -94,9 +106,7 @@ impl Local {
 
     /// The events of some kinds from now on.
     pub(super) async fn events(&self, kinds: &[&str]) -> Result<Events, CliError> {
-        let kinds = kinds.iter().map(|&kind| kind.to_owned()).collect();
-        let watch = Watch::start(&self.client, v1::WatchRequest { kinds, ..v1::WatchRequest::default() }).await?;
-        Ok(Events { watch })
+        Events::start(&self.client, kinds).await
     }
 
     /// Asks the launcher to inject or end a fault.
@@ -105,6 +115,33 @@ impl Local {
             Answer::Done { .. } => Ok(()),
             other => Err(CliError::refused(format!("unexpected reply from the launcher: {other:?}"))),
         }
+    }
+
+    /// The leader and its term, once there is one.
+    pub(super) async fn leader(&self) -> Result<(ProcessName, u64), CliError> {
+        loop {
+            let status = objects::status(&self.client, false, ANSWER_MS_MAX).await?;
+            if let Ok(leader) = ProcessName::try_from(status.leader) {
+                return Ok((leader, status.term));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Waits until the leader reaches all servers, and none is far behind.
+    pub(super) async fn wait_for_servers(&self) -> Result<(), CliError> {
+        let is_whole = |status: v1::StatusReply| {
+            let most = status.members.iter().map(|member| member.matched).max().unwrap_or_default();
+            status.members.iter().all(|member| member.reachable && most <= member.matched + 1_000)
+        };
+        let began_at = Instant::now();
+        while !objects::status(&self.client, false, ANSWER_MS_MAX).await.is_ok_and(is_whole) {
+            if SILENCE_MAX < began_at.elapsed() {
+                return Err(CliError::refused("timed out: a server has not come back after 60 s"));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(())
     }
 
     /// The processes that run.
@@ -148,6 +185,12 @@ pub(super) struct Events {
 }
 
 impl Events {
+    /// The events of some kinds from now on.
+    pub(super) async fn start(client: &Client, kinds: &[&str]) -> Result<Self, CliError> {
+        let kinds = kinds.iter().map(|&kind| kind.to_owned()).collect();
+        Ok(Self { watch: Watch::start(client, v1::WatchRequest { kinds, ..v1::WatchRequest::default() }).await? })
+    }
+
     /// The events of the next message, and the time of its arrival.
     pub(super) async fn next(&mut self) -> Result<(Instant, Vec<v1::Event>), CliError> {
         let message = tokio::time::timeout(SILENCE_MAX, self.watch.next()).await;

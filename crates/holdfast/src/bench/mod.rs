@@ -4,13 +4,17 @@
 mod client;
 mod cluster;
 mod commit;
+mod election;
 mod etcd;
 mod exit;
 mod failover;
 mod floor;
+mod large;
+mod list;
 mod load;
 mod local;
 mod machine;
+mod names;
 mod network;
 pub(crate) mod peer;
 mod report;
@@ -39,6 +43,12 @@ pub(crate) enum Bench {
     Schedule(schedule::Schedule),
     /// Measure a large state: memory per pod, latency of changes, start of a server.
     State(state::State),
+    /// Measure how much a large set, a snapshot or a large config map delays other changes.
+    Large(large::Large),
+    /// Measure `get pods` in a large state: time until the first line, and memory.
+    List(list::List),
+    /// Measure the memory of an agent and the cost of a pod's change, with few and with many services.
+    Names(names::Names),
     /// Measure the start of a pod, in a sandbox and as a plain process.
     Start(start::Start),
     /// Measure the start and the rollout of a set of real processes.
@@ -47,6 +57,8 @@ pub(crate) enum Bench {
     Network(network::Network),
     /// Measure the pause in changes after the leader is killed.
     Failover(failover::Failover),
+    /// Measure simulated elections, for several numbers of servers and speeds of links.
+    Election(election::Election),
     /// Measure the time until a pod is held, and until it is replaced after each exit.
     Exit(exit::Exit),
     /// Measure the start of a cluster, and its use of resources while idle.
@@ -97,6 +109,10 @@ async fn measure(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
         Bench::Commit(args) => (&args.common, Box::pin(commit::run(args, cluster)).await?),
         Bench::Schedule(args) => (&args.common, Box::pin(schedule::run(args, cluster)).await?),
         Bench::State(args) => (&args.common, Box::pin(state::run(args)).await?),
+        Bench::Large(args) => (&args.common, Box::pin(large::run(args)).await?),
+        Bench::List(args) => (&args.common, Box::pin(list::run(args)).await?),
+        Bench::Names(args) => (&args.common, Box::pin(names::run(args)).await?),
+        Bench::Election(args) => (&args.common, election::run(args).await?),
         Bench::Start(args) => (&args.common, Box::pin(start::run(args)).await?),
         Bench::Rollout(args) => (&args.common, Box::pin(rollout::run(args)).await?),
         Bench::Network(args) => (&args.common, Box::pin(network::run(args)).await?),

@@ -31,6 +31,9 @@ pub(crate) struct Schedule {
     /// Number of simulated nodes.
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     agents: u32,
+    /// Afterwards, leave the cluster alone for this time, and count the nodes that were called unreachable.
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    calm: u64,
 }
 
 /// The sets and pods to schedule.
@@ -67,8 +70,24 @@ pub(super) async fn run(args: &Schedule, given: Option<&str>) -> Result<Report, 
     let (applied, seen) = fill(&cluster, &args.wish).await?;
     let cpu = cluster.servers_cpu().saturating_sub(cpu_before);
     let costs = cluster.costs(began_at);
+    let calm = stay_calm(&cluster, args.calm).await?;
     cluster.end().await;
-    Ok(Report::new("schedule", machine).with(results(args, began_at, applied, cpu, seen)).with(costs))
+    Ok(Report::new("schedule", machine).with(results(args, began_at, applied, cpu, seen)).with(costs).with(calm))
+}
+
+/// Leaves the cluster alone for a while. Counts how often a node was called unreachable since it first registered.
+async fn stay_calm(cluster: &Cluster, seconds: u64) -> Result<Rows, CliError> {
+    let mut rows = Rows::new("calm", &["CALM S", "SERVERS CPU %", "NODES READY", "EXPIRED LEASES"]);
+    if seconds == 0 {
+        return Ok(rows);
+    }
+    let cpu_before = cluster.servers_cpu();
+    tokio::time::sleep(Duration::from_secs(seconds)).await;
+    let cpu = cluster.servers_cpu().saturating_sub(cpu_before);
+    let ready = objects::status(cluster.client(), false, 10_000).await?.nodes_ready;
+    let percent = Cell::Number(100.0 * cpu.as_secs_f64() / seconds as f64, 1);
+    rows.push(vec![Cell::count(seconds), percent, Cell::count(ready), Cell::count(cluster.expired_leases().await?)]);
+    Ok(rows)
 }
 
 /// Applies the sets, and watches until all pods are ready. Also returns how long the requests to apply them took.

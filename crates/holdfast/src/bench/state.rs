@@ -5,8 +5,7 @@ use std::time::{Duration, Instant};
 
 use api::v1::services_client::ServicesClient;
 use clap::Args;
-use client::{Channel, new_request_id};
-use control_core::testing::TestCluster;
+use client::Channel;
 use domain::id::Name;
 
 use super::Common;
@@ -86,10 +85,8 @@ async fn filled(args: &State, pods: u32) -> Result<Filled, CliError> {
     let cluster = Cluster::get(&args.common, None, agents).await?;
     let before = cluster.servers_resident_mib();
     if args.restored {
-        let id = cluster.id.clone();
-        let making = tokio::task::spawn_blocking(move || codec::encode(&TestCluster::in_cluster(&id, pods).follower));
-        let state = making.await.map_err(|error| CliError::refused(format!("generating the state: {error}")))?;
-        let (cluster, took) = cluster.restored(&state).await?;
+        let (cluster, took) = cluster.restored(pods, false).await?;
+        cluster.wait_until_quiet().await;
         return Ok(Filled { cluster, took, before });
     }
     let began_at = Instant::now();
@@ -107,7 +104,7 @@ async fn measure(args: &State, pods: u32) -> Result<Vec<Cell>, CliError> {
     let channels = cluster.connections(1, false).await?;
     let channel = channels.into_iter().next().ok_or_else(|| CliError::unreachable("the cluster has no servers"))?;
     let cpu_before = cluster.servers_cpu();
-    let mut latencies = ask(client(256, CHANGES)?, Mode::Unary, &channel).await?;
+    let mut latencies = ask(Client::new(256, CHANGES)?, Mode::Unary, &channel).await?;
     let cpu = cluster.servers_cpu().saturating_sub(cpu_before);
     let changes = latencies.count().max(1) as f64;
     let mut beside_snapshot = beside_snapshot(&cluster, &channel, pods).await?;
@@ -132,20 +129,6 @@ async fn measure(args: &State, pods: u32) -> Result<Vec<Cell>, CliError> {
     ])
 }
 
-/// A client that sends changes of this size for this time.
-fn client(bytes: usize, long: Duration) -> Result<Client, CliError> {
-    let counts_from = Instant::now();
-    Ok(Client {
-        number: 0,
-        run: new_request_id()?.into(),
-        payload: "x".repeat(bytes).into(),
-        sent: 0,
-        window: 16,
-        counts_from,
-        until: counts_from + long,
-    })
-}
-
 /// Runs a client, and returns the latencies of its requests.
 async fn ask(client: Client, mode: Mode, channel: &Channel) -> Result<Latencies, CliError> {
     let done = client.run(mode, channel.clone()).await;
@@ -164,10 +147,10 @@ async fn beside_snapshot(cluster: &Cluster, channel: &Channel, pods: u32) -> Res
     let due_bytes = control_core::Config::new(1, Vec::new(), Name::default(), 0).snapshot_bytes_of(3 * u64::from(pods));
     let mut written_bytes = 0;
     while written_bytes < due_bytes && cluster.snapshots().is_subset(&before) {
-        let changes = ask(client(LARGE_BYTES, BURST)?, Mode::Batch, channel).await?.count();
+        let changes = ask(Client::new(LARGE_BYTES, BURST)?, Mode::Batch, channel).await?.count();
         written_bytes += (changes * LARGE_BYTES) as u64;
     }
-    let (mut client, mut service) = (client(256, BURST)?, ServicesClient::new(channel.clone()));
+    let (mut client, mut service) = (Client::new(256, BURST)?, ServicesClient::new(channel.clone()));
     let (mut latencies, began_at) = (Latencies::default(), Instant::now());
     let is_whole = |path: &&PathBuf| path.extension().is_none();
     while cluster.snapshots().difference(&before).filter(is_whole).count() < cluster.servers() {

@@ -140,7 +140,9 @@ impl Player {
                 self.stage.request(&local_cluster::Request::End { id: fault.id }).map_err(Failed::Step)?;
             }
         }
-        self.advance(self.stage.now_ms + plan.scenario.rest_ms)?;
+        // The confirmation of a restart comes some seconds after its command, which waits for it on a real cluster.
+        let done_ms = self.stage.scenario.steps.iter().map(|step| step.at_ms).fold(self.stage.now_ms, u64::max);
+        self.advance(done_ms + plan.scenario.rest_ms)?;
         match self.wait_for(&[Mode::SteadyAfter, Mode::End]) {
             // A condition that stays false is reported with the other expectations.
             Err(Failed::Step(_)) => Ok(()),

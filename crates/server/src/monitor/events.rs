@@ -41,8 +41,8 @@ pub(crate) struct Observer {
     /// The last term in which a leader was known.
     led_term: u64,
     sessions: BTreeMap<u64, NodeName>,
-    /// The nodes from which this leader expects heartbeats.
-    pulses: BTreeMap<NodeName, Pulse>,
+    /// The nodes from which this leader expects heartbeats, and how often.
+    pulses: BTreeMap<NodeName, (Pulse, Duration)>,
     counted_at: Instant,
     id: u64,
     /// `Some` while this server leads a local cluster, from the first batch of its own on.
@@ -76,14 +76,14 @@ impl Observer {
                 }
                 Input::AgentFrame { session, frame: FromAgent::Heartbeat { .. } } => {
                     let pulse = self.sessions.get(session).and_then(|node| self.pulses.get_mut(node));
-                    observed.missed_heartbeats += pulse.map_or(0, |pulse| pulse.beat(now, self.heartbeat));
+                    observed.missed_heartbeats += pulse.map_or(0, |(pulse, interval)| pulse.beat(now, *interval));
                 }
                 _ => {}
             }
         }
         if self.counted_at + REVIEW_INTERVAL <= now {
             self.counted_at = now;
-            let missed = self.pulses.values_mut().map(|pulse| pulse.take_missed(now, self.heartbeat));
+            let missed = self.pulses.values_mut().map(|(pulse, interval)| pulse.take_missed(now, *interval));
             observed.missed_heartbeats += missed.sum::<u64>();
         }
     }
@@ -102,7 +102,12 @@ impl Observer {
             }
             Output::ToAgent { session, frame: ToAgent::Registered { .. } } => {
                 if let Some(node) = self.sessions.get(session) {
-                    self.pulses.entry(node.clone()).or_insert_with(|| Pulse::new(Instant::now()));
+                    self.pulses.entry(node.clone()).or_insert_with(|| (Pulse::new(Instant::now()), self.heartbeat));
+                }
+            }
+            Output::ToAgent { session, frame: ToAgent::HeartbeatAcked { heartbeat_ms, .. } } => {
+                if let Some((_, interval)) = self.sessions.get(session).and_then(|node| self.pulses.get_mut(node)) {
+                    *interval = self.heartbeat.max(Duration::from_millis(*heartbeat_ms));
                 }
             }
             Output::CloseAgent { session } => drop(self.sessions.remove(session)),
@@ -141,7 +146,7 @@ impl Observer {
             let Some(is_warning) = is_warning(event) else { continue };
             if let Event::NodeUnreachable { node, .. } | Event::NodeRemoved { node } = event {
                 let missed =
-                    self.pulses.remove(node).map(|mut pulse| pulse.take_missed(Instant::now(), self.heartbeat));
+                    self.pulses.remove(node).map(|(mut pulse, interval)| pulse.take_missed(Instant::now(), interval));
                 let mut observed = self.core.metrics().observed();
                 observed.missed_heartbeats += missed.unwrap_or(0);
                 observed.expired_leases += u64::from(matches!(event, Event::NodeUnreachable { .. }));

@@ -1,9 +1,11 @@
 //! An agent: the real core in a simulated shell, which executes its outputs. The shell mirrors `agent/src/node.rs` (the
 //! loop), `pods.rs` (the actions of a pod, one after another) and `session.rs` (one connection after another).
 
+use super::links::Place;
 use super::machine::Machine;
 use super::{Event, World};
 use crate::history::What;
+use crate::scenario::Process;
 use agent_core::{AgentCore, Config, HookKind, Input, LeaderSearch, Ledger, Output, ProbeKind};
 use agent_ledger::LedgerJournal;
 use domain::agent::{AssignedPod, AssignedVolume, HEARTBEAT_MS, ToAgent, VolumeRemoval};
@@ -14,6 +16,8 @@ use std::sync::Arc;
 
 /// The shortest and the longest ordinary save of a ledger.
 const SAVE_MS: (u64, u64) = (1, 6);
+/// The time within which an agent that asks the servers hears of a new leader.
+const LOOK_MS: u64 = 100;
 
 /// An event of an agent.
 #[derive(Debug)]
@@ -38,11 +42,19 @@ pub(super) enum AgentEvent {
         attempt: u32,
         kind: ProbeKind,
     },
-    Connect,
-    ConnectFailed,
+    /// The next three belong to one attempt, and do not count if the agent has found the leader meanwhile.
+    Connect {
+        attempt: u64,
+    },
+    ConnectFailed {
+        attempt: u64,
+    },
     Connected {
+        attempt: u64,
         connection: u64,
     },
+    /// The servers that are asked whether they lead may have answered.
+    LookForLeader,
     Heard {
         connection: u64,
         message: Box<ToAgent>,
@@ -67,6 +79,10 @@ pub(super) struct Agent {
     /// The pods that were assigned in this session, and the revision of the last message about them.
     assigned: Option<(Revision, BTreeSet<Uid>)>,
     search: LeaderSearch,
+    /// The number of the present attempt to connect.
+    attempt: u64,
+    /// `Some` while the servers are asked whether they lead, with those that have said so.
+    found_leaders: Option<BTreeSet<u64>>,
     /// The one of the session, until its end is noticed.
     connection: Option<u64>,
     pub(super) tasks: BTreeMap<Uid, Task>,
@@ -109,6 +125,8 @@ impl Agent {
             session: None,
             assigned: None,
             search: LeaderSearch::default(),
+            attempt: 0,
+            found_leaders: None,
             connection: None,
             tasks,
         }
@@ -148,7 +166,7 @@ impl World<'_> {
     }
 
     pub(super) fn begin_agent(&mut self, node: u64, life: u64) {
-        self.after(0, Event::Agent(node, life, AgentEvent::Connect));
+        self.after(0, Event::Agent(node, life, AgentEvent::Connect { attempt: 0 }));
         self.run_agent(node);
     }
 
@@ -168,9 +186,14 @@ impl World<'_> {
             AgentEvent::KillDue { pid } => self.kill_if_due(node, pid),
             AgentEvent::Remove(removal) => self.remove_volume(node, removal),
             AgentEvent::Probe { uid, container, attempt, kind } => self.probe(node, uid, container, attempt, kind),
-            AgentEvent::Connect => self.connect_somewhere(node, life),
-            AgentEvent::ConnectFailed => self.end_attempt(node, life),
-            AgentEvent::Connected { connection } => self.begin_session(node, connection),
+            AgentEvent::Connect { attempt } | AgentEvent::ConnectFailed { attempt } if self.is_over(node, attempt) => {}
+            AgentEvent::Connected { attempt, connection } if self.is_over(node, attempt) => {
+                self.close_agent_end(connection);
+            }
+            AgentEvent::Connect { attempt } => self.connect_somewhere(node, life, attempt),
+            AgentEvent::ConnectFailed { .. } => self.end_attempt(node, life),
+            AgentEvent::Connected { connection, .. } => self.begin_session(node, connection),
+            AgentEvent::LookForLeader => self.look_for_leader(node, life),
             AgentEvent::Heard { connection, message } => self.hear(node, connection, *message),
             AgentEvent::Ended { connection } => self.end_session(node, life, connection),
         }
@@ -238,6 +261,12 @@ impl World<'_> {
                     self.end_session(node, life, connection);
                 }
             }
+            Output::LookForLeader { is_on } => {
+                let Some(machine) = self.machines.get_mut(&node) else { return };
+                machine.agent.iter_mut().for_each(|agent| agent.found_leaders = is_on.then(BTreeSet::new));
+                let event = Event::Agent(node, machine.life, AgentEvent::LookForLeader);
+                self.after(LOOK_MS, event);
+            }
             Output::AttachVolume { uid, pod, volume } => self.hand(node, uid, Deed::Attach { pod, volume }),
             Output::PlaceVolume { uid, volume, .. } => self.hand(node, uid, Deed::Place { volume }),
             // No set of this world has a volume with a limit.
@@ -291,11 +320,43 @@ impl World<'_> {
     }
 
     /// The loop of `session::run`.
-    fn connect_somewhere(&mut self, node: u64, life: u64) {
+    fn connect_somewhere(&mut self, node: u64, life: u64, attempt: u64) {
         let known = self.known_servers();
         let Some(agent) = self.agent(node) else { return };
         match agent.search.next(&known) {
-            Some(server) => self.connect(node, life, server),
+            Some(server) => self.connect(node, life, attempt, server),
+            None => self.end_attempt(node, life),
+        }
+    }
+
+    fn is_over(&mut self, node: u64, attempt: u64) -> bool {
+        self.agent(node).is_none_or(|agent| agent.attempt != attempt)
+    }
+
+    /// The work of `agent/src/lookout.rs`.
+    fn look_for_leader(&mut self, node: u64, life: u64) {
+        let Some(told) = self.agent(node).and_then(|agent| agent.found_leaders.clone()) else { return };
+        self.after(LOOK_MS, Event::Agent(node, life, AgentEvent::LookForLeader));
+        let says_so = |server: &u64| {
+            let running = self.servers.get(server).and_then(|server| server.running.as_ref());
+            running.is_some_and(|running| running.control.status().leader == Some(*server))
+                && self.links.is_open_both_ways(Place::node(node), Place::server(*server))
+                && !self.frozen.contains_key(&Process::Server(*server))
+        };
+        let mut others = self.known_servers().into_iter().filter(|server| !told.contains(server));
+        let Some(leader) = others.find(says_so) else { return };
+        let Some(agent) = self.agent(node) else { return };
+        agent.found_leaders.get_or_insert_default().insert(leader);
+        if !agent.search.on_leader_found(leader) {
+            return;
+        }
+        let connection = agent.connection;
+        self.tally("leader found");
+        match connection {
+            Some(connection) => {
+                self.close_agent_end(connection);
+                self.end_session(node, life, connection);
+            }
             None => self.end_attempt(node, life),
         }
     }
@@ -334,7 +395,8 @@ impl World<'_> {
 
     fn end_attempt(&mut self, node: u64, life: u64) {
         let Some(agent) = self.agent(node) else { return };
-        let wait_ms = agent.search.end();
-        self.after(wait_ms, Event::Agent(node, life, AgentEvent::Connect));
+        agent.attempt += 1;
+        let (wait_ms, attempt) = (agent.search.end(), agent.attempt);
+        self.after(wait_ms, Event::Agent(node, life, AgentEvent::Connect { attempt }));
     }
 }

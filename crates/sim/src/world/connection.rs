@@ -94,14 +94,14 @@ impl ConnectionEvent {
 
 impl World<'_> {
     /// An agent tries to reach a server; it hears how that went.
-    pub(super) fn connect(&mut self, node: u64, agent_life: u64, server: u64) {
+    pub(super) fn connect(&mut self, node: u64, agent_life: u64, attempt: u64, server: u64) {
         let (here, there) = (Place::node(node), Place::server(server));
         let delay_ms = self.draw_delay(here, there) + self.draw_delay(there, here);
         let server_life = self.servers.get(&server).filter(|server| server.running.is_some()).map(|server| server.life);
         let is_reachable = self.links.is_open_both_ways(here, there);
         let (Some(server_life), true) = (server_life, is_reachable) else {
             let failed_ms = if is_reachable { delay_ms } else { CONNECT_TIMEOUT_MS };
-            self.after(failed_ms, Event::Agent(node, agent_life, AgentEvent::ConnectFailed));
+            self.after(failed_ms, Event::Agent(node, agent_life, AgentEvent::ConnectFailed { attempt }));
             return;
         };
         let number = self.draw_number();
@@ -122,7 +122,7 @@ impl World<'_> {
         self.connections.insert(number, connection);
         let until_ms = self.now_ms + delay_ms + LEADER_WAIT_MS;
         self.after(delay_ms, Event::Connection(number, ConnectionEvent::Accept { until_ms }));
-        self.after(delay_ms, Event::Agent(node, agent_life, AgentEvent::Connected { connection: number }));
+        self.after(delay_ms, Event::Agent(node, agent_life, AgentEvent::Connected { attempt, connection: number }));
         self.after(KEEPALIVE_MS, Event::Connection(number, ConnectionEvent::Keepalive));
     }
 

@@ -5,7 +5,7 @@ use super::links::Place;
 use super::server::ServerEvent;
 use super::{Event, World};
 use bytes::Bytes;
-use control_core::Input;
+use control_core::{HeartbeatAges, Input};
 use domain::EventLevel;
 use std::collections::BTreeMap;
 
@@ -67,6 +67,15 @@ impl World<'_> {
         self.after(delay_ms, Event::Server(to, None, event));
     }
 
+    pub(super) fn send_heartbeats(&mut self, from: u64, to: u64, ages: HeartbeatAges) {
+        let (here, there) = (Place::server(from), Place::server(to));
+        let is_lost = !self.is_calm && self.chances.network.hits(self.setup.network.loss_permille);
+        if self.links.is_open(here, there) && !is_lost {
+            let delay_ms = self.draw_delay(here, there);
+            self.after(delay_ms, Event::Server(to, None, ServerEvent::Input(Input::PeerHeartbeats(ages))));
+        }
+    }
+
     pub(super) fn tell_unreachable(&mut self, from: u64, to: u64) {
         let due = self.peers.told_at_ms.get(&(from, to)).is_none_or(|at_ms| at_ms + UNREACHABLE_MS <= self.now_ms);
         if due {
@@ -106,7 +115,7 @@ impl World<'_> {
         let delay_ms = self.draw_delay(here, there);
         let (ok, answer_ms) = match bytes {
             Some(bytes) if self.links.is_open(here, there) && self.is_running(to) => {
-                let input = Input::SnapshotReceived { from: Some(from), message, bytes };
+                let input = Input::SnapshotReceived { from: Some(from), message, bytes, decoded: None };
                 self.after(delay_ms, Event::Server(to, None, ServerEvent::Input(input)));
                 let is_answered = self.links.is_open(there, here);
                 (is_answered, if is_answered { 2 * delay_ms } else { SNAPSHOT_PATIENCE_MS })

@@ -96,7 +96,7 @@ impl World<'_> {
         let Some(state) = self.running(server).map(|running| Arc::clone(&running.shown)) else { return Vec::new() };
         let register =
             FromAgent::Register { node: other.clone(), registration, running: Vec::new(), takes_changes: true };
-        let heartbeat = FromAgent::Heartbeat { sent_at_ms: 1, shutdown_within_ms: Some(1) };
+        let heartbeat = FromAgent::Heartbeat { sent_at_ms: 1, shutdown_within_ms: Some(1), looks_for_leader: true };
         let report = report_of_end(&state, &other);
         let orders = [[&register, &heartbeat, &report], [&report, &heartbeat, &register]];
         let mut attempts = Vec::new();
@@ -141,7 +141,7 @@ impl World<'_> {
             attempt(caller, other, format!("{kind} as s{other}"), messages(other, message.clone()));
             attempt(caller, caller, format!("{kind} that names s{other}"), messages(caller, message.clone()));
             let bytes = Bytes::from_static(b"no state");
-            let snapshot = Input::SnapshotReceived { from: Some(caller), message, bytes };
+            let snapshot = Input::SnapshotReceived { from: Some(caller), message, bytes, decoded: None };
             attempt(caller, caller, format!("a snapshot with {kind} that names s{other}"), snapshot);
         }
         for removed in numbers.into_iter().filter(|number| is_removed(*number)) {

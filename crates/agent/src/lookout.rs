@@ -1,0 +1,64 @@
+//! Asks all servers whether they lead, while the core wants that. A leader that is cut off or stands still does not close its
+//! sessions, and its successor ends the lease of an agent that waits for it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use api::internal::agents_client::AgentsClient;
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tonic::{Code, Status};
+
+use crate::membership::Membership;
+use crate::session::door;
+
+/// The pause before a server is asked again that does not answer.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The way to the servers, and the receiver of the number of each one that says that it leads.
+#[derive(Clone, Debug)]
+pub(crate) struct Lookout {
+    pub(crate) membership: Membership,
+    pub(crate) token_file: Option<PathBuf>,
+    pub(crate) found: mpsc::Sender<u64>,
+}
+
+impl Lookout {
+    /// Runs until the sender of `is_on` is dropped.
+    pub(crate) async fn run(self, mut is_on: watch::Receiver<bool>) {
+        while is_on.wait_for(|is_on| *is_on).await.is_ok() {
+            tracing::debug!("the leader does not answer: asking all servers");
+            let servers = self.membership.servers().into_iter();
+            let _asking: JoinSet<()> = servers.map(|(id, address)| self.clone().keep_asking(id, address)).collect();
+            if is_on.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn keep_asking(self, id: u64, address: String) {
+        loop {
+            match self.ask(id, &address).await {
+                // Version 0.1.0 does not know the call. As a leader, it waits until the agent has tried the servers in turn.
+                Err(status) if status.code() == Code::Unimplemented => return,
+                Err(status) => tracing::debug!(server = address, %status, "asking whether a server leads"),
+                Ok(()) => {}
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn ask(&self, id: u64, address: &str) -> Result<(), Status> {
+        let unavailable = |error: tonic::transport::Error| Status::unavailable(error.to_string());
+        let channel =
+            door(address, self.token_file.as_deref()).map_err(unavailable)?.connect().await.map_err(unavailable)?;
+        let mut frames = AgentsClient::new(channel).servers(self.membership.servers_request()).await?.into_inner();
+        while let Some(frame) = frames.message().await? {
+            self.membership.check(&frame.identity, address)?;
+            if frame.is_leader && self.found.send(id).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}

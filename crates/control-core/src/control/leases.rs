@@ -1,0 +1,70 @@
+//! Handles the heartbeats of agents: renews leases, passes the heartbeats on to the other servers, and reports silence.
+
+use super::Control;
+use crate::heartbeats::HeartbeatAges;
+use crate::io::{Output, Reply};
+use crate::leader::{Call, Waiter};
+use crate::lease::Timing;
+use domain::Command;
+use domain::id::NodeName;
+
+impl Control {
+    /// Agents that are not registered yet count, too, because thousands may start at once.
+    pub(super) fn timing(&self) -> Timing {
+        Timing::of(&self.config, self.state.nodes.len().max(self.sessions.len()))
+    }
+
+    pub(super) fn renew_lease(&mut self, node: &NodeName) {
+        let timing = self.timing();
+        if let Some(leader) = &mut self.leader {
+            leader.leases.renew(node, timing, self.at.now_ms);
+        }
+    }
+
+    pub(super) fn on_heartbeat(&mut self, session: u64, node: &NodeName, sent_at_ms: u64, looks_for_leader: bool) {
+        self.renew_lease(node);
+        if looks_for_leader {
+            self.heartbeats.note(node, self.at.now_ms);
+        } else {
+            self.heartbeats.forget(node);
+        }
+        let slower_ms = Some(self.timing().heartbeat_ms).filter(|ms| self.config.heartbeat_ms < *ms);
+        let waiter = Waiter::Heartbeat { session, sent_at_ms, heartbeat_ms: slower_ms.unwrap_or(0) };
+        self.answer_confirmed(waiter, Ok(Reply { revision: self.state.revision, changed: false }));
+    }
+
+    /// Passes new heartbeats on, before the messages that confirm the leadership. So a majority knows each heartbeat that is
+    /// answered, and one of these servers tells the next leader.
+    pub(super) fn share_heartbeats(&mut self) {
+        let ages = self.heartbeats.take_unshared(self.at.now_ms);
+        if ages.is_empty() {
+            return;
+        }
+        for voter in self.replica.members().voters.clone() {
+            self.send_heartbeats(voter, ages.clone());
+        }
+    }
+
+    pub(super) fn send_heartbeats(&mut self, to: u64, ages: HeartbeatAges) {
+        if to != self.config.id && !ages.is_empty() {
+            self.out.push(Output::SendHeartbeats { to, ages });
+        }
+    }
+
+    pub(super) fn on_peer_heartbeats(&mut self, ages: HeartbeatAges) {
+        for (node, age_ms) in ages.into_iter().filter(|(node, _)| self.state.nodes.contains_key(node)) {
+            self.heartbeats.learn(node, age_ms, self.at.now_ms);
+        }
+    }
+
+    pub(super) fn expire_leases(&mut self) {
+        let timing = self.timing();
+        let Some(leader) = &mut self.leader else { return };
+        for expired in leader.leases.take_expired(timing, &self.heartbeats, self.at.now_ms) {
+            let Some(node) = self.state.nodes.get(&expired.node) else { continue };
+            let (incarnation, heard_at_ms) = (node.incarnation, leader.stamp_before(self.at, expired.silent_ms));
+            let command = Command::NoteSilence { node: expired.node, incarnation, heard_at_ms };
+            self.calls.push_back(Call::own(self.config.id, "leases", command));
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Services and pods as far as names depend on them, and the rule by which a pod is behind a service.
+
+use super::in_namespace;
+use crate::id::{Key, Name, NodeName, Uid};
+use crate::object::{Phase, Pod, Service};
+use crate::spec::{Labels, ServicePort, TargetPort};
+use crate::state::State;
+use imbl::OrdMap;
+
+/// A pod behind a service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Endpoint {
+    /// Which pod of its name.
+    pub uid: Uid,
+    /// Its address, as a number.
+    pub address: u32,
+    /// Where it runs.
+    pub node: NodeName,
+    /// Whether names lead to it: it is ready and is not to go, or the service names all of its pods.
+    pub is_named: bool,
+    /// Whether it has a name of its own below the service's: the service is the one that its set names.
+    pub is_member: bool,
+    /// Its port behind each of the service's, in their order; 0 where it has none of that name.
+    pub ports: Vec<u32>,
+}
+
+/// The data of a service that DNS answers depend on. It has either a selector or a list of its pods.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NamedService {
+    /// Its own address, as a number; 0 for a headless one.
+    pub address: u32,
+    /// Its ports.
+    pub ports: Vec<ServicePort>,
+    /// The pods behind it that have an address, named or not, by their names. Version 0.1.0 knows only this form.
+    pub pods: OrdMap<Name, Endpoint>,
+    /// The labels of its pods.
+    pub selector: Labels,
+    /// Whether the selected pods are named even if they are not ready.
+    pub publish_not_ready: bool,
+}
+
+/// The data of a pod that its endpoints depend on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NamedPod {
+    /// Which pod of its name.
+    pub uid: Uid,
+    /// Its address, as a number.
+    pub address: u32,
+    /// Where it runs.
+    pub node: NodeName,
+    /// Whether it is ready and is not to go.
+    pub is_ready: bool,
+    /// The service that its set names.
+    pub service_name: Name,
+    /// Its labels, as far as services ask for them.
+    pub labels: Labels,
+    /// The numbers of its ports by their names and protocols, as far as services ask for them. Sorted.
+    pub ports: Vec<((Name, Name), u32)>,
+}
+
+/// Something that a service looks for in pods.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Feature {
+    Label(Name, Name),
+    PortName(Name),
+}
+
+impl NamedPod {
+    /// A pod with the features that are asked for; `None` if it cannot be reached, or has no such label.
+    pub(super) fn of(pod: &Pod, is_asked: impl Fn(Feature) -> bool) -> Option<Self> {
+        let binding = pod.binding.as_ref().filter(|_| !matches!(pod.status.phase, Phase::Failed | Phase::Succeeded))?;
+        let labels = pod.meta.labels.iter().map(|(label, value)| (label.clone(), value.clone()));
+        let labels: Labels =
+            labels.filter(|(label, value)| is_asked(Feature::Label(label.clone(), value.clone()))).collect();
+        if labels.is_empty() {
+            return None;
+        }
+        let all_ports = pod.template.containers.iter().flat_map(|container| &container.ports);
+        let asked_ports = all_ports.filter(|own| is_asked(Feature::PortName(own.name.clone())));
+        let mut ports: Vec<_> = asked_ports.map(|own| ((own.name.clone(), own.protocol.clone()), own.port)).collect();
+        // Of two with one name, the first counts.
+        ports.sort_by(|(one, _), (other, _)| one.cmp(other));
+        ports.dedup_by(|(one, _), (other, _)| one == other);
+        Some(Self {
+            uid: pod.meta.uid,
+            address: binding.address,
+            node: binding.node.clone(),
+            is_ready: pod.is_ready() && pod.deletion.is_none(),
+            service_name: pod.service_name.clone(),
+            labels,
+            ports,
+        })
+    }
+
+    /// Its port behind a port of a service, or 0.
+    fn target_of(&self, port: &ServicePort) -> u32 {
+        match &port.target {
+            None => port.port,
+            Some(TargetPort::Number(number)) => *number,
+            Some(TargetPort::Named(name)) => {
+                let found =
+                    self.ports.binary_search_by_key(&(name, &port.protocol), |((name, protocol), _)| (name, protocol));
+                found.map_or(0, |at| self.ports[at].1)
+            }
+        }
+    }
+}
+
+impl NamedService {
+    /// A service with the list of the pods that are behind it in a state.
+    #[must_use]
+    pub fn of(state: &State, key: &Key, service: &Service) -> Self {
+        let service = Self::selecting(service);
+        let selected = in_namespace(&state.pods, &key.namespace).filter(|(_, pod)| service.selects(&pod.meta.labels));
+        let endpoint = |pod| service.endpoint(key, &NamedPod::of(pod, |_| true)?);
+        service.listing(selected.filter_map(|(pod_key, pod)| Some((&pod_key.name, endpoint(pod)?))))
+    }
+
+    /// A service with its selector.
+    pub(super) fn selecting(service: &Service) -> Self {
+        Self {
+            address: service.address,
+            ports: service.spec.ports.clone(),
+            pods: OrdMap::new(),
+            selector: service.spec.selector.clone(),
+            publish_not_ready: service.spec.publish_not_ready,
+        }
+    }
+
+    /// The same service with a list instead of its selector.
+    pub(super) fn listing<'a>(&self, pods: impl Iterator<Item = (&'a Name, Endpoint)>) -> Self {
+        let pods = pods.map(|(name, endpoint)| (name.clone(), endpoint)).collect();
+        Self { address: self.address, ports: self.ports.clone(), pods, ..Self::default() }
+    }
+
+    /// A service without a selector selects no pods.
+    pub(super) fn selects(&self, labels: &Labels) -> bool {
+        !self.selector.is_empty() && self.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
+    }
+
+    /// A pod as one of this service's, if the selector selects it.
+    pub(super) fn endpoint(&self, key: &Key, pod: &NamedPod) -> Option<Endpoint> {
+        self.selects(&pod.labels).then(|| Endpoint {
+            uid: pod.uid,
+            address: pod.address,
+            node: pod.node.clone(),
+            is_named: self.publish_not_ready || pod.is_ready,
+            is_member: self.address == 0 && pod.service_name == key.name,
+            ports: self.ports.iter().map(|port| pod.target_of(port)).collect(),
+        })
+    }
+
+    pub(super) fn features(&self) -> impl Iterator<Item = Feature> {
+        let labels = self.selector.iter().map(|(label, value)| Feature::Label(label.clone(), value.clone()));
+        labels.chain(self.ports.iter().filter_map(|port| match &port.target {
+            Some(TargetPort::Named(name)) => Some(Feature::PortName(name.clone())),
+            Some(TargetPort::Number(_)) | None => None,
+        }))
+    }
+
+    /// Its own address with an empty name, and those of the named members in its list.
+    pub(super) fn addresses(&self) -> impl Iterator<Item = (u32, Name)> {
+        let members = self.pods.iter().filter(|(_, endpoint)| endpoint.is_named && endpoint.is_member);
+        let own = (self.address != 0).then(|| (self.address, Name::default()));
+        own.into_iter().chain(members.map(|(pod, endpoint)| (endpoint.address, pod.clone())))
+    }
+}
