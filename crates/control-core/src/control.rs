@@ -665,7 +665,7 @@ impl Control {
             (Waiter::Call(ticket), answer) => {
                 self.out.push(Output::Replied { ticket, result: answer.map_err(CallError::Rejected) });
             }
-            (Waiter::Register { session, node }, Ok(_)) => self.finish_registration(session, &node),
+            (Waiter::Register { session, node }, Ok(reply)) => self.finish_registration(session, &node, reply.changed),
             (Waiter::Register { session, .. }, Err(Rejection::FollowsOtherBoot { actual, .. })) => {
                 self.send_to_agent(session, ToAgent::KnownIn { boot_id: actual });
             }

@@ -87,6 +87,11 @@ impl Sessions {
         self.by_node.get(node).is_some_and(|registered| *registered != session)
     }
 
+    /// The registered session of a node.
+    pub(crate) fn of_node(&self, node: &NodeName) -> Option<u64> {
+        self.by_node.get(node).copied()
+    }
+
     /// The node of a registered session.
     pub(crate) fn node(&self, session: u64) -> Option<&NodeName> {
         self.by_number.get(&session)?.node.as_ref().map(|(name, _)| name)

@@ -90,10 +90,15 @@ impl Control {
         }
     }
 
-    pub(super) fn finish_registration(&mut self, session: u64, node: &NodeName) {
+    pub(super) fn finish_registration(&mut self, session: u64, node: &NodeName, has_changed: bool) {
         // The node exists even if its agent has disconnected meanwhile, so its lease starts now.
         self.renew_lease(node);
         if !self.sessions.is_open(session) {
+            // A connection that the agent gave up may deliver its registration after a later one, with pods that have ended since.
+            // The state would wait for their end for ever.
+            if let Some(later) = self.sessions.of_node(node).filter(|_| has_changed) {
+                self.redirect(later);
+            }
             return;
         }
         // A roll call may have begun since the registration was decided.

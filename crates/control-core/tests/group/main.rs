@@ -285,6 +285,21 @@ fn a_large_set_is_created_in_small_batches_while_other_changes_arrive() {
 }
 
 #[test]
+fn an_agent_registers_again_after_a_registration_of_a_connection_that_it_gave_up() {
+    let mut world = World::new(3);
+    let leader = world.elect();
+    let (old, new) = (world.open_session(leader), world.register(leader, "n1", "boot-1"));
+    world.run_until("the node is there", |world| 1 < world.frames(new).len());
+    let (registration, running) = (registration("boot-1"), vec![Uid(7)]);
+    let frame = FromAgent::Register { node: "n1".into(), registration, running, takes_changes: true };
+    world.step_raw(leader, vec![Input::AgentFrame { session: old, frame }, Input::AgentClosed { session: old }]);
+    world.run_until("the agent is asked", |world| {
+        world.frames(new).contains(&ToAgent::Redirect { leader: Some(leader) })
+    });
+    assert_eq!(world.control(leader).state().nodes[&NodeName::new("n1")].leftovers, [Uid(7)]);
+}
+
+#[test]
 fn a_server_that_slept_does_not_blame_the_nodes() {
     let mut world = World::new(1);
     let leader = world.elect();
