@@ -37,10 +37,12 @@ pub(crate) struct PodNetwork {
 
 impl PodNetwork {
     /// Makes the network, or takes over that of a running container. `None` if the pods of this node share a network.
+    /// `on_made` gets a new namespace before it is connected.
     pub(crate) async fn open(
         context: &NodeContext,
         pod: &AssignedPod,
         found: Option<File>,
+        on_made: impl FnOnce(Arc<File>) + Send + 'static,
     ) -> io::Result<Option<Self>> {
         let Some(node) = context.network.clone() else { return Ok(None) };
         let (uid, address) = (pod.uid, ip_of(pod.address));
@@ -53,7 +55,7 @@ impl PodNetwork {
             let namespace = match found {
                 Some(found) => node.adopt_pod(uid.0, address, found)?,
                 None if is_on_node => node.share_with_pod(address)?,
-                None => node.add_pod(uid.0, address)?,
+                None => node.add_pod(uid.0, address, on_made)?,
             };
             let (listeners, resolvers) = namespace.within(|| {
                 let _inside = runtime.enter();

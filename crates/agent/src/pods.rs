@@ -17,7 +17,7 @@ use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
 use domain::driver::{REASON_NOT_CLEANED, REASON_NOT_MADE, REASON_STORAGE_MISSING};
 use domain::id::{Name, Uid};
 use domain::spec::{Hook, Probe};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use crate::containers::{self, Container};
@@ -244,7 +244,7 @@ impl PodTask {
             live.push(found);
         }
         if let Some((pod, found)) = pod.zip(containers::running_network(&self.dir)) {
-            match PodNetwork::open(&self.context, pod, Some(found)).await {
+            match PodNetwork::open(&self.context, pod, Some(found), drop).await {
                 Ok(network) => self.network = network,
                 Err(error) => tracing::warn!(pod = %self.uid, %error, "taking over the network of the pod"),
             }
@@ -288,9 +288,21 @@ impl PodTask {
             None => {}
         }
         if self.network.is_none() {
-            let opened = PodNetwork::open(&self.context, pod, None).await;
-            self.network =
-                opened.map_err(|error| failure("StartFailed", format!("making the network of the pod: {error}")))?;
+            // The shim is loaded while the network is connected. It starts nothing before it is told to.
+            let ((made, mut early), context, dir) = (oneshot::channel(), Arc::clone(&self.context), dir.clone());
+            let prepare = move |namespace| drop(made.send(context.runtime.prepare_shim(dir, Some(namespace))));
+            let opened = PodNetwork::open(&self.context, pod, None, prepare).await;
+            let early = early.try_recv().ok();
+            match opened {
+                Ok(network) => self.network = network,
+                Err(error) => {
+                    early.into_iter().flatten().for_each(WaitingShim::dismiss);
+                    return Err(failure("StartFailed", format!("making the network of the pod: {error}")));
+                }
+            }
+            if let Some(shim) = early {
+                return Ok(shim);
+            }
         }
         Ok(self
             .context

@@ -15,6 +15,9 @@ use crate::{files, marks, sandbox};
 /// How often escaped processes are looked for again while they are being killed.
 pub(crate) const SWEEP_PAUSE: Duration = Duration::from_millis(20);
 
+/// The layers of an ended container stay for so long. Most often its pod is removed meanwhile, and they with it.
+const DISCARD_AFTER: Duration = Duration::from_millis(100);
+
 /// Kills every process of the containers whose directories are `dir` or below it, including shims, and returns when
 /// none is left. The result is the same as after a reboot of the node.
 pub async fn kill_everything_under(dir: &Path) {
@@ -56,7 +59,10 @@ pub(crate) async fn clear_up(dir: &Path) {
 /// longer than the end of the container.
 fn discard_layers(dir: &Path) {
     let layers = [sandbox::LAYERS_DIR, sandbox::ROOT_DIR].map(|name| dir.join(name));
-    tokio::task::spawn_blocking(move || layers.iter().try_for_each(|dir| files::remove_tree(dir)));
+    tokio::spawn(async move {
+        tokio::time::sleep(DISCARD_AFTER).await;
+        tokio::task::spawn_blocking(move || layers.iter().try_for_each(|dir| files::remove_tree_aside(dir))).await
+    });
 }
 
 /// Ends the first process of a container whose shim is gone. Its environment, by which others are found, goes before it

@@ -128,6 +128,25 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     unless_missing(removed)
 }
 
+/// The same in a thread of low priority, for a tree that nobody waits for: the start of the next pod goes first.
+pub fn remove_tree_aside(path: &Path) -> io::Result<()> {
+    const NICENESS: i32 = 10;
+    if !path.try_exists()? {
+        return Ok(());
+    }
+    let remove = || {
+        // If the system refuses this, the thread keeps its normal priority.
+        let _ = rustix::process::nice(NICENESS);
+        remove_tree(path)
+    };
+    std::thread::scope(|scope| {
+        match std::thread::Builder::new().name("deleting".to_owned()).spawn_scoped(scope, remove) {
+            Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            Err(_) => remove_tree(path),
+        }
+    })
+}
+
 /// Removes a file, or a directory with all that is in it; one that is not there is removed already.
 pub fn remove_entry(path: &Path) -> io::Result<()> {
     if path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) { remove_tree(path) } else { remove_file(path) }

@@ -73,8 +73,8 @@ impl NodeNetwork {
         })
     }
 
-    /// Makes the network of a pod.
-    pub fn add_pod(&self, uid: u64, address: Ipv4Addr) -> io::Result<PodNamespace> {
+    /// Makes the network of a pod. `on_made` gets its namespace before that is connected, which takes a millisecond or two.
+    pub fn add_pod(&self, uid: u64, address: Ipv4Addr, on_made: impl FnOnce(Arc<File>)) -> io::Result<PodNamespace> {
         let create = || wiring::create(Role::Pod);
         let spare = || crate::lock(&self.spare);
         let prepared = spare().take();
@@ -83,6 +83,7 @@ impl NodeNetwork {
             // The cause of a failure may have passed; if not, this returns it.
             Some(_) | None => create()?,
         };
+        on_made(Arc::new(pod.as_fd().try_clone_to_owned()?.into()));
         self.connect(uid, &pod, address)?;
         if let empty @ None = &mut *spare() {
             *empty = Some(thread::Builder::new().name("spare-network".to_owned()).spawn(create)?);

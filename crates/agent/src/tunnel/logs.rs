@@ -257,7 +257,7 @@ pub(crate) async fn delete_removed_pod(dir: PathBuf) {
             let read: Vec<_> =
                 names.filter(|name| begun(&removed, name).any(|dir| has_readers(&log_path(&dir)))).collect();
             if read.is_empty() {
-                return files::remove_tree(&removed).map(|()| true);
+                return files::remove_tree_aside(&removed).map(|()| true);
             }
             for name in layout::names(&removed).into_iter().filter(|name| name != CONTAINERS_DIR) {
                 files::remove_entry(&removed.join(name))?;

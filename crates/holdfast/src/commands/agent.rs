@@ -76,7 +76,7 @@ pub(crate) struct Agent {
     /// Maximum number of pods on the node.
     #[arg(long, value_name = "COUNT")]
     pods_max: Option<u32>,
-    /// Interval between two heartbeats.
+    /// Interval between two heartbeats. The leader of a large cluster may ask for a longer one.
     #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
     heartbeat: Option<u64>,
     /// Time for the pods to stop when the node shuts down, which SIGPWR announces. SIGTERM stops only the agent: its pods

@@ -83,8 +83,8 @@ pub(crate) struct Server {
     /// Length of a Raft tick.
     #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
     tick: Option<u64>,
-    /// Interval between two heartbeats of an agent. Agents have their own --heartbeat; the server only checks that the lease
-    /// is long enough.
+    /// Interval between two heartbeats of an agent. Agents have their own --heartbeat. If all nodes together would send more
+    /// than 500 a second, the leader asks them for a longer interval, and adds twice the difference to the lease.
     #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
     heartbeat: Option<u64>,
     /// Time for which a node counts as reachable after a heartbeat.
