@@ -1,7 +1,7 @@
-//! A watch outlives the server that it reads from.
+//! Watches of the command line: they show the changes of their objects, and outlive the server that they read from.
 
 use crate::harness::{Cluster, Event, Follower, SERVERS};
-use crate::sets::unplaceable;
+use crate::sets::{idle, unplaceable};
 
 #[test]
 fn a_watch_goes_on_at_another_server_and_misses_nothing() {
@@ -25,4 +25,21 @@ fn a_watch_goes_on_at_another_server_and_misses_nothing() {
     let last = seen.last().copied();
     let events = cluster.events().into_iter().filter(|event| event.name == "set" && Some(event.revision) <= last);
     assert_eq!(seen, events.map(|event| event.revision).collect::<Vec<_>>(), "each event comes once, in order");
+}
+
+#[test]
+fn get_prints_an_object_again_when_it_or_its_pods_change() {
+    let cluster = Cluster::up();
+    cluster.apply(&cluster.file("set.yaml", &idle("set", 0, "")));
+    let columns = "custom-columns=NAME:.metadata.name,READY:.status.readyReplicas";
+    let watches =
+        ["sts/set", "sts", "sts,pods"].map(|target| Follower::start(&cluster, &["get", target, "-w", "-o", columns]));
+    let pods = Follower::start(&cluster, &["get", "sts,pods", "-w", "-o", "name"]);
+    watches.iter().chain([&pods]).for_each(|watch| drop(watch.next_line("")));
+    cluster.ok(&["scale", "sts", "set", "--replicas", "1"]);
+    pods.expect("pod/set-0");
+    for watch in &watches {
+        // No event of the set itself follows the one that makes its pod ready.
+        while watch.next_line("set ").split_whitespace().nth(1) != Some("1") {}
+    }
 }

@@ -35,30 +35,33 @@ impl Leader {
         let (labels, annotations) = (Labels::new(), Labels::new());
         leader.ask(Command::ApplyClass { class: "standard".into(), spec, labels, annotations });
         for (session, (node, pods_max)) in (1..).zip(NODES) {
-            let registration = Registration {
-                boot_id: "b1".into(),
-                machine_id: node.into(),
-                capacity: Resources { cpu_milli: 64_000, memory_bytes: 1 << 38 },
-                pods_max,
-                ..Registration::default()
-            };
-            leader.step(Input::AgentOpened { session, caller: AgentCaller::default() });
-            let frame =
-                FromAgent::Register { node: node.into(), registration, running: Vec::new(), takes_changes: true };
-            leader.step(Input::AgentFrame { session, frame });
+            leader.register(session, node, pods_max);
         }
         // Small ones: the planner of a set looks at all of its pods.
         for number in 0..NODES.iter().map(|(_, pods_max)| pods_max).sum::<u32>() / PODS_OF_SET {
             leader.ask(set_of(number, PODS_OF_SET));
         }
         for (node, pods_max) in NODES {
-            assert_eq!(
-                leader.control.state().pods_on(&node.into()).count(),
-                pods_max as usize,
-                "{node} has what it can have"
-            );
+            assert_eq!(leader.pods_on(node), pods_max as usize, "{node} has what it can have");
         }
         leader
+    }
+
+    pub(crate) fn register(&mut self, session: u64, node: &str, pods_max: u32) {
+        let registration = Registration {
+            boot_id: "b1".into(),
+            machine_id: node.into(),
+            capacity: Resources { cpu_milli: 64_000, memory_bytes: 1 << 38 },
+            pods_max,
+            ..Registration::default()
+        };
+        self.step(Input::AgentOpened { session, caller: AgentCaller::default() });
+        let frame = FromAgent::Register { node: node.into(), registration, running: Vec::new(), takes_changes: true };
+        self.step(Input::AgentFrame { session, frame });
+    }
+
+    pub(crate) fn pods_on(&self, node: &str) -> usize {
+        self.control.state().pods_on(&node.into()).count()
     }
 
     /// Some pod of a node.
@@ -75,7 +78,8 @@ impl Leader {
         self.ask(Command::MarkPod { pod: pod.clone(), labels, annotations, finalizers: Vec::new() })
     }
 
-    fn ask(&mut self, command: Command) -> Vec<ToAgent> {
+    /// Executes a command, and returns the messages to agents.
+    pub(crate) fn ask(&mut self, command: Command) -> Vec<ToAgent> {
         self.ticket += 1;
         let out = self.step(Input::Call { ticket: self.ticket, request: request(command) });
         let said = out.into_iter().filter_map(|output| match output {

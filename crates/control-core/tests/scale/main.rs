@@ -6,10 +6,13 @@ mod leader;
 use allocation_counter::{AllocationInfo, measure};
 use control_core::testing::{TestCluster, request, set_of};
 use domain::agent::ToAgent;
+use domain::config::{ConfigKind, ConfigRef, ConfigSpec};
 use domain::id::Key;
+use domain::spec::EnvFrom;
 use domain::{Command, Draft, Outcome, State};
 use leader::{Leader, NODES};
 use std::convert::Infallible;
+use std::sync::Arc;
 
 /// The allowed growth of a logarithmic cost when the state becomes ten times as large.
 const GROWTH_MAX: f64 = 1.5;
@@ -76,6 +79,39 @@ fn telling_an_agent_of_one_pod_costs_the_same_however_many_its_node_has() {
     let [few, many] = costs;
     let (blocks, bytes) = (ratio(many.count_total, few.count_total), ratio(many.bytes_total, few.bytes_total));
     assert!(blocks < SAME_MAX && bytes < SAME_MAX, "{blocks:.2} times as many, {bytes:.2} times as much");
+}
+
+#[test]
+fn a_config_map_travels_once_to_a_node_whose_pods_read_it_and_to_no_other() {
+    let mut leader = Leader::new();
+    let config = |name: &str, content: &str| Command::ApplyConfig {
+        kind: ConfigKind::ConfigMap,
+        config: Key::new("default", name),
+        labels: Default::default(),
+        annotations: Default::default(),
+        spec: Arc::new(ConfigSpec { data: [("a".into(), content.to_owned().into())].into(), ..ConfigSpec::default() }),
+    };
+    let readers = |replicas| {
+        let mut command = set_of(100, replicas);
+        let Command::ApplySet { spec, .. } = &mut command else { unreachable!("it applies a set") };
+        let template = Arc::make_mut(&mut spec.template);
+        let config = ConfigRef { kind: ConfigKind::ConfigMap, name: "read".into(), is_optional: false };
+        template.containers[0].env_from.push(EnvFrom { prefix: String::new(), config });
+        command
+    };
+    // Only a third node has room.
+    leader.register(3, "third", 100);
+    let mut sent = |command| configs_in(&leader.ask(command));
+    assert_eq!([sent(config("read", "1")), sent(config("unread", "1"))], [0, 0]);
+    assert_eq!(
+        [sent(readers(50)), sent(readers(100)), sent(config("read", "2")), sent(config("unread", "2"))],
+        [1, 0, 1, 0]
+    );
+    assert_eq!(leader.pods_on("third"), 100);
+}
+
+fn configs_in(said: &[ToAgent]) -> usize {
+    said.iter().map(|frame| if let ToAgent::Change(change) = frame { change.configs.len() } else { 0 }).sum()
 }
 
 #[test]
