@@ -303,7 +303,8 @@ impl Control {
         if leader.draft().is_none() {
             return;
         }
-        if leader.waits_for_time() {
+        // A step that has work passes the time at its end, and a second batch would double the share of planning.
+        if leader.waits_for_time() && !leader.may_plan(&self.state) {
             self.calls.push_back(Call::own(self.config.id, "clock", Command::PassTime));
         }
         self.expire_leases();

@@ -84,7 +84,7 @@ impl Sessions {
 
     /// Whether another session than this one is registered for a node.
     pub(crate) fn is_registered_elsewhere(&self, session: u64, node: &NodeName) -> bool {
-        self.by_node.get(node).is_some_and(|registered| *registered != session)
+        self.of_node(node).is_some_and(|registered| registered != session)
     }
 
     /// The registered session of a node.

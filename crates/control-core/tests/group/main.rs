@@ -285,6 +285,19 @@ fn a_large_set_is_created_in_small_batches_while_other_changes_arrive() {
 }
 
 #[test]
+fn a_tick_does_not_double_the_share_of_planning() {
+    let mut world = World::new(1);
+    let leader = world.elect();
+    world.steps(10);
+    let request = request("large", control_core::testing::set_of(0, 5_000));
+    world.step_raw(leader, vec![Input::Call { ticket: 1_000, request }]);
+    let first_count = world.control(leader).state().pods.len();
+    world.step_raw(leader, vec![Input::Tick]);
+    let count = world.control(leader).state().pods.len();
+    assert!(first_count < count && count <= 2 * first_count, "{first_count} pods, then {count}");
+}
+
+#[test]
 fn an_agent_registers_again_after_a_registration_of_a_connection_that_it_gave_up() {
     let mut world = World::new(3);
     let leader = world.elect();
