@@ -17,6 +17,7 @@ fn measured(arguments: &[&str]) -> Value {
 #[test]
 fn pods_of_simulated_agents_become_ready() {
     let found = measured(&["schedule", "--pods", "30", "--sets", "2", "--agents", "3", "--calm", "1"]);
+    assert!(found.to_string().contains("not optimised"), "{found}");
     assert_eq!(found.pointer("/calm/0/nodes_ready"), Some(&Value::from(3)), "{found}");
     assert_eq!(found.pointer("/schedule/0/pods"), Some(&Value::from(30)));
     assert_eq!(found["processes"].as_array().map(Vec::len), Some(4), "three servers and the agents: {found}");

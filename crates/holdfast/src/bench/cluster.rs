@@ -21,7 +21,7 @@ use tokio::process::Child;
 use tonic::transport::Endpoint;
 
 use super::Common;
-use super::machine::Usage;
+use super::machine::{Usage, wait_until_idle};
 use super::report::{Cell, Rows};
 use crate::error::CliError;
 
@@ -162,21 +162,16 @@ impl Cluster {
             // The servers stay open to everybody, and have certificates for callers with TLS.
             arguments.extend(["--authority".into(), path.clone().into()]);
             arguments.extend(common.server_arguments.iter().cloned());
-            let log = layout.log(name);
-            let (child, started) = process::spawn(&executable, &arguments, &log, Stdio::null(), false)?;
-            pids.insert(name.to_string(), started.pid.unsigned_abs());
-            own.children.push(child);
-            own.servers.insert(name.to_string(), Start { executable: executable.clone(), arguments, log });
+            let start = Start { executable: executable.clone(), arguments, log: layout.log(name) };
+            pids.insert(name.to_string(), own.spawn(&start)?);
+            own.servers.insert(name.to_string(), start);
         }
         if 0 < agents {
             let mut arguments = vec!["agent".into(), "--simulated".into(), agents.to_string().into()];
             for (id, address) in &file.servers {
                 arguments.extend(["--server".into(), format!("{id}={address}").into()]);
             }
-            let log = root.join("agents.log");
-            let (child, started) = process::spawn(&executable, &arguments, &log, Stdio::null(), false)?;
-            pids.insert(AGENTS.to_owned(), started.pid.unsigned_abs());
-            own.children.push(child);
+            pids.insert(AGENTS.to_owned(), own.spawn(&Start { executable, arguments, log: root.join("agents.log") })?);
         }
         let client = Client::of_servers(file.servers.values().map(ToString::to_string).collect())?;
         Self::ready(client, pids, Some(own), agents).await
@@ -279,15 +274,7 @@ impl Cluster {
 
     /// Waits until the servers are idle: a new leader first checks all objects.
     pub(super) async fn wait_until_quiet(&self) {
-        const LOOK: Duration = Duration::from_millis(200);
-        let began_at = Instant::now();
-        while began_at.elapsed() < READY_WITHIN {
-            let before = self.servers_cpu();
-            tokio::time::sleep(LOOK).await;
-            if self.servers_cpu().saturating_sub(before) < LOOK / 5 {
-                return;
-            }
-        }
+        wait_until_idle(|| self.servers_cpu(), Duration::from_millis(60)).await;
     }
 
     /// The number of servers.

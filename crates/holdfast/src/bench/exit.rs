@@ -1,5 +1,5 @@
-//! Measures the time until the pod of a cut-off node is held, also if the leader fails with it, and the time from each exit until the replacement is
-//! ready.
+//! Measures the time until the pod of a cut-off node is held, also if the leader fails with it, and the time from each
+//! exit until the replacement is ready.
 
 use std::time::{Duration, Instant};
 

@@ -47,7 +47,7 @@ impl Machine {
             memory: format!("{:.1} GiB", memory_kib as f64 / f64::from(1 << 20)),
             kernel: format!("{} {}", system.sysname().to_string_lossy(), system.release().to_string_lossy()),
             disk,
-            program: format!("holdfast {}{}", env!("CARGO_PKG_VERSION"), debug_note()),
+            program: format!("holdfast {}{}", env!("CARGO_PKG_VERSION"), build_note(env!("HOLDFAST_OPT_LEVEL"))),
         })
     }
 
@@ -63,8 +63,21 @@ impl Machine {
     }
 }
 
-const fn debug_note() -> &'static str {
-    if cfg!(debug_assertions) { " (debug build: the results are not representative)" } else { "" }
+/// Waits until a processor time grows by at most `used_max` in 300 ms, but no longer than a minute.
+pub(super) async fn wait_until_idle(cpu: impl Fn() -> Duration, used_max: Duration) {
+    const PERIOD: Duration = Duration::from_millis(300);
+    const PERIODS_MAX: u32 = 200;
+    for _ in 0..PERIODS_MAX {
+        let before = cpu();
+        tokio::time::sleep(PERIOD).await;
+        if cpu().saturating_sub(before) <= used_max {
+            return;
+        }
+    }
+}
+
+fn build_note(opt_level: &str) -> &'static str {
+    if matches!(opt_level, "0" | "1") { " (not optimised: build it with `--profile archive` to measure)" } else { "" }
 }
 
 fn number_in(line: &str) -> Option<u64> {

@@ -12,7 +12,7 @@ use client::objects::{self, ApplyOptions, DeleteOptions};
 use super::Common;
 use super::cluster::Cluster;
 use super::local::Events;
-use super::machine::{Machine, Usage};
+use super::machine::{Machine, Usage, wait_until_idle};
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Wish, fill};
 use crate::error::CliError;
@@ -20,8 +20,6 @@ use crate::error::CliError;
 const PODS_OF_NODE: u32 = 100;
 /// Servers send the changes of 20 ms together. With this pause, each pod has messages of its own.
 const PAUSE: Duration = Duration::from_millis(45);
-/// An agent that uses no processor time for so long has handled all that it was sent.
-const QUIET: Duration = Duration::from_millis(300);
 
 /// The flags of `bench names`.
 #[derive(Debug, Args)]
@@ -76,14 +74,10 @@ pub(super) async fn run(args: &Names) -> Result<Report, CliError> {
     Ok(Report::new("names", machine).with(rows))
 }
 
+/// The usage of an agent once it has handled all that it was sent.
 async fn when_quiet(pid: u32) -> Usage {
-    loop {
-        let before = Usage::of(pid);
-        tokio::time::sleep(QUIET).await;
-        if Usage::of(pid).cpu == before.cpu {
-            return before;
-        }
-    }
+    wait_until_idle(|| Usage::of(pid).cpu, Duration::ZERO).await;
+    Usage::of(pid)
 }
 
 /// Every second service is headless.
