@@ -9,11 +9,14 @@ use crate::manifest::Object;
 use crate::v1::{self, watched_object};
 use domain::config::ConfigKind;
 use domain::id::{ClassName, Key, Name, NodeName, Revision, VolumeName};
+use domain::spec::Labels;
 use domain::{Event, ObjectKind, State};
 use std::collections::BTreeSet;
 
 /// The type of the event that a watch makes when the pods of a set change its status.
 pub const SET_STATUS_CHANGED: &str = "SetStatusChanged";
+/// The limit of the label selector of a watch. It is lower than that of a list, because a server keeps it for each watch.
+pub const SELECTOR_BYTES_MAX: usize = 1 << 10;
 
 macro_rules! carried {
     ($($kind:ident = $field:ident,)*) => {
@@ -76,6 +79,27 @@ pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Object> {
         ObjectKind::StatefulSet => convert::set_to_wire(state, key, state.sets.get(key)?).into(),
         ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => return None,
     })
+}
+
+/// The labels of an object, if it exists and its kind has labels.
+#[must_use]
+pub fn labels<'a>(state: &'a State, kind: ObjectKind, key: &Key) -> Option<&'a Labels> {
+    let name = key.name.as_str();
+    let config = |kind| state.configs.get(&(kind, key.clone()));
+    let meta = match kind {
+        ObjectKind::ConfigMap => &config(ConfigKind::ConfigMap)?.meta,
+        ObjectKind::Secret => &config(ConfigKind::Secret)?.meta,
+        ObjectKind::Node => &state.nodes.get(&NodeName::new(name))?.meta,
+        ObjectKind::PersistentVolume => &state.volumes.get(&VolumeName::new(name))?.meta,
+        ObjectKind::StorageClass => &state.classes.get(&ClassName::new(name))?.meta,
+        ObjectKind::PersistentVolumeClaim => &state.claims.get(key)?.meta,
+        ObjectKind::Pod => &state.pods.get(key)?.meta,
+        ObjectKind::PodDisruptionBudget => &state.budgets.get(key)?.meta,
+        ObjectKind::Service => &state.services.get(key)?.meta,
+        ObjectKind::StatefulSet => &state.sets.get(key)?.meta,
+        ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => return None,
+    };
+    Some(&meta.labels)
 }
 
 /// The set whose status an event of a pod may change. It goes by the name of the pod, so there may be no such set.

@@ -343,7 +343,9 @@ pub async fn claim_usage(
     client.read_within(within_ms, ask).await
 }
 
-fn event_object(event: v1::Event) -> Object {
+/// An event in the form of an object, as [`list`] returns it.
+#[must_use]
+pub fn event_object(event: v1::Event) -> Object {
     let at = api::time::format_ms(event.at_ms);
     let metadata = v1::ObjectMeta {
         name: format!("{}.{}", event.name, event.revision),

@@ -6,6 +6,7 @@
 
 use crate::core::Core;
 use crate::status;
+use api::selector::Selector;
 use api::watched;
 use control_core::watch::Poll;
 use domain::id::{Key, Revision};
@@ -27,6 +28,8 @@ pub(crate) struct Filter {
     pub(crate) namespace: String,
     pub(crate) name: String,
     pub(crate) caller: String,
+    /// The table does not know labels, so the watch applies this itself.
+    pub(crate) labels: Selector,
     /// Whether it gets the objects, too.
     pub(crate) with_objects: bool,
 }

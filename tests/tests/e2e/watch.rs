@@ -1,7 +1,7 @@
 //! Watches of the command line: they show the changes of their objects, and outlive the server that they read from.
 
-use crate::harness::{Cluster, Event, Follower, SERVERS};
-use crate::sets::{idle, unplaceable};
+use crate::harness::{Cluster, Event, Follower, SERVERS, SMALL};
+use crate::sets::{idle, unplaceable, writers};
 
 #[test]
 fn a_watch_goes_on_at_another_server_and_misses_nothing() {
@@ -42,4 +42,27 @@ fn get_prints_an_object_again_when_it_or_its_pods_change() {
         // No event of the set itself follows the one that makes its pod ready.
         while watch.next_line("set ").split_whitespace().nth(1) != Some("1") {}
     }
+}
+
+#[test]
+fn get_follows_objects_that_have_no_events_of_their_own() {
+    let cluster = Cluster::up_with(&SMALL);
+    let service =
+        "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec: {selector: {app: web}, ports: [{port: 80}]}";
+    cluster.apply(&cluster.file("service.yaml", service));
+    let follow = |target, form| Follower::start(&cluster, &["get", target, "-w", "-o", form]);
+    let pods = r#"jsonpath={.kind} {.subsets[*].addresses[*].targetRef.name}{"\n"}"#;
+    let endpoints = ["endpoints", "endpoints/web"].map(|target| follow(target, pods));
+    // The line of the service shows that the list is over.
+    let [revisions, attachments] =
+        ["controllerrevisions,services", "volumeattachments,services"].map(|target| follow(target, "name"));
+    let events = follow("events", r#"jsonpath={.reason}{"\n"}"#);
+    endpoints.iter().chain([&revisions, &attachments, &events]).for_each(|watch| drop(watch.next_line("")));
+    cluster.apply(&cluster.file("web.yaml", &writers(1)));
+    for watch in &endpoints {
+        while !watch.next_line("Endpoints").contains("web-0") {}
+    }
+    revisions.next_line("controllerrevision");
+    attachments.next_line("volumeattachment");
+    events.expect("PodBecameAvailable");
 }

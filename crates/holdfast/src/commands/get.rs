@@ -1,5 +1,6 @@
 //! `get`: prints objects as tables, JSON, YAML, names or through a template, once or after every change.
 
+mod derived;
 mod watch;
 
 use std::collections::BTreeMap;
@@ -138,7 +139,7 @@ pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), 
         && !args.needs_whole_list()
     {
         let is_mixed = 1 < kinds.len() && !matches!(args.output, Some(Form::Columns(_)));
-        let mut printer = Printer { args, is_mixed, widths: BTreeMap::new(), is_first: true };
+        let mut printer = Printer::new(args, is_mixed);
         let revision = printer.print_pages(client, kinds, namespace).await?;
         if args.watch || args.watch_only {
             watch::run(client, &targets, namespace, revision, &mut printer).await?;
@@ -157,7 +158,7 @@ pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), 
     if let Some(path) = &args.sort_by {
         filter::sort(found.iter_mut().map(|found| &mut found.objects).collect(), path)?;
     }
-    let mut printer = Printer { args, is_mixed: 1 < found.len(), widths: BTreeMap::new(), is_first: true };
+    let mut printer = Printer::new(args, 1 < found.len());
     match &args.output {
         _ if args.watch_only => {}
         Some(form) if form.is_document() && !args.watch => print_documents(form, found, is_single)?,
@@ -244,9 +245,15 @@ struct Printer<'a> {
     /// The widths of the columns so far: for each kind, or for the only table.
     widths: BTreeMap<Option<Resource>, Vec<usize>>,
     is_first: bool,
+    /// For a watch: the objects without events of their own, as they were last printed.
+    derived: derived::Seen,
 }
 
-impl Printer<'_> {
+impl<'a> Printer<'a> {
+    fn new(args: &'a Get, is_mixed: bool) -> Self {
+        Self { args, is_mixed, widths: BTreeMap::new(), is_first: true, derived: derived::Seen::default() }
+    }
+
     fn print_all(&mut self, found: &[Found], namespace: &str) -> Result<(), CliError> {
         for found in found.iter().filter(|found| !found.objects.is_empty()) {
             self.print(found.resource, &found.objects, true)?;
@@ -299,6 +306,9 @@ impl Printer<'_> {
 
     fn print(&mut self, resource: Resource, objects: &[Object], has_header: bool) -> Result<(), CliError> {
         for object in objects {
+            if self.args.watch {
+                self.derived.add(object);
+            }
             match &self.args.output {
                 Some(Form::Common(Output::Name)) => {
                     print::line(format!("{}/{}", resource.qualified_name(), object.name()));

@@ -7,7 +7,9 @@ use crate::watchers::Filter;
 use crate::{access, status};
 use ::access::Right;
 use api::convert::{problem_to_wire, why_to_wire};
+use api::selector::Selector;
 use api::v1::{ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server};
+use api::watched::SELECTOR_BYTES_MAX;
 use control_core::watch::Poll;
 use domain::id::{Key, NodeName, Revision};
 use domain::{ObjectKind, Rejection, State};
@@ -102,11 +104,20 @@ fn filter_of(request: &WatchRequest) -> Result<Filter, Status> {
     if with_objects && (request.kinds.is_empty() || request.from_oldest || !request.caller.is_empty()) {
         return Err(status::invalid("withObjects", "needs kinds, and goes with neither caller nor fromOldest"));
     }
+    let invalid_selector = |rule: &str| status::invalid("labelSelector", rule);
+    let selector_bytes = request.label_selector.len();
+    if SELECTOR_BYTES_MAX < selector_bytes {
+        return Err(invalid_selector(&format!("may have {SELECTOR_BYTES_MAX} bytes, and has {selector_bytes}")));
+    }
+    let labels = Selector::parse(&request.label_selector).map_err(|error| invalid_selector(&error))?;
+    if with_objects && !labels.is_empty() {
+        return Err(invalid_selector("cannot be combined with withObjects"));
+    }
     let accepted = if with_objects { api::watched::KINDS } else { ObjectKind::ALL };
     let kinds: BTreeSet<_> =
         request.kinds.iter().map(|kind| kind_of("kinds", kind, accepted)).collect::<Result<_, _>>()?;
     let (namespace, name, caller) = (request.namespace.clone(), request.name.clone(), request.caller.clone());
-    Ok(Filter { kinds: kinds.into_iter().collect(), namespace, name, caller, with_objects })
+    Ok(Filter { kinds: kinds.into_iter().collect(), namespace, name, caller, labels, with_objects })
 }
 
 /// The kind that a field names, which must be one of `accepted`.

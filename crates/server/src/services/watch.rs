@@ -5,9 +5,10 @@ use crate::status;
 use crate::watchers::{Filter, Place, Watchers};
 use api::convert::events_to_wire;
 use api::v1::{self, WatchReply, WatchedObject};
-use api::watched::{Changes, SET_STATUS_CHANGED, with_former_copies};
+use api::watched::{self, Changes, SET_STATUS_CHANGED, with_former_copies};
 use control_core::watch::Poll;
 use domain::id::{Key, Revision};
+use domain::spec::Labels;
 use domain::{AppliedBatch, Event, ObjectKind, State, revisions_of, uid_text};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -177,6 +178,10 @@ impl Watcher {
                 add_status_events(&mut events, counted, &state);
             }
         }
+        if !self.filter.labels.is_empty() && !events.is_empty() {
+            let state = self.core.state_at(applied.revision).await.map_err(|_| Ended)?;
+            events.retain(|event| labels_of(&state, event).is_none_or(|labels| self.filter.labels.selects(labels)));
+        }
         self.cursor = applied.revision;
         self.send_events(events, Vec::new(), applied.batch.at_ms).await
     }
@@ -279,6 +284,11 @@ impl Watcher {
         self.replies.send(Err(why)).await.map_err(|_| Ended)?;
         Err(Ended)
     }
+}
+
+/// The labels of the object that an event is about.
+fn labels_of<'a>(state: &'a State, event: &v1::Event) -> Option<&'a Labels> {
+    watched::labels(state, ObjectKind::from_name(&event.kind)?, &Key::new(&event.namespace, &event.name))
 }
 
 /// Adds an event for each of these sets that exists, in the order of the revisions.

@@ -46,6 +46,33 @@ fn a_watch_of_a_set_hears_of_its_pods_and_has_each_revision_once() {
 }
 
 #[test]
+fn a_selector_leaves_out_the_events_of_other_objects() {
+    on(&SMALL, async |cluster, client| {
+        for name in ["chosen", "other", "gone"] {
+            client.apply(config_map(name, 1)).await.expect("it is allowed");
+        }
+        cluster.run(&["label", "configmap", "chosen", "app=web"]);
+        client.delete::<v1::ConfigMap>("", "gone").await.expect("it is there");
+        let selecting = |selector: &str, with_objects| v1::WatchRequest {
+            until_now: true,
+            label_selector: selector.to_owned(),
+            ..of(&["ConfigMap"], "", 0, with_objects)
+        };
+        let mut history = HistoryClient::new(plain(&client).await);
+        let mut replies = history.watch(selecting("app=web", false)).await.expect("it begins").into_inner();
+        let mut names = Vec::new();
+        while let Some(reply) = replies.message().await.expect("it goes on") {
+            names.extend(reply.events.into_iter().map(|event| event.name));
+        }
+        assert_eq!(names, ["chosen", "gone", "chosen", "gone"]);
+        for (selector, with_objects) in [("a b", false), (&"a,".repeat(600), false), ("app=web", true)] {
+            let message = refusal(history.watch(selecting(selector, with_objects)).await, reason::INVALID);
+            assert!(message.starts_with("labelSelector: "), "{message}");
+        }
+    });
+}
+
+#[test]
 fn large_objects_come_in_replies_that_every_client_takes() {
     on(&SMALL, async |cluster, client| {
         for number in 0..6 {

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use api::manifest::Object;
 use api::selector::Selector;
 use api::v1;
+use api::watched::SELECTOR_BYTES_MAX;
 use client::{Client, Resource, Watch, objects};
 use domain::ObjectKind;
 use domain::spec::Labels;
 
 use super::Printer;
+use super::derived::{self, Seen};
 use crate::error::CliError;
 use crate::output::print;
 use crate::targets::Targets;
@@ -18,20 +20,30 @@ use crate::targets::Targets;
 const STATUS_MS: u64 = 10_000;
 
 /// The narrowest filter that passes all events about the targets.
-fn filter(targets: &Targets, resources: &[Resource], namespace: &str, needs_pods: bool) -> v1::WatchRequest {
-    let kinds = resources.iter().filter_map(|resource| ObjectKind::from_name(resource.kind()));
-    let mut kinds: BTreeSet<_> = kinds.chain(needs_pods.then_some(ObjectKind::Pod)).collect();
-    if kinds.is_empty() {
-        // No event is about these objects, and a filter without kinds would pass all.
-        kinds.insert(ObjectKind::Cluster);
-    }
+fn filter(
+    targets: &Targets,
+    resources: &[Resource],
+    namespace: &str,
+    selector: &str,
+    needs_pods: bool,
+) -> v1::WatchRequest {
+    let own = resources.iter().filter_map(|resource| ObjectKind::from_name(resource.kind()));
+    let sources = resources.iter().flat_map(|resource| derived::sources(*resource)).copied();
+    let others: Vec<_> = sources.chain(needs_pods.then_some(ObjectKind::Pod)).collect();
+    let needs_all = resources.contains(&Resource::Event);
+    // The names and the labels of the targets say nothing about other objects.
+    let is_narrow = others.is_empty() && !needs_all;
     let name = match targets {
-        Targets::Objects(objects) if objects.len() == 1 && !needs_pods => objects[0].1.clone(),
+        Targets::Objects(objects) if objects.len() == 1 && is_narrow => objects[0].1.clone(),
         Targets::Objects(_) | Targets::Kinds(_) => String::new(),
     };
-    let namespace = if resources.iter().all(|resource| resource.is_namespaced()) { namespace } else { "" };
+    let label_selector = if is_narrow && selector.len() <= SELECTOR_BYTES_MAX { selector } else { "" }.to_owned();
+    let has_namespace =
+        resources.iter().all(|resource| resource.is_namespaced()) && !others.contains(&ObjectKind::Node);
+    let namespace = if has_namespace { namespace } else { "" }.to_owned();
+    let kinds: BTreeSet<_> = own.chain(others).filter(|_| !needs_all).collect();
     let kinds = kinds.iter().map(ToString::to_string).collect();
-    v1::WatchRequest { kinds, namespace: namespace.to_owned(), name, ..v1::WatchRequest::default() }
+    v1::WatchRequest { kinds, namespace, name, label_selector, ..v1::WatchRequest::default() }
 }
 
 fn labels_of(object: &Object) -> Labels {
@@ -39,7 +51,7 @@ fn labels_of(object: &Object) -> Labels {
     labels.map(|(label, value)| (label.as_str().into(), value.as_str().into())).collect()
 }
 
-/// Prints an object again whenever an event is about it.
+/// Prints an object again whenever it changes after a revision.
 pub(super) async fn run(
     client: &Client,
     targets: &Targets,
@@ -47,43 +59,31 @@ pub(super) async fn run(
     revision: u64,
     printer: &mut Printer<'_>,
 ) -> Result<(), CliError> {
-    let kinds: Vec<Resource> = match targets {
+    let mut kinds: Vec<Resource> = match targets {
         Targets::Kinds(kinds) => kinds.clone(),
         Targets::Objects(objects) => objects.iter().map(|(resource, _)| *resource).collect(),
     };
-    let is_wanted = |resource: Resource, name: &str| match targets {
-        Targets::Kinds(kinds) => kinds.contains(&resource),
-        Targets::Objects(objects) => objects.iter().any(|(kind, wanted)| *kind == resource && wanted == name),
-    };
+    kinds.sort();
+    kinds.dedup();
     // Servers of version 0.1.0 send no event for a set whose pods change.
     let needs_pods =
         kinds.contains(&Resource::StatefulSet) && objects::status(client, false, STATUS_MS).await?.event_level == 0;
-    let since_revision = (revision != u64::MAX).then_some(revision);
-    let request = v1::WatchRequest { since_revision, ..filter(targets, &kinds, namespace, needs_pods) };
+    // An empty list of events has the revision 0.
+    let since_revision = (revision != u64::MAX && revision != 0).then_some(revision);
+    let selector = &printer.args.selector;
+    let request = v1::WatchRequest { since_revision, ..filter(targets, &kinds, namespace, selector, needs_pods) };
     // The server has accepted the selector already, when it listed the objects.
-    let selector = Selector::parse(&printer.args.selector).map_err(CliError::usage)?;
+    let labels = Selector::parse(selector).map_err(CliError::usage)?;
+    let wanted = Wanted { client, targets, kinds, namespace, selector };
+    if printer.args.watch_only {
+        for &resource in wanted.kinds.iter().filter(|resource| !derived::sources(**resource).is_empty()) {
+            printer.derived.replace(resource, wanted.read_all(resource).await?);
+        }
+    }
     let mut watch = Watch::start(client, request).await?;
     while let Some(reply) = watch.next().await? {
-        let mut changed = BTreeSet::new();
-        for event in reply.events {
-            let Some(resource) = Resource::of_kind(&event.kind) else { continue };
-            // The numbers of a set change with its pods. A watch that has their events has none for that.
-            if let Some((set, _)) = event.name.rsplit_once('-').filter(|_| resource == Resource::Pod)
-                && is_wanted(Resource::StatefulSet, set)
-            {
-                changed.insert((Resource::StatefulSet, event.namespace.clone(), set.to_owned()));
-            }
-            if is_wanted(resource, &event.name) {
-                changed.insert((resource, event.namespace, event.name));
-            }
-        }
-        for (resource, of_namespace, name) in changed {
-            let is_here = namespace.is_empty() || !resource.is_namespaced() || namespace == of_namespace;
-            if is_here
-                && let Some(object) = objects::find(client, resource, &of_namespace, &name).await?
-                && selector.selects(&labels_of(&object))
-                && printer.args.field_selector.selects(&object)?
-            {
+        for (resource, object) in wanted.changed_by(reply.events, &mut printer.derived).await? {
+            if labels.selects(&labels_of(&object)) && printer.args.field_selector.selects(&object)? {
                 let is_first = printer.is_first;
                 printer.print(resource, &[object], is_first)?;
             }
@@ -95,6 +95,70 @@ pub(super) async fn run(
     Ok(())
 }
 
+/// The objects that are watched.
+struct Wanted<'a> {
+    client: &'a Client,
+    targets: &'a Targets,
+    kinds: Vec<Resource>,
+    namespace: &'a str,
+    selector: &'a str,
+}
+
+impl Wanted<'_> {
+    fn has(&self, resource: Resource, namespace: &str, name: &str) -> bool {
+        let is_here = self.namespace.is_empty() || !resource.is_namespaced() || self.namespace == namespace;
+        is_here
+            && match self.targets {
+                Targets::Kinds(kinds) => kinds.contains(&resource),
+                Targets::Objects(objects) => objects.iter().any(|(kind, wanted)| *kind == resource && wanted == name),
+            }
+    }
+
+    /// The wanted objects of a resource, as they are now.
+    async fn read_all(&self, resource: Resource) -> Result<Vec<Object>, CliError> {
+        let Targets::Objects(named) = self.targets else {
+            return Ok(objects::list(self.client, resource, self.namespace, self.selector).await?.1);
+        };
+        let mut found = Vec::new();
+        for (_, name) in named.iter().filter(|(kind, _)| *kind == resource) {
+            found.extend(objects::find(self.client, resource, self.namespace, name).await?);
+        }
+        Ok(found)
+    }
+
+    /// The wanted objects that some events have changed, as they are now.
+    async fn changed_by(&self, events: Vec<v1::Event>, seen: &mut Seen) -> Result<Vec<(Resource, Object)>, CliError> {
+        let mut subjects = BTreeSet::new();
+        for event in &events {
+            let Some(resource) = Resource::of_kind(&event.kind) else { continue };
+            subjects.insert((resource, event.namespace.as_str(), event.name.as_str()));
+            // The numbers of a set change with its pods. A watch that has their events has none for that.
+            if let Some((set, _)) = event.name.rsplit_once('-').filter(|_| resource == Resource::Pod) {
+                subjects.insert((Resource::StatefulSet, &event.namespace, set));
+            }
+        }
+        let mut changed = Vec::new();
+        for (resource, namespace, name) in subjects {
+            if self.has(resource, namespace, name) {
+                let found = objects::find(self.client, resource, namespace, name).await?;
+                changed.extend(found.map(|object| (resource, object)));
+            }
+        }
+        for &resource in &self.kinds {
+            let is_source =
+                |event: &v1::Event| derived::sources(resource).iter().any(|kind| kind.as_str() == event.kind);
+            if events.iter().any(is_source) {
+                let objects = seen.replace(resource, self.read_all(resource).await?);
+                changed.extend(objects.into_iter().map(|object| (resource, object)));
+            }
+        }
+        let stored =
+            events.into_iter().filter(|event| !event.derived && self.has(Resource::Event, &event.namespace, ""));
+        changed.extend(stored.map(|event| (Resource::Event, objects::event_object(event))));
+        Ok(changed)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -102,15 +166,18 @@ mod tests {
     #[test]
     fn only_the_events_of_the_targets_are_requested() {
         let table = [
-            ("pod/web-0", vec![Resource::Pod], false, ("Pod", "db", "web-0")),
-            ("sts/web", vec![Resource::StatefulSet], false, ("StatefulSet", "db", "web")),
-            ("sts/web", vec![Resource::StatefulSet], true, ("Pod StatefulSet", "db", "")),
-            ("pods,nodes", vec![Resource::Pod, Resource::Node], false, ("Node Pod", "", "")),
+            ("pod/web-0", vec![Resource::Pod], false, ("Pod", "db", "web-0", "a=b")),
+            ("sts/web", vec![Resource::StatefulSet], false, ("StatefulSet", "db", "web", "a=b")),
+            ("sts/web", vec![Resource::StatefulSet], true, ("Pod StatefulSet", "db", "", "")),
+            ("pods,nodes", vec![Resource::Pod, Resource::Node], false, ("Node Pod", "", "", "a=b")),
+            ("endpoints/web", vec![Resource::Endpoints], false, ("Node Pod Service", "", "", "")),
+            ("pods,events", vec![Resource::Pod, Resource::Event], false, ("", "db", "", "")),
         ];
         for (words, resources, needs_pods, expected) in table {
-            let mut found = filter(&Targets::parse(&[words.to_owned()]).unwrap(), &resources, "db", needs_pods);
+            let mut found = filter(&Targets::parse(&[words.to_owned()]).unwrap(), &resources, "db", "a=b", needs_pods);
             found.kinds.sort();
-            assert_eq!((found.kinds.join(" ").as_str(), found.namespace.as_str(), found.name.as_str()), expected);
+            let kinds = found.kinds.join(" ");
+            assert_eq!((&*kinds, &*found.namespace, &*found.name, &*found.label_selector), expected, "{words}");
         }
     }
 }
