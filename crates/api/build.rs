@@ -1,5 +1,8 @@
 //! Makes Rust of `proto/`: messages always, gRPC stubs behind the feature `grpc`, and the names that Kubernetes' JSON uses.
 
+#[path = "build/async_methods.rs"]
+mod async_methods;
+
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -133,7 +136,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     for message in PRINTED {
         builder = builder.message_attribute(format!(".holdfast.v1.{message}"), derive_with("camelCase"));
     }
+    let packages: BTreeSet<String> =
+        files.file.iter().filter(|file| !file.service.is_empty()).map(|file| file.package().to_owned()).collect();
     builder.compile_fds(files)?;
+    for package in packages {
+        async_methods::rewrite(&PathBuf::from(std::env::var("OUT_DIR")?).join(format!("{package}.rs")))?;
+    }
     Ok(())
 }
 

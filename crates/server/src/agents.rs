@@ -69,7 +69,6 @@ impl AgentService {
     }
 }
 
-#[tonic::async_trait]
 impl Agents for AgentService {
     type ConnectStream = Pin<Box<dyn Stream<Item = Result<ServerFrame, Status>> + Send>>;
     type NamesStream = ReceiverStream<Result<NamesFrame, Status>>;

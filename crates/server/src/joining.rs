@@ -56,7 +56,6 @@ fn grant_for(caller: &Caller, role: Role) -> Result<&Grant, Status> {
     }
 }
 
-#[tonic::async_trait]
 impl Joining for JoiningService {
     async fn join_server(&self, request: Request<JoinServerRequest>) -> Result<Response<JoinServerReply>, Status> {
         let (until, caller) = (deadline(&request), access::caller(&request));

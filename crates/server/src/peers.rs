@@ -453,7 +453,6 @@ fn number_of(caller: &Caller) -> Option<u64> {
     Some(grant.name.strip_prefix('s').and_then(|number| number.parse().ok()).unwrap_or_default())
 }
 
-#[tonic::async_trait]
 impl Peer for PeerService {
     type TunnelStream = PassedOn;
 

@@ -41,7 +41,6 @@ struct Server {
     lines: mpsc::UnboundedSender<Line>,
 }
 
-#[tonic::async_trait]
 impl Agents for Server {
     type ConnectStream = Pin<Box<dyn Stream<Item = Result<ServerFrame, Status>> + Send>>;
     type NamesStream = Streaming<NamesFrame>;

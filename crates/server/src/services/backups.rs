@@ -35,7 +35,6 @@ impl Backups {
     }
 }
 
-#[tonic::async_trait]
 impl v1::backups_server::Backups for Backups {
     type SaveStream = ReceiverStream<Result<SaveBackupReply, Status>>;
 

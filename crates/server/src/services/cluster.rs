@@ -24,7 +24,6 @@ const PEER_VIEW_MAX: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug)]
 pub(super) struct Cluster(pub(super) Api);
 
-#[tonic::async_trait]
 impl cluster_server::Cluster for Cluster {
     type CommitStream = ReceiverStream<Result<CommitReply, Status>>;
     type CommitManyStream = ReceiverStream<Result<CommitManyReply, Status>>;

@@ -58,7 +58,6 @@ impl Configs {
     }
 }
 
-#[tonic::async_trait]
 impl configs_server::Configs for Configs {
     async fn apply_config_map(
         &self,

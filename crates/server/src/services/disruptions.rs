@@ -25,7 +25,6 @@ fn reply(done: &Done, key: &Key) -> Result<Response<BudgetReply>, Status> {
     Ok(Response::new(BudgetReply { revision: done.revision.0, object }))
 }
 
-#[tonic::async_trait]
 impl disruptions_server::Disruptions for Disruptions {
     async fn apply(&self, request: Request<ApplyBudgetRequest>) -> Result<Response<BudgetReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());

@@ -26,7 +26,6 @@ const EXPLAINED: [ObjectKind; 4] =
 #[derive(Clone, Debug)]
 pub(super) struct History(pub(super) Api);
 
-#[tonic::async_trait]
 impl history_server::History for History {
     type WatchStream = ReceiverStream<Result<WatchReply, Status>>;
 

@@ -28,7 +28,6 @@ fn reply(done: &Done, name: &str) -> Result<Response<NodeReply>, Status> {
     Ok(Response::new(NodeReply { revision: done.revision.0, object }))
 }
 
-#[tonic::async_trait]
 impl nodes_server::Nodes for Nodes {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<NodeReply>, Status> {
         let (until, request) = (deadline(&request), request.into_inner());

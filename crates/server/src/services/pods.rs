@@ -19,7 +19,6 @@ use tonic::{Request, Response, Status, Streaming};
 #[derive(Clone, Debug)]
 pub(super) struct Pods(pub(super) Api);
 
-#[tonic::async_trait]
 impl pods_server::Pods for Pods {
     type AttachStream = Replies<AttachReply>;
     type CopyStream = Replies<CopyReply>;

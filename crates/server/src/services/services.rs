@@ -25,7 +25,6 @@ fn reply(done: &Done, key: &Key) -> Result<Response<ServiceReply>, Status> {
     Ok(Response::new(ServiceReply { revision: done.revision.0, object }))
 }
 
-#[tonic::async_trait]
 impl services_server::Services for Services {
     async fn apply(&self, request: Request<ApplyServiceRequest>) -> Result<Response<ServiceReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());

@@ -33,7 +33,6 @@ fn reply(done: &Done, key: &Key) -> Result<Response<StatefulSetReply>, Status> {
     Ok(Response::new(StatefulSetReply { revision: done.revision.0, object, warnings: Vec::new() }))
 }
 
-#[tonic::async_trait]
 impl stateful_sets_server::StatefulSets for StatefulSets {
     async fn apply(&self, request: Request<ApplyStatefulSetRequest>) -> Result<Response<StatefulSetReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());

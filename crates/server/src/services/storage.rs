@@ -46,7 +46,6 @@ fn class_reply(done: &Done, name: &ClassName) -> Result<Response<ClassReply>, St
     Ok(Response::new(ClassReply { revision: done.revision.0, object }))
 }
 
-#[tonic::async_trait]
 impl storage_server::Storage for Storage {
     async fn apply_claim(&self, request: Request<ApplyClaimRequest>) -> Result<Response<ClaimReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());

@@ -261,7 +261,6 @@ fn authority_to_wire(authority: &Authority) -> v1::Authority {
     v1::Authority { fingerprint: fingerprint.to_string(), certificate: authority.certificate_pem().to_owned() }
 }
 
-#[tonic::async_trait]
 impl tokens_server::Tokens for Tokens {
     async fn create(&self, request: Request<CreateTokenRequest>) -> Result<Response<CreateTokenReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
