@@ -16,6 +16,10 @@ if [ ! -x "$program" ]; then
     # is built as an example in a copy of the present workspace: it then uses the libraries that the tests have compiled.
     cp -r .cargo Cargo.toml Cargo.lock crates tests "$source/present"
     sed -i 's/^members = \[$/&"released",/' "$source/present/Cargo.toml"
+    # The released program runs in few tests, so its own crates are not optimised.
+    for crate in crates/*; do
+        sed -i "/^${crate#crates/} = { opt-level/d" "$source/present/Cargo.toml"
+    done
     sed -i 's/^prost = "0.14"$/prost = { version = "0.14", default-features = false }/' "$source/released/Cargo.toml"
     cat >"$source/present/released/Cargo.toml" <<'MANIFEST'
 [package]

@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The shortest pause between two checks of a condition,
-const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MIN: Duration = Duration::from_millis(30);
 /// and the longest.
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_millis(400);
 
 /// How many clusters run now.
 static RUNNING: Mutex<usize> = Mutex::new(0);
@@ -28,10 +28,10 @@ static ENDED: Condvar = Condvar::new();
 pub(crate) struct Turn(());
 
 impl Turn {
-    /// Waits until there are few enough clusters: one more than processors. Tests wait for much of their time; with more
-    /// clusters, each one becomes slower than its test is patient.
+    /// Waits until there are few enough clusters: one more than twice the processors. Tests wait for half of their time,
+    /// so this many keep the processors busy, and more would only make each of them slower.
     pub(crate) fn take() -> Self {
-        let most = 1 + std::thread::available_parallelism().map_or(1, NonZero::get);
+        let most = 1 + 2 * std::thread::available_parallelism().map_or(1, NonZero::get);
         let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
         let is_full = |running: &mut usize| most <= *running;
         *ENDED.wait_while(running, is_full).unwrap_or_else(PoisonError::into_inner) += 1;
@@ -535,7 +535,7 @@ pub(crate) fn eventually(bound: Duration, mut condition: impl FnMut() -> bool) -
         if bound <= started.elapsed() {
             return false;
         }
-        std::thread::park_timeout((started.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX));
+        std::thread::park_timeout((started.elapsed() / 4).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 

@@ -1,7 +1,10 @@
 //! The built binary as its users run it: whole processes, a real disk, real links.
+//!
+//! Tests start in the order of their names. Those of `applications` take longest, so that name is early in the alphabet.
 
 mod access;
 mod agent_restarts;
+mod applications;
 mod attach;
 mod backups;
 mod bad_input;
@@ -38,7 +41,6 @@ mod placement;
 mod pod_networks;
 mod port_forward;
 mod procs;
-mod programs;
 mod recovery;
 mod refusal;
 mod sandbox;
