@@ -28,10 +28,10 @@ static ENDED: Condvar = Condvar::new();
 pub(crate) struct Turn(());
 
 impl Turn {
-    /// Waits until there are few enough clusters: one more than twice the processors. Tests wait for half of their time,
+    /// Waits until there are few enough clusters: three for each processor. Tests wait for more than half of their time,
     /// so this many keep the processors busy, and more would only make each of them slower.
     pub(crate) fn take() -> Self {
-        let most = 1 + 2 * std::thread::available_parallelism().map_or(1, NonZero::get);
+        let most = 3 * std::thread::available_parallelism().map_or(1, NonZero::get);
         let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
         let is_full = |running: &mut usize| most <= *running;
         *ENDED.wait_while(running, is_full).unwrap_or_else(PoisonError::into_inner) += 1;
