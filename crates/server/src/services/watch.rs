@@ -81,7 +81,7 @@ impl Watcher {
             self.begin_with_oldest().await?;
         }
         if self.filter.with_objects {
-            self.pass_objects(self.cursor, self.cursor).await?;
+            Box::pin(self.pass_objects(self.cursor, self.cursor)).await?;
             // The client learns at once that it is up to date.
             self.bookmark().await?;
         }
@@ -161,8 +161,13 @@ impl Watcher {
         }
     }
 
-    /// Sends a batch. No batch between the cursor and this one concerns the client.
+    /// Sends a batch. No batch between the cursor and this one concerns the client. The future is boxed, so that a watch that waits
+    /// does not keep memory for it.
     async fn pass(&mut self, applied: &AppliedBatch) -> Result<(), Ended> {
+        Box::pin(self.pass_batch(applied)).await
+    }
+
+    async fn pass_batch(&mut self, applied: &AppliedBatch) -> Result<(), Ended> {
         if applied.revision <= self.cursor {
             return Ok(());
         }
