@@ -1,5 +1,6 @@
 //! Watches, events, and the explanations of `why`.
 
+use super::selector::parse_selector;
 use super::watch::{Watcher, compacted};
 use super::{Api, key_of};
 use crate::forward::deadline;
@@ -7,7 +8,6 @@ use crate::watchers::Filter;
 use crate::{access, status};
 use ::access::Right;
 use api::convert::{problem_to_wire, why_to_wire};
-use api::selector::Selector;
 use api::v1::{ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server};
 use api::watched::SELECTOR_BYTES_MAX;
 use control_core::watch::Poll;
@@ -103,14 +103,9 @@ fn filter_of(request: &WatchRequest) -> Result<Filter, Status> {
     if with_objects && (request.kinds.is_empty() || request.from_oldest || !request.caller.is_empty()) {
         return Err(status::invalid("withObjects", "needs kinds, and goes with neither caller nor fromOldest"));
     }
-    let invalid_selector = |rule: &str| status::invalid("labelSelector", rule);
-    let selector_bytes = request.label_selector.len();
-    if SELECTOR_BYTES_MAX < selector_bytes {
-        return Err(invalid_selector(&format!("may have {SELECTOR_BYTES_MAX} bytes, and has {selector_bytes}")));
-    }
-    let labels = Selector::parse(&request.label_selector).map_err(|error| invalid_selector(&error))?;
+    let labels = parse_selector(&request.label_selector, SELECTOR_BYTES_MAX)?;
     if with_objects && !labels.is_empty() {
-        return Err(invalid_selector("cannot be combined with withObjects"));
+        return Err(status::invalid("labelSelector", "cannot be combined with withObjects"));
     }
     let accepted = if with_objects { api::watched::KINDS } else { ObjectKind::ALL };
     let kinds: BTreeSet<_> =

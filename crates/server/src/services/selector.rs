@@ -59,16 +59,10 @@ impl<'a> Position<'a> {
 
 impl Filter {
     pub(super) fn new(request: &ListRequest) -> Result<Self, Status> {
-        let selector_bytes = request.label_selector.len();
-        if SELECTOR_BYTES_MAX < selector_bytes {
-            let rule = format!("may have {SELECTOR_BYTES_MAX} bytes, and has {selector_bytes}");
-            return Err(status::invalid("labelSelector", &rule));
-        }
-        let selector = Selector::parse(&request.label_selector);
         Ok(Self {
             namespace: (!request.namespace.is_empty()).then(|| Name::new(&request.namespace)),
-            selector: selector.map_err(|error| status::invalid("labelSelector", &error))?,
-            selector_bytes,
+            selector: parse_selector(&request.label_selector, SELECTOR_BYTES_MAX)?,
+            selector_bytes: request.label_selector.len(),
             limit: (request.limit != 0).then_some(request.limit as usize),
             after: parse_token(&request.continue_token)?,
         })
@@ -140,6 +134,14 @@ impl Filter {
         }
         Page { items, continue_token: String::new() }
     }
+}
+
+/// Reads the label selector of a request.
+pub(super) fn parse_selector(text: &str, bytes_max: usize) -> Result<Selector, Status> {
+    if bytes_max < text.len() {
+        return Err(status::invalid("labelSelector", &format!("may have {bytes_max} bytes, and has {}", text.len())));
+    }
+    Selector::parse(text).map_err(|error| status::invalid("labelSelector", &error))
 }
 
 fn parse_token(token: &str) -> Result<Option<(String, String, u64)>, Status> {

@@ -65,7 +65,8 @@ fn a_selector_leaves_out_the_events_of_other_objects() {
             names.extend(reply.events.into_iter().map(|event| event.name));
         }
         assert_eq!(names, ["chosen", "gone", "chosen", "gone"]);
-        for (selector, with_objects) in [("a b", false), (&"a,".repeat(600), false), ("app=web", true)] {
+        let (many, long) = ("a,".repeat(600), format!("a in ({}b)", "b,".repeat(600)));
+        for (selector, with_objects) in [("a b", false), (&many, false), (&long, false), ("app=web", true)] {
             let message = refusal(history.watch(selecting(selector, with_objects)).await, reason::INVALID);
             assert!(message.starts_with("labelSelector: "), "{message}");
         }
