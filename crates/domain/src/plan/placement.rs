@@ -330,6 +330,7 @@ impl<'a> Search<'a> {
 
     /// The score of a node; higher is better.
     fn score(&self, name: &NodeName, node: &Node, avoidance: Avoidance, verdict: Verdict) -> Score {
+        debug_assert!(self.state.nodes.contains_key(name), "candidates come from the state");
         let siblings = self.siblings.and_then(|counts| counts.get(name)).copied().unwrap_or(0);
         let soft = node.taints.iter().filter(|t| t.effect.as_str() == "PreferNoSchedule" && !self.tolerates(t)).count();
         let unmet = self.pod.template.node_affinity.iter().filter(|term| !term.matches(name, &node.meta.labels));
