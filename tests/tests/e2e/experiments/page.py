@@ -41,9 +41,19 @@ def click(selector):
     wait(f"a click on {selector}", lambda: call(find(selector) + "/click", {}) is None)
 
 
-driver = subprocess.Popen(["chromedriver", "--port=0"], stdout=subprocess.PIPE, text=True, start_new_session=True)
+def start_driver():
+    """The driver ends if the port that it chose is in use at one of its two addresses, which happens beside other tests."""
+    for _ in range(5):
+        driver = subprocess.Popen(["chromedriver", "--port=0"], stdout=subprocess.PIPE, text=True, start_new_session=True)
+        for line in driver.stdout:
+            if found := re.search(r"successfully on port (\d+)", line):
+                return driver, found[1]
+        driver.wait()
+    sys.exit("chromedriver did not start in five attempts")
+
+
+driver, port = start_driver()
 try:
-    port = next(found[1] for line in driver.stdout if (found := re.search(r"successfully on port (\d+)", line)))
     base = f"http://127.0.0.1:{port}/session"
     base += "/" + call("", {"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": FLAGS}}}})["sessionId"]
     call("/url", {"url": ADDRESS})
