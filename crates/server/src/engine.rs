@@ -158,6 +158,8 @@ impl Engine {
         // Clients have a queue of their own, so that their calls do not wait behind the reports of thousands of pods.
         let (mut of_agents, mut of_clients) = (VecDeque::new(), VecDeque::new());
         let (mut received, mut inputs) = (Vec::new(), Vec::new());
+        // The first step applies the entries after the snapshot. It takes no message, which would see the state without them.
+        self.step(&mut vec![Input::Tick], 0).await?;
         let mut tick_at = tokio::time::Instant::now() + self.tick;
         loop {
             inputs.append(&mut self.own_inputs);

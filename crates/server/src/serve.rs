@@ -51,7 +51,6 @@ pub async fn serve(config: ServerConfig, shutdown: impl Future<Output = ()>) -> 
     let authority = own_authority(&config.access)?;
     let config = Arc::new(config);
     let (opened, batches) = match start {
-        // The server answers no request before it has recovered everything that it acknowledged.
         Start::AsMember => {
             let (opened, batches) = open(&config, 0).await?;
             (Some(opened), batches)
@@ -138,6 +137,12 @@ async fn answer(
     channels: Channels,
     listener: TcpListener,
 ) -> Result<(), ServerError> {
+    // The core answers once it has applied the committed entries of its journal. Until then the published state is that of
+    // the snapshot, which lacks later objects and accepts tokens that were revoked later.
+    if core.read(true).await.is_err() {
+        // The core has ended, and the caller reports why.
+        return Ok(());
+    }
     let addresses = channels.addresses().clone();
     let forward = Forward::new(config.id, core.clone(), channels.clone());
     let (health, health_service) = tonic_health::server::health_reporter();

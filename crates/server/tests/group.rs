@@ -327,6 +327,27 @@ async fn any_server_takes_any_call_and_a_change_survives_everything() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_first_answer_of_a_restarted_server_has_the_entries_of_its_journal() {
+    let mut group = Group::start().await;
+    group.create_sets("set", 2).await;
+    let id = group.follower(group.settle().await);
+    group.stop_all().await;
+    // Neither the clock nor a refused connection makes it take a step.
+    let others = group.addresses.iter().filter(|(other, _)| **other != id);
+    let _silent: Vec<_> = others.map(|(_, address)| std::net::TcpListener::bind(address).unwrap()).collect();
+    group.start_with(id, ServerConfig { tick_ms: 3_600_000, ..group.config(id) });
+    let answered = async {
+        loop {
+            match group.sets(id).get(GetRequest { stale: true, ..get("set-0") }).await {
+                Err(status) if status.code() != Code::NotFound => tokio::task::yield_now().await,
+                answer => return answer,
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, answered).await.expect("it answers").expect("it has the set");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_server_joins_another_is_removed_and_none_comes_back_without_its_disk() {
     let mut group = Group::start().await;
     let leader = group.settle().await;
