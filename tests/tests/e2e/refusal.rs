@@ -220,3 +220,17 @@ fn restarting_the_node_proves_the_old_pod_dead() {
     held.cluster.apply(&idle_set);
     held.cluster.wait_ready(&["more-0", "more-1", "more-2"]);
 }
+
+#[test]
+fn a_restart_is_confirmed_although_the_first_server_knows_an_earlier_boot() {
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--agents=1"]].concat());
+    let boot = || cluster.field("node", "n1", "/status/nodeInfo/bootID");
+    let first = boot().expect("a node has a boot id");
+    // Commands ask s1 first.
+    cluster.ok(&["fault", "partition", "s1"]);
+    cluster.ok(&["fault", "restart", "n1", "--new-boot"]);
+    cluster.wait("the other servers know the second boot", || boot().is_some_and(|boot| boot != first));
+    cluster.ok(&["fault", "partition", "n1"]);
+    let said = cluster.run(&["fault", "restart", "n1", "--new-boot"]);
+    assert!(said.stdout.contains("its pods can start on other nodes now"), "{said:#?}");
+}

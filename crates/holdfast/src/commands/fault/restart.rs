@@ -29,12 +29,12 @@ pub(super) async fn restart_partitioned(
     target: ProcessName,
 ) -> Result<String, CliError> {
     let node = target.to_string();
-    // Read before the restart: any boot that the servers know now has ended after it.
-    let known_boot = known_boot(client, &node).await;
     let Answer::Done { message } = control.ask(request).await? else {
         return Err(CliError::refused(format!("unexpected reply from the launcher to a restart of {node}")));
     };
     check_still_running(control, target).await?;
+    // The servers are asked before the launcher. A boot that they know is then the launcher's present one, or has ended.
+    let known_boot = known_boot(client, &node).await;
     let status = control.status().await?;
     let new_boot = status.processes.into_iter().find(|process| process.name == target).and_then(|found| found.boot_id);
     let new_boot = new_boot.ok_or_else(|| CliError::refused(format!("the launcher reports no boot id of {node}")))?;
@@ -53,9 +53,10 @@ pub(super) async fn restart_partitioned(
     })
 }
 
-/// The boot in which the servers know a node, if they know it.
+/// The boot in which the servers know a node, if they know it. The read is not stale, because a server that lags behind
+/// knows an earlier boot, or no such node.
 async fn known_boot(client: &Client, node: &str) -> Result<Option<String>, Error> {
-    let request = v1::GetRequest { name: node.to_owned(), stale: true, ..v1::GetRequest::default() };
+    let request = v1::GetRequest { name: node.to_owned(), ..v1::GetRequest::default() };
     match read!(client, NodesClient.get(request)) {
         Ok(reply) => {
             let info = reply.object.and_then(|node| node.status).and_then(|status| status.node_info);
