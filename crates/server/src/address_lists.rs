@@ -6,10 +6,10 @@
 //! text, with its name; connections whose first request has no such list are not looked at any further.
 
 /// The first bytes of a connection with HTTP/2.
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const FRAME_HEADER_BYTES: usize = 9;
+pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(crate) const FRAME_HEADER_BYTES: usize = 9;
 /// The types of the frames with headers.
-const HEADERS: [u8; 2] = [1, 9];
+pub(crate) const HEADERS: [u8; 2] = [1, 9];
 /// The flag of the last frame with the headers of a request.
 const END_HEADERS: u8 = 4;
 /// The name of the header, after its length.

@@ -4,6 +4,7 @@
 //! server.
 
 use crate::address_lists::AddressLists;
+use crate::intake::Intake;
 use crate::peers::KEEPALIVE;
 use crate::transport::{Certificates, Encryption, Transport};
 use ::access::same_machine;
@@ -13,7 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -190,6 +191,7 @@ impl Connections {
             stream,
             origin,
             lists: AddressLists::default(),
+            intake: Intake::default(),
             closing,
             activity,
             number,
@@ -242,6 +244,7 @@ pub(crate) struct Connection {
     stream: Transport,
     origin: Origin,
     lists: AddressLists,
+    intake: Intake,
     closing: oneshot::Receiver<()>,
     activity: Arc<Activity>,
     number: u64,
@@ -266,9 +269,11 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        ready!(self.intake.poll_ready(context));
         let before = into.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, into);
         if read.is_ready() {
+            self.intake.count(&into.filled()[before..]);
             self.lists.mend(&mut into.filled_mut()[before..]);
             self.activity.received_at_ms.store(self.connections.now_ms(), Ordering::Relaxed);
             return read;

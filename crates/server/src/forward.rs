@@ -1,6 +1,7 @@
 //! Sends changes to the leader, and waits for reads until the state is current; repeats both until the deadline of the
 //! caller. A change keeps its request id over all attempts, so that it is executed once.
 
+use crate::admission::Admission;
 use crate::core::{Core, CoreAnswer, Topology};
 use crate::peers::Channels;
 use crate::status;
@@ -36,6 +37,7 @@ pub(crate) struct Forward {
     id: u64,
     core: Core,
     channels: Channels,
+    admission: Arc<Admission>,
 }
 
 /// The result of one attempt.
@@ -51,7 +53,7 @@ enum Attempt<T> {
 
 impl Forward {
     pub(crate) fn new(id: u64, core: Core, channels: Channels) -> Self {
-        Self { id, core, channels }
+        Self { id, core, channels, admission: Arc::default() }
     }
 
     pub(crate) const fn core(&self) -> &Core {
@@ -67,6 +69,7 @@ impl Forward {
         if request.id.is_none() {
             request.id = Some(draw_request_id()?);
         }
+        let _place = self.admission.enter(until).await?;
         let reply = self.propose(&request, until).await.map_err(|status| add_request_id(status, &request))?;
         let state = self.state_at(reply.revision, until).await?;
         Ok((reply, state))
@@ -204,6 +207,8 @@ impl Forward {
 
     /// A state with all changes that were acknowledged before; if `stale`, the state that this server has.
     pub(crate) async fn read(&self, stale: bool, until: Instant) -> Result<Arc<State>, Status> {
+        // A stale read shows what is wrong with a server, also when all places are taken by calls that wait for a leader.
+        let _place = if stale { None } else { Some(self.admission.enter(until).await?) };
         let mut backoff = Backoff::new(until);
         loop {
             let leader = match self.core.read(stale).await.map_err(|_| status::stopping())? {

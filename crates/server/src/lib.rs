@@ -6,6 +6,7 @@
 mod access;
 mod address_lists;
 mod addresses;
+mod admission;
 mod agents;
 pub mod backup;
 mod beginning;
@@ -21,6 +22,7 @@ mod founding;
 mod gathering;
 mod http;
 mod identity;
+mod intake;
 mod joining;
 mod library_errors;
 mod long_work;

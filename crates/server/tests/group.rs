@@ -332,9 +332,9 @@ async fn the_first_answer_of_a_restarted_server_has_the_entries_of_its_journal()
     group.create_sets("set", 2).await;
     let id = group.follower(group.settle().await);
     group.stop_all().await;
-    // Neither the clock nor a refused connection makes it take a step.
+    // Neither the clock nor a refused connection makes it take a step. A port that another test has taken meanwhile is left to it.
     let others = group.addresses.iter().filter(|(other, _)| **other != id);
-    let _silent: Vec<_> = others.map(|(_, address)| std::net::TcpListener::bind(address).unwrap()).collect();
+    let _silent: Vec<_> = others.map(|(_, address)| std::net::TcpListener::bind(address)).collect();
     group.start_with(id, ServerConfig { tick_ms: 3_600_000, ..group.config(id) });
     let answered = async {
         loop {

@@ -154,3 +154,20 @@ fn the_command_line_repeats_a_change_by_its_id_and_refuses_another() {
     let said = cluster.refused(&["set", "image", "sts/web", "idle=busybox:2", "--request-id", "job"]);
     assert!(said.contains("request id job belongs to") && said.contains("without --request-id"), "{said}");
 }
+
+#[test]
+fn more_calls_at_once_than_a_server_works_on_are_all_carried_out() {
+    on(&SMALL, async |_, client| {
+        let configs = v1::configs_client::ConfigsClient::new(plain(&client).await);
+        let mut calls = tokio::task::JoinSet::new();
+        for number in 0..1_500 {
+            let (mut configs, object) = (configs.clone(), Some(config_map(&format!("c{number}"), 1)));
+            let request = v1::ApplyConfigMapRequest { object, ..Default::default() };
+            calls.spawn(async move {
+                configs.apply_config_map(request).await.expect("it is carried out").into_inner().revision
+            });
+        }
+        let revisions: std::collections::BTreeSet<u64> = calls.join_all().await.into_iter().collect();
+        assert_eq!(revisions.len(), 1_500);
+    });
+}
