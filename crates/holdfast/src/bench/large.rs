@@ -1,7 +1,8 @@
-//! Measures how much large work delays small changes. These are sent at fixed times, whether or not the earlier ones are answered,
+//! Measures how much large work delays small changes. These are due at fixed times, whether or not the earlier ones are answered,
 //! so a long pause counts for every change that it delays.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::v1;
@@ -9,6 +10,7 @@ use api::v1::configs_client::ConfigsClient;
 use api::v1::services_client::ServicesClient;
 use clap::{Args, ValueEnum};
 use client::Channel;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tonic::Status;
 
@@ -24,6 +26,9 @@ use crate::error::CliError;
 
 /// The time between two small changes.
 const PERIOD: Duration = Duration::from_millis(2);
+/// So many small changes are under way at most. Later ones wait here, and that time counts as theirs. Without a limit, servers
+/// that are too slow for the period would get more and more calls, until they no longer hear each other.
+const UNDER_WAY_MAX: usize = 64;
 const SMALL_BYTES: usize = 256;
 /// The limit of a config map, less the room for its key.
 const CONFIG_BYTES: usize = (1 << 20) - 64;
@@ -137,12 +142,16 @@ async fn beside<T, F: Future<Output = Result<(), Status>> + Send + 'static>(
     work: impl Future<Output = T>,
 ) -> Result<(T, Latencies), CliError> {
     let (mut work, mut period, mut changes) = (pin!(work), tokio::time::interval(PERIOD), JoinSet::new());
+    let under_way = Arc::new(Semaphore::new(UNDER_WAY_MAX));
     let result = loop {
         tokio::select! {
             biased;
             _ = period.tick() => {
-                let (sent_at, change) = (Instant::now(), small());
-                changes.spawn(async move { change.await.map(|()| sent_at.elapsed()) });
+                let (due_at, change, under_way) = (Instant::now(), small(), Arc::clone(&under_way));
+                changes.spawn(async move {
+                    let _place = under_way.acquire().await;
+                    change.await.map(|()| due_at.elapsed())
+                });
             }
             result = &mut work => break result,
         }
