@@ -157,16 +157,25 @@ pub fn disposition(pid: i32, signal: Signal) -> Disposition {
     let Ok(status) = fs::read_to_string(format!("/proc/{pid}/status")) else {
         return Disposition::Own;
     };
-    let is_in = |field: &str| {
-        let mask = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(":"));
-        let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-        mask.is_none_or(|mask| mask & (1 << (signal.as_raw() - 1)) != 0)
-    };
+    let is_in = |field: &str| has_signal(&status, field, signal).unwrap_or(true);
     match (is_in("SigCgt") || is_in("SigIgn"), is_in("SigBlk")) {
         (true, _) => Disposition::Own,
         (false, true) => Disposition::Blocked,
         (false, false) => Disposition::Default,
     }
+}
+
+/// The signals that this process ignores, without those for real time.
+pub fn ignored_signals() -> io::Result<Vec<Signal>> {
+    let status = fs::read_to_string("/proc/self/status")?;
+    let signals = (1..32).filter_map(Signal::from_named_raw);
+    Ok(signals.filter(|signal| has_signal(&status, "SigIgn", *signal) == Some(true)).collect())
+}
+
+/// Whether a mask in the status file of a process has a signal; `None` if there is no such mask.
+fn has_signal(status: &str, field: &str, signal: Signal) -> Option<bool> {
+    let mask = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(":"))?;
+    Some(u64::from_str_radix(mask.trim(), 16).ok()? & (1 << (signal.as_raw() - 1)) != 0)
 }
 
 /// The living descendants of `root`, itself not included; processes with sessions of their own are among them.

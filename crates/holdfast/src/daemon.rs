@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use clap::ValueEnum;
 use instruments::{DiskFault, Imposed};
 use journal::Hindrance;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
@@ -122,10 +123,23 @@ pub(crate) fn termination_signal() -> Result<impl Future<Output = ()>, CliError>
     })
 }
 
+/// Catches the signals that this process ignores, as a shell's `&` or `nohup` makes it do. They still have no effect here, but
+/// a program that this process starts gets their default: only ignored signals are inherited.
+pub(crate) fn catch_ignored_signals() -> Result<(), CliError> {
+    let ignored = container_runtime::processes::ignored_signals()
+        .map_err(|error| CliError::refused(format!("cannot read which signals this process ignores: {error}")))?;
+    // The standard library ignores SIGPIPE, and resets it for each program itself.
+    for signal in ignored.into_iter().filter(|signal| *signal != Signal::PIPE) {
+        // The handler stays when its listener is dropped.
+        drop(listen(SignalKind::from_raw(signal.as_raw()))?);
+    }
+    Ok(())
+}
+
 /// In a local cluster, lets the disk and the clock of this process have the faults that the launcher imposes, from now on.
 pub(crate) fn follow_imposed_faults() -> Result<(), CliError> {
     let Some(path) = instruments::own_path() else { return Ok(()) };
-    let mut changed = listen(SignalKind::from_raw(rustix::process::Signal::URG.as_raw()))?;
+    let mut changed = listen(SignalKind::from_raw(Signal::URG.as_raw()))?;
     let follow = move || match Imposed::read(&path) {
         Ok(Imposed { disk, clock_ahead_ms }) => {
             monitoring::clock::set_ahead(clock_ahead_ms);

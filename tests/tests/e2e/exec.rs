@@ -1,13 +1,13 @@
 //! Commands beside containers, through every server: pipes, exit codes, a terminal, and the end of either side.
 
 use crate::console::Console;
-use crate::harness::{Cluster, PATIENCE, Said, eventually};
+use crate::harness::{Cluster, PATIENCE, PRESENT, SMALL, Said, eventually};
 use crate::sandbox::sandboxes;
-use crate::sets::writers;
+use crate::sets::{idle, writers};
 use rustix::process::Signal;
 use std::fs;
 use std::io::Write as _;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 fn cluster() -> Cluster {
     let cluster = Cluster::up();
@@ -229,5 +229,23 @@ fn sessions_go_on_while_another_server_takes_the_lead() {
     for mut console in consoles {
         console.press("\u{4}");
         assert_eq!(console.end(), Some(6));
+    }
+}
+
+#[test]
+fn containers_and_commands_do_not_inherit_ignored_signals() {
+    const QUIT_AND_USR1: u64 = 1 << (Signal::QUIT.as_raw() - 1) | 1 << (Signal::USR1.as_raw() - 1);
+    let cluster = Cluster::prepared(&[]);
+    let mut up = Command::new("sh");
+    up.args(["-c", r#"trap '' QUIT USR1; exec "$0" up --detach "$@""#, PRESENT]).args(SMALL);
+    let said: Said =
+        up.current_dir(cluster.working_dir()).env_remove("HOLDFAST_CLUSTER").output().expect("sh starts").into();
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    cluster.apply(&cluster.file("web.yaml", &idle("web", 1, "")));
+    cluster.wait_ready(&["web-0"]);
+    let of_container = fs::read_to_string(format!("/proc/{}/status", cluster.process_of("web-0"))).expect("it runs");
+    for status in [of_container, cluster.ok(&["exec", "web-0", "--", "cat", "/proc/self/status"])] {
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).expect("a status has its masks");
+        assert_eq!(u64::from_str_radix(mask.trim(), 16).expect("a mask is a number") & QUIT_AND_USR1, 0, "{status}");
     }
 }

@@ -253,6 +253,7 @@ pub(crate) async fn run(args: &Agent) -> Result<(), CliError> {
     end_on_panic();
     tracing::info!(name = args.name(), cluster = args.cluster_id, "agent begins");
     let mut shutdown = std::pin::pin!(termination_signal()?);
+    crate::daemon::catch_ignored_signals()?;
     crate::daemon::follow_imposed_faults()?;
     let ran = match args.simulated {
         Some(count) => Box::pin(agent::run_simulated(args.config(), count, shutdown)).await,
