@@ -2,7 +2,7 @@
 //! volumes. All functions may be repeated.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -55,10 +55,15 @@ pub(crate) async fn clear_up(dir: &Path) {
     discard_layers(dir);
 }
 
+/// The directories with the files that the container started in `dir` wrote outside of its volumes.
+pub fn layers(dir: &Path) -> [PathBuf; 2] {
+    [sandbox::LAYERS_DIR, sandbox::ROOT_DIR].map(|name| dir.join(name))
+}
+
 /// Deletes the files that a container wrote outside of its volumes. This happens in the background, because it takes
 /// longer than the end of the container.
 fn discard_layers(dir: &Path) {
-    let layers = [sandbox::LAYERS_DIR, sandbox::ROOT_DIR].map(|name| dir.join(name));
+    let layers = layers(dir);
     tokio::spawn(async move {
         tokio::time::sleep(DISCARD_AFTER).await;
         tokio::task::spawn_blocking(move || layers.iter().try_for_each(|dir| files::remove_tree_aside(dir))).await

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use agent::pod_cleanup::remove_cgroups_of_node;
+use agent::pod_cleanup::{remains_of_node, remove_cgroups_of_node};
 use agent::volume::release_volumes;
 use anyhow::Context as _;
 use container_runtime::files;
@@ -134,7 +134,8 @@ pub(crate) fn end_cluster(layout: &Layout, file: &mut ClusterFile) -> anyhow::Re
     {
         let _ = fs::remove_dir_all(directory);
     }
-    Ok(())
+    // Overlays leave directories without any permissions, which `rm -rf` does not remove for an ordinary user.
+    file.nodes.keys().flat_map(|node| remains_of_node(&layout.process_dir(*node))).try_for_each(|dir| remove(&dir))
 }
 
 /// Ends the network daemon, and removes its directory.

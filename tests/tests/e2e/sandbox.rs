@@ -3,7 +3,9 @@
 #![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
 
 use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use rustix::process::{Pid, Signal};
 use serde_json::Value;
@@ -98,6 +100,10 @@ fn the_same_holds_for_a_user_without_privileges() {
     }
     let Some(cluster) = sandboxes_as(Some(NOBODY), &SMALL) else { return };
     whatever_happens(&cluster);
+    cluster.ok(&["down"]);
+    let removed =
+        Command::new("rm").arg("-rf").arg(cluster.path("n1")).uid(NOBODY).gid(NOBODY).output().expect("rm starts");
+    assert!(removed.status.success(), "{removed:?}");
 }
 
 fn whatever_happens(cluster: &Cluster) {
