@@ -334,7 +334,7 @@ impl Client {
     {
         let servers = self.servers()?;
         let server = servers.get(self.preferred(servers)).ok_or_else(no_server)?;
-        let answer = tokio::time::timeout(Duration::from_millis(ANSWER_MS_MAX), call(server.channel.clone())).await;
+        let answer = tokio::time::timeout(Duration::from_millis(self.answer_ms), call(server.channel.clone())).await;
         Ok(answer.map_err(|_| Error::Silent(server.address.clone()))??.into_inner())
     }
 
@@ -351,7 +351,7 @@ impl Client {
         let servers = self.servers()?;
         let server = servers.get(self.preferred(servers)).ok_or_else(no_server)?;
         let (channel, connection) = OwnConnection::open(&server.door);
-        let answer = tokio::time::timeout(Duration::from_millis(ANSWER_MS_MAX), call(channel)).await;
+        let answer = tokio::time::timeout(Duration::from_millis(self.answer_ms), call(channel)).await;
         Ok((answer.map_err(|_| Error::Silent(server.address.clone()))??.into_inner(), connection))
     }
 
@@ -557,6 +557,17 @@ mod tests {
         let mut status = Status::unavailable("this server knows no leader");
         status.metadata_mut().insert(reason::METADATA, reason::NO_LEADER.parse().unwrap());
         status
+    }
+
+    #[tokio::test]
+    async fn a_call_that_is_made_once_has_the_timeout_of_its_client() {
+        let client = Client::of_servers(vec!["127.0.0.1:1".to_owned()]).unwrap().with_timeout(Duration::ZERO);
+        let late = |_| async {
+            tokio::time::sleep(Duration::from_millis(ANSWER_MS_MAX / 2)).await;
+            Ok(Response::new(()))
+        };
+        assert!(matches!(client.once(late).await, Err(Error::Silent(_))));
+        assert!(matches!(client.once_alone(late).await, Err(Error::Silent(_))));
     }
 
     #[tokio::test]
