@@ -1,10 +1,11 @@
 //! The measurements run, and count what they should; how fast is nobody's business here.
 
-use crate::harness::without_cluster;
+use crate::harness::{Turn, without_cluster};
 use crate::sandbox::sandboxes;
 use serde_json::Value;
 
 fn measured(arguments: &[&str]) -> Value {
+    let _turn = Turn::take();
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let scratch_dir = scratch.path().display().to_string();
     let said = without_cluster(&[&["bench"], arguments, &["--scratch", &scratch_dir, "-o", "json"]].concat());

@@ -97,9 +97,8 @@ impl From<Output> for Said {
     }
 }
 
-/// Runs the binary where it starts what it needs itself; the outcome is the caller's to judge.
+/// Runs the binary without a cluster; the outcome is the caller's to judge. If it starts one itself, the caller takes a [`Turn`].
 pub(crate) fn without_cluster(arguments: &[&str]) -> Said {
-    let _turn = Turn::take();
     let mut command = Command::new(PRESENT);
     command.args(arguments).env_remove("HOLDFAST_CLUSTER").stdin(Stdio::null());
     command.output().expect("the binary starts").into()
