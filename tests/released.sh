@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the released program (docs/reference/compatibility.md), unless that was done before, and prints its path. For the tests of upgrades:
 #
-#     HOLDFAST_RELEASED=$(tests/released.sh) cargo test -p tests --test e2e -- upgrades
+#     HOLDFAST_RELEASED=$(tests/released.sh) cargo test --test e2e -- upgrades
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

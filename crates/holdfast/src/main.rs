@@ -1,4 +1,4 @@
-//! The `holdfast` binary. Everything is in the library, so that tests can link the same entry point.
+//! The `holdfast` binary.
 
 use std::process::ExitCode;
 

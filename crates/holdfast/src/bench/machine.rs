@@ -77,7 +77,7 @@ pub(super) async fn wait_until_idle(cpu: impl Fn() -> Duration, used_max: Durati
 }
 
 fn build_note(opt_level: &str) -> &'static str {
-    if matches!(opt_level, "0" | "1") { " (not optimised: build it with `--profile archive` to measure)" } else { "" }
+    if matches!(opt_level, "0" | "1") { " (not optimised: build it with `--release` to measure)" } else { "" }
 }
 
 fn number_in(line: &str) -> Option<u64> {

@@ -63,7 +63,7 @@ pub(crate) const SMALL: [&str; 2] = ["--servers=1", "--agents=1"];
 pub(crate) const SERVERS: [&str; 3] = ["s1", "s2", "s3"];
 
 /// The binary of this source.
-pub(crate) const PRESENT: &str = env!("CARGO_BIN_EXE_holdfast-under-test");
+pub(crate) const PRESENT: &str = env!("CARGO_BIN_EXE_holdfast");
 
 /// Where `holdfast up` keeps a cluster's data if nothing else is asked for, so that commands of documents find it, too.
 const DATA_DIR: &str = ".holdfast";

@@ -5,7 +5,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 const ALONE: [&str; 2] = ["--id=1", "--cluster-id=one"];
-const TICKETS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cluster-config/examples/tickets.yaml");
+const TICKETS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../cluster-config/examples/tickets.yaml");
 
 /// Repeats a command until it succeeds and prints this text, and returns all that it has printed.
 #[track_caller]

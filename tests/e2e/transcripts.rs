@@ -14,7 +14,7 @@ use crate::sandbox::sandboxes;
 /// Stands in a document for lines that it leaves out, or for a part of a line.
 const LEFT_OUT: &str = "…";
 /// How a document starts the program while it is not a command yet.
-const BUILD_AND_RUN: &str = "cargo run --release --";
+const BUILD_AND_RUN: &str = "cargo run --";
 /// Commands that change nothing. A person types more slowly than a test, so the test repeats them until they print what
 /// the document prints.
 const READING: [&str; 5] = ["holdfast events ", "holdfast exec ", "holdfast get ", "holdfast why ", "tail "];
@@ -177,7 +177,7 @@ impl Terminal {
 }
 
 pub(crate) fn repository() -> PathBuf {
-    fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).expect("the repository is there")
+    fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).expect("the repository is there")
 }
 
 pub(crate) fn read(document: &str) -> String {

@@ -8,8 +8,8 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::Command;
 
-const ALERTS: &str = include_str!("../../../cluster-config/alerts.yaml");
-const GUIDE: &str = include_str!("../../../docs/guide/monitoring.md");
+const ALERTS: &str = include_str!("../../cluster-config/alerts.yaml");
+const GUIDE: &str = include_str!("../../docs/guide/monitoring.md");
 
 /// Its container fails once.
 const SET: &str = "

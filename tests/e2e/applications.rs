@@ -208,7 +208,7 @@ impl Program {
     }
 
     fn example(&self) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../cluster-config/examples").join(self.name).with_extension("yaml")
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-config/examples").join(self.name).with_extension("yaml")
     }
 
     /// Applies a manifest, and waits until all members have a first value.

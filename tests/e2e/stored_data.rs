@@ -13,7 +13,7 @@ const KINDS: &str = "sts,pvc,pv,sc,svc,pdb,cm,secret,controllerrevisions,nodes";
 
 /// The folders of `tests/released`, one for each format.
 fn releases() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
     let entries = fs::read_dir(folder).expect("the folder is there").flatten().map(|entry| entry.path());
     entries.filter(|path| path.is_dir()).collect()
 }

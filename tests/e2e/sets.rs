@@ -46,10 +46,10 @@ const WRITER: &str = "      terminationGracePeriodSeconds: 2
 
 /// Manifests as people bring them, mistakes included.
 pub(crate) mod brought {
-    pub(crate) const WEB: &str = include_str!("../../manifests/web.yaml");
-    pub(crate) const ONDELETE: &str = include_str!("../../manifests/ondelete.yaml");
-    pub(crate) const ROLLINGUPDATE: &str = include_str!("../../manifests/rollingupdate.yaml");
-    pub(crate) const PARALLEL: &str = include_str!("../../manifests/parallel.yaml");
+    pub(crate) const WEB: &str = include_str!("../manifests/web.yaml");
+    pub(crate) const ONDELETE: &str = include_str!("../manifests/ondelete.yaml");
+    pub(crate) const ROLLINGUPDATE: &str = include_str!("../manifests/rollingupdate.yaml");
+    pub(crate) const PARALLEL: &str = include_str!("../manifests/parallel.yaml");
 }
 
 /// A set whose pods need nothing and do nothing; `more` is written into the pod's spec.

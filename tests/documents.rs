@@ -17,7 +17,7 @@ const NAMED_DIRECTORIES: [&str; 5] = ["crates/", "tests/", "docs/", "proto/", "c
 const BARE_NAME_UNDERSCORES_MIN: usize = 2;
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 fn read(path: &Path) -> String {
@@ -276,7 +276,7 @@ fn citations_say_where_and_may_be_cut() {
     let of_domain = test("crates/domain/tests/it/set.rs", "pods_come_one_by_one");
     let of_source = test("crates/dns/src/answer.rs", "that_there_is_nothing_is_said");
     let of_binary = test("crates/agent/tests/it/node.rs", "a_pod_outlives_its_agent");
-    let of_whole = test("tests/tests/e2e/refusal.rs", "a_link_is_cut");
+    let of_whole = test("tests/e2e/refusal.rs", "a_link_is_cut");
     for (text, test, is_met) in [
         ("set::pods_come_one_by_one", &of_domain, true),
         ("set::pods_come…", &of_domain, true),

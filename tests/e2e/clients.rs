@@ -6,7 +6,7 @@ use crate::harness::{Cluster, SMALL};
 use std::process::Command;
 
 /// The directory with all sources.
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// A program in Python with the published .proto files. `None` if this machine has no gRPC for Python.
 fn python(script: &str) -> Option<Command> {
