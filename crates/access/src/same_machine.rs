@@ -266,18 +266,26 @@ mod tests {
         drop(client);
     }
 
+    fn assert_caller_is_found(from: &str, to: &str) {
+        let own = Some(rustix::process::geteuid().as_raw());
+        let (_client, accepted) = connect(from, to);
+        for source in SOURCES {
+            assert_eq!(user_by(source, &accepted).unwrap(), own, "{from} {source:?}");
+        }
+        assert_eq!(user_at(&accepted).unwrap(), own, "{from}");
+    }
+
     #[test]
     fn the_user_of_a_caller_on_this_machine_is_found() {
-        let own = Some(rustix::process::geteuid().as_raw());
-        let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
-        let cases = [("127.0.0.1", "127.0.0.1:0"), ("::1", "[::1]:0"), ("::ffff:127.0.0.1", "[::]:0")];
-        for (from, to) in cases.into_iter().take(if has_ipv6 { 3 } else { 1 }) {
-            let (_client, accepted) = connect(from, to);
-            for source in SOURCES {
-                assert_eq!(user_by(source, &accepted).unwrap(), own, "{from} {source:?}");
-            }
-            assert_eq!(user_at(&accepted).unwrap(), own, "{from}");
-        }
+        assert_caller_is_found("127.0.0.1", "127.0.0.1:0");
+    }
+
+    #[test]
+    #[ignore = "needs IPv6"]
+    fn the_user_of_a_caller_over_ipv6_is_found() {
+        TcpListener::bind("[::1]:0").expect("this test needs the address ::1");
+        assert_caller_is_found("::1", "[::1]:0");
+        assert_caller_is_found("::ffff:127.0.0.1", "[::]:0");
     }
 
     #[test]

@@ -226,8 +226,7 @@ mod tests {
         let (top, below) = nested();
         let data_dir = top.path().join(DATA_DIR);
         let mut owner = fs::metadata(top.path()).unwrap().uid();
-        let is_root = owner == ROOT;
-        if is_root {
+        if owner == ROOT {
             // Files of root are accepted, so these become those of somebody else.
             owner = 1;
             chown(data_dir.join(cluster_file::NAME), Some(owner), None).unwrap();
@@ -237,14 +236,20 @@ mod tests {
         assert!(matches!(refused, Error::OtherUsersCluster { owner: found, .. } if found == owner), "{refused}");
         assert!(refused.to_string().contains(&format!("{} belongs to user {owner}", data_dir.display())), "{refused}");
         assert!(found(top.path(), top.path(), stranger).is_ok());
-        if is_root {
-            // The link leads to a cluster of the user, and another user has made it.
-            let other = tempfile::tempdir().unwrap();
-            let link = other.path().join(DATA_DIR);
-            symlink(&data_dir, &link).unwrap();
-            assert!(found(other.path(), &other.path().join("below"), owner).is_ok());
-            lchown(&link, Some(stranger), None).unwrap();
-            assert!(found(other.path(), &other.path().join("below"), owner).is_err());
-        }
+    }
+
+    #[test]
+    #[ignore = "needs root"]
+    fn a_link_of_another_user_to_an_own_cluster_is_refused() {
+        const OWNER: u32 = 1;
+        let (top, _) = nested();
+        let data_dir = top.path().join(DATA_DIR);
+        chown(data_dir.join(cluster_file::NAME), Some(OWNER), None).expect("this test needs root");
+        let other = tempfile::tempdir().unwrap();
+        let link = other.path().join(DATA_DIR);
+        symlink(&data_dir, &link).unwrap();
+        assert!(found(other.path(), &other.path().join("below"), OWNER).is_ok());
+        lchown(&link, Some(OWNER + 1), None).unwrap();
+        assert!(found(other.path(), &other.path().join("below"), OWNER).is_err());
     }
 }

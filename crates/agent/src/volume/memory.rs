@@ -58,14 +58,12 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs root"]
     fn what_is_in_memory_has_its_size_and_ends_with_what_is_above() {
         let dir = tempfile::tempdir().unwrap();
         let volume = dir.path().join("volumes/scratch");
         fs::create_dir_all(&volume).unwrap();
-        if !keep_in_memory(&volume, 65_536).unwrap() {
-            eprintln!("skipped: this user may not mount");
-            return;
-        }
+        assert!(keep_in_memory(&volume, 65_536).unwrap(), "this test needs root");
         assert!(keep_in_memory(&volume, 65_536).unwrap(), "once is enough");
         fs::write(volume.join("a"), [1; 4_096]).unwrap();
         let error = fs::write(volume.join("b"), [1; 65_536]).unwrap_err();

@@ -66,10 +66,9 @@ mod tests {
     use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 
     #[test]
+    #[ignore = "needs root"]
     fn everything_in_a_volume_goes_to_the_group_and_nothing_behind_a_link() {
-        if !rustix::process::geteuid().is_root() {
-            return; // Nobody else can give anything away.
-        }
+        assert!(rustix::process::geteuid().is_root(), "this test needs root");
         let dir = tempfile::tempdir().unwrap();
         let outside = dir.path().join("outside");
         fs::write(&outside, "").unwrap();

@@ -13,6 +13,7 @@ use agent::volume::{DirDriver, LoopDriver, NodeVolumes, Use, VolumeDriver, Volum
 use container_runtime::files;
 use domain::id::Uid;
 use rustix::fs::OFlags;
+use rustix::thread::{CapabilitySet, capabilities};
 
 const MIB: u64 = 1 << 20;
 
@@ -98,19 +99,13 @@ impl Place {
         Self { dir, driver }
     }
 
-    /// `None`, with the reason printed, where the machine has no loop devices for us.
-    fn with_images() -> Option<Self> {
+    fn with_images() -> Self {
         let dir = tempfile::tempdir().unwrap();
         if let Err(refusal) = LoopDriver::probe(&dir.path().join("probe")) {
-            println!("left out: {refusal}");
-            return None;
+            panic!("this test needs root and loop devices: {refusal}");
         }
         let driver = Arc::new(LoopDriver::new(dir.path().join("storage")));
-        Some(Self { dir, driver })
-    }
-
-    fn all() -> Vec<Self> {
-        [Some(Self::with_dir()), Self::with_images()].into_iter().flatten().collect()
+        Self { dir, driver }
     }
 
     fn node(&self, name: &str) -> NodeVolumes {
@@ -183,111 +178,128 @@ impl Drop for Place {
     }
 }
 
-#[test]
-fn an_agent_that_dies_between_any_two_steps_of_attaching_leaves_nothing_that_the_next_one_cannot_end_or_finish() {
-    for place in Place::all() {
-        for step in (0..6).flat_map(|step| [(step, false), (step, true)]) {
-            let dying = place.dying("n1", step.0, step.1);
-            dying.attach(&place.wanted(1, 5)).unwrap_err();
-            if step.0 % 2 == 0 {
-                // Meanwhile the pod was deleted.
-                place.clean("n1", 1);
-                place.assert_detached("n1");
-            }
-            let content = place.node("n1").attach(&place.wanted(1, 5)).unwrap().content;
-            fs::write(content.join("file"), "kept").unwrap();
+/// Makes two tests of each function: one with directories, and one with images.
+macro_rules! with_each_driver {
+    ($($test:ident),* $(,)?) => {
+        mod with_directories {
+            $(#[test]
+            fn $test() {
+                super::$test(&super::Place::with_dir());
+            })*
+        }
+
+        mod with_images {
+            $(#[test]
+            #[ignore = "needs root and loop devices"]
+            fn $test() {
+                super::$test(&super::Place::with_images());
+            })*
+        }
+    };
+}
+
+with_each_driver![
+    an_agent_that_dies_between_any_two_steps_of_attaching_leaves_nothing_that_the_next_one_cannot_end_or_finish,
+    an_agent_that_dies_between_any_two_steps_of_detaching_leaves_the_rest_to_the_next_one,
+    an_agent_that_dies_between_any_two_steps_of_growing_leaves_a_volume_that_the_next_one_lets_grow,
+    an_agent_that_dies_while_it_deletes_a_volume_leaves_the_rest_to_the_next_one,
+    pods_of_one_node_share_a_volume_and_the_last_one_takes_it_off,
+    a_volume_that_was_in_use_is_not_made_again_and_an_older_copy_is_refused,
+];
+
+fn an_agent_that_dies_between_any_two_steps_of_attaching_leaves_nothing_that_the_next_one_cannot_end_or_finish(
+    place: &Place,
+) {
+    for step in (0..6).flat_map(|step| [(step, false), (step, true)]) {
+        let dying = place.dying("n1", step.0, step.1);
+        dying.attach(&place.wanted(1, 5)).unwrap_err();
+        if step.0 % 2 == 0 {
+            // Meanwhile the pod was deleted.
             place.clean("n1", 1);
             place.assert_detached("n1");
-            let content = place.node("n1").attach(&place.wanted(2, 5)).unwrap().content;
-            assert_eq!(fs::read_to_string(content.join("file")).unwrap(), "kept");
-            place.clean("n1", 2);
         }
+        let content = place.node("n1").attach(&place.wanted(1, 5)).unwrap().content;
+        fs::write(content.join("file"), "kept").unwrap();
+        place.clean("n1", 1);
+        place.assert_detached("n1");
+        let content = place.node("n1").attach(&place.wanted(2, 5)).unwrap().content;
+        assert_eq!(fs::read_to_string(content.join("file")).unwrap(), "kept");
+        place.clean("n1", 2);
     }
 }
 
-#[test]
-fn an_agent_that_dies_between_any_two_steps_of_detaching_leaves_the_rest_to_the_next_one() {
-    for place in Place::all() {
-        for step in (0..3).flat_map(|step| [(step, false), (step, true)]) {
-            place.node("n1").attach(&place.wanted(1, 5)).unwrap();
-            place.dying("n1", step.0, step.1).detach_all(Uid(1)).unwrap_err();
-            place.clean("n1", 1);
-            place.assert_detached("n1");
-        }
-        // The record of the volume suffices, even if the pod's directory is gone.
+fn an_agent_that_dies_between_any_two_steps_of_detaching_leaves_the_rest_to_the_next_one(place: &Place) {
+    for step in (0..3).flat_map(|step| [(step, false), (step, true)]) {
         place.node("n1").attach(&place.wanted(1, 5)).unwrap();
-        files::remove_tree(&agent::layout::pod_dir(&place.dir.path().join("n1"), Uid(1))).unwrap();
-        place.node("n1").detach_forgotten().unwrap();
+        place.dying("n1", step.0, step.1).detach_all(Uid(1)).unwrap_err();
+        place.clean("n1", 1);
         place.assert_detached("n1");
     }
+    // The record of the volume suffices, even if the pod's directory is gone.
+    place.node("n1").attach(&place.wanted(1, 5)).unwrap();
+    files::remove_tree(&agent::layout::pod_dir(&place.dir.path().join("n1"), Uid(1))).unwrap();
+    place.node("n1").detach_forgotten().unwrap();
+    place.assert_detached("n1");
 }
 
-#[test]
-fn an_agent_that_dies_between_any_two_steps_of_growing_leaves_a_volume_that_the_next_one_lets_grow() {
-    for place in Place::all() {
-        let driver = place.driver.name();
-        let larger = |pod| Use { capacity_bytes: 32 * MIB, ..place.wanted(pod, 5) };
-        for (count, step) in (0..2).flat_map(|step| [(step, false), (step, true)]).enumerate() {
-            let content = place.node("n1").attach(&place.wanted(1, 5)).unwrap().content;
-            fs::write(content.join("file"), "kept").unwrap();
-            // There is no error if the kernel postpones the last step.
-            let _ = place.dying("n1", step.0, step.1).expand(driver, "pv-1", 32 * MIB);
-            if count % 2 == 0 {
-                // Meanwhile the pod was deleted.
-                place.clean("n1", 1);
-                place.assert_detached("n1");
-            }
-            // The next agent gives the volume its assigned size. If the kernel cannot grow a mounted file system, it
-            // grows when it is mounted again.
-            place.node("n1").expand(driver, "pv-1", 32 * MIB).unwrap();
+fn an_agent_that_dies_between_any_two_steps_of_growing_leaves_a_volume_that_the_next_one_lets_grow(place: &Place) {
+    let driver = place.driver.name();
+    let larger = |pod| Use { capacity_bytes: 32 * MIB, ..place.wanted(pod, 5) };
+    for (count, step) in (0..2).flat_map(|step| [(step, false), (step, true)]).enumerate() {
+        let content = place.node("n1").attach(&place.wanted(1, 5)).unwrap().content;
+        fs::write(content.join("file"), "kept").unwrap();
+        // There is no error if the kernel postpones the last step.
+        let _ = place.dying("n1", step.0, step.1).expand(driver, "pv-1", 32 * MIB);
+        if count % 2 == 0 {
+            // Meanwhile the pod was deleted.
             place.clean("n1", 1);
-            let node = place.node("n1");
-            let content = node.attach(&larger(2)).unwrap().content;
-            let capacity_bytes = node.stats(driver, "pv-1", 32 * MIB).unwrap().capacity_bytes;
-            assert!(28 * MIB < capacity_bytes, "{capacity_bytes} bytes after {step:?}");
-            assert_eq!(fs::read_to_string(content.join("file")).unwrap(), "kept");
-            place.clean("n1", 2);
-            place.assert_detached("n1");
-            node.delete(driver, "pv-1").unwrap();
-        }
-    }
-}
-
-#[test]
-fn an_agent_that_dies_while_it_deletes_a_volume_leaves_the_rest_to_the_next_one() {
-    for place in Place::all() {
-        for does_last_step in [false, true] {
-            place.node("n1").attach(&place.wanted(1, 5)).unwrap();
-            place.clean("n1", 1);
-            let driver = place.driver.name();
-            place.dying("n1", 0, does_last_step).delete(driver, "pv-1").unwrap_err();
-            place.node("n1").delete(driver, "pv-1").unwrap();
-            let left = fs::read_dir(place.dir.path().join("storage")).unwrap().map(|entry| entry.unwrap().file_name());
-            assert_eq!(left.collect::<Vec<_>>(), [".storage-id"], "only the mark of the storage is left");
             place.assert_detached("n1");
         }
-    }
-}
-
-#[test]
-fn pods_of_one_node_share_a_volume_and_the_last_one_takes_it_off() {
-    for place in Place::all() {
-        let node = place.node("n1");
-        let [first, second] = [1, 2].map(|pod| node.attach(&place.wanted(pod, 5)).unwrap().content);
-        fs::write(first.join("file"), "shared").unwrap();
+        // The next agent gives the volume its assigned size. If the kernel cannot grow a mounted file system, it
+        // grows when it is mounted again.
+        place.node("n1").expand(driver, "pv-1", 32 * MIB).unwrap();
         place.clean("n1", 1);
-        assert_eq!(fs::read_to_string(second.join("file")).unwrap(), "shared");
+        let node = place.node("n1");
+        let content = node.attach(&larger(2)).unwrap().content;
+        let capacity_bytes = node.stats(driver, "pv-1", 32 * MIB).unwrap().capacity_bytes;
+        assert!(28 * MIB < capacity_bytes, "{capacity_bytes} bytes after {step:?}");
+        assert_eq!(fs::read_to_string(content.join("file")).unwrap(), "kept");
         place.clean("n1", 2);
         place.assert_detached("n1");
-        node.delete(place.driver.name(), "pv-1").unwrap();
-        node.delete(place.driver.name(), "pv-1").unwrap();
-        assert!(!place.dir.path().join("storage/pv-1").exists());
+        node.delete(driver, "pv-1").unwrap();
     }
 }
 
+fn an_agent_that_dies_while_it_deletes_a_volume_leaves_the_rest_to_the_next_one(place: &Place) {
+    for does_last_step in [false, true] {
+        place.node("n1").attach(&place.wanted(1, 5)).unwrap();
+        place.clean("n1", 1);
+        let driver = place.driver.name();
+        place.dying("n1", 0, does_last_step).delete(driver, "pv-1").unwrap_err();
+        place.node("n1").delete(driver, "pv-1").unwrap();
+        let left = fs::read_dir(place.dir.path().join("storage")).unwrap().map(|entry| entry.unwrap().file_name());
+        assert_eq!(left.collect::<Vec<_>>(), [".storage-id"], "only the mark of the storage is left");
+        place.assert_detached("n1");
+    }
+}
+
+fn pods_of_one_node_share_a_volume_and_the_last_one_takes_it_off(place: &Place) {
+    let node = place.node("n1");
+    let [first, second] = [1, 2].map(|pod| node.attach(&place.wanted(pod, 5)).unwrap().content);
+    fs::write(first.join("file"), "shared").unwrap();
+    place.clean("n1", 1);
+    assert_eq!(fs::read_to_string(second.join("file")).unwrap(), "shared");
+    place.clean("n1", 2);
+    place.assert_detached("n1");
+    node.delete(place.driver.name(), "pv-1").unwrap();
+    node.delete(place.driver.name(), "pv-1").unwrap();
+    assert!(!place.dir.path().join("storage/pv-1").exists());
+}
+
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_full_image_is_full_for_its_own_pods_only_and_can_grow() {
-    let Some(place) = Place::with_images() else { return };
+    let place = Place::with_images();
     let node = place.node("n1");
     let content = node.attach(&place.wanted(1, 5)).unwrap().content;
     let stats = || node.stats(place.driver.name(), "pv-1", 0).unwrap();
@@ -302,11 +314,11 @@ fn a_full_image_is_full_for_its_own_pods_only_and_can_grow() {
     assert_eq!(fill(&mut file).kind(), io::ErrorKind::StorageFull);
     assert!(stats().available_bytes < 1 << 16, "{:?}", stats());
     fs::write(place.dir.path().join("elsewhere"), [7; 1 << 16]).unwrap();
-    // The kernel lets it grow while it is mounted, or refuses even root; then it grows when it is mounted again.
     node.expand(place.driver.name(), "pv-1", 32 * MIB).unwrap();
     node.expand(place.driver.name(), "pv-1", 32 * MIB).unwrap();
-    if stats().capacity_bytes == before.capacity_bytes {
-        println!("left out: growing while it is mounted, which this machine's kernel refuses");
+    // Only with this capability does the kernel grow a mounted file system. Otherwise it grows when it is mounted again.
+    if !capabilities(None).unwrap().effective.contains(CapabilitySet::SYS_RESOURCE) {
+        assert_eq!(stats().capacity_bytes, before.capacity_bytes);
         drop(file);
         place.clean("n1", 1);
         node.attach(&Use { capacity_bytes: 32 * MIB, ..place.wanted(2, 5) }).unwrap();
@@ -321,8 +333,9 @@ fn a_full_image_is_full_for_its_own_pods_only_and_can_grow() {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn an_image_has_all_of_its_space_and_gets_it_again_when_it_is_attached() {
-    let Some(place) = Place::with_images() else { return };
+    let place = Place::with_images();
     let node = place.node("n1");
     let image = place.dir.path().join("storage/pv-1/image");
     let is_reserved = |bytes: u64| bytes <= image.metadata().unwrap().blocks() * 512;
@@ -341,8 +354,9 @@ fn an_image_has_all_of_its_space_and_gets_it_again_when_it_is_attached() {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_volume_that_does_not_fit_on_its_disk_is_refused_and_leaves_nothing() {
-    let Some(place) = Place::with_images() else { return };
+    let place = Place::with_images();
     let storage = place.dir.path().join("storage");
     fs::create_dir_all(&storage).unwrap();
     let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=24m", "tmpfs"]).arg(&storage).status();
@@ -368,8 +382,9 @@ fn usage_bytes(dir: &Path) -> u64 {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn an_image_is_taken_from_its_holder_whichever_path_leads_to_it() {
-    let Some(place) = Place::with_images() else { return };
+    let place = Place::with_images();
     let first = place.node("n1").attach(&place.wanted(1, 5)).unwrap().content;
     fs::write(first.join("file"), "of the first").unwrap();
     let elsewhere = place.dir.path().join("elsewhere");
@@ -386,8 +401,9 @@ fn an_image_is_taken_from_its_holder_whichever_path_leads_to_it() {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_volume_that_cannot_be_released_names_the_process_that_uses_it() {
-    let Some(place) = Place::with_images() else { return };
+    let place = Place::with_images();
     let node = place.node("n1");
     let content = node.attach(&place.wanted(1, 1)).unwrap().content;
     let mut user = Command::new("sleep").arg("60").current_dir(&content).spawn().unwrap();
@@ -403,8 +419,9 @@ fn a_volume_that_cannot_be_released_names_the_process_that_uses_it() {
 struct Block([u8; 4_096]);
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_writer_that_was_left_behind_is_cut_off_before_another_node_has_the_image() {
-    let Some(place) = Place::with_images() else { return };
+    let place = Place::with_images();
     let (old, new) = (place.node("n1"), place.node("n2"));
     let left_behind = old.attach(&place.wanted(1, 5)).unwrap().content;
     let mut file = File::create(left_behind.join("log")).unwrap();
@@ -440,8 +457,9 @@ fn a_writer_that_was_left_behind_is_cut_off_before_another_node_has_the_image() 
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn a_node_that_was_relieved_of_a_volume_can_have_it_again() {
-    let Some(place) = Place::with_images() else { return };
+    let place = Place::with_images();
     place.node("n1").attach(&place.wanted(1, 5)).unwrap();
     place.node("n2").attach(&place.wanted(2, 6)).unwrap();
     place.clean("n2", 2);
@@ -453,22 +471,19 @@ fn a_node_that_was_relieved_of_a_volume_can_have_it_again() {
     place.assert_detached("n1");
 }
 
-#[test]
-fn a_volume_that_was_in_use_is_not_made_again_and_an_older_copy_is_refused() {
-    for place in Place::all() {
-        let (storage, away) = (place.dir.path().join("storage"), place.dir.path().join("away"));
-        place.node("n1").attach(&place.wanted(1, 5)).unwrap();
-        place.clean("n1", 1);
-        let attach = |stored_fence| place.node("n2").attach(&Use { stored_fence, ..place.wanted(2, 9) });
+fn a_volume_that_was_in_use_is_not_made_again_and_an_older_copy_is_refused(place: &Place) {
+    let (storage, away) = (place.dir.path().join("storage"), place.dir.path().join("away"));
+    place.node("n1").attach(&place.wanted(1, 5)).unwrap();
+    place.clean("n1", 1);
+    let attach = |stored_fence| place.node("n2").attach(&Use { stored_fence, ..place.wanted(2, 9) });
 
-        fs::rename(&storage, &away).unwrap();
-        assert!(matches!(attach(5), Err(VolumeError::Missing { found: None, .. })));
-        assert!(!storage.exists(), "nothing is made in the place of the mount");
-        fs::rename(&away, &storage).unwrap();
-        assert!(matches!(attach(7), Err(VolumeError::Missing { found: Some(5), .. })));
-        attach(5).unwrap();
-        place.clean("n2", 2);
-    }
+    fs::rename(&storage, &away).unwrap();
+    assert!(matches!(attach(5), Err(VolumeError::Missing { found: None, .. })));
+    assert!(!storage.exists(), "nothing is made in the place of the mount");
+    fs::rename(&away, &storage).unwrap();
+    assert!(matches!(attach(7), Err(VolumeError::Missing { found: Some(5), .. })));
+    attach(5).unwrap();
+    place.clean("n2", 2);
 }
 
 #[test]

@@ -10,17 +10,16 @@ use rustix::process::Signal;
 
 use crate::fixture::{Containers, exec, until};
 
-/// Containers that have control groups; `None`, with the reason printed, where this machine lacks one of these features.
-fn confined(wanted: &[&str]) -> Option<Containers> {
+/// Containers that have control groups with these features.
+fn confined(wanted: &[&str]) -> Containers {
     let machine = Machine::probe(Path::new(CGROUP_ROOT));
     let is_off = |(name, found): &(&str, String)| wanted.contains(name) && !found.starts_with("on");
     if let Some((name, found)) = machine.features().into_iter().find(is_off) {
-        println!("skipped: {name} is {found}");
-        return None;
+        panic!("this test needs root and control groups, but {name} is {found}");
     }
     let mut containers = Containers::new();
     containers.runtime = containers.runtime.clone().with_cgroups(machine);
-    Some(containers)
+    containers
 }
 
 async fn start(containers: &Containers, argv: &[&str], limits: Limits) -> Handle {
@@ -42,8 +41,9 @@ fn are_gone(groups: &[PathBuf]) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs root and control groups"]
 async fn who_uses_more_memory_than_it_may_is_killed_for_it() {
-    let Some(containers) = confined(&["feature/memory-limits"]) else { return };
+    let containers = confined(&["feature/memory-limits"]);
     let limits = Limits { memory_bytes: 32 << 20, ..Limits::default() };
     let greedy = start(&containers, &["tail", "/dev/zero"], limits).await;
     let status = containers.wait(&greedy).await;
@@ -52,8 +52,9 @@ async fn who_uses_more_memory_than_it_may_is_killed_for_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and control groups"]
 async fn who_is_killed_otherwise_is_not_out_of_memory() {
-    let Some(containers) = confined(&["feature/memory-limits"]) else { return };
+    let containers = confined(&["feature/memory-limits"]);
     let handle = start(&containers, &["sleep", "600"], Limits { memory_bytes: 32 << 20, ..Limits::default() }).await;
     handle.container.signal(Signal::KILL).unwrap();
     let status = containers.wait(&handle).await;
@@ -61,8 +62,9 @@ async fn who_is_killed_otherwise_is_not_out_of_memory() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and control groups"]
 async fn a_fork_bomb_is_bounded_with_what_joins_it_and_ends_at_once() {
-    let Some(containers) = confined(&["feature/pids-limits"]) else { return };
+    let containers = confined(&["feature/pids-limits"]);
     // The shell gives up when it can start no more.
     let bomb = "(while :; do sleep 600 & done) 2>/dev/null; : > full; exec sleep 600";
     let handle = start(&containers, &["sh", "-c", bomb], Limits { pids_max: 20, ..Limits::default() }).await;
@@ -79,8 +81,9 @@ async fn a_fork_bomb_is_bounded_with_what_joins_it_and_ends_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and control groups"]
 async fn nothing_is_left_of_groups_whoever_is_killed() {
-    let Some(mut containers) = confined(&["feature/cgroup-kill"]) else { return };
+    let mut containers = confined(&["feature/cgroup-kill"]);
     let script = "setsid env -i sleep 600 & sleep 600; :";
     let handle = start(&containers, &["sh", "-c", script], Limits::default()).await;
     until("the processes", || 3 <= descendants(handle.shim.pid).len()).await;

@@ -11,6 +11,7 @@ use container_runtime::container_dir::{ExitStatus, KILLED_CODE, log_path};
 use container_runtime::exec::ExecContext;
 use container_runtime::logs::{LogFollower, LogLine, LogQuery, Stream};
 use container_runtime::marks::node_mark;
+use container_runtime::privileges::Privileges;
 use container_runtime::processes::{Identity, descendants};
 use container_runtime::runtime::{Adoption, ContainerRuntime, Handle, RunSpec, RuntimeError};
 use rustix::process::Signal;
@@ -246,11 +247,10 @@ fn run(program: &str, arguments: &[&Path]) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs root and loop devices"]
 async fn a_probe_that_cannot_be_ended_does_not_hold_up_the_next_agent() {
     let mut containers = Containers::new();
-    let Some(frozen) = Frozen::make(&containers) else {
-        return println!("left out: this user cannot freeze a file system");
-    };
+    let frozen = Frozen::make(&containers).expect("this test needs root, loop devices, mkfs.ext4 and fsfreeze");
     let mark = node_mark(&format!("test-{}", std::process::id()), "frozen");
     containers.runtime = ContainerRuntime::new(EXE.into()).unwrap().with_mark(mark);
     let handle = containers.run(&["sleep", "600"]).await;
@@ -355,19 +355,30 @@ async fn exec_probes_run_in_the_containers_surroundings_and_end_in_time() {
 }
 
 #[tokio::test]
+async fn a_process_of_the_host_gets_no_new_privileges_and_neither_does_what_joins_it() {
+    let who = format!("{} ", rustix::process::geteuid().as_raw());
+    runs_as(Privileges { has_no_new: true, ..Privileges::default() }, &who).await;
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
 async fn a_process_of_the_host_is_who_its_security_context_says_and_so_is_what_joins_it() {
+    assert!(rustix::process::geteuid().is_root(), "this test needs root");
+    let privileges = Privileges {
+        user: Some(1_000),
+        group: Some(1_001),
+        groups: Some(vec![1_002]),
+        dropped_capabilities: u64::MAX,
+        has_no_new: true,
+    };
+    runs_as(privileges, "1000 1001 1002 ").await;
+}
+
+/// Checks a container and a command that joins it. `who` is the start of their user and groups.
+async fn runs_as(privileges: Privileges, who: &str) {
     let containers = Containers::new();
     let mut spec = containers.plain(&["sh", "-c", "echo out > /dev/stdout; exec sleep 600"]);
-    spec.privileges.has_no_new = true;
-    let mut who = format!("{} ", rustix::process::geteuid().as_raw());
-    if rustix::process::geteuid().is_root() {
-        (spec.privileges.user, spec.privileges.group) = (Some(1_000), Some(1_001));
-        spec.privileges.groups = Some(vec![1_002]);
-        spec.privileges.dropped_capabilities = u64::MAX;
-        who = "1000 1001 1002 ".to_owned();
-    } else {
-        println!("left out: another user, which only root can start a process as");
-    }
+    spec.privileges = privileges;
     let handle = containers.start(0, &spec).await;
     let check = format!(
         "case \"$(id -u) $(id -G) \" in \"{who}\"*) ;; *) id >&2; exit 1;; esac; \

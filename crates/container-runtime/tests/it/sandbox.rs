@@ -1,4 +1,4 @@
-//! Tests with real sandboxes of every kind that this machine allows: their content, their limits, and their removal.
+//! Tests with real sandboxes of every kind: their content, their limits, and their removal.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
@@ -93,7 +93,7 @@ impl Drop for Sandboxed {
     }
 }
 
-/// Every kind of sandbox that this machine allows; the others are named.
+/// Every kind of sandbox.
 async fn all_kinds() -> Vec<Sandboxed> {
     let mut all = Vec::new();
     for (has_user_namespace, root) in [
@@ -106,10 +106,9 @@ async fn all_kinds() -> Vec<Sandboxed> {
         let kind = SandboxKind { has_user_namespace, root };
         let sandboxed = Sandboxed { containers: Containers::new(), kind };
         let tried = sandboxed.start(1_000, &sandboxed.spec(&["true"])).await;
-        match sandboxed.wait(&tried).await.message {
-            None => all.push(sandboxed),
-            Some(refusal) => println!("left out: {kind:?}: {refusal}"),
-        }
+        let refusal = sandboxed.wait(&tried).await.message;
+        assert_eq!(refusal, None, "this test needs root and user namespaces, for {kind:?}");
+        all.push(sandboxed);
     }
     all
 }
@@ -120,6 +119,7 @@ fn blocks_signals(pid: i32) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn a_container_has_a_world_of_its_own_and_cannot_change_the_hosts() {
     const SCRIPT: &str = r#"
         check() { "$@" || { echo "not so: $*"; failed=1; }; }
@@ -163,6 +163,7 @@ async fn a_container_has_a_world_of_its_own_and_cannot_change_the_hosts() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn who_is_asked_ends_as_a_process_would_and_at_once() {
     for sandboxed in all_kinds().await {
         // A shell does nothing about SIGTERM, and the kernel spares the first process of a namespace.
@@ -174,6 +175,7 @@ async fn who_is_asked_ends_as_a_process_would_and_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn who_handles_the_signal_decides_and_who_ignores_it_is_killed() {
     for sandboxed in all_kinds().await {
         let start = async |number, script| sandboxed.start(number, &sandboxed.spec(&["sh", "-c", script])).await;
@@ -191,6 +193,7 @@ async fn who_handles_the_signal_decides_and_who_ignores_it_is_killed() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn the_end_of_the_first_process_is_the_end_of_all() {
     for sandboxed in all_kinds().await {
         let script = "trap 'exit 3' TERM; setsid sleep 600 & echo $! >/usr/share/holdfast-test/html/child; \
@@ -210,6 +213,7 @@ async fn the_end_of_the_first_process_is_the_end_of_all() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn commands_beside_the_container_are_in_its_sandbox() {
     for sandboxed in all_kinds().await {
         let handle = sandboxed.sh("touch /tmp/mine; exec sleep 600").await;
@@ -230,6 +234,7 @@ async fn commands_beside_the_container_are_in_its_sandbox() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn a_container_is_who_its_security_context_says_and_so_is_what_joins_it() {
     for sandboxed in all_kinds().await {
         let mut spec = sandboxed.spec(&["sh", "-c", "echo out > /dev/stdout; exec sleep 600"]);
@@ -271,6 +276,7 @@ async fn a_container_is_who_its_security_context_says_and_so_is_what_joins_it() 
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn variables_of_a_container_do_not_act_on_the_processes_that_lead_into_it() {
     for sandboxed in all_kinds().await {
         let traces = sandboxed.path("traces");
@@ -289,6 +295,7 @@ async fn variables_of_a_container_do_not_act_on_the_processes_that_lead_into_it(
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn a_sandbox_survives_its_agent_and_is_adopted() {
     for mut sandboxed in all_kinds().await {
         let handle = sandboxed.sh("until [ -e /read-only/go ]; do sleep 0.01; done; exit 7").await;
@@ -300,6 +307,7 @@ async fn a_sandbox_survives_its_agent_and_is_adopted() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn a_killed_shim_takes_its_sandbox_along() {
     for sandboxed in all_kinds().await {
         let handle = sandboxed.sh("setsid sleep 600 & sleep 600; :").await;
@@ -310,6 +318,7 @@ async fn a_killed_shim_takes_its_sandbox_along() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn our_own_program_and_missing_ones_are_told_apart() {
     for sandboxed in all_kinds().await {
         let own = sandboxed.start(0, &sandboxed.spec(&[OWN_PROGRAM, "pause"])).await;
