@@ -1,7 +1,7 @@
-//! This folder records the command line of the released program. The tests check that this program accepts all of it.
+//! This folder records the command line of each release. The tests check that this program accepts all of it.
 //!
-//! `arguments.txt` lists verbs and arguments as clap describes them. `lines.txt` has examples for the rules that clap
-//! does not describe: formats of values, and arguments that are required if others are missing.
+//! The `arguments.txt` of a release lists verbs and arguments as clap describes them. Its `lines.txt` has examples for the
+//! rules that clap does not describe: formats of values, and arguments that are required if others are missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -14,9 +14,12 @@ use crate::args::Cli;
 
 const PROGRAM: &str = "holdfast";
 
-const ADVICE: &str = "Scripts of users need what the released program accepts (docs/reference/compatibility.md).
+/// Each release with the folder of its files, the oldest first.
+const RELEASES: [(&str, &str); 2] = [("2180a53", "."), ("74d3860", "74d3860")];
+
+const ADVICE: &str = "Scripts of users need what the released programs accept (docs/reference/compatibility.md).
 Accept it again: a verb or an argument that has a new name keeps the old one as an alias.
-Leave the text files beside this test as they are: they describe that program.";
+Leave the text files beside this test as they are: they describe those programs.";
 
 /// One argument: its names, and the rules for its use.
 #[derive(Clone, Debug)]
@@ -185,19 +188,19 @@ fn present(with_hidden: bool) -> Verbs {
     verbs
 }
 
-fn place(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/released").join(file)
+fn place(folder: &str, file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/released").join(folder).join(file)
 }
 
-fn read(file: &str) -> String {
-    let path = place(file);
+fn read(folder: &str, file: &str) -> String {
+    let path = place(folder, file);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn released() -> Verbs {
+fn released(folder: &str) -> Verbs {
     let mut verbs = Verbs::new();
     let mut path = String::new();
-    for line in read("arguments.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for line in read(folder, "arguments.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if line.starts_with(' ') {
             verbs.entry(path.clone()).or_default().push(Argument::parse(line));
         } else {
@@ -248,23 +251,27 @@ fn missing(released: &Verbs, present: &Verbs) -> String {
 
 #[test]
 fn every_released_verb_and_argument_is_there() {
-    let missing = missing(&released(), &present(true));
-    assert!(missing.is_empty(), "\n{missing}\n{ADVICE}");
-    // This is for a new release. At this point the new content is known to include the old one.
-    if std::env::var_os("UPDATE_RELEASED").is_some() {
-        write_present();
+    for (release, folder) in RELEASES {
+        let released = released(folder);
+        // The file of a new release has only its comment at first.
+        if released.is_empty() {
+            assert!(std::env::var_os("UPDATE_RELEASED").is_some(), "the arguments.txt of {release} has no verbs");
+            write_present(folder);
+        }
+        let missing = missing(&released, &present(true));
+        assert!(missing.is_empty(), "compared with {release}:\n{missing}\n{ADVICE}");
     }
 }
 
-fn write_present() {
-    let old = read("arguments.txt");
+fn write_present(folder: &str) {
+    let old = read(folder, "arguments.txt");
     let mut text: String =
         old.lines().take_while(|line| line.starts_with('#')).map(|line| format!("{line}\n")).collect();
     for (path, arguments) in present(false) {
         let lines = arguments.iter().map(|argument| format!("{}\n", argument.line().trim_end()));
         text.extend(std::iter::once(format!("\n{path}\n")).chain(lines));
     }
-    std::fs::write(place("arguments.txt"), text).expect("the file can be written");
+    std::fs::write(place(folder, "arguments.txt"), text).expect("the file can be written");
 }
 
 #[test]
@@ -313,15 +320,20 @@ fn given(command: &Command, path: &str, matches: &ArgMatches, found: &mut BTreeS
     if let Some((name, matches)) = matches.subcommand()
         && let Some(command) = command.find_subcommand(name)
     {
-        given(command, &format!("{path} {name}"), matches, found);
+        // An example of a verb is also one of its aliases.
+        for name in std::iter::once(name).chain(command.get_all_aliases()) {
+            given(command, &format!("{path} {name}"), matches, found);
+        }
     }
 }
 
 #[test]
 fn every_released_line_is_accepted() {
-    let (whole, mut found) = (whole(), BTreeSet::new());
+    let whole = whole();
+    let mut found = BTreeSet::new();
     let mut refused = String::new();
-    for line in read("lines.txt").lines().filter(|line| !line.starts_with('#')) {
+    let lines = RELEASES.map(|(_, folder)| read(folder, "lines.txt")).concat();
+    for line in lines.lines().filter(|line| !line.starts_with('#')) {
         let words = || std::iter::once(PROGRAM).chain(line.split(' '));
         match Cli::try_parse_from(words()) {
             Ok(_) => {
@@ -338,13 +350,13 @@ fn every_released_line_is_accepted() {
     let is_given = |path: &str, argument: &Argument| {
         found.iter().any(|(verb, names)| verb == path && argument.names.iter().all(|name| names.contains(name)))
     };
-    let released = released();
+    let releases = RELEASES.map(|(_, folder)| released(folder));
     let arguments =
-        released.iter().flat_map(|(path, arguments)| arguments.iter().map(move |argument| (path, argument)));
+        releases.iter().flatten().flat_map(|(path, arguments)| arguments.iter().map(move |argument| (path, argument)));
     let with_dash = arguments.filter(|(_, argument)| argument.names[0].starts_with('-'));
     let without_example: Vec<String> = with_dash
         .filter(|(path, argument)| !is_given(path, argument))
         .map(|(path, argument)| format!("{path} {}", argument.names.join(" ")))
         .collect();
-    assert!(without_example.is_empty(), "lines.txt has no example of these:\n{}", without_example.join("\n"));
+    assert!(without_example.is_empty(), "no lines.txt has an example of these:\n{}", without_example.join("\n"));
 }
