@@ -1,45 +1,29 @@
 #!/usr/bin/env bash
-# Builds the released program (docs/reference/compatibility.md), unless that was done before, and prints its path. For the tests of upgrades:
+# Prints the path of the program of a release (docs/reference/compatibility.md), by default of the latest one:
 #
-#     HOLDFAST_RELEASED=$(tests/released.sh) cargo test --test e2e -- upgrades
+#     HOLDFAST_RELEASED=$(tests/released.sh)
+#     HOLDFAST_RELEASED_2180A53=$(tests/released.sh 2180a53)
+#
+# The first call builds that commit with its own lock file and its own dev profile, and caches the program in target/released.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-program=$target/released/$(cut -c 1-7 tests/released/commit)/holdfast
+release=${1:-74d3860}
+cache=$(realpath -m "${CARGO_TARGET_DIR:-target}")/released
+program=$cache/$release/holdfast
 if [ ! -x "$program" ]; then
+    # Outside of the repository, because Cargo also reads the configuration of parent directories.
     source=$(mktemp -d)
     trap 'rm -rf "$source"' EXIT
-    mkdir -p "$source/released" "$source/present/released"
-    tests/released/source.sh "$source/released"
-    # Cargo compiles a library again for each set of features, and unites the features of a workspace. So the released program
-    # is built as an example in a copy of the present workspace: it then uses the libraries that the tests have compiled.
-    cp -r .cargo Cargo.toml Cargo.lock crates tests "$source/present"
-    sed -i 's/^members = \[$/&"released",/' "$source/present/Cargo.toml"
-    # The released program runs in few tests, so its own crates are not optimised.
-    for crate in crates/*; do
-        sed -i "/^${crate#crates/} = { opt-level/d" "$source/present/Cargo.toml"
-    done
-    sed -i 's/^prost = "0.14"$/prost = { version = "0.14", default-features = false }/' "$source/released/Cargo.toml"
-    cat >"$source/present/released/Cargo.toml" <<'MANIFEST'
-[package]
-name = "released"
-edition = "2024"
-
-[[example]]
-name = "holdfast-released"
-path = "../../released/crates/cli/src/main.rs"
-
-[dependencies]
-cli.path = "../../released/crates/cli"
-mimalloc.workspace = true
-MANIFEST
+    tests/released/source.sh "$release" "$source"
     (
-        cd "$source/present"
-        unset RUSTC_WORKSPACE_WRAPPER
-        CARGO_TARGET_DIR=$target CARGO_INCREMENTAL=0 cargo build --workspace --example holdfast-released
+        cd "$source"
+        export CARGO_TARGET_DIR=$cache/build CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
+        cargo build --locked --bin holdfast
     ) >&2
     mkdir -p "$(dirname "$program")"
-    mv "$target/debug/examples/holdfast-released" "$program"
+    # An interrupted copy must not count as the program.
+    cp "$cache/build/debug/holdfast" "$program.new"
+    mv "$program.new" "$program"
 fi
 echo "$program"
