@@ -1,21 +1,27 @@
 //! Data that a released program has stored opens in this one, whole. `tests/released` has it, with the scripts that made it.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::harness::{Cluster, PATIENCE, eventually};
+use crate::harness::{Cluster, PATIENCE, SERVERS, Said, eventually, without_cluster};
 
-/// Every kind that outlives a start of the cluster.
-const KINDS: &str = "sts,pvc,pv,sc,svc,pdb,cm,secret,controllerrevisions,nodes";
+/// Every kind that outlives a start of the cluster. Of the pods, only bare ones without a node do.
+const KINDS: &str = "sts,pods,pvc,pv,sc,svc,pdb,cm,secret,controllerrevisions,nodes";
 
-/// The folders of `tests/released`, one for each format.
+const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released");
+
+/// The folders of all releases.
 fn releases() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
-    let entries = fs::read_dir(folder).expect("the folder is there").flatten().map(|entry| entry.path());
+    let entries = fs::read_dir(RELEASED).expect("the folder is there").flatten().map(|entry| entry.path());
     entries.filter(|path| path.is_dir()).collect()
+}
+
+/// The folder of one release.
+fn release(name: &str) -> PathBuf {
+    Path::new(RELEASED).join(name)
 }
 
 /// Every field of `expected` that `found` lacks, or has with another value. More fields are no difference.
@@ -53,19 +59,49 @@ fn lost(expected: &[Value], found: &[Value]) -> Vec<String> {
     expected.iter().flat_map(lost).collect()
 }
 
-/// A cluster that goes on with the data of a release.
+/// Unpacks an archive of a release into a directory, with more options of tar.
 #[track_caller]
-fn opened(release: &Path) -> Cluster {
-    let cluster = Cluster::prepared(&["--runtime=process"]);
-    let data_dir = cluster.data_dir();
-    fs::create_dir_all(&data_dir).expect("a directory can be made");
-    let mut unpack = Command::new("tar");
+fn unpack(archive: &Path, directory: &Path, options: &[&str]) {
+    fs::create_dir_all(directory).expect("a directory can be made");
+    let mut tar = Command::new("tar");
     // The archive has one directory, which got its name from the script that made it.
-    unpack.args(["--no-same-owner", "--strip-components=1", "-xzf"]).arg(release.join("data.tar.gz"));
-    unpack.args(["-C", &data_dir]);
-    assert!(unpack.status().expect("there is tar").success());
-    cluster.up_again();
-    cluster
+    tar.args(options).args(["--no-same-owner", "--strip-components=1", "-xzf"]).arg(archive).arg("-C").arg(directory);
+    assert!(tar.status().expect("there is tar").success());
+}
+
+/// A stopped cluster with the data of a release, and a lock to hold while it runs: all copies have the same cluster id.
+#[track_caller]
+fn unpacked(release: &Path) -> (File, Cluster) {
+    let archive = release.join("data.tar.gz");
+    let lock = File::open(&archive).expect("the release has a data directory");
+    lock.lock().expect("a file can be locked");
+    let cluster = Cluster::prepared(&["--runtime=process"]);
+    unpack(&archive, Path::new(&cluster.data_dir()), &[]);
+
+    // The cluster of another test may have the recorded ports.
+    let mut description = cluster.description();
+    for address in description["servers"].as_object_mut().expect("a cluster has servers").values_mut() {
+        *address = "127.0.0.1:0".into();
+    }
+    for node in description["nodes"].as_object_mut().expect("a cluster has nodes").values_mut() {
+        if let Some(address) = node.get_mut("metrics") {
+            *address = "127.0.0.1:0".into();
+        }
+    }
+    fs::write(cluster.path("cluster.json"), description.to_string()).expect("the description can be written");
+    (lock, cluster)
+}
+
+/// The JSON values of a text, one after another.
+#[track_caller]
+fn values(text: &str) -> Vec<Value> {
+    serde_json::Deserializer::from_str(text).into_iter().map(|value| value.expect("JSON")).collect()
+}
+
+/// The JSON values of a file that the script of a release wrote.
+#[track_caller]
+fn recorded(release: &Path, name: &str) -> Vec<Value> {
+    values(&fs::read_to_string(release.join(name)).expect("the responses are beside the data"))
 }
 
 /// The file that the script wrote into a volume: it holds the name of the claim.
@@ -75,30 +111,77 @@ fn note(cluster: &Cluster, volume: &str) -> Option<String> {
     Some(text.trim_end().to_owned())
 }
 
+/// Waits for every object. Pods are made anew, and their sets need a moment until they say the same of them as before.
+#[track_caller]
+fn has_every_object(cluster: &Cluster, release: &Path) {
+    let expected = recorded(release, "objects.json");
+    let expected = expected[0].as_array().expect("a list of objects");
+    let mut differences = Vec::new();
+    let is_whole = eventually(PATIENCE, || {
+        let found = values(&cluster.ok(&["get", KINDS, "-A", "-o", "json"]));
+        differences = lost(expected, found[0]["items"].as_array().expect("a list has items"));
+        differences.is_empty()
+    });
+    assert!(is_whole, "{}: {differences:#?}", release.display());
+}
+
+/// Checks every file, also of a volume whose claim is gone, and of one whose pod was scaled away.
+#[track_caller]
+fn has_every_file(cluster: &Cluster, release: &Path) {
+    let volumes = cluster.list("pv");
+    let claims = volumes.iter().filter_map(|volume| {
+        Some((volume["metadata"]["name"].as_str()?, volume.pointer("/spec/claimRef/name")?.as_str()?))
+    });
+    for (volume, claim) in claims {
+        assert_eq!(note(cluster, volume).as_deref(), Some(claim), "{}: volume {volume}", release.display());
+    }
+    cluster.ok(&["scale", "sts/web", "--replicas=3"]);
+    cluster.wait_ready(&["web-2"]);
+    assert_eq!(cluster.ok(&["exec", "web-2", "--", "sh", "-c", "cat $HOLDFAST_MOUNT_DATA/note"]), "data-web-2\n");
+}
+
+/// Checks that each token of 74d3860 allows as much as it did there. They are sent over TLS, so the authority is checked, too.
+#[track_caller]
+fn has_every_token(cluster: &Cluster) {
+    let recorded = &recorded(&release("74d3860"), "tokens.json")[0];
+    let description = cluster.description();
+    let servers = description["servers"].as_object().expect("a cluster has servers");
+    let servers = servers.values().filter_map(Value::as_str).collect::<Vec<_>>().join(",");
+    let run = |name: &str, arguments: &[&str]| {
+        let token = recorded["tokens"][name].as_str().expect("the script has recorded it");
+        let mut command = cluster.command(arguments);
+        command.env("HOLDFAST_CLUSTER", &servers).env("HOLDFAST_TOKEN", token);
+        Said::from(command.output().expect("the binary starts"))
+    };
+    for (name, kind) in [("anna", "secrets"), ("grafana", "sts")] {
+        let said = run(name, &["get", kind]);
+        assert_eq!(said.code, Some(0), "{name}: {said:#?}");
+    }
+    for (name, kind, why) in [
+        ("grafana", "secrets", "needs the role admin"),
+        ("revoked", "sts", "was revoked"),
+        ("expired", "sts", "expired"),
+        ("former", "sts", "is not of the cluster that this token is for"),
+    ] {
+        let said = run(name, &["get", kind]);
+        assert!(said.code != Some(0) && said.stderr.contains(why), "{name}: {said:#?}");
+    }
+    let listed = values(&cluster.ok(&["token", "list", "-o", "json"]));
+    let listed = listed[0]["items"].as_array().expect("a list has items");
+    let valid = listed.iter().filter(|token| token["status"] == "Valid").cloned().collect();
+    assert_eq!(differences_of("tokens", &recorded["valid"], &valid), [""; 0]);
+}
+
 #[test]
 fn data_of_every_released_program_opens_whole() {
     for release in releases() {
-        let read = |name: &str| fs::read_to_string(release.join(name)).expect("the answers are beside the data");
-        let cluster = opened(&release);
-
-        // Every object. Pods are made anew, and their sets need a moment until they say the same of them as before.
-        let expected: Vec<Value> = serde_json::from_str(&read("objects.json")).expect("the objects are JSON");
-        let mut differences = Vec::new();
-        let is_whole = eventually(PATIENCE, || {
-            let found: Value = serde_json::from_str(&cluster.ok(&["get", KINDS, "-A", "-o", "json"])).expect("JSON");
-            differences = lost(&expected, found["items"].as_array().expect("a list has items"));
-            differences.is_empty()
-        });
-        assert!(is_whole, "{}: {differences:#?}", release.display());
+        let (_lock, cluster) = unpacked(&release);
+        cluster.up_again();
+        has_every_object(&cluster, &release);
 
         // Every event that is still in a log. The first ones are in the snapshots.
-        let events: Vec<Value> =
-            read("events.json").lines().map(|line| line.parse().expect("a line of JSON")).collect();
-        let found: Vec<Value> = cluster
-            .ok(&["events", "-A", "-o", "json"])
-            .lines()
-            .map(|line| line.parse().expect("a line of JSON"))
-            .collect();
+        let events = recorded(&release, "events.json");
+        let found = values(&cluster.ok(&["events", "-A", "-o", "json"]));
         let first = events.iter().position(|event| event["revision"] == found[0]["revision"]);
         let expected = &events[first.expect("the log holds events of the released program")..];
         for (index, expected) in expected.iter().enumerate() {
@@ -106,21 +189,113 @@ fn data_of_every_released_program_opens_whole() {
             assert_eq!(differences_of("event", expected, found), [""; 0], "{}", release.display());
         }
 
-        // Every file, also of a volume whose claim is gone, and of one whose pod was scaled away.
-        let volumes = cluster.list("pv");
-        let claims = volumes.iter().filter_map(|volume| {
-            Some((volume["metadata"]["name"].as_str()?, volume.pointer("/spec/claimRef/name")?.as_str()?))
-        });
-        for (volume, claim) in claims {
-            assert_eq!(note(&cluster, volume).as_deref(), Some(claim), "{}: volume {volume}", release.display());
-        }
-        cluster.ok(&["scale", "sts/web", "--replicas=3"]);
-        cluster.wait_ready(&["web-2"]);
-        assert_eq!(cluster.ok(&["exec", "web-2", "--", "sh", "-c", "cat $HOLDFAST_MOUNT_DATA/note"]), "data-web-2\n");
+        has_every_file(&cluster, &release);
 
         // A change that was carried out is not carried out again.
         cluster.ok(&["scale", "sts/web", "--replicas=2", "--request-id=scaled-in"]);
         assert_eq!(cluster.field("sts", "web", "/spec/replicas"), Some(3.into()));
+    }
+}
+
+#[test]
+fn tokens_bare_pods_and_node_ports_of_74d3860_keep_their_effect() {
+    let release = release("74d3860");
+    let (_lock, cluster) = unpacked(&release);
+    // A start removes the bare pods that have a node, so they are read from the files.
+    let pods = values(&cluster.ok(&["--past", &cluster.data_dir(), "get", "pods", "-l", "app=bare", "-o", "json"]));
+    assert_eq!(differences_of("pods", &recorded(&release, "pods.json")[0], &pods[0]["items"]), [""; 0]);
+
+    cluster.up_again();
+    has_every_token(&cluster);
+
+    cluster.ok(&["label", "node", "n1", "place=attic"]);
+    cluster.wait("the stored pod runs", || cluster.run(&["logs", "pending"]).stdout == "placed\n");
+
+    let other = "{apiVersion: v1, kind: Service, metadata: {name: other}, spec: {type: NodePort, ports: [{port: 80, nodePort: 32741}]}}";
+    cluster.file("other.yaml", other);
+    assert!(cluster.refused(&["apply", "-f", "other.yaml"]).contains("32741"));
+
+    // Kept fields count in the digest of a template, so another digest would replace pods.
+    let manifests = release.join("objects.yaml");
+    let revisions = cluster.ok(&["get", "controllerrevisions", "-o", "name"]);
+    let applied = cluster.apply(&manifests);
+    for object in ["statefulset.apps/wide", "service/outside", "persistentvolume/export", "pod/pending"] {
+        assert!(applied.contains(&format!("{object} unchanged")), "{applied}");
+    }
+    assert_eq!(cluster.ok(&["get", "controllerrevisions", "-o", "name"]), revisions);
+}
+
+#[test]
+fn a_backup_of_74d3860_is_restored() {
+    let release = release("74d3860");
+    let (_lock, cluster) = unpacked(&release);
+    for server in SERVERS {
+        fs::remove_dir_all(cluster.path(server)).expect("the directory of a server can be removed");
+    }
+    let backup = release.join("cluster.backup").display().to_string();
+    cluster.ok(&["backup", "restore", &backup, "--data-dir", &cluster.data_dir()]);
+    cluster.up_again();
+    has_every_object(&cluster, &release);
+    has_every_token(&cluster);
+    has_every_file(&cluster, &release);
+}
+
+#[test]
+fn a_kept_run_of_74d3860_is_read() {
+    let release = release("74d3860");
+    let place = Cluster::prepared(&[]);
+    unpack(&release.join("run.tar.gz"), &place.working_dir().join("run"), &[]);
+    let ok = |line: &str| place.ok(&line.split(' ').collect::<Vec<_>>());
+    for record in recorded(&release, "run.json") {
+        let line = record["line"].as_str().expect("a command line");
+        assert_eq!(differences_of(line, &record["output"], &values(&ok(line)).into()), [""; 0]);
+    }
+    assert!(ok("--past run why pod/ledger-1 --at +6s").contains("held"));
+    assert!(ok("--past run describe pod ledger-1 --at +6s").contains("Held"));
+    let verdict = ok("judge run");
+    assert!(verdict.contains("✓ The pod is held.") && verdict.contains("no violation"), "{verdict}");
+}
+
+#[test]
+fn a_scenario_of_74d3860_passes_in_the_simulator() {
+    let scenario = release("74d3860").join("scenario.yaml").display().to_string();
+    let said = without_cluster(&["sim", "--scenario", &scenario]);
+    assert!(said.code == Some(0) && said.stdout.contains("✓ The pod is held."), "{said:#?}");
+}
+
+#[test]
+fn images_of_74d3860_are_listed_and_removed() {
+    let place = Cluster::prepared(&[]);
+    let store = place.working_dir().join("images");
+    // Not every user may create the devices that mark removed files.
+    unpack(&release("74d3860").join("images.tar.gz"), &store, &["--exclude=gone"]);
+    let names = || {
+        let table = place.ok(&["image", "ls"]);
+        table.lines().skip(1).filter_map(|line| line.split(' ').next().map(str::to_owned)).collect::<Vec<_>>()
+    };
+    let layers = || fs::read_dir(store.join("layers")).expect("the store has layers").count();
+    assert_eq!(names(), ["example.com/show:2", "show:1"]);
+    assert_eq!(layers(), 3);
+    place.ok(&["image", "rm", "docker.io/library/show:1"]);
+    assert_eq!(names(), ["example.com/show:2"]);
+    assert_eq!(layers(), 2, "the shared layer stays");
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+#[ignore = "needs root, and sandboxes with overlays"]
+fn images_of_74d3860_run() {
+    let cluster = Cluster::prepared(&[&crate::harness::SMALL[..], &["--runtime=sandbox"]].concat());
+    let options = ["--xattrs", "--xattrs-include=*.overlay.*"];
+    unpack(&release("74d3860").join("images.tar.gz"), &cluster.working_dir().join("images"), &options);
+    cluster.up_again();
+    for (pod, image) in [("one", "show:1"), ("two", "example.com/show:2")] {
+        let output = cluster.ok(&["run", pod, "--image", image, "--restart=Never", "--attach"]);
+        let files = format!("new: {image}\nold: absent\n/etc/lower: lower\n/etc/gone: absent\n");
+        assert!(output.starts_with(&files), "{output}");
+        for variable in ["GREETING=hello", "HOME=/home/ada"] {
+            assert!(output.lines().any(|line| line == variable), "{output}");
+        }
     }
 }
 
