@@ -1,10 +1,9 @@
 //! Other users of the machine can neither call a cluster nor read its files nor take its ports, and texts of pods cannot pass
 //! for output of the program.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use crate::harness::{Cluster, PATIENCE, SMALL, Said, eventually};
 use crate::local::kill_launcher;
+use crate::needs;
 use crate::sets::idle;
 use crate::users::{STRANGER, as_stranger};
 use std::fs::{self, Permissions};
@@ -75,8 +74,8 @@ fn readable(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn texts_of_pods_stay_text_and_other_users_get_neither_files_nor_ports() {
-    let cluster = Cluster::up();
+fn texts_of_pods_stay_text() {
+    let cluster = Cluster::up_with(&SMALL);
     cluster.apply(&cluster.file("one.yaml", MANIFEST));
     let explain = ["why", "pod/one-0"];
     cluster.wait("the probe fails", || cluster.run(&explain).stdout.contains("nothing is wrong"));
@@ -85,11 +84,15 @@ fn texts_of_pods_stay_text_and_other_users_get_neither_files_nor_ports() {
         assert!(!shown.contains(['\r', '\u{1b}']), "{command:?} controls the terminal: {shown:?}");
         assert!(!shown.lines().any(|line| line.starts_with("hint:")), "{command:?} shows a forged line: {shown}");
     }
+}
 
-    if !rustix::process::geteuid().is_root() {
-        println!("left out: only root can be somebody else");
-        return;
-    }
+#[test]
+#[ignore = "needs root"]
+fn other_users_get_neither_files_nor_ports() {
+    needs::root();
+    let cluster = Cluster::up();
+    cluster.apply(&cluster.file("one.yaml", MANIFEST));
+    cluster.wait("the probe fails", || cluster.run(&["why", "pod/one-0"]).stdout.contains("nothing is wrong"));
     let data_dir = PathBuf::from(cluster.data_dir());
     cluster.wait("the volume has the secret", || !readable(&data_dir.join("storage")).is_empty());
     fs::set_permissions(cluster.working_dir(), Permissions::from_mode(0o755)).expect("the directory is ours");
@@ -145,11 +148,9 @@ fn texts_of_pods_stay_text_and_other_users_get_neither_files_nor_ports() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_cluster_that_was_started_with_sudo_obeys_the_user_who_typed_it() {
-    if !rustix::process::geteuid().is_root() {
-        println!("left out: only root can be somebody else");
-        return;
-    }
+    needs::root();
     let cluster = Cluster::prepared(&SMALL);
     fs::set_permissions(cluster.working_dir(), Permissions::from_mode(0o755)).expect("the directory is ours");
     let data_dir = cluster.data_dir();

@@ -2,15 +2,13 @@
 //! its pods are deleted, rolled, scaled and cut off, and loses nothing that it has acknowledged.
 //! The programs are data: their manifests are the examples, and their clients are scripts that run in their pods.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 mod partitions;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::harness::{Cluster, SHORT_LEASE, eventually};
+use crate::needs;
 use crate::sandbox::sandboxes_with;
 
 /// Programs elect leaders and copy their data; on machines that build, that takes long.
@@ -168,47 +166,52 @@ const POSTGRESQL: Program = Program {
 };
 
 #[test]
+#[ignore = "needs etcd, and root or user namespaces"]
 fn etcd_members_find_each_other_by_name_whatever_happens() {
     goes_through_everything(&ETCD);
 }
 
 #[test]
+#[ignore = "needs Redis, and root or user namespaces"]
 fn redis_replicas_follow_their_primary_whatever_happens() {
     goes_through_everything(&REDIS);
 }
 
 #[test]
+#[ignore = "needs memcached, and root or user namespaces"]
 fn memcached_is_found_by_its_names_whatever_happens() {
     goes_through_everything(&MEMCACHED);
 }
 
 #[test]
+#[ignore = "needs nginx, curl, and root or user namespaces"]
 fn nginx_mirrors_keep_their_copies_whatever_happens() {
     goes_through_everything(&NGINX);
 }
 
 #[test]
+#[ignore = "needs ZooKeeper, and root or user namespaces"]
 fn zookeeper_keeps_its_quorum_whatever_happens() {
     goes_through_everything(&ZOOKEEPER);
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, and root or user namespaces"]
 fn postgresql_standbys_stream_from_their_primary_whatever_happens() {
     goes_through_everything(&POSTGRESQL);
 }
 
 impl Program {
-    fn is_installed(&self) -> bool {
-        let condition = Command::new("sh").args(["-c", self.is_there]).stdout(Stdio::null()).status();
-        let is_installed = condition.is_ok_and(|status| status.success());
-        if !is_installed {
-            println!("left out: {} is not installed (Debian: {})", self.name, self.packages);
-        }
-        is_installed
+    fn assert_installed(&self) {
+        needs::program("bash");
+        needs::success_of(self.is_there, &format!("{} (Debian: {})", self.name, self.packages));
     }
 
     fn example(&self) -> PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-config/examples").join(self.name).with_extension("yaml")
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../../cluster-config/examples")
+            .join(self.name)
+            .with_extension("yaml")
     }
 
     /// Applies a manifest, and waits until all members have a first value.
@@ -222,10 +225,8 @@ impl Program {
 }
 
 fn goes_through_everything(program: &'static Program) {
-    if !program.is_installed() {
-        return;
-    }
-    let Some(cluster) = sandboxes_with(&SHORT_LEASE) else { return };
+    program.assert_installed();
+    let cluster = sandboxes_with(&SHORT_LEASE);
     let mut scenario = program.start(cluster, &program.example());
     scenario.deletes_a_pod();
     scenario.ends_a_process();

@@ -38,8 +38,9 @@ fn containers_are_attached_to_through_every_server() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn containers_in_sandboxes_are_attached_to() {
-    let Some(cluster) = sandboxes() else { return };
+    let cluster = sandboxes();
     attached(&cluster);
 }
 

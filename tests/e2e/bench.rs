@@ -1,7 +1,7 @@
 //! The measurements run, and count what they should; how fast is nobody's business here.
 
-use crate::harness::{Turn, without_cluster};
-use crate::sandbox::sandboxes;
+use crate::harness::{SMALL, Turn, without_cluster};
+use crate::sandbox::sandboxes_with;
 use serde_json::Value;
 
 fn measured(arguments: &[&str]) -> Value {
@@ -67,10 +67,10 @@ fn local_clusters_are_measured_with_their_pods_and_faults() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn a_start_in_a_sandbox_is_measured_beside_a_plain_one() {
-    if sandboxes().is_none() {
-        return;
-    }
+    // This fails with the reason if the machine allows no sandbox.
+    drop(sandboxes_with(&SMALL));
     let found = measured(&["start", "--pods", "2"]);
     for (row, runtime) in ["process", "sandbox"].into_iter().enumerate() {
         assert_eq!(found.pointer(&format!("/start/{row}/runtime")), Some(&Value::from(runtime)), "{found}");

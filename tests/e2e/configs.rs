@@ -114,10 +114,9 @@ fn plain_processes_get_what_they_refer_to() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn sandboxes_get_what_they_refer_to() {
-    if let Some(cluster) = sandboxes_with(&SMALL) {
-        a_pod_gets_what_it_refers_to(&cluster);
-    }
+    a_pod_gets_what_it_refers_to(&sandboxes_with(&SMALL));
 }
 
 #[test]

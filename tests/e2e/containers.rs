@@ -1,13 +1,11 @@
 //! What a container finds around it, how it is watched, and what is said when it does not run.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use crate::harness::{Cluster, SMALL};
+use crate::needs;
 use crate::sandbox::sandboxes_with;
 use crate::sets::set;
 use serde_json::Value;
 use std::path::Path;
-use std::process::Command;
 
 /// A set of one pod with this pod spec, whose lines are indented by six.
 fn one(name: &str, pod_spec: &str) -> String {
@@ -40,12 +38,24 @@ fn a_container_knows_who_and_where_it_is() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn a_container_in_a_sandbox_knows_who_and_where_it_is() {
-    let Some(cluster) = sandboxes_with(&SMALL) else { return };
+    let cluster = sandboxes_with(&SMALL);
     let (_, said) = what_a_container_knows(&cluster);
     for line in ["HOLDFAST_ROOT=/", "HOLDFAST_MOUNT_MY_DATA=/var/lib/data", "working in /", "hostname=envs-0"] {
         has(&said, line);
     }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_plain_process_of_root_has_a_hostname_of_its_own() {
+    needs::root();
+    let cluster = Cluster::up_with(&[&SMALL[..], &["--runtime=process"]].concat());
+    let (node, said) = what_a_container_knows(&cluster);
+    let described = cluster.ok(&["describe", "node", &node]);
+    assert!(described.contains("hostnames: on"), "{described}");
+    has(&said, "hostname=envs-0");
 }
 
 #[track_caller]
@@ -60,7 +70,7 @@ fn what_a_container_knows(cluster: &Cluster) -> (String, String) {
         "      containers:
       - name: main
         image: busybox
-        command: [sh, -c, 'env; echo hostname=$(hostname); echo working in $(pwd); echo end; exec sleep 100000']
+        command: [sh, -c, 'env; echo hostname=$(uname -n); echo working in $(pwd); echo end; exec sleep 100000']
         env:
         - {name: PLAIN, value: as it is}
         - {name: MY_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -110,11 +120,6 @@ fn what_a_container_knows(cluster: &Cluster) -> (String, String) {
         ("MY_DOMAIN", "envs-0.envs.default.svc"),
     ] {
         has(&said, &format!("{name}={value}"));
-    }
-    if cluster.ok(&["describe", "node", &node]).contains("hostnames: on") {
-        has(&said, "hostname=envs-0");
-    } else {
-        println!("skipped: containers cannot have hostnames of their own here");
     }
     (node, said)
 }
@@ -253,13 +258,20 @@ fn what_runs_in_the_place_of_an_image_is_told() {
     let has = |part: &str| assert!(said.contains(part), "{part} is missing:\n{said}");
     has("holdfast/httpd (runs the built-in file server)\n");
     has("busybox:1 (runs its command on this host)\n");
-    let found = Command::new("sh").args(["-c", "command -v nginx"]).output().expect("sh starts");
-    if found.status.success() {
-        has(&format!("nginx:1.16 (runs {} of this host)\n", String::from_utf8_lossy(&found.stdout).trim()));
-    } else {
-        println!("skipped: nginx is not installed here, so the built-in file server takes its place");
-        has("nginx:1.16 (runs the built-in file server)\n");
-    }
+    // The machine may have nginx or not.
+    let is_named =
+        |program: &str| said.lines().any(|line| line.contains("nginx:1.16 (runs ") && line.ends_with(program));
+    assert!(is_named("the built-in file server)") || is_named("/nginx of this host)"), "{said}");
+}
+
+#[test]
+#[ignore = "needs nginx"]
+fn an_installed_program_runs_in_the_place_of_its_image() {
+    needs::success_of("PATH=$PATH:/usr/sbin command -v nginx", "the program nginx");
+    let cluster = cluster_with("web", "      containers: [{name: main, image: 'nginx:1.16'}]");
+    cluster.wait_ready(&["web-0"]);
+    let said = cluster.ok(&["describe", "pod", "web-0"]);
+    assert!(said.contains("nginx:1.16 (runs /") && said.contains("/nginx of this host)\n"), "{said}");
 }
 
 #[test]

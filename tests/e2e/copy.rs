@@ -16,8 +16,9 @@ fn files_are_copied_both_ways_through_every_server() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn files_are_copied_to_and_from_sandboxes() {
-    let Some(cluster) = sandboxes() else { return };
+    let cluster = sandboxes();
     copies(&cluster);
 }
 

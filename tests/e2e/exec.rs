@@ -53,7 +53,7 @@ fn a_command_runs_beside_its_container_through_every_server() {
         };
         let said = exec(&["sh", "-c", "echo out; echo err >&2; exit 7"]);
         assert_eq!((said.code, said.stdout.as_str(), said.stderr.as_str()), (Some(7), "out\n", "err\n"), "{said:#?}");
-        let said = exec(&["sh", "-c", "echo $POD_NAME $(hostname); pwd; tail -n 1 $HOLDFAST_MOUNT_DATA/log"]);
+        let said = exec(&["sh", "-c", "echo $POD_NAME $(uname -n); pwd; tail -n 1 $HOLDFAST_MOUNT_DATA/log"]);
         assert!(said.code == Some(0) && said.stdout.starts_with("web-0 "), "{said:#?}");
         assert!(said.stdout.ends_with(&format!("{}\n", cluster.uid("web-0"))), "{said:#?}");
         assert_eq!(exec(&["sh", "-c", "kill -9 $$"]).code, Some(137));
@@ -134,8 +134,9 @@ fn a_command_can_have_a_terminal() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn a_command_in_a_sandbox_can_have_a_terminal() {
-    let Some(cluster) = sandboxes() else { return };
+    let cluster = sandboxes();
     has_a_terminal(&cluster);
 }
 

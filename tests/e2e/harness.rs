@@ -1,5 +1,7 @@
 //! A cluster of real processes in a directory of its own, driven through the binary alone, and gone when dropped.
 
+use crate::needs;
+use crate::sandbox::NOBODY;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _};
@@ -136,6 +138,21 @@ impl Cluster {
         std::os::unix::fs::chown(self.dir.path(), Some(user), Some(user)).expect("root may give its directory away");
         self.user = Some(user);
         self
+    }
+
+    /// The cluster belongs to a user other than root: to the one who runs the test, if possible.
+    pub(crate) fn of_ordinary_user(mut self) -> Self {
+        if !needs::is_root() {
+            return self;
+        }
+        // The sources may be in a directory that only root can enter, such as its home.
+        if Command::new(&self.program).arg("--version").uid(NOBODY).gid(NOBODY).output().is_err() {
+            let copy = self.dir.path().join("holdfast");
+            // Another process writes the copy: a child that a test forks meanwhile would keep the file open and busy.
+            assert!(Command::new("cp").args([&self.program, &copy]).status().expect("there is cp").success());
+            self.program = copy;
+        }
+        self.of_user(NOBODY)
     }
 
     /// Starts the cluster, with what an earlier one left.

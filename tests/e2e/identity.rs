@@ -1,8 +1,7 @@
 //! Every call of a server, made by every kind of caller, and the rule for callers on the same machine.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use crate::harness::{PATIENCE, PRESENT, Said, Turn, eventually};
+use crate::needs;
 use crate::users::{STRANGER, as_stranger};
 use access::rights::{self, Right, needed_for, rights_of};
 use access::{Authority, Grant, Role};
@@ -346,35 +345,41 @@ fn call_that_makes(name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn on_the_same_machine_the_owner_alone_needs_no_token() {
-    let has_ipv6 = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
-    let server = Server::start(if has_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { OWN });
-    let ipv6 = SocketAddr::new(Ipv6Addr::LOCALHOST.into(), server.address.port());
-    let ways: &[(IpAddr, SocketAddr)] = &[(OWN, server.address), (ipv6.ip(), ipv6)];
-    let ways = if has_ipv6 { ways } else { &ways[..1] };
-    for (from, to) in ways {
-        assert_eq!(refusal_of(*from, *to), None, "the owner from {from}");
-    }
+fn on_the_same_machine_the_owner_needs_no_token() {
+    let server = Server::start(OWN);
+    assert_eq!(refusal_of(OWN, server.address), None, "the owner");
     assert_eq!(refusal_of(ELSEWHERE, server.address).as_deref(), Some(api::reason::NO_TOKEN), "a proxy");
     assert_eq!(server.run(&[], &["get", "nodes"]).code, Some(0));
+}
 
-    if !rustix::process::geteuid().is_root() {
-        println!("left out: only root can be somebody else");
-        return;
-    }
-    for (from, to) in ways {
-        let refused = as_stranger(|| refusal_of(*from, *to));
+#[test]
+#[ignore = "needs root and IPv6"]
+fn a_server_on_all_addresses_knows_its_owner_over_ipv4_and_ipv6() {
+    needs::root();
+    std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).expect("this test needs the address ::1");
+    let server = Server::start(Ipv6Addr::UNSPECIFIED.into());
+    let ipv6 = SocketAddr::new(Ipv6Addr::LOCALHOST.into(), server.address.port());
+    for (from, to) in [(OWN, server.address), (ipv6.ip(), ipv6)] {
+        assert_eq!(refusal_of(from, to), None, "the owner from {from}");
+        let refused = as_stranger(|| refusal_of(from, to));
         assert_eq!(refused.as_deref(), Some(api::reason::NOT_OWNER), "another user from {from}");
     }
+    assert_eq!(refusal_of(ELSEWHERE, server.address).as_deref(), Some(api::reason::NO_TOKEN), "a proxy");
+}
+
+#[test]
+#[ignore = "needs root and user namespaces"]
+fn on_the_same_machine_other_users_cannot_pass_for_the_owner() {
+    needs::root();
+    let server = Server::start(OWN);
+    let refused = as_stranger(|| refusal_of(OWN, server.address));
+    assert_eq!(refused.as_deref(), Some(api::reason::NOT_OWNER));
     let user = STRANGER.to_string();
     let other = ["setpriv", "--reuid", &user, "--regid", &user, "--clear-groups"];
     let as_root_in_a_namespace = [&other[..], &["unshare", "--user", "--map-root-user"]].concat();
     for wrapper in [&other[..], &as_root_in_a_namespace] {
         let said = server.run(wrapper, &["get", "nodes"]);
-        if said.stderr.contains("unshare failed") {
-            println!("left out: this machine has no user namespaces for everybody");
-            continue;
-        }
+        assert!(!said.stderr.contains("unshare failed"), "this test needs user namespaces: {}", said.stderr);
         assert_eq!(said.code, Some(1), "{wrapper:?}: {said:#?}");
         let sentence = format!("this cluster is user 0's, and this program is user {STRANGER}'s");
         assert!(said.stderr.contains(&sentence) && said.stderr.contains("holdfast token create"), "{said:#?}");

@@ -80,10 +80,9 @@ fn plain_processes_take_their_turns() {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn sandboxes_take_their_turns() {
-    if let Some(cluster) = sandboxes_with(&SMALL) {
-        a_pod_takes_its_turns(&cluster);
-    }
+    a_pod_takes_its_turns(&sandboxes_with(&SMALL));
 }
 
 #[test]

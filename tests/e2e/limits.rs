@@ -1,6 +1,4 @@
-//! Limits where the machine has control groups: they are kept, a kill for them is told, and nothing is left of the groups.
-
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
+//! Limits by control groups: they are kept, a kill for them is told, and nothing is left of the groups.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -65,14 +63,12 @@ fn assert_gone(groups: &[PathBuf]) {
 }
 
 #[test]
+#[ignore = "needs root and control groups"]
 fn limits_are_kept_and_nothing_is_left_of_control_groups() {
     let cluster = Cluster::up_with(&SMALL);
     let described = cluster.ok(&["describe", "node", "n1"]);
     for feature in ["memory-limits: on", "cpu-limits: on", "pids-limits: on", "cgroup-kill: on"] {
-        if !described.contains(feature) {
-            println!("skipped: this machine has no {feature}");
-            return;
-        }
+        assert!(described.contains(feature), "this test needs root and control groups, for {feature}\n{described}");
     }
     cluster.apply(&cluster.file("sets.yaml", SETS));
     cluster.wait_ready(&["modest-0", "modest-1"]);

@@ -1,8 +1,7 @@
 //! The local cluster's beginning and end: it leaves nothing running, and what it kept is there again.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use crate::harness::{Cluster, Follower, PATIENCE, PRESENT, SHORT_LEASE, SMALL, Said, eventually};
+use crate::needs;
 use crate::procs;
 use crate::sandbox::NOBODY;
 use crate::sets::{brought, idle, set, writers};
@@ -203,17 +202,6 @@ fn a_running_cluster_is_found_from_below_its_directory_and_in_the_list() {
     assert_eq!(run_below(&["__complete", "--", "holdfast drain n"]).stdout, "n1\nn2\nn3\n", "and so does Tab");
     let down = run_below(&["down"]);
     assert!(down.code == Some(1) && down.stderr.contains("no cluster found in .holdfast"), "{down:#?}");
-    if rustix::process::geteuid().is_root() {
-        let description = cluster.path("cluster.json");
-        chown(&description, Some(NOBODY), None).expect("root may give a file away");
-        let refused = run_below(&["get", "nodes"]);
-        assert_eq!(refused.code, Some(3), "{refused:#?}");
-        assert!(refused.stderr.contains(&format!("belongs to user {NOBODY}, and was skipped")), "{refused:#?}");
-        assert_eq!(run_below(&["example"]).code, Some(0), "an example needs no cluster");
-        let chosen = run_below(&["--cluster", &data_dir, "get", "nodes", "-o", "name"]);
-        assert_eq!(chosen.stdout, nodes, "the user may choose it");
-        chown(&description, Some(0), None).expect("root may take a file back");
-    }
 
     let directory = std::fs::canonicalize(&data_dir).expect("the directory is there").display().to_string();
     let is_listed = || cluster.ok(&["clusters", "-o", "name"]).lines().any(|line| line == directory);
@@ -230,6 +218,28 @@ fn a_running_cluster_is_found_from_below_its_directory_and_in_the_list() {
     assert!(is_listed(), "its servers and agents run on");
     cluster.ok(&["down"]);
     assert!(!is_listed(), "its description is left, and nothing runs");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_cluster_of_another_user_is_not_found_from_below_its_directory() {
+    needs::root();
+    let cluster = Cluster::up_with(&SMALL);
+    let below = cluster.working_dir().join("a/b");
+    std::fs::create_dir_all(&below).expect("a directory can be made");
+    let run_below = |arguments: &[&str]| {
+        let mut command = cluster.command(arguments);
+        Said::from(command.env_remove("HOLDFAST_CLUSTER").current_dir(&below).output().expect("the binary starts"))
+    };
+    let description = cluster.path("cluster.json");
+    chown(&description, Some(NOBODY), None).expect("root may give a file away");
+    let refused = run_below(&["get", "nodes"]);
+    assert_eq!(refused.code, Some(3), "{refused:#?}");
+    assert!(refused.stderr.contains(&format!("belongs to user {NOBODY}, and was skipped")), "{refused:#?}");
+    assert_eq!(run_below(&["example"]).code, Some(0), "an example needs no cluster");
+    let chosen = run_below(&["--cluster", &cluster.data_dir(), "get", "nodes", "-o", "name"]);
+    assert_eq!(chosen.stdout, "node/n1\n", "the user may choose it");
+    chown(&description, Some(0), None).expect("root may take a file back");
 }
 
 #[test]
@@ -280,19 +290,14 @@ fn commands_act_only_on_the_cluster_of_their_directory() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_mounts_of_users_stay_when_a_cluster_ends() {
-    if !rustix::process::geteuid().is_root() {
-        println!("skipped: only root may mount");
-        return;
-    }
+    needs::root();
     let cluster = Cluster::prepared(&SMALL);
     let disk = cluster.path("s1");
     std::fs::create_dir_all(&disk).expect("a directory can be made");
     let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "test"]).arg(&disk).status();
-    if !mount.expect("there is mount").success() {
-        println!("skipped: this machine forbids mounts");
-        return;
-    }
+    assert!(mount.expect("there is mount").success(), "this test needs the right to mount");
     cluster.up_again();
     cluster.apply(&cluster.file("set.yaml", &idle("kept", 1, "")));
     cluster.ok(&["down"]);

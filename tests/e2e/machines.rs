@@ -1,6 +1,6 @@
 //! The page for operators, followed on several machines.
 
-#![allow(clippy::print_stdout, reason = "the tests print the pauses of writes, and the reason if they are left out")]
+#![allow(clippy::print_stdout, reason = "the tests print the pauses of writes, and the logs after a failure")]
 
 mod page;
 mod promises;
@@ -13,13 +13,14 @@ use self::page::{PAGE, Step, section, sections, steps};
 use self::promises::{Writes, items, lives, text, wait_whole};
 use self::site::{DESK, Site};
 use crate::harness::{PRESENT, Said};
+use crate::needs;
 use crate::transcripts::{read, repository};
-use crate::upgrades::released;
 
 const SERVERS: [&str; 3] = ["cp1", "cp2", "cp3"];
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const RELEASED_VERSION: &str = "0.1.0";
+/// The version of commit 2180a53.
+const FIRST_VERSION: &str = "0.1.0";
 
 /// Starts a machine with an empty disk, and installs the program.
 fn install(site: &Site, machine: &str) {
@@ -46,14 +47,10 @@ fn add_new(site: &Site, machine: &str) {
     site.type_in(&adding(machine));
 }
 
-/// Whether the nodes have sandboxes, without which pods have neither the names nor the paths of the page.
-fn has_sandboxes(site: &Site) -> bool {
+/// Without sandboxes, pods have neither the names nor the paths of the page.
+fn assert_has_sandboxes(site: &Site) {
     let found = text(&site.json("get node node1")["status"]["nodeInfo"]["features"]["sandbox"]);
-    let is_off = found.starts_with("off");
-    if is_off {
-        println!("left out from the first pod on: sandboxes are {found}");
-    }
-    !is_off
+    assert!(!found.starts_with("off"), "this test needs sandboxes, which are {found}");
 }
 
 /// The machine of the leader.
@@ -76,13 +73,12 @@ fn in_turn(site: &Site, servers: &[&str], mut work: impl FnMut(&str)) -> u64 {
 }
 
 #[test]
+#[ignore = "needs ip, curl, bash, and root or user namespaces"]
 fn machines_start_in_any_order_restart_and_get_new_addresses() {
-    let Some(site) = &Site::open(None) else { return };
+    let site = &Site::open(None);
     install_six(site);
     start_in_reverse_order(site);
-    if !has_sandboxes(site) {
-        return;
-    }
+    assert_has_sandboxes(site);
     site.follow("Trying it", &[]);
     let nodes: BTreeSet<String> = lives(site).into_values().map(|life| life.node).collect();
     assert_eq!(nodes.len(), NODES.len(), "the pods reach each other across machines");
@@ -164,14 +160,13 @@ fn change_addresses(site: &Site) -> u64 {
 }
 
 #[test]
+#[ignore = "needs ip, curl, bash, and root or user namespaces"]
 fn lost_machines_are_replaced_and_so_is_each_of_five_servers() {
-    let Some(site) = &Site::open(None) else { return };
+    let site = &Site::open(None);
     install_six(site);
     site.follow("The first server", &[]);
     SERVERS[1..].iter().chain(&NODES).for_each(|machine| site.type_in(&adding(machine)));
-    if !has_sandboxes(site) {
-        return;
-    }
+    assert_has_sandboxes(site);
     site.follow("Trying it", &[]);
     replace_a_node(site);
 
@@ -242,25 +237,76 @@ fn replace_five_servers(site: &Site) -> u64 {
     lost + retired + 1 + removed
 }
 
+/// Fails unless a unit runs the program `present` or `released`. Both may have the same version.
+fn assert_runs(site: &Site, machine: &str, unit: &str, program: &str) {
+    let path = site.ok(machine, &format!("read -r main _ < /run/units/{unit}; readlink /proc/$main/exe"));
+    assert!(path.trim_end().ends_with(&format!("/{program}")), "{unit} of {machine} runs {path}");
+}
+
+/// Gives servers the program `present` or `released`. Returns how many of them led at their turn.
+fn upgrade_servers(site: &Site, program: &str, servers: &[&str]) -> u64 {
+    site.unpack(program);
+    in_turn(site, servers, |server| {
+        site.follow("Upgrading the servers", &[("cp1", server)]);
+        assert_runs(site, server, "holdfast-server", program);
+    })
+}
+
+/// Gives an agent the program `present` or `released`.
+fn upgrade_agent(site: &Site, program: &str, node: &str) {
+    site.unpack(program);
+    site.follow("Upgrading the agents", &[("node1", node)]);
+    wait_whole(site, 3);
+    assert_runs(site, node, "holdfast-agent", program);
+}
+
 #[test]
+#[ignore = "needs HOLDFAST_RELEASED, ip, curl, bash, and root or user namespaces"]
 fn the_released_program_is_upgraded_under_load() {
-    let Some(released) = released() else { return };
-    let Some(site) = &Site::open(Some(&released)) else { return };
-    start_released(site);
-    if !has_sandboxes(site) {
-        return;
-    }
+    let site = &Site::open(Some(&needs::released_program("HOLDFAST_RELEASED")));
+    site.unpack("released");
+    install_six(site);
+    site.follow("The first server", &[]);
+    SERVERS[1..].iter().chain(&NODES).for_each(|machine| site.type_in(&adding(machine)));
+    assert_has_sandboxes(site);
+    site.follow("Trying it", &[]);
+    assert_runs(site, "cp1", "holdfast-server", "released");
+
+    let mut writes = Writes::default();
+    writes.during(site, "an upgrade that is taken back", || {
+        let mut leaders = upgrade_servers(site, "present", &["cp1", "cp2"]);
+        // Each of the two programs leads the other one.
+        for server in ["cp1", "cp3"] {
+            site.ok(DESK, &format!("holdfast member transfer-leader {server}"));
+            wait_whole(site, 3);
+            leaders += 1;
+        }
+        leaders + upgrade_servers(site, "released", &["cp2", "cp1"])
+    });
+    writes.during(site, "an upgrade", || {
+        let leaders = upgrade_servers(site, "present", &SERVERS);
+        NODES.iter().for_each(|node| upgrade_agent(site, "present", node));
+        upgrade_agent(site, "released", "node1");
+        upgrade_agent(site, "present", "node1");
+        let status = site.ok(DESK, "holdfast status");
+        assert!(!status.contains("missing"), "{status}");
+        leaders
+    });
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_2180A53, ip, curl, bash, and root or user namespaces"]
+fn the_first_release_is_upgraded_under_load_and_its_cluster_is_closed() {
+    let site = &Site::open(Some(&needs::released_program("HOLDFAST_RELEASED_2180A53")));
+    start_first_release(site);
+    assert_has_sandboxes(site);
     // The servers of that version have other names, and no storage classes.
     site.ok(DESK, "holdfast apply -f ../release/cluster-config/storage-classes.yaml");
     site.type_in(&section("Trying it", &[])[1..]);
 
-    let servers = |program: &str, servers: &[&str]| {
-        site.unpack(program);
-        in_turn(site, servers, |server| site.follow("Upgrading the servers", &[("cp1", server)]))
-    };
+    let servers = |program: &str, servers: &[&str]| upgrade_servers(site, program, servers);
     let agent = |program: &str, node: &str, version: &str| {
-        site.unpack(program);
-        site.follow("Upgrading the agents", &[("node1", node)]);
+        upgrade_agent(site, program, node);
         let get = format!("get node {node}");
         site.wait("the node has the version", &get, |node| node["status"]["nodeInfo"]["agentVersion"] == version);
     };
@@ -278,11 +324,11 @@ fn the_released_program_is_upgraded_under_load() {
         let leaders = servers("present", &SERVERS);
         site.wait("the event level is raised", "status", |status| status["eventLevel"].as_u64() > Some(0));
         NODES.iter().for_each(|node| agent("present", node, VERSION));
-        agent("released", "node1", RELEASED_VERSION);
+        agent("released", "node1", FIRST_VERSION);
         agent("present", "node1", VERSION);
         wait_whole(site, 3);
         let status = site.ok(DESK, "holdfast status");
-        assert!(!status.contains(RELEASED_VERSION) && !status.contains("missing"), "{status}");
+        assert!(!status.contains(FIRST_VERSION) && !status.contains("missing"), "{status}");
         leaders
     });
     let pods = lives(site);
@@ -294,8 +340,8 @@ fn the_released_program_is_upgraded_under_load() {
     assert_eq!(lives(site), pods);
 }
 
-/// Starts six machines with the released program. It reads no file of options, so its units have flags.
-fn start_released(site: &Site) {
+/// Starts six machines with version 0.1.0. It reads no file of options, so its units have flags.
+fn start_first_release(site: &Site) {
     site.unpack("released");
     install_six(site);
     let start = |machine: &str, verb: &str, flags: String| {
@@ -338,7 +384,9 @@ fn every_section_with_commands_is_followed() {
 }
 
 #[test]
+#[ignore = "needs systemd-analyze"]
 fn systemd_accepts_the_units() {
+    needs::program("systemd-analyze");
     let dir = tempfile::tempdir().unwrap();
     let mut verify = Command::new("systemd-analyze");
     verify.arg("verify");
@@ -349,10 +397,7 @@ fn systemd_accepts_the_units() {
         std::fs::write(&copy, text.replace("/usr/local/bin/holdfast", PRESENT).replace("=ip ", "=true ")).unwrap();
         verify.arg(copy);
     }
-    match verify.output().map(Said::from) {
-        // An unknown setting is only a warning. Other units of this machine may have some, too.
-        Ok(said) if said.stderr.contains("holdfast-") => panic!("{}", said.stderr),
-        Ok(said) if said.code == Some(0) => {}
-        failed => println!("left out: systemd-analyze does not work here: {failed:?}"),
-    }
+    let said = Said::from(verify.output().expect("systemd-analyze starts"));
+    // An unknown setting is only a warning. Other units of this machine may have some, too.
+    assert!(said.code == Some(0) && !said.stderr.contains("holdfast-"), "{said:#?}");
 }

@@ -33,6 +33,7 @@ mod manifests;
 mod members;
 mod monitoring;
 mod names;
+mod needs;
 mod network;
 mod nodes;
 mod output;

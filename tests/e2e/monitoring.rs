@@ -2,9 +2,10 @@
 
 use crate::harness::{Cluster, PATIENCE, SHORT_LEASE, Said, without_cluster};
 use crate::joining::Place;
+use crate::needs;
 use rustix::process::Signal;
 use serde_json::Value;
-use std::io::{ErrorKind, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::Command;
 
@@ -51,24 +52,35 @@ fn metric(address: &str, sample: &str) -> Option<f64> {
     text.lines().find(|line| line.starts_with(sample))?.rsplit(' ').next()?.parse().ok()
 }
 
-#[allow(clippy::print_stderr, reason = "a check that is skipped says so")]
 fn promtool(cluster: &Cluster, what: &str, text: &str) {
     let path = cluster.file(what, text);
     let mut command = Command::new("promtool");
     command.args(["check", what]).args((what == "rules").then_some(&path));
-    match command.stdin(std::fs::File::open(&path).expect("it was just written")).output() {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            eprintln!("skipped: promtool is not installed, so only the test itself checks the {what}");
-        }
-        output => {
-            let said = Said::from(output.expect("promtool starts"));
-            assert_eq!(said.code, Some(0), "{said:#?}\n{text}");
-        }
+    command.stdin(std::fs::File::open(&path).expect("it was just written"));
+    let said = Said::from(command.output().expect("promtool starts"));
+    assert_eq!(said.code, Some(0), "{said:#?}\n{text}");
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn promtool_accepts_the_metrics_and_the_alerts() {
+    needs::program("promtool");
+    // Some metrics have samples only with other servers, with pods, or after a refusal.
+    let cluster = Cluster::up_with(&["--servers=3", "--agents=1"]);
+    cluster.apply(&cluster.file("set.yaml", SET));
+    cluster.refused(&["get", "pod", "zebra-9"]);
+    let agent = cluster.description()["nodes"]["n1"]["metrics"].as_str().unwrap().to_owned();
+    cluster.wait("a restart", || metric(&agent, "holdfast_agent_container_restarts_total") == Some(1.0));
+    let server = cluster.address(cluster.leader().0);
+    cluster.wait("clocks are compared", || metric(&server, "holdfast_member_clock").is_some());
+    for address in [server, agent] {
+        promtool(&cluster, "metrics", &checked_metrics(&address));
     }
+    promtool(&cluster, "rules", ALERTS);
 }
 
 /// Checks both formats of one process, and returns the text format.
-fn checked_metrics(cluster: &Cluster, address: &str) -> String {
+fn checked_metrics(address: &str) -> String {
     let (head, text) = get(address, "/metrics", "application/openmetrics-text");
     assert!(head.contains("application/openmetrics-text") && text.ends_with("# EOF\n"), "{head}\n{text}");
     let (head, text) = get(address, "/metrics", "text/plain;version=0.0.4");
@@ -81,7 +93,6 @@ fn checked_metrics(cluster: &Cluster, address: &str) -> String {
         assert!(lines.all(|line| line.starts_with(name) && has_number(line)), "{family}");
         assert!(GUIDE.contains(name), "the guide lacks {name}");
     }
-    promtool(cluster, "metrics", &text);
     text
 }
 
@@ -106,12 +117,11 @@ fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     let idle: Vec<_> = (0..40).map(|_| TcpStream::connect(&agent).unwrap()).collect();
     cluster.wait("both are ready", || is_ok(&server, "/readyz") && is_ok(&agent, "/readyz"));
     drop(idle);
-    let all = checked_metrics(&cluster, &server) + &checked_metrics(&cluster, &agent);
+    let all = checked_metrics(&server) + &checked_metrics(&agent);
     let words = [ALERTS, GUIDE].into_iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
     for name in words.filter(|word| word.starts_with("holdfast_") || word.starts_with("process_")) {
         assert!(all.contains(name), "there is no metric {name}");
     }
-    promtool(&cluster, "rules", ALERTS);
 
     let logs = || ["s1", "s2", "s3", "n1"].map(|name| cluster.log(name)).concat();
     let wait_for_line = |line: &str| cluster.wait(line, || logs().contains(line));

@@ -1,10 +1,8 @@
 //! Names in a running cluster: in sandboxes, over DNS at every node and server, and at the addresses of services.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
 use std::time::Duration;
 
@@ -13,11 +11,12 @@ use hickory_proto::rr::{Name, RData, RecordType};
 use serde_json::Value;
 
 use crate::harness::{Cluster, SHORT_LEASE};
+use crate::needs::{self, PYTHON};
 use crate::sandbox::sandboxes_with;
 
 /// Three pods that are ready unless a file in their volume says otherwise, and the services by which they are known:
 /// `db` gives them names, `db-all` names those that are not ready, too, and `db-ip` has an address. Each pod answers
-/// on its port with its name.
+/// on its port by HTTP, with its name at `/name`.
 const DB: &str = r#"apiVersion: v1
 kind: Service
 metadata: {name: db}
@@ -54,20 +53,15 @@ spec:
     metadata: {labels: {app: db}}
     spec:
       terminationGracePeriodSeconds: 1
+      initContainers:
+      - name: name
+        image: busybox
+        command: [sh, -c, 'echo $POD_NAME > $HOLDFAST_MOUNT_DATA/name']
+        volumeMounts: [{name: data, mountPath: /data}]
       containers:
       - name: main
-        image: python
-        command:
-        - python3
-        - -c
-        - |
-          import os, socketserver
-          class Hello(socketserver.BaseRequestHandler):
-              def handle(self):
-                  self.request.sendall(os.environ["POD_NAME"].encode() + b"\n")
-                  self.request.recv(1)
-          socketserver.ThreadingTCPServer.allow_reuse_address = True
-          socketserver.ThreadingTCPServer((os.environ["POD_IP"], 9090), Hello).serve_forever()
+        image: holdfast/httpd
+        args: [--root, $(HOLDFAST_MOUNT_DATA), --port, "9090"]
         ports: [{name: greeting, containerPort: 9090}]
         readinessProbe:
           exec: {command: [sh, -c, "! test -e $HOLDFAST_MOUNT_DATA/away"]}
@@ -148,15 +142,17 @@ fn in_pod(cluster: &Cluster, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs python3, and root or user namespaces"]
 fn pods_in_sandboxes_find_each_other_by_name() {
-    let Some(cluster) = sandboxes_with(&[]) else { return };
+    needs::python();
+    let cluster = sandboxes_with(&[]);
     with_db(&cluster);
     let address = address_of(&cluster, "db-1").to_string();
     for name in ["db-1.db", "db-1.db.default", "db-1.db.default.svc.cluster.local"] {
         cluster.wait(&format!("{name} is found"), || {
             in_pod(&cluster, &format!("getent hosts {name}")).starts_with(&format!("{address} "))
         });
-        let python = format!("python3 -c 'import socket; print(socket.gethostbyname(\"{name}\"))'");
+        let python = format!("{PYTHON} -c 'import socket; print(socket.gethostbyname(\"{name}\"))'");
         assert_eq!(in_pod(&cluster, &python), address, "{name}");
     }
     let all = "getent ahostsv4 db | cut -d' ' -f1 | sort -u | wc -l";
@@ -177,20 +173,22 @@ fn pods_in_sandboxes_find_each_other_by_name() {
         cluster.is_ready("db-1") && found.starts_with(&format!("{} ", address_of(&cluster, "db-1")))
     });
     assert_ne!(address_of(&cluster, "db-1").to_string(), address);
+}
 
-    // The node answers what files cannot say, where it has the port that resolvers ask.
-    if dns_of(&cluster, &cluster.node_of("db-0")).port() == 53 {
-        let resolv_conf = in_pod(&cluster, "cat /etc/resolv.conf");
-        assert!(
-            resolv_conf.starts_with("nameserver 127.53.") && resolv_conf.contains("\nsearch default.svc"),
-            "{resolv_conf}"
-        );
-        assert!(
-            in_pod(&cluster, "getent -s dns hosts db-1.db").starts_with(&format!("{} ", address_of(&cluster, "db-1")))
-        );
-    } else {
-        println!("left out: port 53 is not permitted, so sandboxes ask the host's resolvers");
-    }
+#[test]
+#[ignore = "needs root"]
+fn pods_in_sandboxes_ask_their_node_at_the_port_of_resolvers() {
+    needs::root();
+    let cluster = sandboxes_with(&[]);
+    with_db(&cluster);
+    assert_eq!(dns_of(&cluster, &cluster.node_of("db-0")).port(), 53, "this test needs port 53");
+    let resolv_conf = in_pod(&cluster, "cat /etc/resolv.conf");
+    assert!(
+        resolv_conf.starts_with("nameserver 127.53.") && resolv_conf.contains("\nsearch default.svc"),
+        "{resolv_conf}"
+    );
+    let line = format!("{} ", address_of(&cluster, "db-1"));
+    cluster.wait("the node answers", || in_pod(&cluster, "getent -s dns hosts db-1.db").starts_with(&line));
 }
 
 #[test]
@@ -231,19 +229,19 @@ fn every_node_and_server_answers_names_and_a_cut_nodes_pods_leave() {
     cluster.wait("it is back", || lookup(nodes[0].1, "db.default") == all);
 }
 
-/// Who answers at an address; the line stays open.
-fn greeting(address: SocketAddr) -> Option<(TcpStream, String)> {
-    let mut line = TcpStream::connect(address).ok()?;
-    line.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
-    let mut said = Vec::new();
-    while said.last() != Some(&b'\n') {
-        let mut byte = [0];
-        if line.read(&mut byte).ok()? == 0 {
-            return None;
-        }
-        said.push(byte[0]);
-    }
-    Some((line, String::from_utf8_lossy(&said).trim().to_owned()))
+fn connect(address: SocketAddr) -> Option<TcpStream> {
+    let stream = TcpStream::connect(address).ok()?;
+    stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
+    Some(stream)
+}
+
+/// The name of the pod that answers at an address.
+fn pod_at(address: SocketAddr) -> Option<String> {
+    let mut stream = connect(address)?;
+    stream.write_all(b"GET /name HTTP/1.0\r\n\r\n").ok()?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).ok()?;
+    Some(response.split_once("\r\n\r\n")?.1.trim().to_owned())
 }
 
 #[test]
@@ -255,7 +253,7 @@ fn a_service_with_an_address_spreads_connections_over_its_ready_pods() {
     assert!(cluster.ok(&["get", "svc", "db-ip"]).contains(&format!("ClusterIP   {ip}")));
     assert_eq!(lookup(dns_of(&cluster, "n1"), "db-ip.default"), BTreeSet::from([ip]));
     let address = SocketAddr::new(ip, 7070);
-    let who = || greeting(address).map(|(_, said)| said);
+    let who = || pod_at(address);
     let heard = || (0..6).filter_map(|_| who()).collect::<BTreeSet<String>>();
     let pods = |pods: &[&str]| pods.iter().map(|pod| (*pod).to_owned()).collect::<BTreeSet<String>>();
     cluster.wait("all pods take their turn", || heard() == pods(&PODS));
@@ -263,12 +261,16 @@ fn a_service_with_an_address_spreads_connections_over_its_ready_pods() {
     set_away(&cluster, "db-0", true);
     cluster.wait("one that is not ready takes none", || heard() == pods(&["db-1", "db-2"]));
     // A connection ends with its pod.
-    let (mut line, pod) = greeting(address).expect("somebody answers");
-    cluster.ok(&["delete", "pod", &pod, "--wait"]);
+    set_away(&cluster, "db-2", true);
+    cluster.wait("one pod is left", || heard() == pods(&["db-1"]));
+    let mut line = connect(address).expect("the service listens");
+    assert_eq!(who().as_deref(), Some("db-1"), "connections are accepted in their order");
+    cluster.ok(&["delete", "pod", "db-1", "--wait"]);
     cluster.wait("the connection ends", || matches!(line.read(&mut [0]), Ok(0)));
 
     // Whichever agent serves the address: another one takes over.
     set_away(&cluster, "db-0", false);
+    set_away(&cluster, "db-2", false);
     for node in ["n1", "n2"] {
         cluster.ok(&["fault", "kill", node]);
         cluster.wait("another agent serves the address", || who().is_some());

@@ -1,7 +1,5 @@
 //! Nodes with networks of their own: pods with addresses, partitions that cut what pods send, and nothing left behind.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -12,8 +10,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal};
 
 use crate::harness::{Cluster, SHORT_LEASE};
+use crate::needs;
 use crate::procs;
-use crate::sandbox::NOBODY;
 use crate::volumes::assert_nothing_left;
 
 const NETNS: &str = "--network=netns";
@@ -80,21 +78,14 @@ spec:
       resources: {requests: {storage: 16Mi}}
 ";
 
-/// A cluster whose nodes have networks of their own; `None`, with the reason printed, where the machine allows none, or
-/// pods have nothing to ask with.
-fn networked(flags: &[&str]) -> Option<Cluster> {
-    if !["/usr/bin/wget", "/bin/wget"].iter().any(|path| Path::new(path).exists()) {
-        println!("left out: there is no wget");
-        return None;
-    }
+/// A cluster whose nodes have networks of their own.
+fn networked(flags: &[&str]) -> Cluster {
+    needs::root();
+    needs::program("wget");
     let cluster = Cluster::prepared(&[&[NETNS], flags].concat());
     let said = cluster.try_up();
-    if said.stderr.contains("--network=netns does not work on this machine") {
-        println!("left out: {}", said.stderr);
-        return None;
-    }
     assert_eq!(said.code, Some(0), "{said:#?}");
-    Some(cluster)
+    cluster
 }
 
 fn address(cluster: &Cluster, pod: &str) -> Ipv4Addr {
@@ -141,8 +132,9 @@ fn id_of(cluster: &Cluster) -> String {
 }
 
 #[test]
+#[ignore = "needs root and wget"]
 fn pods_have_addresses_of_their_own_and_a_partition_cuts_what_they_send() {
-    let Some(cluster) = networked(&SHORT_LEASE) else { return };
+    let cluster = networked(&SHORT_LEASE);
     cluster.apply(&cluster.file("web.yaml", WEB));
     let pods = ["web-0", "web-1", "web-2"];
     cluster.wait_ready(&pods);
@@ -195,8 +187,9 @@ fn pods_have_addresses_of_their_own_and_a_partition_cuts_what_they_send() {
 }
 
 #[test]
+#[ignore = "needs root and wget"]
 fn networks_of_nodes_outlive_their_launcher_and_go_with_the_cluster() {
-    let Some(cluster) = networked(&[]) else { return };
+    let cluster = networked(&[]);
     cluster.apply(&cluster.file("web.yaml", WEB));
     let pods = ["web-0", "web-1", "web-2"];
     cluster.wait_ready(&pods);
@@ -238,11 +231,7 @@ fn networks_of_nodes_outlive_their_launcher_and_go_with_the_cluster() {
 
 #[test]
 fn who_may_not_make_networks_is_told_what_is_missing() {
-    if !rustix::process::geteuid().is_root() {
-        println!("left out: only root can be somebody else");
-        return;
-    }
-    let cluster = Cluster::prepared(&[]).of_user(NOBODY);
+    let cluster = Cluster::prepared(&[]).of_ordinary_user();
     let said = cluster.refused(&["up", "--detach", NETNS, "--data-dir", &cluster.data_dir()]);
     for part in ["--network=netns does not work on this machine", "it needs root", "hint: holdfast up --network=host"] {
         assert!(said.contains(part), "{part} is missing: {said}");

@@ -1,10 +1,7 @@
 //! Connections through ports here to ports of pods.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use crate::harness::{Cluster, Follower};
 use crate::procs;
-use crate::sandbox::NOBODY;
 use crate::sets::{set, writers};
 use rustix::process::{Pid, Signal};
 use std::io::{Read as _, Write as _};
@@ -180,23 +177,31 @@ fn fetch(forward: &Forward) -> String {
     answer
 }
 
-#[test]
-fn an_ordinary_user_reaches_the_ports_that_pods_declare() {
-    let cluster = Cluster::prepared(&[]);
-    let cluster = if rustix::process::geteuid().is_root() { cluster.of_user(NOBODY) } else { cluster };
+fn web_of_ordinary_user() -> Cluster {
+    let cluster = Cluster::prepared(&[]).of_ordinary_user();
     cluster.up_again();
     cluster.apply(&cluster.file("web.yaml", &set("web", 1, WEB)));
     cluster.wait_ready(&["web-0"]);
+    cluster
+}
+
+#[test]
+fn an_ordinary_user_reaches_the_ports_that_pods_declare() {
+    let cluster = web_of_ordinary_user();
     let (list, page) = ("Index of /", "It works");
     for (port, content) in [(":80", list), (":http", list), (":443", page), ("other", page)] {
         let answer = fetch(&Forward::start(&cluster, &["pod/web-0", port]));
         assert!(answer.contains("200 OK") && answer.contains(content), "{port}: {answer}");
     }
-    let first = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start");
-    if first.is_ok_and(|first| first.trim().parse().is_ok_and(|first: u16| first <= 80)) {
-        println!("left out: every user may listen on port 80 here");
-        return;
-    }
+}
+
+#[test]
+#[ignore = "needs a machine on which only root may listen on port 80"]
+fn a_local_port_that_is_not_permitted_is_replaced_or_refused() {
+    let first = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start").expect("the kernel has it");
+    let first: u16 = first.trim().parse().expect("a port");
+    assert!(first > 80, "this test needs net.ipv4.ip_unprivileged_port_start above 80");
+    let cluster = web_of_ordinary_user();
     let forward = Forward::start(&cluster, &["pod/web-0", "80"]);
     assert!(fetch(&forward).contains("200 OK"), "a free port takes the place of one that is not permitted");
     let said = cluster.refused(&["port-forward", "pod/web-0", "80:http"]);

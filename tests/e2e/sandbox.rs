@@ -1,6 +1,4 @@
-//! Pods in sandboxes, where the machine allows them: what they see, what survives, and that nothing is left of them.
-
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
+//! Pods in sandboxes: what they see, what survives, and that nothing is left of them.
 
 use std::fs;
 use std::os::unix::process::CommandExt as _;
@@ -11,6 +9,7 @@ use rustix::process::{Pid, Signal};
 use serde_json::Value;
 
 use crate::harness::{Cluster, SMALL};
+use crate::needs;
 use crate::procs;
 use crate::sets::set;
 
@@ -49,30 +48,27 @@ const WEB: &str = "      terminationGracePeriodSeconds: 30
 /// A user that owns nothing. The number 65534 would stand for all users that the kernel cannot name.
 pub(crate) const NOBODY: u32 = 65_532;
 
-/// A cluster whose pods are in sandboxes; `None`, with the reason printed, where the machine allows none.
-pub(crate) fn sandboxes() -> Option<Cluster> {
+/// A cluster whose pods are in sandboxes.
+pub(crate) fn sandboxes() -> Cluster {
     sandboxes_with(&[])
 }
 
 /// The same, started with more flags.
-pub(crate) fn sandboxes_with(flags: &[&str]) -> Option<Cluster> {
+pub(crate) fn sandboxes_with(flags: &[&str]) -> Cluster {
     sandboxes_as(None, flags)
 }
 
 /// The same, of another user.
-pub(crate) fn sandboxes_as(user: Option<u32>, flags: &[&str]) -> Option<Cluster> {
+pub(crate) fn sandboxes_as(user: Option<u32>, flags: &[&str]) -> Cluster {
     let cluster = Cluster::prepared(&[&["--runtime=sandbox"], flags].concat());
     let cluster = match user {
         Some(user) => cluster.of_user(user),
         None => cluster,
     };
     let said = cluster.try_up();
-    if said.stderr.contains("allows no sandbox") {
-        println!("left out: {}", said.stderr);
-        return None;
-    }
+    assert!(!said.stderr.contains("allows no sandbox"), "this test needs root or user namespaces: {}", said.stderr);
     assert_eq!(said.code, Some(0), "{said:#?}");
-    Some(cluster)
+    cluster
 }
 
 /// What web-0's containers have written to its volume.
@@ -87,18 +83,17 @@ fn times(text: &str, what: &str) -> usize {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn a_volume_is_found_at_its_path_and_survives_whatever_happens_to_the_pod() {
-    let Some(cluster) = sandboxes_with(&SMALL) else { return };
+    let cluster = sandboxes_with(&SMALL);
     whatever_happens(&cluster);
 }
 
 #[test]
+#[ignore = "needs root and user namespaces"]
 fn the_same_holds_for_a_user_without_privileges() {
-    if !rustix::process::geteuid().is_root() {
-        println!("left out: this user has no privileges to begin with");
-        return;
-    }
-    let Some(cluster) = sandboxes_as(Some(NOBODY), &SMALL) else { return };
+    needs::root();
+    let cluster = sandboxes_as(Some(NOBODY), &SMALL);
     whatever_happens(&cluster);
     cluster.ok(&["down"]);
     let removed =
@@ -139,8 +134,9 @@ fn whatever_happens(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "needs root or user namespaces"]
 fn pods_outlive_their_agent_and_end_with_their_cluster_even_when_it_was_killed() {
-    let Some(cluster) = sandboxes_with(&SMALL) else { return };
+    let cluster = sandboxes_with(&SMALL);
     cluster.apply(&cluster.file("web.yaml", &set("web", 2, WEB)));
     cluster.wait_ready(&["web-0", "web-1"]);
     let (node, main) = (cluster.node_of("web-0"), main_process(&cluster, "web-0"));

@@ -1,12 +1,11 @@
 //! Directories that end with their pod: who fills one beyond its limit is over, and what is to be in memory is.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use std::fs;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::{Cluster, SMALL};
+use crate::needs;
 use crate::sandbox::sandboxes_with;
 use crate::sets::set;
 
@@ -58,14 +57,13 @@ fn a_pod_that_fills_its_directory_beyond_the_limit_is_evicted_and_made_anew() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn what_is_to_be_in_memory_is_and_nothing_is_left_of_it() {
-    let Some(cluster) = sandboxes_with(&SMALL) else { return };
+    needs::root();
+    let cluster = sandboxes_with(&SMALL);
     let node = cluster.ok(&["describe", "nodes"]);
     let feature = node.lines().find(|line| line.contains("memory-volumes")).expect("a node says what it can do");
-    if feature.contains("off") {
-        println!("left out: {feature}");
-        return;
-    }
+    assert!(!feature.contains("off"), "this test needs the right to mount: {feature}");
     let script = "echo kept in $(stat -f -c %T $at)
           dd if=/dev/zero of=$at/big bs=64k count=32 2>/dev/null || echo full
           rm $at/big

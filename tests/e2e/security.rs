@@ -1,11 +1,10 @@
 //! Security contexts: whoever a pod says that it is, it is, and so are its probes and what joins it.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 
 use crate::harness::{Cluster, SMALL};
+use crate::needs;
 use crate::sandbox::sandboxes_with;
 use crate::sets::set;
 
@@ -76,27 +75,18 @@ fn pods_are_who_they_say(cluster: &Cluster, own: &str, refused: &str) {
     assert!(described.contains(&format!("securityContext.{refused}: ")), "{described}");
 }
 
-fn is_root() -> bool {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        println!("skipped: only root can run pods as somebody else");
-    }
-    is_root
-}
-
 #[test]
+#[ignore = "needs root"]
 fn pods_are_who_they_say_they_are_in_sandboxes() {
-    if !is_root() {
-        return;
-    }
-    let Some(cluster) = sandboxes_with(&SMALL) else { return };
+    needs::root();
+    let cluster = sandboxes_with(&SMALL);
     pods_are_who_they_say(&cluster, ", readOnlyRootFilesystem: true", "runAsNonRoot");
 }
 
 #[test]
+#[ignore = "needs root"]
 fn pods_are_who_they_say_they_are_as_plain_processes() {
-    if is_root() {
-        let cluster = Cluster::up_with(&[&SMALL[..], &["--runtime=process"]].concat());
-        pods_are_who_they_say(&cluster, "", "readOnlyRootFilesystem");
-    }
+    needs::root();
+    let cluster = Cluster::up_with(&[&SMALL[..], &["--runtime=process"]].concat());
+    pods_are_who_they_say(&cluster, "", "readOnlyRootFilesystem");
 }

@@ -1,17 +1,15 @@
 //! Calls from one machine to another. A network that the test makes for itself stands between them: its address is no loopback
 //! address, so tokens are sent over TLS alone.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use crate::harness::{PATIENCE, eventually};
 use crate::joining::{First, Place};
+use crate::needs;
 use access::{Authority, Grant, Role};
 use api::v1::StatusRequest;
 use api::v1::cluster_client::ClusterClient;
 use rustix::process::Signal;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::{File, read_link};
-use std::io::Read as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
 use std::process::{Command, Stdio};
@@ -22,43 +20,30 @@ use tonic::{Code, Request, Status};
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 
 /// Does something in a network that ends with it. On Linux, each thread has a network of its own, and so have the processes that
-/// it starts. Leaves it out, with the reason printed, where the machine allows no such network.
+/// it starts.
 fn in_own_network(deed: impl FnOnce() + Send) {
+    needs::success_of("unshare --net ip link set lo up", "root, unshare and ip");
     // This process keeps the network until the thread is in it, and ends at the latest with the test.
     let mut keeper = Command::new("unshare");
-    let keeper = keeper.args(["--net", "cat"]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut keeper = match keeper.spawn() {
-        Ok(keeper) => keeper,
-        Err(error) => return println!("left out: unshare: {error}"),
-    };
+    keeper.args(["--net", "cat"]).stdin(Stdio::piped()).stdout(Stdio::null());
+    let mut keeper = keeper.spawn().expect("unshare starts");
     let network = format!("/proc/{}/ns/net", keeper.id());
     let own = read_link("/proc/thread-self/ns/net").expect("this thread has a network");
     let is_there = || read_link(&network).is_ok_and(|found| found != own);
-    let is_settled = eventually(PATIENCE, || is_there() || keeper.try_wait().is_ok_and(|ended| ended.is_some()));
-    if is_there() {
-        std::thread::scope(|scope| {
-            let done = scope.spawn(|| {
-                let network = File::open(&network).expect("its keeper runs");
-                move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
-                    .expect("root may enter it");
-                let address = format!("{ADDRESS}/32");
-                for arguments in [&["link", "set", "lo", "up"][..], &["address", "add", address.as_str(), "dev", "lo"]]
-                {
-                    match Command::new("ip").args(arguments).output() {
-                        Ok(output) if output.status.success() => {}
-                        other => return println!("left out: ip {}: {other:?}", arguments.join(" ")),
-                    }
-                }
-                deed();
-            });
-            done.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    assert!(eventually(PATIENCE, is_there), "unshare makes no network");
+    std::thread::scope(|scope| {
+        let done = scope.spawn(|| {
+            let network = File::open(&network).expect("its keeper runs");
+            move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network)).expect("root may enter it");
+            let address = format!("{ADDRESS}/32");
+            for arguments in [&["link", "set", "lo", "up"][..], &["address", "add", address.as_str(), "dev", "lo"]] {
+                let output = Command::new("ip").args(arguments).output().expect("ip starts");
+                assert!(output.status.success(), "ip {}: {output:?}", arguments.join(" "));
+            }
+            deed();
         });
-    } else {
-        assert!(is_settled, "unshare neither starts nor ends");
-        let mut reason = String::new();
-        let _ = keeper.stderr.take().map(|mut stderr| stderr.read_to_string(&mut reason));
-        println!("left out: {}", reason.trim());
-    }
+        done.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    });
     let _ = keeper.kill();
     keeper.wait().expect("a child can be waited for");
 }
@@ -76,6 +61,7 @@ fn call_in_the_clear(address: SocketAddr, token: &str) -> Status {
 }
 
 #[test]
+#[ignore = "needs root and ip"]
 fn tokens_cross_the_network_over_tls_alone() {
     in_own_network(|| {
         let place = Place::at(ADDRESS);

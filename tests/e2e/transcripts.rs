@@ -1,15 +1,15 @@
 //! The commands that documents show, typed into a shell: each must print what the document prints below it.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use std::fs;
 use std::io::{BufRead as _, BufReader, PipeReader, Read as _};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::harness::{Cluster, PATIENCE, PRESENT, eventually};
+use crate::harness::{Cluster, PATIENCE, PRESENT, SMALL, eventually};
+use crate::needs;
 use crate::sandbox::sandboxes;
+use crate::volumes::assert_has_images;
 
 /// Stands in a document for lines that it leaves out, or for a part of a line.
 const LEFT_OUT: &str = "…";
@@ -109,6 +109,7 @@ fn ordered<'a>(command: &str, mut lines: Vec<&'a str>) -> Vec<&'a str> {
 /// A place where a reader types: `holdfast` is a command, and the files of the repository are there.
 struct Terminal {
     cluster: Cluster,
+    shell: &'static str,
 }
 
 impl Terminal {
@@ -121,7 +122,7 @@ impl Terminal {
         for (target, name) in files.into_iter().chain([program]) {
             symlink(target, directory.join(name)).expect("the test's directory has no such file");
         }
-        Self { cluster }
+        Self { cluster, shell: "sh" }
     }
 
     /// Starts a command line. Both of its streams come in their order, as on a screen.
@@ -129,11 +130,11 @@ impl Terminal {
         let (reader, writer) = std::io::pipe().expect("there are pipes");
         let programs = self.cluster.working_dir().join("bin");
         let path = format!("{}:{}", programs.display(), std::env::var("PATH").expect("PATH is set"));
-        let mut command = Command::new("bash");
+        let mut command = Command::new(self.shell);
         command.args(["-c", line]).current_dir(self.cluster.working_dir());
         command.env("PATH", path).env_remove("HOLDFAST_CLUSTER").stdin(Stdio::null());
         command.stdout(writer.try_clone().expect("a pipe can be shared")).stderr(writer);
-        (command.spawn().expect("bash starts"), reader)
+        (command.spawn().expect("the shell starts"), reader)
     }
 
     /// All that a command line prints.
@@ -145,11 +146,10 @@ impl Terminal {
         text
     }
 
-    /// Types the commands of a text, one after another.
+    /// Types commands, one after another.
     #[track_caller]
-    fn follow(&self, text: &str) {
-        let steps = steps(text);
-        assert!(!steps.is_empty(), "there are no commands in {text}");
+    fn follow(&self, steps: Vec<Step<'_>>) {
+        assert!(!steps.is_empty(), "there are no commands");
         for Step { command, output } in steps {
             let mut printed = String::new();
             let shown = ordered(command, output);
@@ -167,13 +167,6 @@ impl Terminal {
             );
         }
     }
-
-    /// Why volumes cannot be fenced on this machine.
-    fn no_fence(&self) -> Option<String> {
-        let said = self.cluster.field("node", "n1", "/status/nodeInfo/features/volumes-loop").unwrap_or_default();
-        let is_on = said.as_str().is_some_and(|said| said.starts_with("on"));
-        (!is_on).then(|| format!("volumes-loop is {said}"))
-    }
 }
 
 pub(crate) fn repository() -> PathBuf {
@@ -184,11 +177,17 @@ pub(crate) fn read(document: &str) -> String {
     fs::read_to_string(repository().join(document)).expect("the document is there")
 }
 
-#[test]
-fn the_commands_of_the_readme_print_what_it_shows() {
-    let text = read("README.md");
+/// The parts of README.md: its start, its commands for every user, and those for root.
+fn parts_of_readme(text: &str) -> [&str; 3] {
     let (start, rest) = text.split_once("\n## Two writers").expect("README.md shows two writers");
     let (for_everybody, for_root) = rest.split_once("\nAs root").expect("README.md goes on as root");
+    [start, for_everybody, for_root]
+}
+
+/// Starts a cluster as README.md does, and types the chosen ones of its commands for every user.
+fn follow_readme(is_chosen: impl Fn(&Step<'_>) -> bool) {
+    let text = read("README.md");
+    let [start, for_everybody, _] = parts_of_readme(&text);
     let up = start.lines().map(str::trim_start).find_map(|line| line.strip_prefix(BUILD_AND_RUN));
     let up = up.expect("README.md starts a cluster");
 
@@ -201,28 +200,48 @@ fn the_commands_of_the_readme_print_what_it_shows() {
         said.last().is_some_and(|line| line.starts_with("the cluster is ready"))
     });
     assert!(is_ready, "{said:#?}");
-    let no_fence = terminal.no_fence();
-    terminal.follow(for_everybody);
+    terminal.follow(steps(for_everybody).into_iter().filter(is_chosen).collect());
     let ended = first.wait().expect("a child can be waited for");
     assert!(ended.success(), "{ended}: {:#?}", lines.collect::<Vec<_>>());
-    match no_fence {
-        Some(reason) => println!("left out what README.md shows as root: {reason}"),
-        None => terminal.follow(for_root),
-    }
 }
 
 #[test]
-fn the_commands_of_the_walk_print_what_it_shows() {
-    // Without sandboxes, volumes have other paths than in the manifest.
-    let Some(cluster) = sandboxes() else { return };
+fn the_commands_of_the_readme_print_what_it_shows() {
+    follow_readme(|step| !step.command.starts_with("curl "));
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn the_commands_of_the_readme_with_curl_print_what_it_shows() {
+    needs::program("curl");
+    follow_readme(|_| true);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn the_commands_of_the_readme_for_root_print_what_it_shows() {
+    let cluster = Cluster::up_with(&SMALL);
+    assert_has_images(&cluster);
     cluster.ok(&["down", "--purge"]);
-    let terminal = Terminal::open(cluster);
-    terminal.follow(&read("docs/guide/walk.md"));
+    let text = read("README.md");
+    let [_, _, for_root] = parts_of_readme(&text);
+    Terminal::open(cluster).follow(steps(for_root));
+}
+
+#[test]
+#[ignore = "needs bash, and root or user namespaces"]
+fn the_commands_of_the_walk_print_what_it_shows() {
+    needs::program("bash");
+    // Without sandboxes, volumes have other paths than in the manifest.
+    let cluster = sandboxes();
+    cluster.ok(&["down", "--purge"]);
+    let terminal = Terminal { shell: "bash", ..Terminal::open(cluster) };
+    terminal.follow(steps(&read("docs/guide/walk.md")));
 }
 
 #[test]
 fn the_commands_of_the_guide_to_experiments_print_what_it_shows() {
-    Terminal::open(Cluster::prepared(&[])).follow(&read("docs/guide/experiments.md"));
+    Terminal::open(Cluster::prepared(&[])).follow(steps(&read("docs/guide/experiments.md")));
 }
 
 #[test]

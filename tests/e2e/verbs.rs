@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::harness::{Cluster, Follower, PRESENT, SHORT_LEASE, SMALL, Said};
+use crate::needs;
 use crate::sets::idle;
 
 const BUDGET: &str = "apiVersion: policy/v1
@@ -182,7 +183,9 @@ fn completed(cluster: &Cluster, line: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs bash"]
 fn bash_completes_verbs_kinds_and_names() {
+    needs::program("bash");
     let cluster = Cluster::up_with(&SMALL);
     cluster.apply(&cluster.file("web.yaml", &idle("web", 2, "")));
     cluster.wait_ready(&["web-0", "web-1"]);

@@ -1,7 +1,5 @@
 //! Volumes that are file systems of their own, and that nothing of them is left on the machine.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use std::fs;
 use std::path::Path;
 
@@ -10,15 +8,19 @@ use crate::limits::groups_of;
 use crate::procs;
 use crate::sets::writers;
 
-/// A cluster whose nodes can mount images; `None`, with the reason printed, where they cannot.
-fn with_images(flags: &[&str]) -> Option<Cluster> {
-    let cluster = Cluster::up_with(flags);
+/// Fails unless the nodes of a cluster can mount images.
+#[track_caller]
+pub(crate) fn assert_has_images(cluster: &Cluster) {
     let said = cluster.field("node", "n1", "/status/nodeInfo/features/volumes-loop").unwrap_or_default();
-    if said.as_str().is_some_and(|said| said.starts_with("on")) {
-        return Some(cluster);
-    }
-    println!("left out: volumes-loop is {said}");
-    None
+    let is_on = said.as_str().is_some_and(|said| said.starts_with("on"));
+    assert!(is_on, "this test needs root and loop devices, but volumes-loop is {said}");
+}
+
+/// A cluster whose nodes can mount images.
+fn with_images(flags: &[&str]) -> Cluster {
+    let cluster = Cluster::up_with(flags);
+    assert_has_images(&cluster);
+    cluster
 }
 
 /// Writers whose volumes are images.
@@ -43,8 +45,9 @@ pub(crate) fn assert_nothing_left(data_dir: &Path) {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn an_image_follows_its_pod_and_is_taken_from_a_writer_that_was_left_behind() {
-    let Some(cluster) = with_images(&SHORT_LEASE) else { return };
+    let cluster = with_images(&SHORT_LEASE);
     cluster.apply(&cluster.file("web.yaml", &image_writers(2)));
     cluster.wait_ready(&["web-0", "web-1"]);
     let log = |pod: &str| cluster.run(&["exec", pod, "--", "sh", "-c", "cat $HOLDFAST_MOUNT_DATA/log"]).stdout;
@@ -74,8 +77,9 @@ fn an_image_follows_its_pod_and_is_taken_from_a_writer_that_was_left_behind() {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn nothing_is_left_of_a_cluster_that_was_killed_nor_of_the_one_after_it() {
-    let Some(cluster) = with_images(&[]) else { return };
+    let cluster = with_images(&[]);
     cluster.apply(&cluster.file("web.yaml", &image_writers(2)));
     cluster.wait_ready(&["web-0", "web-1"]);
     let uid = cluster.uid("web-0");
@@ -108,8 +112,9 @@ fn nothing_is_left_of_a_cluster_that_was_killed_nor_of_the_one_after_it() {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn an_image_grows_with_its_claim_and_says_how_full_it_is() {
-    let Some(cluster) = with_images(&[]) else { return };
+    let cluster = with_images(&[]);
     cluster.apply(&cluster.file("web.yaml", &image_writers(1)));
     cluster.wait_ready(&["web-0"]);
     let used = || {

@@ -1,7 +1,5 @@
 //! The walk that everybody takes first: scale, delete, make again, and find the data each time.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
@@ -10,8 +8,10 @@ use std::time::Duration;
 use crate::console::Console;
 use crate::exec::is_alive;
 use crate::harness::{Cluster, eventually};
+use crate::needs;
 use crate::sandbox::{NOBODY, sandboxes_as, sandboxes_with};
 use crate::sets::{brought, writers};
+use crate::volumes::assert_has_images;
 
 const CLAIM: &str = "data-web-1";
 
@@ -154,13 +154,10 @@ fn ends(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
 fn the_walk_with_volumes_that_are_file_systems_of_their_own() {
-    let Some(cluster) = sandboxes_with(&[]) else { return };
-    let class = cluster.field("storageclass", "csi-fs-sc", "/provisioner");
-    if class != Some("loop.holdfast.dev".into()) {
-        println!("left out: {:?}", cluster.field("node", "n1", "/status/nodeInfo/features/volumes-loop"));
-        return;
-    }
+    let cluster = sandboxes_with(&[]);
+    assert_has_images(&cluster);
     walk(&cluster);
     let size = size_shown(&cluster, &["df", "-h"]);
     let mebibytes: f64 = size.trim_end_matches('M').parse().expect("a size in M");
@@ -169,11 +166,12 @@ fn the_walk_with_volumes_that_are_file_systems_of_their_own() {
 }
 
 #[test]
+#[ignore = "needs root and user namespaces"]
 fn the_walk_for_a_user_without_privileges() {
-    let user = rustix::process::geteuid().is_root().then_some(NOBODY);
-    let Some(cluster) = sandboxes_as(user, &[]) else { return };
+    needs::root();
+    let cluster = sandboxes_as(Some(NOBODY), &[]);
     // Volumes that root has mounted are no hindrance.
-    let _volumes_of_root = user.map(|_| {
+    let _volumes_of_root = {
         let root = Path::new("/run/holdfast/volumes");
         // Other tests remove the directory when it is empty.
         let made = (0..100).find_map(|_| {
@@ -181,7 +179,7 @@ fn the_walk_for_a_user_without_privileges() {
             tempfile::tempdir_in(root).ok()
         });
         made.expect("root can write there")
-    });
+    };
     walk(&cluster);
     let host = std::process::Command::new("df").arg("-h").arg(cluster.path("storage")).output().expect("df runs");
     let host = String::from_utf8_lossy(&host.stdout).into_owned();

@@ -4,12 +4,13 @@ use super::{ETCD, POSTGRESQL, Program, REDIS, Scenario};
 use crate::pod_networks;
 
 /// Starts the example of a program, with other options in place of those that name the address of the pod.
-fn on_all_addresses(program: &'static Program, own_address: &str, options: &str) -> Option<Scenario> {
-    let cluster = program.is_installed().then(|| pod_networks::of_user(&["--servers=1"]))??;
+fn on_all_addresses(program: &'static Program, own_address: &str, options: &str) -> Scenario {
+    program.assert_installed();
+    let cluster = pod_networks::of_user(&["--servers=1"]);
     let example = std::fs::read_to_string(program.example()).expect("the example exists");
     assert!(example.contains(own_address));
     let manifest = cluster.file("set.yaml", &example.replace(own_address, options));
-    Some(program.start(cluster, &manifest))
+    program.start(cluster, &manifest)
 }
 
 impl Scenario {
@@ -34,24 +35,27 @@ impl Scenario {
 }
 
 #[test]
+#[ignore = "needs etcd and user namespaces"]
 fn etcd_elects_another_leader() {
-    let Some(mut etcd) = on_all_addresses(&ETCD, "$(POD_IP)", "0.0.0.0") else { return };
+    let mut etcd = on_all_addresses(&ETCD, "$(POD_IP)", "0.0.0.0");
     let leads = "ETCDCTL_API=3 etcdctl endpoint status | cut -d, -f5 | grep true";
     let leader = (0..3).find(|member| etcd.holds(*member, leads)).expect("a member has taken the write");
     etcd.goes_on_without(leader, leads);
 }
 
 #[test]
+#[ignore = "needs Redis and user namespaces"]
 fn redis_drops_its_replica() {
     let options = "--bind 0.0.0.0 --repl-timeout 4 --repl-ping-replica-period 1";
-    let Some(mut redis) = on_all_addresses(&REDIS, r#"--bind "$POD_IP""#, options) else { return };
+    let mut redis = on_all_addresses(&REDIS, r#"--bind "$POD_IP""#, options);
     redis.goes_on_without(2, "redis-cli info replication | grep connected_slaves:1");
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and user namespaces"]
 fn postgresql_drops_its_standby() {
     let options = "listen_addresses=0.0.0.0 -c wal_sender_timeout=4s -c wal_receiver_timeout=4s";
-    let Some(mut postgresql) = on_all_addresses(&POSTGRESQL, r#"listen_addresses="$POD_IP""#, options) else { return };
+    let mut postgresql = on_all_addresses(&POSTGRESQL, r#"listen_addresses="$POD_IP""#, options);
     postgresql.goes_on_without(
         2,
         "psql -h 127.0.0.1 -U postgres -qAtc 'select count(*) from pg_stat_replication' | grep -x 1",

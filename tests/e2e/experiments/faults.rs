@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use super::*;
 use crate::harness::SMALL;
-use crate::pod_networks::requires;
 
 fn faults(cluster: &Cluster) -> Vec<Value> {
     serde_json::from_str(&ok(cluster, "fault list -o json")).expect("it is a list")
@@ -76,8 +75,13 @@ fn a_narrow_link_passes_no_more_than_it_should() {
     assert!(Duration::from_millis(600) <= began.elapsed());
 }
 
+/// How the last container of a pod has ended.
+fn last_end(cluster: &Cluster, pod: &str) -> Value {
+    cluster.field("pod", pod, "/status/containerStatuses/0/lastState/terminated").unwrap_or_default()
+}
+
 #[test]
-fn a_pod_can_be_throttled_squeezed_and_killed() {
+fn a_pod_can_be_throttled_and_killed() {
     let cluster = Cluster::up_with(&SMALL);
     apply_ledger(&cluster);
     let stat = format!("/proc/{}/stat", cluster.process_of("ledger-0"));
@@ -90,19 +94,22 @@ fn a_pod_can_be_throttled_squeezed_and_killed() {
     ok(&cluster, "fault heal pod/ledger-0");
     assert!(!is_stopped());
 
-    let last_end =
-        |pod| cluster.field("pod", pod, "/status/containerStatuses/0/lastState/terminated").unwrap_or_default();
     assert!(
         cluster.refused(&["fault", "crash", "pod/ledger-1", "-c", "other"]).contains("no running container \"other\"")
     );
     ok(&cluster, "fault crash pod/ledger-1");
-    cluster.wait("it was killed", || last_end("ledger-1")["exitCode"] == 137);
+    cluster.wait("it was killed", || last_end(&cluster, "ledger-1")["exitCode"] == 137);
+}
 
+#[test]
+#[ignore = "needs root and control groups"]
+fn a_pod_can_be_squeezed() {
+    let cluster = Cluster::up_with(&SMALL);
+    apply_ledger(&cluster);
     let said = cluster.run(&["fault", "memory", "pod/ledger-2", "16Ki"]);
-    if requires(!said.stderr.contains("no control group bounds"), &said.stderr) {
-        assert_eq!(said.code, Some(0), "{said:#?}");
-        cluster.wait("it was killed", || last_end("ledger-2")["exitCode"] == 137);
-        ok(&cluster, "fault heal");
-        cluster.wait_ready(&["ledger-2"]);
-    }
+    assert!(!said.stderr.contains("no control group bounds"), "this test needs root and control groups: {said:#?}");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    cluster.wait("it was killed", || last_end(&cluster, "ledger-2")["exitCode"] == 137);
+    ok(&cluster, "fault heal");
+    cluster.wait_ready(&["ledger-2"]);
 }

@@ -6,14 +6,13 @@ use std::process::Command;
 
 use super::*;
 use crate::harness::{Follower, SHORT_LEASE, SMALL};
-use crate::pod_networks::{PYTHON, has_python, requires};
+use crate::needs::{self, PYTHON};
 
 #[test]
+#[ignore = "needs python3, chromium and chromedriver"]
 fn a_click_on_cut_holds_a_pod_and_the_slider_goes_back() {
-    let has_browser = Command::new("chromedriver").arg("--version").output().is_ok();
-    if !has_python() || !requires(has_browser, "chromium and chromedriver are not installed") {
-        return;
-    }
+    needs::python();
+    needs::program("chromedriver");
     let cluster = Cluster::up_with(&SHORT_LEASE);
     apply_ledger(&cluster);
     let page = Follower::start(&cluster, &["page"]);

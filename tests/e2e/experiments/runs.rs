@@ -2,15 +2,18 @@
 
 use super::*;
 use crate::harness::{SHORT_LEASE, SMALL};
-use crate::pod_networks::{PYTHON, has_python, of_user};
+use crate::needs::{self, PYTHON};
+use crate::pod_networks::of_user;
 
 fn findings(result: &Value) -> Vec<bool> {
     result["expectations"].as_array().expect("a list").iter().map(|one| one["isMet"] == true).collect()
 }
 
 #[test]
+#[ignore = "needs python3 and user namespaces"]
 fn programs_on_the_two_sides_of_a_cut_see_different_things() {
-    let Some(cluster) = of_user(&["--servers=1", "--agents=2"]).filter(|_| has_python()) else { return };
+    needs::python();
+    let cluster = of_user(&["--servers=1", "--agents=2"]);
     cluster.apply(&cluster.file("web.yaml", &ok(&cluster, "example web")));
     cluster.wait_ready(&["web-0", "web-1", "web-2"]);
     let address = ok(&cluster, "get pod web-0 -o jsonpath={.status.podIP}");

@@ -13,6 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde_json::Value;
 
 use crate::harness::{PATIENCE, PRESENT, Said, Turn, eventually};
+use crate::needs::is_root;
 use crate::transcripts::repository;
 
 /// The operator's own machine.
@@ -22,7 +23,8 @@ const SYSTEM_PATH: &str = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 const NAMESPACES: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 /// Uses each tool and each feature of the kernel that the scripts need.
 const PROBE: &str = "ip link add name switch type bridge && ip link add name wire type veth peer name eth0 \
-    && mount -n -t tmpfs none /srv && unshare --cgroup nsenter --version && curl --retry-all-errors --version";
+    && mount -n -t tmpfs none /srv && unshare --cgroup nsenter --version && curl --retry-all-errors --version \
+    && bash --version";
 /// How many lines of each machine's log a failed test shows.
 const LOG_LINES: usize = 30;
 
@@ -40,11 +42,6 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Other users than root need a user namespace.
-fn is_root() -> bool {
-    rustix::process::geteuid().is_root()
-}
-
 fn command(program: &str, site: &Path) -> Command {
     let mut command = Command::new(program);
     command.env_clear().env("SITE", site).env("PATH", format!("{}/bin:{SYSTEM_PATH}", site.display()));
@@ -54,22 +51,20 @@ fn command(program: &str, site: &Path) -> Command {
 
 fn unshare(site: &Path) -> Command {
     let mut command = command("unshare", site);
+    // Other users than root need a user namespace.
     command.args((!is_root()).then_some("--map-root-user")).args(NAMESPACES);
     command
 }
 
 impl Site {
-    /// A site with only the desk. `None`, with the reason printed, if this machine does not allow it.
-    pub(super) fn open(released: Option<&Path>) -> Option<Self> {
+    /// A site with only the desk.
+    pub(super) fn open(released: Option<&Path>) -> Self {
         let turn = Turn::take();
         let dir = tempfile::Builder::new().prefix("holdfast-test-").tempdir().expect("a temporary directory");
         let site = dir.path();
         let probed = unshare(site).args(["sh", "-c", PROBE]).output().map(Said::from);
-        if !probed.as_ref().is_ok_and(|said| said.code == Some(0)) {
-            let reason = probed.map_or_else(|error| format!("unshare: {error}"), |said| said.stderr);
-            println!("left out: machines cannot be made of namespaces here: {reason}");
-            return None;
-        }
+        let is_possible = probed.as_ref().is_ok_and(|said| said.code == Some(0));
+        assert!(is_possible, "this test needs ip, curl, bash, and root or user namespaces: {probed:#?}");
         for name in ["logs", "programs", "release", "volumes"] {
             fs::create_dir(site.join(name)).expect("the test's directory is empty");
         }
@@ -91,7 +86,7 @@ impl Site {
         assert_eq!(first.and_then(Result::ok).as_deref(), Some("booted"));
         site.unpack("present");
         site.ok(DESK, "install ../release/holdfast /usr/local/bin/");
-        Some(site)
+        site
     }
 
     fn path(&self, below: &str) -> PathBuf {

@@ -26,11 +26,8 @@ struct Database {
 
 impl Database {
     fn goes_through_each_exit(&self, image: &Value) {
-        let is_there =
-            |program: &String| requires(std::path::Path::new(program).exists(), &format!("{program} is not installed"));
-        if !self.programs.iter().all(is_there) || !is_there(&"/usr/bin/newuidmap".to_owned()) {
-            return;
-        }
+        self.programs.iter().for_each(|program| needs::file(program));
+        needs::file("/usr/bin/newuidmap");
         on_machine(&[&SHORT_LEASE[..], &["--servers=1"]].concat(), |cluster| {
             make_image(cluster, "image.tar", image);
             cluster.ok(&["image", "load", &cluster.working_dir().join("image.tar").display().to_string()]);
@@ -94,6 +91,7 @@ fn base_layer() -> Value {
 }
 
 #[test]
+#[ignore = "needs Redis, root, user namespaces, python3, ip and newuidmap"]
 fn a_redis_cluster_keeps_its_keys() {
     let create = "redis-cli cluster info | grep -q cluster_state:ok || { redis-cli --cluster create --cluster-yes \
         $(for n in 0 1 2; do getent hosts db-$n.db | sed 's/ .*/:6379/'; done); false; }";
@@ -111,6 +109,7 @@ fn a_redis_cluster_keeps_its_keys() {
 }
 
 #[test]
+#[ignore = "needs etcd, root, user namespaces, python3, ip and newuidmap"]
 fn three_members_of_etcd_keep_their_keys() {
     let etcd = Database {
         programs: vec!["/usr/bin/etcd".to_owned(), "/usr/bin/etcdctl".to_owned()],
@@ -137,6 +136,7 @@ exec "$@"
 "#;
 
 #[test]
+#[ignore = "needs PostgreSQL, root, user namespaces, python3, ip and newuidmap"]
 fn postgresql_and_its_replicas_keep_their_rows() {
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let version = versions.map(|entry| entry.file_name().display().to_string()).max().unwrap_or_default();

@@ -37,6 +37,7 @@ const FILES: &str = r#"      shareProcessNamespace: true
 "#;
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
 fn containers_have_host_paths_projected_files_and_shared_processes() {
     as_user_and_root(&SMALL, |cluster| {
         apply(cluster, &set("db", 1, FILES));
@@ -66,6 +67,7 @@ fn containers_have_host_paths_projected_files_and_shared_processes() {
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
 fn host_ports_node_ports_and_the_network_of_the_node_lead_to_pods() {
     as_user_and_root(&["--servers=1", "--agents=2"], |cluster| {
         let free = || TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a free port").port();
@@ -118,30 +120,36 @@ server.socket = context.wrap_socket(server.socket, server_side=True)
 server.serve_forever()";
 
 #[test]
-fn probes_use_https_and_a_pod_that_stores_too_much_is_evicted() {
+#[ignore = "needs python3 and openssl"]
+fn probes_use_https() {
+    needs::python();
+    needs::program("openssl");
     let cluster = Cluster::up_with(&SMALL);
     let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other -keyout key -out cert";
     let made = Command::new("openssl").args(words.split(' ')).current_dir(cluster.working_dir()).output();
-    if !has_python() || !requires(made.is_ok_and(|ended| ended.status.success()), "openssl is not installed") {
-        return;
-    }
+    assert!(made.expect("openssl starts").status.success());
     ok(&cluster, "create secret tls tls --cert=cert --key=key");
     let probe =
         "{httpGet: {port: 8443, scheme: HTTPS, httpHeaders: [{name: X-Probe, value: 'yes'}]}, periodSeconds: 1}";
     let command = serde_json::json!([PYTHON, "-c", TLS_SERVER]);
     let pod = format!(
         "      containers: [{{name: main, image: python, command: {command}, readinessProbe: {probe}, volumeMounts: [{{name: tls, mountPath: /tls}}]}}]
-      volumes: [{{name: tls, secret: {{secretName: tls}}}}]
----
-apiVersion: v1
-kind: Pod
-metadata: {{name: full}}
-spec:
-  containers:
-  - {{name: main, image: busybox, command: [sh, -c, 'seq 400000; sleep 999'], resources: {{limits: {{ephemeral-storage: 1Mi}}}}}}"
+      volumes: [{{name: tls, secret: {{secretName: tls}}}}]"
     );
     apply(&cluster, &set("web", 1, &pod));
     cluster.wait_ready(&["web-0"]);
+}
+
+#[test]
+fn a_pod_that_stores_too_much_is_evicted() {
+    let cluster = Cluster::up_with(&SMALL);
+    let pod = "apiVersion: v1
+kind: Pod
+metadata: {name: full}
+spec:
+  containers:
+  - {name: main, image: busybox, command: [sh, -c, 'seq 400000; sleep 999'], resources: {limits: {ephemeral-storage: 1Mi}}}";
+    apply(&cluster, pod);
     cluster
         .wait("its log counts", || ok(&cluster, "why pod/full").contains("its limit of ephemeral-storage is 1048576"));
 }

@@ -23,6 +23,7 @@ const SHELL_SET: &str = "      containers: [{name: main, image: 'docker.io/libra
     spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 16Mi}}}";
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
 fn a_loaded_image_is_the_root_of_its_containers() {
     as_user_and_root(&SMALL, |cluster| {
         cluster.file("set.yaml", &set("db", 1, SHELL_SET));

@@ -9,18 +9,9 @@ mod verbs;
 use std::process::Command;
 
 use crate::harness::Cluster;
-use crate::pod_networks::{PYTHON, has_python, is_root, of_user, requires, started};
+use crate::needs::{self, PYTHON};
+use crate::pod_networks::as_user_and_root;
 use crate::sets::set;
-
-/// Runs a test with sandboxes and networks of pods, as an ordinary user and as root.
-fn as_user_and_root(flags: &[&str], test: impl Fn(&Cluster)) {
-    if has_python() {
-        of_user(flags).iter().for_each(&test);
-        if requires(is_root(), "the same as root") {
-            started(Cluster::prepared(flags)).iter().for_each(&test);
-        }
-    }
-}
 
 #[track_caller]
 fn apply(cluster: &Cluster, text: &str) -> String {

@@ -36,6 +36,7 @@ fn namespaces(cluster: &Cluster) -> BTreeSet<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
 fn a_connection_between_pods_survives_the_death_of_everything_else() {
     with_peers(|cluster| {
         assert_eq!(peer(cluster, "web-0", "hold web-1.web"), "");

@@ -6,12 +6,9 @@ use super::*;
 use crate::harness::{PRESENT, SMALL};
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn up_names_the_cause_and_the_cure_and_uses_the_network_of_the_machine() {
-    let can_unshare =
-        Command::new("unshare").args(["-Ur", "setpriv", "-V"]).output().is_ok_and(|ended| ended.status.success());
-    if !requires(can_unshare, "this machine allows no user namespaces") {
-        return;
-    }
+    needs::success_of("unshare -Ur setpriv -V", "user namespaces, unshare and setpriv");
     for (limit, prefix) in [("max_user_namespaces", "setpriv --bounding-set=-all"), ("max_net_namespaces", "")] {
         let cluster = Cluster::prepared(&[]);
         let up = |network: &str| {

@@ -15,6 +15,7 @@ fn received(cluster: &Cluster, pod: &str, text: &str) -> usize {
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
 fn traffic_between_nodes_is_cut_delayed_and_lost() {
     with_peers(|cluster| {
         fault(cluster, "partition n1 --from n2 --one-way in");
@@ -50,6 +51,7 @@ fn traffic_between_nodes_is_cut_delayed_and_lost() {
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
 fn a_fault_of_a_pod_applies_on_its_node_through_services_and_to_its_successor() {
     with_peers(|cluster| {
         fault(cluster, "partition pod/web-0 --from pod/web-2");
@@ -75,8 +77,9 @@ fn a_fault_of_a_pod_applies_on_its_node_through_services_and_to_its_successor() 
 }
 
 #[test]
+#[ignore = "needs user namespaces"]
 fn a_real_cluster_and_the_simulator_run_the_same_faults() {
-    let Some(cluster) = of_user(&[]) else { return };
+    let cluster = of_user(&[]);
     cluster.apply(&cluster.file("web.yaml", &crate::sets::writers(3)));
     cluster.wait_ready(&PODS);
     let scenario = "sets: {web: 3}

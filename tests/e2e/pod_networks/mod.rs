@@ -1,71 +1,53 @@
 //! A network for every pod, as an ordinary user and as root.
 
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
-
 mod crashes;
 mod fallback;
 mod faults;
 pub(crate) mod outside;
 mod reaching;
 
-use std::path::Path;
 use std::process::Command;
 
 use crate::harness::Cluster;
-use crate::sandbox::NOBODY;
+use crate::needs::{self, PYTHON};
 use crate::sets::set;
 
-pub(crate) const PYTHON: &str = "/usr/bin/python3";
 pub(crate) const PEER: &str = include_str!("peer.py");
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 
-/// Prints the reason if a condition of a test is not met.
-pub(crate) fn requires(is_met: bool, reason: &str) -> bool {
-    if !is_met {
-        println!("left out: {reason}");
-    }
-    is_met
-}
-
-pub(crate) fn has_python() -> bool {
-    requires(Path::new(PYTHON).exists(), "python3 is not installed")
-}
-
-pub(crate) fn is_root() -> bool {
-    rustix::process::geteuid().is_root()
-}
-
-/// Starts a cluster; `None` if the machine allows no networks or no sandboxes.
-pub(crate) fn started(cluster: Cluster) -> Option<Cluster> {
+/// Starts a cluster whose pods have networks and sandboxes.
+pub(crate) fn started(cluster: Cluster) -> Cluster {
     let said = cluster.try_up();
     assert_eq!(said.code, Some(0), "{said:#?}");
     let is_refused = ["pods share this machine's network", "without sandboxes, because"]
         .iter()
         .any(|text| said.stderr.contains(text));
-    requires(!is_refused, &said.stderr).then_some(cluster)
+    assert!(!is_refused, "this test needs user namespaces: {}", said.stderr);
+    cluster
 }
 
 /// The cluster of an ordinary user.
-pub(crate) fn of_user(flags: &[&str]) -> Option<Cluster> {
-    let cluster = Cluster::prepared(flags);
-    started(if is_root() { cluster.of_user(NOBODY) } else { cluster })
+pub(crate) fn of_user(flags: &[&str]) -> Cluster {
+    started(Cluster::prepared(flags).of_ordinary_user())
+}
+
+/// Runs a test with sandboxes, networks of pods and Python, as an ordinary user and as root.
+pub(crate) fn as_user_and_root(flags: &[&str], test: impl Fn(&Cluster)) {
+    needs::root();
+    needs::python();
+    test(&of_user(flags));
+    test(&started(Cluster::prepared(flags)));
 }
 
 /// Runs a test as an ordinary user and as root. `web-0` and `web-2` are on n1, and `web-1` is on n2.
 fn with_peers(test: impl Fn(&Cluster)) {
-    let flags = ["--servers=1", "--agents=2"];
-    let run = |cluster: Option<Cluster>| {
-        let Some(cluster) = cluster.filter(|_| has_python()) else { return };
-        apply_peers(&cluster, 3, "");
+    as_user_and_root(&["--servers=1", "--agents=2"], |cluster| {
+        apply_peers(cluster, 3, "");
         cluster.wait_ready(&PODS);
         assert_eq!(PODS.map(|pod| cluster.node_of(pod)), ["n1", "n2", "n1"]);
-        cluster.wait("the names are known", || peer(&cluster, "web-0", "ask web-2.web") == "web-2");
-        test(&cluster);
-    };
-    run(of_user(&flags));
-    if requires(is_root(), "the same as root") {
-        run(started(Cluster::prepared(&flags)));
-    }
+        cluster.wait("the names are known", || peer(cluster, "web-0", "ask web-2.web") == "web-2");
+        test(cluster);
+    });
 }
 
 /// The set `web`, whose pods run `peer.py serve`, and the service `second` for `web-1`. `more` continues their container.

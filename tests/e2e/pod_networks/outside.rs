@@ -5,6 +5,7 @@ use std::process::{Child, Stdio};
 
 use super::*;
 use crate::harness::{PRESENT, SMALL};
+use crate::sandbox::NOBODY;
 
 /// Gives the machine an address, a resolver on its localhost, and a user with subordinate ids.
 const SETUP: &str = r#"set -e
@@ -38,9 +39,9 @@ impl Drop for Machine {
 
 /// Runs a test with the cluster of an ordinary user who has subordinate ids.
 pub(crate) fn on_machine(flags: &[&str], test: impl Fn(&Cluster)) {
-    if !requires(is_root(), "only root can make the machine") || !has_python() {
-        return;
-    }
+    needs::root();
+    needs::python();
+    needs::program("ip");
     // Declared first, so that it ends after the cluster.
     let mut machine;
     let mut cluster = Cluster::prepared(flags);
@@ -50,13 +51,13 @@ pub(crate) fn on_machine(flags: &[&str], test: impl Fn(&Cluster)) {
     command.args(["-mn", "sh", "-c", SETUP, PEER, PRESENT, &NOBODY.to_string()]).current_dir(&dir);
     machine = Machine(command.stdout(Stdio::piped()).spawn().expect("unshare starts"));
     let is_ready = BufReader::new(machine.0.stdout.as_mut().expect("a pipe")).lines().next().is_some();
-    if requires(is_ready, "the namespaces of the machine cannot be made") {
-        cluster.use_program(&dir.join("holdfast"));
-        started(cluster).iter().for_each(test);
-    }
+    assert!(is_ready, "the namespaces of the machine cannot be made");
+    cluster.use_program(&dir.join("holdfast"));
+    test(&started(cluster));
 }
 
 #[test]
+#[ignore = "needs root, user namespaces, python3 and ip"]
 fn pods_reach_other_addresses_and_learn_the_real_result() {
     for runtime in ["--runtime=auto", "--runtime=process"] {
         on_machine(&[&SMALL[..], &[runtime]].concat(), |cluster| {
@@ -81,10 +82,9 @@ fn pods_reach_other_addresses_and_learn_the_real_result() {
 }
 
 #[test]
+#[ignore = "needs root, user namespaces, python3, ip and newuidmap"]
 fn with_subordinate_ids_pods_run_as_other_users_and_their_files_are_purged() {
-    if !requires(Path::new("/usr/bin/newuidmap").exists(), "uidmap is not installed") {
-        return;
-    }
+    needs::file("/usr/bin/newuidmap");
     on_machine(&SMALL, |cluster| {
         apply_peers(cluster, 1, AS_999);
         cluster.wait_ready(&["web-0"]);

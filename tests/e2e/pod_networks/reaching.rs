@@ -4,6 +4,7 @@ use super::*;
 use crate::harness::Follower;
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
 fn pods_listen_on_the_same_low_port_and_are_reached_in_every_way() {
     with_peers(|cluster| {
         let second = address(cluster, "web-1");
