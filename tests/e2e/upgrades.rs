@@ -1,13 +1,12 @@
-//! From the released program to this one, and both side by side: nothing is lost, and pods go on.
-//! The released program is the one that HOLDFAST_RELEASED names; `tests/released.sh` builds it.
-
-#![allow(clippy::print_stdout, reason = "a test that leaves something out says so")]
+//! From a released program to this one, and both side by side: nothing is lost, and pods go on.
+//! `tests/released.sh` builds the released programs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::harness::{Cluster, PRESENT, SERVERS};
+use crate::harness::{Cluster, PRESENT, SERVERS, SMALL};
 use crate::local::kill_launcher;
+use crate::needs::released_program;
 use crate::nodes::{goes_on, life};
 use crate::output;
 use crate::procs;
@@ -16,13 +15,14 @@ use crate::sets::{unplaceable, writers};
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
-/// The released program; `None`, with the reason printed, where there is none.
-pub(crate) fn released() -> Option<PathBuf> {
-    let program = std::env::var_os("HOLDFAST_RELEASED").filter(|path| !path.is_empty()).map(PathBuf::from);
-    if program.is_none() {
-        println!("left out: HOLDFAST_RELEASED does not name the released program, which tests/released.sh builds");
-    }
-    program
+/// The program of the latest release.
+fn latest_release() -> PathBuf {
+    released_program("HOLDFAST_RELEASED")
+}
+
+/// The program of commit 2180a53, which knows only event level 0.
+fn first_release() -> PathBuf {
+    released_program("HOLDFAST_RELEASED_2180A53")
 }
 
 /// Puts a program in the place of another one that may run, as package managers do.
@@ -35,10 +35,20 @@ fn install(program: &Path, place: &Path) {
 }
 
 #[test]
-fn a_cluster_that_is_stopped_and_started_by_this_program_goes_on() {
-    let Some(released) = released() else { return };
+#[ignore = "needs HOLDFAST_RELEASED"]
+fn a_cluster_of_the_latest_release_is_stopped_and_started_by_this_program() {
+    stop_and_start(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_2180A53"]
+fn a_cluster_of_the_first_release_is_stopped_and_started_by_this_program() {
+    stop_and_start(&first_release());
+}
+
+fn stop_and_start(released: &Path) {
     let mut cluster = Cluster::prepared(&[]);
-    cluster.use_program(&released);
+    cluster.use_program(released);
     cluster.up_again();
     cluster.apply(&cluster.file("web.yaml", &writers(3)));
     cluster.wait_ready(&PODS);
@@ -60,11 +70,26 @@ fn a_cluster_that_is_stopped_and_started_by_this_program_goes_on() {
 }
 
 #[test]
-fn a_running_cluster_is_upgraded_process_by_process_under_its_pods() {
-    let Some(released) = released() else { return };
+#[ignore = "needs HOLDFAST_RELEASED"]
+fn a_running_cluster_of_the_latest_release_is_upgraded_under_its_pods() {
+    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 1));
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_2180A53"]
+fn a_running_cluster_of_the_first_release_is_upgraded_under_its_pods() {
+    upgrade_process_by_process(&first_release(), |cluster| {
+        assert_eq!(event_level(cluster, "s1"), 0);
+        let status = cluster.ok(&["--cluster", &cluster.address("s1"), "status"]);
+        assert!(status.contains("until every server knows them; missing: s3 (version 0.1.0)"), "{status}");
+    });
+}
+
+/// `check_mixed` is called while only the last server still runs the released program.
+fn upgrade_process_by_process(released: &Path, check_mixed: impl Fn(&Cluster)) {
     let mut cluster = Cluster::prepared(&[]);
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
-    install(&released, &program);
+    install(released, &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.apply(&cluster.file("web.yaml", &writers(3)));
@@ -76,9 +101,7 @@ fn a_running_cluster_is_upgraded_process_by_process_under_its_pods() {
     install(Path::new(PRESENT), &program);
     for (count, process) in (1..).zip(SERVERS.into_iter().chain(NODES)) {
         if count == 3 {
-            assert_eq!(event_level(&cluster, "s1"), 0);
-            let status = cluster.ok(&["--cluster", &cluster.address("s1"), "status"]);
-            assert!(status.contains("until every server knows them; missing: s3 (version 0.1.0)"), "{status}");
+            check_mixed(&cluster);
         }
         cluster.ok(&["fault", "restart", process]);
         cluster.ok(&["annotate", "sts/web", "--overwrite", &format!("restarted={count}")]);
@@ -113,8 +136,44 @@ fn event_level(cluster: &Cluster, server: &str) -> u64 {
 }
 
 #[test]
-fn the_released_program_refuses_data_of_a_higher_event_level_and_loses_nothing() {
-    let Some(released) = released() else { return };
+#[ignore = "needs HOLDFAST_RELEASED"]
+fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
+    let mut cluster = Cluster::prepared(&SMALL);
+    let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
+    install(&latest_release(), &program);
+    cluster.use_program(&program);
+    cluster.up_again();
+    cluster.ok(&[
+        "run",
+        "bare",
+        "--image=busybox",
+        "--command",
+        "--",
+        "sh",
+        "-c",
+        "trap exit TERM; sleep 100000 & wait",
+    ]);
+    cluster.wait_ready(&["bare"]);
+    let before = life(&cluster, "bare");
+    for name in ["kept", "revoked"] {
+        cluster.file(name, &cluster.ok(&["token", "create", name]));
+    }
+    cluster.ok(&["token", "revoke", "revoked"]);
+
+    install(Path::new(PRESENT), &program);
+    cluster.ok(&["fault", "restart", "s1"]);
+    cluster.ok(&["fault", "restart", "n1"]);
+    cluster.wait("the new agent runs commands", || cluster.run(&["exec", "bare", "--", "true"]).code == Some(0));
+    goes_on(&cluster, "bare", &before);
+    let list = |token: &str| cluster.run(&["--cluster", &cluster.address("s1"), "--token-file", token, "get", "pods"]);
+    assert_eq!(list("kept").code, Some(0));
+    assert!(list("revoked").stderr.contains("was revoked"));
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_2180A53"]
+fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
+    let released = first_release();
     let mut cluster = Cluster::prepared(&["--server-argument=--snapshot-entries=20", "--network=host"]);
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
     install(Path::new(PRESENT), &program);
@@ -124,7 +183,7 @@ fn the_released_program_refuses_data_of_a_higher_event_level_and_loses_nothing()
     cluster.apply(&cluster.file("set.yaml", &unplaceable("set")));
     cluster.wait("the event level is raised", || event_level(&cluster, "s3") == 1);
 
-    // Agents can go back. Those of the released program have no token.
+    // Agents can go back. Those of the first release have no token.
     let has_nodes = |count: u64| cluster.status()["nodesConnected"].as_u64() == Some(count);
     cluster.ok(&["fault", "kill", "n1"]);
     cluster.wait("n1 is gone", || has_nodes(2));
@@ -148,11 +207,21 @@ fn the_released_program_refuses_data_of_a_higher_event_level_and_loses_nothing()
 }
 
 #[test]
-fn the_released_command_line_works_with_a_cluster_of_this_program() {
-    let Some(released) = released() else { return };
+#[ignore = "needs HOLDFAST_RELEASED"]
+fn the_command_line_of_the_latest_release_works_with_a_cluster_of_this_program() {
+    use_command_line(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_2180A53"]
+fn the_command_line_of_the_first_release_works_with_a_cluster_of_this_program() {
+    use_command_line(&first_release());
+}
+
+fn use_command_line(released: &Path) {
     let mut cluster = Cluster::up();
     output::prepare(&cluster);
-    cluster.use_program(&released);
+    cluster.use_program(released);
     output::is_as_scripts_expect(&cluster);
     cluster.ok(&["scale", "sts/web", "--replicas=2"]);
     cluster.wait_ready(&["web-1"]);
