@@ -6,8 +6,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from holdfast_client import v1
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -39,7 +37,6 @@ def test_python(cluster, tmp_path):
     run_in_turn(cluster, *([sys.executable, "-c", text] for text in programs), [sys.executable, "-m", "pytest", "-q", tmp_path])
 
 
-@pytest.mark.skipif(not os.environ.get("HOLDFAST_NEW_PROJECT"), reason="it compiles for minutes: HOLDFAST_NEW_PROJECT=1 runs it")
 def test_rust(cluster, tmp_path):
     subprocess.run(["cargo", "init", "--quiet", "--name", "examples-of-the-guide", tmp_path], check=True)
     for line in re.findall(r"^cargo add .*", (ROOT / "docs" / "guide" / "rust.md").read_text(), re.MULTILINE):

@@ -33,17 +33,12 @@ spec:
 
 def commands(addresses):
     built = Path(os.environ["HOLDFAST_CLIENTS"])
-    found = {"python": [sys.executable, HERE / "operator_program.py"]}
-    for language, needed, command in [
-        ("rust", "operator-rust", [built / "operator-rust"]),
-        ("go", "operator-go", [built / "operator-go", addresses]),
-        ("node", "node_modules", ["node", HERE / "node" / "operator.js", HERE.parents[1] / "proto", addresses]),
-    ]:
-        if (built / needed).exists():
-            found[language] = command
-        else:
-            print(f"left out {language}: it was not built")
-    return found
+    return {
+        "python": [sys.executable, HERE / "operator_program.py"],
+        "rust": [built / "operator-rust"],
+        "go": [built / "operator-go", addresses],
+        "node": ["node", HERE / "node" / "operator.js", HERE.parents[1] / "proto", addresses],
+    }
 
 
 def vary_load(cluster, is_over):
