@@ -121,10 +121,9 @@ impl<'a> Citation<'a> {
         }
         let (path, is_of_crate) = match (self.crate_name, self.path.as_slice()) {
             (Some(name), path) => (path, test.crate_name == name),
-            (None, ["e2e", path @ ..]) => (path, test.crate_name == "e2e" && full.first() == Some(&"e2e")),
+            (None, ["e2e", path @ ..]) => (path, test.crate_name == "e2e"),
             (None, path) => (path, test.crate_name == "domain"),
         };
-        let full = if test.crate_name == "e2e" { &full[1..] } else { &full[..] };
         is_of_crate && path.len() <= full.len() && path.iter().zip(full).all(|(pattern, part)| matches(pattern, part))
     }
 }
