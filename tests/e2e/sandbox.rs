@@ -66,7 +66,9 @@ pub(crate) fn sandboxes_as(user: Option<u32>, flags: &[&str]) -> Cluster {
         None => cluster,
     };
     let said = cluster.try_up();
-    assert!(!said.stderr.contains("allows no sandbox"), "this test needs root or user namespaces: {}", said.stderr);
+    // The first agent that exits ends the start.
+    let logs = ["n1", "n2", "n3"].map(|node| cluster.log(node)).concat();
+    assert!(!logs.contains("allows no sandbox"), "this test needs root or user namespaces: {logs}");
     assert_eq!(said.code, Some(0), "{said:#?}");
     cluster
 }
