@@ -20,7 +20,6 @@ pub fn check() -> io::Result<()> {
     tried.join().map_err(|_| io::Error::other("the thread that tried it panicked"))?
 }
 
-#[expect(deprecated, reason = "unsafe for what shares memory or files; a hostname shares neither")]
 fn leave_the_hosts() -> io::Result<()> {
-    Ok(rustix::thread::unshare(UnshareFlags::NEWUTS)?)
+    Ok(sys::namespaces::unshare(UnshareFlags::NEWUTS)?)
 }

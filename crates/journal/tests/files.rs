@@ -1,12 +1,12 @@
 //! Snapshots and ledgers, and every store on real files.
 
 use std::fs::File;
-use std::sync::mpsc;
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::process::{Command, Stdio};
 
 use journal::testing::MemDisk;
 use journal::{Damage, DirDisk, DirLock, Disk, FileError, Journal, Ledger, Options, Seq, SnapshotId, SnapshotStore};
 use rustix::fs::{FlockOperation, fcntl_lock};
-use rustix::thread::UnshareFlags;
 
 #[test]
 fn two_newest_snapshots_are_kept() {
@@ -127,28 +127,36 @@ fn directory_has_one_owner_at_a_time() {
     DirDisk::open(dir.path()).unwrap();
 }
 
-/// `flock` is no hindrance there: many file systems that machines share keep it to one machine.
+/// Many file systems that machines share keep `flock` to one machine, so only the record lock protects the directory
+/// there. Record locks belong to a process: the test runs itself as a child process, which plays the other machine.
 #[test]
-#[expect(deprecated, reason = "its successor is unsafe, which the workspace forbids; this thread has no files yet")]
 fn directory_is_refused_while_another_machine_has_it() {
+    const LOCK_FILE_VARIABLE: &str = "JOURNAL_TEST_LOCK_FILE";
+    if let Some(lock_file) = std::env::var_os(LOCK_FILE_VARIABLE) {
+        let file = File::options().create(true).truncate(false).write(true).open(lock_file).unwrap();
+        fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).unwrap();
+        io::stderr().write_all(b"locked\n").unwrap();
+        // Holds the lock until the parent closes the pipe.
+        io::stdin().read_line(&mut String::new()).unwrap();
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
-    let lock_file = dir.path().join(journal::LOCK_FILE);
-    std::thread::scope(|threads| {
-        let (locked, is_locked) = mpsc::channel();
-        let (finish, must_finish) = mpsc::channel::<()>();
-        threads.spawn(move || {
-            // A thread with its own table of open files owns record locks as another process does.
-            rustix::thread::unshare(UnshareFlags::FILES).unwrap();
-            let file = File::options().create(true).truncate(false).write(true).open(lock_file).unwrap();
-            fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).unwrap();
-            locked.send(()).unwrap();
-            let _ = must_finish.recv();
-        });
-        is_locked.recv().unwrap();
-        let error = DirDisk::open(dir.path()).expect_err("it is locked");
-        drop(finish);
-        assert!(error.to_string().contains("another machine"), "{error}");
-    });
+    let mut other = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", "directory_is_refused_while_another_machine_has_it"])
+        .env(LOCK_FILE_VARIABLE, dir.path().join(journal::LOCK_FILE))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut line = String::new();
+    BufReader::new(other.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
+    let refused = DirDisk::open(dir.path());
+    // `wait` closes the child's input first.
+    assert!(other.wait().unwrap().success());
+    assert_eq!(line, "locked\n");
+    let error = refused.expect_err("it is locked");
+    assert!(error.to_string().contains("another machine"), "{error}");
     DirDisk::open(dir.path()).unwrap();
 }
 

@@ -32,7 +32,7 @@ impl Namespace {
 
     /// Moves the calling thread into a new namespace.
     pub(crate) fn create_here() -> io::Result<Self> {
-        unshare()?;
+        sys::namespaces::unshare(UnshareFlags::NEWNET)?;
         Ok(Self { file: File::open(OWN)?, netlink: Netlink::open()? })
     }
 
@@ -114,13 +114,4 @@ pub(crate) fn aside<T: Send, E: Send>(what: impl FnOnce() -> Result<T, E> + Send
 
 pub(crate) fn enter(file: &File) -> io::Result<()> {
     Ok(move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?)
-}
-
-#[expect(
-    deprecated,
-    reason = "the replacement is unsafe because of one flag, FILES, by which threads lose each other's descriptors; \
-              it is not used"
-)]
-fn unshare() -> io::Result<()> {
-    Ok(rustix::thread::unshare(UnshareFlags::NEWNET)?)
 }

@@ -37,8 +37,7 @@ pub(crate) fn join(namespace: &File) -> io::Result<()> {
 pub fn create() -> io::Result<Option<String>> {
     let (user, group) = (geteuid().as_raw(), getegid().as_raw());
     let mapper = start_mapper(user, group);
-    #[expect(deprecated, reason = "the replacement is unsafe because of the flag FILES, which is not used")]
-    rustix::thread::unshare(UnshareFlags::NEWUSER).map_err(|errno| Step::UserNamespace.failed(errno.into()))?;
+    sys::namespaces::unshare(UnshareFlags::NEWUSER).map_err(|errno| Step::UserNamespace.failed(errno.into()))?;
     let lack = mapper.and_then(finish_mapper).err();
     if lack.is_some() {
         map_own_ids(user, group).map_err(|error| Step::Ids.failed(error))?;

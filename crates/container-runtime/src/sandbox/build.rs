@@ -67,7 +67,7 @@ impl<T, E: Into<io::Error>> Doing<T> for Result<T, E> {
 /// `dir` is the container's directory; afterwards, it is out of sight.
 pub(crate) fn build(dir: &Path, sandbox: &Sandbox) -> Result<(), SandboxError> {
     let namespaces = UnshareFlags::NEWNS.union(UnshareFlags::NEWUTS).union(UnshareFlags::NEWIPC);
-    super::unshare(namespaces).doing(|| "making namespaces".to_owned())?;
+    sys::namespaces::unshare(namespaces).doing(|| "making namespaces".to_owned())?;
     // Later unmounts on the host also happen in the sandbox, but none of its mounts appear on the host.
     let propagation = MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC;
     rustix::mount::mount_change("/", propagation).doing(|| "separating mounts".to_owned())?;

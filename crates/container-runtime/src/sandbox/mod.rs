@@ -132,7 +132,7 @@ pub(crate) fn prepare_shim(sandbox: &Sandbox, has_subordinate_ids: bool) -> std:
         return Ok(rustix::thread::move_into_thread_name_spaces(first.as_fd(), shared)?);
     }
     let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
-    unshare(kind.of_shim())?;
+    sys::namespaces::unshare(kind.of_shim())?;
     if has_subordinate_ids {
         // The agent maps them when it reads this line, and then answers.
         std::io::stdout().write_all(b"\n")?;
@@ -143,15 +143,6 @@ pub(crate) fn prepare_shim(sandbox: &Sandbox, has_subordinate_ids: bool) -> std:
         std::fs::write("/proc/self/gid_map", format!("0 {gid} 1"))?;
     }
     Ok(())
-}
-
-#[expect(
-    deprecated,
-    reason = "the replacement is unsafe because of one flag, FILES, by which threads lose each other's descriptors; \
-              it is not used, and the callers have one thread"
-)]
-fn unshare(flags: UnshareFlags) -> rustix::io::Result<()> {
-    rustix::thread::unshare(flags)
 }
 
 /// A path in the sandbox, as seen while the root is still at `root`.

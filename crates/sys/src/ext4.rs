@@ -1,5 +1,4 @@
-//! Stops an ext4 file system for all its users, by a call of the kernel that was made for this purpose. No library
-//! offers the call to safe code, so this crate has the only unsafe code of the project, and nothing else.
+//! Stops an ext4 file system for all its users, by a call of the kernel that was made for this purpose.
 
 use rustix::fd::AsFd;
 use rustix::io;
