@@ -198,8 +198,6 @@ pub(crate) fn command(executable: &Path, arguments: &[OsString], log: &Path) -> 
             command.env_remove(name);
         }
     }
-    // `.cargo/config.toml` compiles the same setting in, but `cargo install --git` does not read that file.
-    command.env("MIMALLOC_DISALLOW_ARENA_ALLOC", "1");
     Ok(command)
 }
 
@@ -403,16 +401,6 @@ mod tests {
                 file.cluster_id, node.boot_id, node.machine_id
             )
         );
-    }
-
-    #[tokio::test]
-    async fn the_allocator_of_a_started_process_returns_memory_at_once() {
-        let dir = tempfile::tempdir().unwrap();
-        let log = dir.path().join("log");
-        let (mut child, _) = spawn(Path::new("env"), &[], &log, Stdio::null(), false).unwrap();
-        assert!(child.wait().await.unwrap().success());
-        let variables = fs::read_to_string(&log).unwrap();
-        assert!(variables.lines().any(|line| line == "MIMALLOC_DISALLOW_ARENA_ALLOC=1"), "{variables}");
     }
 
     #[test]
