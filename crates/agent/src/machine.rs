@@ -27,10 +27,15 @@ pub(crate) fn id_in(text: &str) -> Option<&str> {
     is_id.then_some(id)
 }
 
-/// An id that nothing else has.
+/// A random UUID (version 4).
 pub(crate) fn random_id() -> Result<String, AgentError> {
-    let uuid = fs::read_to_string("/proc/sys/kernel/random/uuid").map_err(|source| AgentError::Machine { source })?;
-    Ok(uuid.trim().to_owned())
+    let mut bytes = [0_u8; 16];
+    getrandom::fill(&mut bytes).map_err(|error| AgentError::Machine { source: io::Error::other(error) })?;
+    // The version and the variant (RFC 9562).
+    bytes[6] = (bytes[6] & 0x0f) | 0x40;
+    bytes[8] = (bytes[8] & 0x3f) | 0x80;
+    let hex = format!("{:032x}", u128::from_be_bytes(bytes));
+    Ok([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
 }
 
 /// The processors and the memory of the machine.
@@ -167,6 +172,15 @@ fn hostnames() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_random_id_is_a_uuid_of_version_4() {
+        let id = random_id().unwrap();
+        let groups: Vec<&str> = id.split('-').collect();
+        assert_eq!(groups.iter().map(|group| group.len()).collect::<Vec<_>>(), [8, 4, 4, 4, 12], "{id}");
+        assert!(groups[2].starts_with('4') && groups[3].starts_with(['8', '9', 'a', 'b']), "{id}");
+        assert_ne!(id, random_id().unwrap());
+    }
 
     #[test]
     fn only_32_hexadecimal_digits_are_a_machine_id() {

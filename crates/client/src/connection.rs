@@ -530,9 +530,9 @@ fn why_distrusted(status: &Status) -> Option<String> {
 /// # Errors
 /// If the system has no random numbers.
 pub fn new_request_id() -> Result<String, Error> {
-    let uuid = std::fs::read_to_string("/proc/sys/kernel/random/uuid");
-    let uuid = uuid.map_err(|error| Error::Random(error.to_string()))?;
-    Ok(uuid.chars().filter(char::is_ascii_hexdigit).collect())
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(|error| Error::Random(error.to_string()))?;
+    Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 
 /// The given id, or a new one.
