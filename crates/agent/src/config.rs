@@ -15,11 +15,11 @@ use domain::id::{BootId, MachineId, Name};
 use domain::spec::{Labels, Resources, Taint};
 use pod_network::node::NodeNetwork;
 
-use crate::image::CatalogueError;
 use crate::machine;
 use crate::monitor::Monitor;
-use crate::server_addresses::ServerAddresses;
-use crate::service_proxy::ServiceProxy;
+use crate::network::service_proxy::ServiceProxy;
+use crate::pods::image::CatalogueError;
+use crate::session::server_addresses::ServerAddresses;
 use crate::volume::Support;
 
 /// The default number of pods that a node takes.

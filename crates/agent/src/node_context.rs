@@ -13,11 +13,11 @@ use pod_network::node::NodeNetwork;
 use tokio::sync::mpsc;
 
 use crate::config::{AgentConfig, AgentError};
-use crate::image::Catalogue;
 use crate::layout;
-use crate::names;
-use crate::pod_names::PodNames;
-use crate::user_dirs::UserDirs;
+use crate::network::names;
+use crate::network::pod_names::PodNames;
+use crate::pods::image::Catalogue;
+use crate::pods::user_dirs::UserDirs;
 use crate::volume::NodeVolumes;
 
 #[derive(Debug)]

@@ -14,12 +14,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use crate::config::{AgentConfig, AgentError};
-use crate::joining::Renewal;
 use crate::machine;
-use crate::membership::Membership;
 use crate::node::{self, INPUTS_MAX};
 use crate::pods::{PodAction, Runtime};
 use crate::session::SessionConfig;
+use crate::session::joining::Renewal;
+use crate::session::membership::Membership;
 use crate::tunnel::Tunnels;
 
 /// The resources of a simulated node: more than any pod can request.

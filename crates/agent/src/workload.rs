@@ -13,8 +13,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::environment::mirrored;
-use crate::ports;
+use crate::network::ports;
+use crate::pods::environment::mirrored;
 
 /// A longer request head is refused.
 const HEAD_BYTES_MAX: usize = 16 * 1024;

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use agent::pod_cleanup::{remains_of_node, remove_cgroups_of_node};
 use agent::volume::release_volumes;
+use agent::{remains_of_node, remove_cgroups_of_node};
 use anyhow::Context as _;
 use container_runtime::files;
 use container_runtime::mounts::mounted_below;

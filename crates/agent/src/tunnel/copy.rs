@@ -11,9 +11,9 @@ use tokio::sync::mpsc;
 use tonic::Streaming;
 
 use super::{End, exec};
-use crate::environment::mirrored;
 use crate::layout;
 use crate::node_context::NodeContext;
+use crate::pods::environment::mirrored;
 
 /// Copies until all files are complete or the client is gone.
 pub(crate) async fn copy(

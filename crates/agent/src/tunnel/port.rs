@@ -16,10 +16,10 @@ use tokio::sync::mpsc;
 use tonic::Streaming;
 
 use super::{End, send};
-use crate::containers;
 use crate::layout;
+use crate::network::ports;
 use crate::node_context::NodeContext;
-use crate::ports;
+use crate::pods::containers;
 
 /// How much is read at once.
 const READ_BYTES_MAX: usize = 32 * 1024;

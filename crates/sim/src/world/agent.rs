@@ -1,5 +1,5 @@
 //! An agent: the real core in a simulated shell, which executes its outputs. The shell mirrors `agent/src/node.rs` (the
-//! loop), `pods.rs` (the actions of a pod, one after another) and `session.rs` (one connection after another).
+//! loop), `pods/mod.rs` (the actions of a pod, one after another) and `session/mod.rs` (one connection after another).
 
 use super::links::Place;
 use super::machine::Machine;
@@ -333,7 +333,7 @@ impl World<'_> {
         self.agent(node).is_none_or(|agent| agent.attempt != attempt)
     }
 
-    /// The work of `agent/src/lookout.rs`.
+    /// The work of `agent/src/session/lookout.rs`.
     fn look_for_leader(&mut self, node: u64, life: u64) {
         let Some(told) = self.agent(node).and_then(|agent| agent.found_leaders.clone()) else { return };
         self.after(LOOK_MS, Event::Agent(node, life, AgentEvent::LookForLeader));

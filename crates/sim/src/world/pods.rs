@@ -1,4 +1,4 @@
-//! The actions of agents for pods, and the behaviour of pods. This mirrors `agent/src/pods.rs`: actions take time, may
+//! The actions of agents for pods, and the behaviour of pods. This mirrors `agent/src/pods/mod.rs`: actions take time, may
 //! fail, and follow one another. A pod writes lines to its volumes. Some pods crash, some never become ready, and some
 //! ignore the signal to stop.
 

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::config::{AgentConfig, AgentError};
-use crate::server_addresses::{ByNumber, ServerAddresses};
+use crate::session::server_addresses::{ByNumber, ServerAddresses};
 
 /// The name of the file in the data directory.
 const FILE: &str = "membership.json";

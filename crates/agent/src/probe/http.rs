@@ -7,7 +7,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::{ports, probe_tls};
+use crate::network::ports;
+use crate::probe::tls;
 
 /// A longer status line is not HTTP.
 const STATUS_LINE_BYTES_MAX: usize = 1024;
@@ -76,7 +77,7 @@ async fn request(target: &Target, http: &HttpOptions) -> Result<Answer, String> 
         return exchange(stream, &request, target).await;
     }
     let stream =
-        Box::pin(probe_tls::connect(stream)).await.map_err(|error| format!("beginning TLS with {address}: {error}"))?;
+        Box::pin(tls::connect(stream)).await.map_err(|error| format!("beginning TLS with {address}: {error}"))?;
     exchange(Box::new(stream), &request, target).await
 }
 

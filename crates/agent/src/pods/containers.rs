@@ -25,12 +25,12 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::layout;
-use crate::milestones;
+use crate::network::ports;
+use crate::network::shared_ports;
 use crate::node_context::NodeContext;
-use crate::ports;
+use crate::pods::milestones;
+use crate::pods::run_spec::{FIRST_PROCESS, failure, run_spec};
 use crate::probe::{self, Probe};
-use crate::run_spec::{FIRST_PROCESS, failure, run_spec};
-use crate::shared_ports;
 
 /// The file in the directory of an attempt with the data that a later agent needs.
 const ATTEMPT_FILE: &str = "about.json";

@@ -1,6 +1,17 @@
 //! One task per pod, which executes the core's outputs for this pod in order. Decides nothing: each result becomes an
 //! input of the core.
 
+pub(crate) mod cleanup;
+pub(crate) mod containers;
+pub mod environment;
+mod host_path;
+pub mod image;
+mod local_volume;
+mod milestones;
+mod privileges;
+mod run_spec;
+pub(crate) mod user_dirs;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,17 +31,14 @@ use domain::spec::{Hook, Probe};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
-use crate::containers::{self, Container};
-use crate::environment::mirrored;
-use crate::host_ports;
+use self::containers::Container;
+use self::environment::mirrored;
+use self::run_spec::{FIRST_PROCESS, failure, first_process};
 use crate::layout;
-use crate::local_volume;
-use crate::milestones;
+use crate::network::host_ports;
 use crate::network::{self, PodNetwork};
 use crate::node_context::NodeContext;
-use crate::pod_cleanup;
 use crate::privacy;
-use crate::run_spec::{FIRST_PROCESS, failure, first_process};
 use crate::tunnel;
 use crate::volume::{self, Attached, Use, VolumeError};
 
@@ -433,7 +441,7 @@ impl PodTask {
         if let Some(shim) = self.shim.take() {
             shim.dismiss();
         }
-        pod_cleanup::kill_pod(&self.dir).await;
+        cleanup::kill_pod(&self.dir).await;
         // Each watcher ends with its container, and no directory is removed while its container may still run.
         for container in std::mem::take(&mut self.containers).into_values() {
             container.wait_until_ended().await;
@@ -453,7 +461,7 @@ impl PodTask {
     async fn remove_until_done(&mut self) {
         let mut said = String::new();
         loop {
-            pod_cleanup::kill_pod(&self.dir).await;
+            cleanup::kill_pod(&self.dir).await;
             let Err(Failure { message, .. }) = self.remove().await else { break };
             tracing::warn!(pod = %self.uid, reason = message, "removing the pod");
             if said != message {
@@ -473,7 +481,7 @@ impl PodTask {
         let removed = removed_pods.join(uid.to_string());
         blocking(move || {
             let doing = |source| VolumeError::RemovePod { dir: dir.clone(), source };
-            pod_cleanup::remove_cgroups_of_pod(&dir).map_err(doing)?;
+            cleanup::remove_cgroups_of_pod(&dir).map_err(doing)?;
             volumes.detach_all(uid)?;
             volume::memory::release_memory_below(&dir).map_err(doing)?;
             files::put_away(&dir, &removed_pods).map_err(doing)

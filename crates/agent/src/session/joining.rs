@@ -14,8 +14,8 @@ use tonic::{Code, Status};
 
 use crate::config::{AgentConfig, AgentError};
 use crate::machine;
-use crate::membership::Saved;
 use crate::session::endpoint;
+use crate::session::membership::Saved;
 
 /// The file with the token of the node, in the data directory.
 const TOKEN: &str = "token";

@@ -1,6 +1,11 @@
 //! The connection to the leader, which is opened again whenever it ends. `agent_core::LeaderSearch` chooses the servers
 //! to try.
 
+pub(crate) mod joining;
+pub(crate) mod lookout;
+pub(crate) mod membership;
+pub(crate) mod server_addresses;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -16,10 +21,10 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status, Streaming};
 
-use crate::joining::Renewal;
-use crate::membership::Membership;
+use self::joining::Renewal;
+use self::membership::Membership;
 use crate::monitor::Monitor;
-use crate::names::NamesReceiver;
+use crate::network::names::NamesReceiver;
 use crate::tunnel::Tunnels;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

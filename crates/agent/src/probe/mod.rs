@@ -1,6 +1,9 @@
 //! One attempt of a probe: a command, an HTTP request, or a connection.
 //! Never counts successes or failures; that is agent-core's.
 
+mod http;
+mod tls;
+
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -12,8 +15,7 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::http_probe;
-use crate::ports;
+use crate::network::ports;
 
 /// What to try.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +37,7 @@ pub async fn run(probe: &Probe, timeout: Duration) -> Result<(), String> {
     let attempt = async {
         match probe {
             Probe::Exec { argv, context } => context.run(argv).await,
-            Probe::HttpGet { ip, port, path, http } => http_probe::get(*ip, *port, path, http).await,
+            Probe::HttpGet { ip, port, path, http } => http::get(*ip, *port, path, http).await,
             Probe::Grpc { ip, port, service } => grpc(SocketAddr::new(*ip, ports::effective(*port)), service).await,
             Probe::TcpSocket { ip, port } => connect(SocketAddr::new(*ip, ports::effective(*port))).await.map(drop),
         }

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use thiserror::Error;
 
-use crate::ports;
+use crate::network::ports;
 
 /// The default catalogue.
-const DEFAULT_CATALOGUE: &str = include_str!("../../../cluster-config/images.yaml");
+const DEFAULT_CATALOGUE: &str = include_str!("../../../../cluster-config/images.yaml");
 
 /// The workload that runs in place of an unknown program.
 const STAND_IN: &str = "stand-in";

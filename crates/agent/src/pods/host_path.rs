@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use crate::local_volume;
+use crate::pods::local_volume;
 
 /// Pods mount these to have the time zone and the authorities of the machine. They get the real ones, read-only.
 const OF_MACHINE: [&str; 5] =

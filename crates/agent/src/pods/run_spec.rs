@@ -21,16 +21,16 @@ use domain::spec::{Container, LocalSource, LocalVolume, Mount};
 use images::Image;
 use pod_network::listeners::Protocol;
 
-use crate::environment::{self, PodFacts, TooLarge, mirrored};
-use crate::host_path::{self, HostPath};
-use crate::image::{self, Resolved};
 use crate::layout;
-use crate::local_volume;
+use crate::network::ports;
 use crate::node_context::NodeContext;
-use crate::ports;
+use crate::pods::environment::{self, PodFacts, TooLarge, mirrored};
+use crate::pods::host_path::{self, HostPath};
+use crate::pods::image::{self, Resolved};
+use crate::pods::local_volume;
+use crate::pods::privileges::Powers;
+use crate::pods::user_dirs::UserDirs;
 use crate::privacy;
-use crate::privileges::Powers;
-use crate::user_dirs::UserDirs;
 use crate::volume::RUN_ROOT;
 
 /// The container that is the first process of a pod whose containers share their processes. No manifest can have this name.

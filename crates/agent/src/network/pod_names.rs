@@ -21,7 +21,7 @@ use domain::names::{CLUSTER_DOMAIN, pod_host, service_host};
 use serde::{Deserialize, Serialize};
 
 use crate::layout;
-use crate::names::Known;
+use crate::network::names::Known;
 
 /// More lines are left out, those of other namespaces first, because every program reads the file from its beginning.
 const LINES_MAX: usize = 1_000;

@@ -1,5 +1,12 @@
 //! The network of one pod, on a node whose pods have one each: makes it, and keeps the network daemon informed of its ports.
 
+pub(crate) mod host_ports;
+pub(crate) mod names;
+pub(crate) mod pod_names;
+pub mod ports;
+pub(crate) mod service_proxy;
+pub(crate) mod shared_ports;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
@@ -17,7 +24,6 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::node_context::NodeContext;
-use crate::ports;
 
 /// The pause between two searches for ports that the manifest does not name. It is short after the start of a container, and
 /// doubles each time.

@@ -8,9 +8,9 @@ use tokio::io::copy_bidirectional;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
+use crate::network::ports;
+use crate::network::service_proxy::{BIND_PAUSE, bound};
 use crate::node_context::NodeContext;
-use crate::ports;
-use crate::service_proxy::{BIND_PAUSE, bound};
 
 /// How many connections one listener passes on. Further ones wait.
 const CONNECTIONS_MAX: usize = 1_024;

@@ -9,8 +9,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::{Code, Status};
 
-use crate::membership::Membership;
 use crate::session::door;
+use crate::session::membership::Membership;
 
 /// The pause before a server is asked again that does not answer.
 const PAUSE: Duration = Duration::from_millis(250);

@@ -21,8 +21,8 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::names::Known;
-use crate::ports;
+use crate::network::names::Known;
+use crate::network::ports;
 
 /// The maximum number of connections at the same time; further ones wait.
 const CONNECTIONS_MAX: usize = 4_096;
