@@ -6,7 +6,7 @@ use crate::decide::decide;
 use crate::event::{Batch, Event};
 use crate::id::{ClassName, Key, Name, Revision, VolumeName};
 use crate::plan::placement::Memo;
-use crate::plan::set::Creating;
+use crate::plan::stateful_set::Creating;
 use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, Share, Turn};
 use crate::plan::{self, Awaited, Dirty};
 use crate::roll_call::ROLL_CALLS_SINCE;

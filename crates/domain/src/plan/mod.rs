@@ -5,11 +5,7 @@ mod assignment;
 pub(crate) mod claim;
 pub(crate) mod placement;
 pub(crate) mod pod;
-pub(crate) mod set;
-mod set_claim;
-mod set_owner;
-mod set_revision;
-mod set_stuck;
+pub(crate) mod stateful_set;
 mod touched;
 pub(crate) mod turn;
 mod waits;
@@ -17,7 +13,7 @@ mod zones;
 
 pub(crate) use assignment::assigned;
 pub use assignment::{Assignments, assignment};
-pub(crate) use set_claim::{claim_deletions, claims_after_scale_down, claims_of_leaving};
+pub(crate) use stateful_set::claim::{claim_deletions, claims_after_scale_down, claims_of_leaving};
 pub use touched::{Touch, Touched};
 pub(crate) use waits::{Awaited, Dirty, note_changes};
 

@@ -94,7 +94,7 @@ impl Dirty {
         [
             (&mut self.claims, plan::claim::settle),
             (&mut self.never_placed, plan::pod::settle),
-            (&mut self.sets, plan::set::settle),
+            (&mut self.sets, plan::stateful_set::settle),
             (&mut self.pods, plan::pod::settle),
         ]
     }

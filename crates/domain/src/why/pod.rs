@@ -6,7 +6,7 @@ use crate::driver::{REASON_NOT_CLEANED, stale_writer_word};
 use crate::id::{Key, NodeName};
 use crate::object::{CRASHING, ContainerStatus, Hold, Pod, PodEnd};
 use crate::object_kind::ObjectKind;
-use crate::plan::set::is_over;
+use crate::plan::stateful_set::is_over;
 use crate::state::State;
 use std::fmt::Write as _;
 

@@ -1,7 +1,7 @@
 //! The revisions of a set: chooses the target and the revision of a new pod, ends rollouts, and removes old revisions.
 //! Never changes a pod.
 
-use super::set::is_available;
+use super::is_available;
 use crate::event::Event;
 use crate::id::{Key, Ordinal, RevisionName};
 use crate::object::Set;

@@ -1,13 +1,13 @@
 //! The claims of a set: created before their pods, enlarged with their template, and deleted if the retention policy
 //! says so. Does not look at volumes, except to enlarge them.
 
-use super::claim::volume_growth;
-use super::set::STEP_EVENTS_MAX;
-use super::set_revision::revision_for;
+use super::STEP_EVENTS_MAX;
+use super::revision::revision_for;
 use crate::draft::{class_of, class_or_default};
 use crate::event::Event;
 use crate::id::{Key, Ordinal};
 use crate::object::{Pod, PodClaim, Set};
+use crate::plan::claim::volume_growth;
 use crate::spec::{ClaimSpec, ClaimTemplate, Retention};
 use crate::state::State;
 use mutants::{Mutant, is_on};

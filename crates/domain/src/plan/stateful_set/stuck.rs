@@ -2,8 +2,8 @@
 //! replaces them without waiting for them, so a corrected template repairs its set. A pod that was ready, and fails its
 //! probe for a moment, is not stuck.
 
-use super::set::{budget, is_available};
-use super::set_revision::revision_for;
+use super::revision::revision_for;
+use super::{budget, is_available};
 use crate::apply::UNREADY_TIMES_SINCE;
 use crate::id::Key;
 use crate::object::{Pod, Set};

@@ -1,10 +1,14 @@
 //! Sets: determines which pod is created, deleted or replaced next. Does not look at nodes or volumes. A pod on an
 //! unreachable node exists and is not available, so it is neither created again nor replaced.
 
-use super::set_claim::{self, creation};
-use super::set_owner;
-use super::set_revision::{finish_rollout, retarget};
-use super::set_stuck::{Stuck, is_being_replaced, stuck};
+pub(super) mod claim;
+mod owner;
+mod revision;
+mod stuck;
+
+use self::claim::creation;
+use self::revision::{finish_rollout, retarget};
+use self::stuck::{Stuck, is_being_replaced, stuck};
 use super::turn::CALL_WORK;
 use crate::draft::Draft;
 use crate::event::Event;
@@ -16,7 +20,7 @@ use mutants::{Mutant, is_on};
 use std::sync::Arc;
 
 /// One step of a set makes no more events than about this many, and ends with the last whole pod.
-pub(super) const STEP_EVENTS_MAX: usize = 4_096;
+const STEP_EVENTS_MAX: usize = 4_096;
 
 /// A parallel set whose last step has created only some of its missing pods. While its spec stays the same, the next steps go on
 /// from there, without a look at all its pods. That look follows the last of them.
@@ -106,8 +110,7 @@ fn next_step(state: &State, key: &Key, set: &Set) -> Vec<Event> {
     if let Some(event) = retarget(key, set) {
         return vec![event];
     }
-    let steps: [Step; 6] =
-        [set_owner::step, set_claim::missing, set_claim::leaving, pods, set_claim::growth, finish_rollout];
+    let steps: [Step; 6] = [owner::step, claim::missing, claim::leaving, pods, claim::growth, finish_rollout];
     steps.into_iter().map(|step| step(state, key, set)).find(|events| !events.is_empty()).unwrap_or_default()
 }
 
@@ -134,7 +137,7 @@ fn occupant<'a>(state: &'a State, set: &Set, key: &Key) -> Occupant<'a> {
     }
 }
 
-pub(super) fn is_available(pod: &Pod) -> bool {
+fn is_available(pod: &Pod) -> bool {
     pod.is_available && pod.is_ready() && pod.deletion.is_none()
 }
 
@@ -167,7 +170,7 @@ fn delete_surplus(state: &State, key: &Key, set: &Set, pod_key: &Key, pod: &Pod)
     if pod.deletion.is_some() {
         return Vec::new();
     }
-    let mut events = set_claim::claims_after_scale_down(state, key, set, pod.ordinal);
+    let mut events = claim::claims_after_scale_down(state, key, set, pod.ordinal);
     events.push(deletion(pod_key, pod));
     events
 }
@@ -209,7 +212,7 @@ fn ordered(state: &State, key: &Key, set: &Set) -> Vec<Event> {
 }
 
 /// The number of pods that the rollout may make unavailable; 0 while it is paused.
-pub(super) fn budget(set: &Set) -> usize {
+fn budget(set: &Set) -> usize {
     match set.spec.update {
         _ if set.spec.is_paused && !is_on(Mutant::PauseIgnored) => 0,
         UpdateStrategy::RollingUpdate { max_unavailable, .. } => {
