@@ -43,7 +43,7 @@ use crate::session::lookout::Lookout;
 use crate::session::membership::{Membership, Saved};
 use crate::session::{self, Closing, Endings, Session, SessionConfig, SessionEvent};
 use crate::tunnel::Tunnels;
-use crate::volume::{self, Support};
+use crate::volume::{self, Support, VolumeHandle};
 
 /// If this many inputs are waiting, the tasks of the pods wait for the core.
 pub(crate) const INPUTS_MAX: usize = 1_024;
@@ -405,7 +405,9 @@ async fn reconcile_volumes(context: &NodeContext, assigned: Vec<AssignedVolume>)
             tracing::warn!(%error, "the agent cannot note which storage it has");
         }
         let released = volumes.detach_forgotten();
-        let expand = |v: &AssignedVolume| volumes.expand(v.driver.as_str(), v.handle.as_str(), v.capacity_bytes);
+        let expand = |v: &AssignedVolume| {
+            volumes.expand(v.driver.as_str(), &VolumeHandle::new(v.handle.as_str()), v.capacity_bytes)
+        };
         for failed in assigned.iter().map(expand).chain([released]).filter_map(Result::err) {
             tracing::warn!(error = with_causes(&failed), "settling volumes of a former agent");
         }

@@ -10,8 +10,6 @@ use crate::spec::AccessModes;
 pub const DRIVER_DIR: &str = "dir.holdfast.dev";
 /// The driver of volumes that are file systems of their own, in images under a root that all nodes share.
 pub const DRIVER_LOOP: &str = "loop.holdfast.dev";
-/// The driver whose volume server checks the fence of every write.
-pub const DRIVER_FENCED: &str = "fenced.holdfast.dev";
 
 /// The name in place of a driver in classes whose volumes are created by hand.
 pub const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
@@ -33,6 +31,53 @@ const OWN_SUFFIX: &str = ".holdfast.dev";
 /// The beginning of the description of a feature that a node has.
 const ON: &str = "on";
 
+/// The properties of a driver that the control plane needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DriverInfo {
+    /// Whether every node has the driver, even one that does not announce it.
+    pub(crate) is_on_every_node: bool,
+    /// Whether it creates volumes for claims.
+    pub(crate) can_provision: bool,
+    /// Whether several nodes can use a volume at once.
+    pub(crate) can_share: bool,
+    /// Whether a node has to enlarge the file system before a volume has its new size.
+    pub(crate) grows_on_node: bool,
+    /// How it treats a writer that was left behind, as the end of a sentence.
+    pub(crate) stale_writer: &'static str,
+}
+
+impl DriverInfo {
+    /// The assumptions about a driver that is not built in.
+    const EXTERNAL: Self = Self {
+        is_on_every_node: false,
+        can_provision: true,
+        can_share: true,
+        grows_on_node: true,
+        stale_writer: "cannot refuse a writer that was left behind",
+    };
+
+    pub(crate) fn of(driver: &Name) -> Self {
+        match driver.as_str() {
+            // A directory needs nothing of its node, and nothing enforces its size.
+            DRIVER_DIR => Self { is_on_every_node: true, grows_on_node: false, ..Self::EXTERNAL },
+            DRIVER_LOOP => Self {
+                // A file system of one kernel: a second one would destroy it.
+                can_share: false,
+                stale_writer: "takes the file system away from a writer that was left behind, before another node of the \
+                               same machine has it",
+                ..Self::EXTERNAL
+            },
+            NO_PROVISIONER => Self { can_provision: false, ..Self::EXTERNAL },
+            _ => Self::EXTERNAL,
+        }
+    }
+
+    /// Whether the driver can create a volume with these access modes.
+    pub(crate) fn provisions(self, access: AccessModes) -> bool {
+        self.can_provision && (self.can_share || !access.is_shared())
+    }
+}
+
 /// The key under which nodes say in their info whether they have a driver: `on`, or why not.
 #[must_use]
 pub fn feature(driver: &str) -> Name {
@@ -50,8 +95,7 @@ pub fn refusal(node: &Node, driver: &Name) -> Option<String> {
     match node.info.get(&feature(driver.as_str())).map(Name::as_str) {
         Some(said) if said.starts_with(ON) => None,
         Some(said) => Some(format!("node has no volume driver {driver} ({said})")),
-        // It needs nothing, so every node has it.
-        None if driver.as_str() == DRIVER_DIR => None,
+        None if DriverInfo::of(driver).is_on_every_node => None,
         None => Some(format!("node has no volume driver {driver}")),
     }
 }
@@ -67,34 +111,4 @@ pub(crate) fn required_fence(volume: &Volume, attachment: &Attachment) -> Fence 
     let accepted = volume.meta.annotations.iter().find(|(key, _)| key.as_str() == ACCEPT_LOSS);
     let is_accepted = accepted.is_some_and(|(_, fence)| fence.as_str().parse() == Ok(attachment.stored_fence.0));
     if is_accepted { Fence::default() } else { attachment.stored_fence }
-}
-
-/// Whether a volume's file system has to be made larger on a node before the volume is. Nothing enforces the size of a
-/// directory, so it is as large as it should be at once.
-#[must_use]
-pub fn grows_on_node(driver: &str) -> bool {
-    driver != DRIVER_DIR
-}
-
-/// Whether a volume of the driver can be made that is used in these ways.
-#[must_use]
-pub fn provisions(driver: &str, access: AccessModes) -> bool {
-    match driver {
-        NO_PROVISIONER => false,
-        // A file system of one kernel: a second one would destroy it.
-        DRIVER_LOOP => !access.is_shared(),
-        _ => true,
-    }
-}
-
-/// The reaction of a driver to a writer that was left behind, as the end of a sentence.
-#[must_use]
-pub fn stale_writer_word(driver: &str) -> &'static str {
-    match driver {
-        DRIVER_FENCED => "refuses a writer with a lower fence",
-        DRIVER_LOOP => {
-            "takes the file system away from a writer that was left behind, before another node of the same machine has it"
-        }
-        _ => "cannot refuse a writer that was left behind",
-    }
 }

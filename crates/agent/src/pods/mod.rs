@@ -40,7 +40,7 @@ use crate::network::{self, PodNetwork};
 use crate::node_context::NodeContext;
 use crate::privacy;
 use crate::tunnel;
-use crate::volume::{self, Attached, Use, VolumeError};
+use crate::volume::{self, Attached, Use, VolumeError, VolumeHandle};
 
 /// The pause before another attempt to remove a pod's directory.
 const CLEAN_PAUSE: Duration = Duration::from_secs(1);
@@ -168,7 +168,7 @@ impl Runtime for Pods {
         let context = Arc::clone(&self.context);
         self.tasks.spawn(async move {
             let (volumes, driver, handle) = (context.volumes.clone(), removal.driver.clone(), removal.handle.clone());
-            let result = blocking(move || volumes.delete(driver.as_str(), handle.as_str())).await;
+            let result = blocking(move || volumes.delete(driver.as_str(), &VolumeHandle::new(handle.as_str()))).await;
             if let Err(failure) = &result {
                 tracing::warn!(volume = %removal.volume, reason = failure.message, "removing a volume");
             }
@@ -508,12 +508,12 @@ async fn attach_and_link(
         let Attached { content, size_bytes } = volumes.attach(&wanted)?;
         if let Some(group) = group {
             let given = volume::give_to_group(&content, group);
-            given.map_err(VolumeError::io(&wanted.handle, "giving fsGroup the content of"))?;
+            given.map_err(VolumeError::io(&wanted.handle.id, "giving fsGroup the content of"))?;
         }
         if is_sandboxed {
             return Ok(size_bytes); // Each container mounts the volume in its own sandbox.
         }
-        targets.iter().try_for_each(|target| volume::link(&wanted.handle, &content, target))?;
+        targets.iter().try_for_each(|target| volume::link(&wanted.handle.id, &content, target))?;
         Ok(size_bytes)
     })
     .await
@@ -535,7 +535,7 @@ fn use_of(pod: &AssignedPod, volume: &AssignedVolume) -> Use {
         pod: pod.uid,
         name: volume.name.to_string(),
         driver: volume.driver.to_string(),
-        handle: volume.handle.to_string(),
+        handle: VolumeHandle::new(volume.handle.as_str()),
         fence: volume.fence.0,
         volume: volume.volume.to_string(),
         stored_fence: volume.stored_fence.0,

@@ -8,11 +8,12 @@ use tokio::sync::mpsc;
 
 use super::{End, send};
 use crate::node_context::NodeContext;
+use crate::volume::VolumeHandle;
 
 /// Measures a volume that is attached to this node.
 pub(crate) async fn usage(context: &NodeContext, wish: UsageWish, outgoing: &mpsc::Sender<TunnelFrame>) -> End {
     let volumes = context.volumes.clone();
-    let measure = move || volumes.stats(&wish.driver, &wish.handle, wish.capacity_bytes);
+    let measure = move || volumes.stats(&wish.driver, &VolumeHandle::new(wish.handle), wish.capacity_bytes);
     let failed = |message| End::failed(api::reason::NOT_MEASURED, message);
     let stats = match tokio::task::spawn_blocking(measure).await {
         Ok(Ok(stats)) => stats,

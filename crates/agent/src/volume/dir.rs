@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use domain::driver::DRIVER_DIR;
 
 use super::shelf::Shelf;
-use super::{VolumeDriver, VolumeError, VolumeStats, link};
+use super::{VolumeDriver, VolumeError, VolumeHandle, VolumeStats, link};
 use crate::privacy;
 
 const DATA_DIR: &str = "data";
@@ -36,55 +36,61 @@ impl DirDriver {
 }
 
 impl VolumeDriver for DirDriver {
-    fn name(&self) -> &'static str {
+    fn name(&self) -> &str {
         DRIVER_DIR
     }
 
-    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError> {
-        self.shelf.fence_beside(handle, DATA_DIR)
+    fn stored_fence(&self, handle: &VolumeHandle) -> Result<Option<u64>, VolumeError> {
+        self.shelf.fence_beside(&handle.id, DATA_DIR)
     }
 
-    fn create(&self, handle: &str, _capacity_bytes: u64) -> Result<(), VolumeError> {
+    fn create(&self, handle: &VolumeHandle, _capacity_bytes: u64) -> Result<(), VolumeError> {
         // No sync is needed here: the volume is used only after its fence was written to the same directory, which
         // syncs both.
-        let volume = self.shelf.volume_dir(handle)?;
+        let volume = self.shelf.volume_dir(&handle.id)?;
         let made = privacy::create_dir_all(&volume).and_then(|()| fs::create_dir_all(volume.join(DATA_DIR)));
-        made.map_err(VolumeError::io(handle, "making"))
+        made.map_err(VolumeError::io(&handle.id, "making"))
     }
 
-    fn delete(&self, handle: &str) -> Result<(), VolumeError> {
-        self.shelf.remove(handle)
+    fn delete(&self, handle: &VolumeHandle) -> Result<(), VolumeError> {
+        self.shelf.remove(&handle.id)
     }
 
-    fn controller_publish(&self, handle: &str, fence: u64) -> Result<(), VolumeError> {
-        self.shelf.raise_fence(handle, fence)
+    fn controller_publish(&self, handle: &VolumeHandle, fence: u64) -> Result<(), VolumeError> {
+        self.shelf.raise_fence(&handle.id, fence)
     }
 
-    fn controller_expand(&self, _handle: &str, _capacity_bytes: u64) -> Result<(), VolumeError> {
+    fn controller_expand(&self, _handle: &VolumeHandle, _capacity_bytes: u64) -> Result<(), VolumeError> {
         Ok(())
     }
 
     /// A directory needs no preparation, but it must exist, and its fence must still be the highest.
-    fn node_stage(&self, handle: &str, fence: u64, _staging: &Path) -> Result<(), VolumeError> {
-        self.data_dir(handle)?;
-        let _lock = self.shelf.lock(handle)?;
-        self.shelf.compare(handle, fence).map(|_| ())
+    fn node_stage(&self, handle: &VolumeHandle, fence: u64, _staging: &Path) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        self.data_dir(id)?;
+        let _lock = self.shelf.lock(id)?;
+        self.shelf.compare(id, fence).map(|_| ())
     }
 
-    fn node_unstage(&self, _handle: &str, _staging: &Path) -> Result<(), VolumeError> {
+    fn node_unstage(&self, _handle: &VolumeHandle, _staging: &Path) -> Result<(), VolumeError> {
         Ok(())
     }
 
-    fn node_publish(&self, handle: &str, _staging: &Path, target: &Path) -> Result<(), VolumeError> {
-        link(handle, &self.data_dir(handle)?, target)
+    fn node_publish(&self, handle: &VolumeHandle, _staging: &Path, target: &Path) -> Result<(), VolumeError> {
+        link(&handle.id, &self.data_dir(&handle.id)?, target)
     }
 
-    fn node_expand(&self, _handle: &str, _staging: &Path) -> Result<(), VolumeError> {
+    fn node_expand(&self, _handle: &VolumeHandle, _staging: &Path) -> Result<(), VolumeError> {
         Ok(())
     }
 
-    fn node_stats(&self, handle: &str, _staging: &Path, capacity_bytes: u64) -> Result<VolumeStats, VolumeError> {
-        let used_bytes = usage_bytes(&self.data_dir(handle)?).map_err(VolumeError::io(handle, "measuring"))?;
+    fn node_stats(
+        &self,
+        handle: &VolumeHandle,
+        _staging: &Path,
+        capacity_bytes: u64,
+    ) -> Result<VolumeStats, VolumeError> {
+        let used_bytes = usage_bytes(&self.data_dir(&handle.id)?).map_err(VolumeError::io(&handle.id, "measuring"))?;
         let available_bytes = capacity_bytes.saturating_sub(used_bytes);
         Ok(VolumeStats { capacity_bytes, used_bytes, available_bytes })
     }
@@ -126,7 +132,8 @@ mod tests {
 
     const CAPACITY_BYTES: u64 = 1 << 20;
 
-    fn attach(driver: &DirDriver, handle: &str, fence: u64) -> Result<(), VolumeError> {
+    fn attach(driver: &DirDriver, id: &str, fence: u64) -> Result<(), VolumeError> {
+        let handle = &VolumeHandle::new(id);
         driver.create(handle, CAPACITY_BYTES)?;
         driver.controller_publish(handle, fence)?;
         driver.node_stage(handle, fence, Path::new("/unused"))
@@ -135,13 +142,14 @@ mod tests {
     #[test]
     fn a_fence_only_goes_up_also_for_another_agent() {
         let dir = tempfile::tempdir().unwrap();
+        let handle = VolumeHandle::new("pv-1");
         let [first, second] = [0, 1].map(|_| DirDriver::new(dir.path().join("storage")));
         attach(&first, "pv-1", 4).unwrap();
         attach(&first, "pv-1", 4).unwrap();
         attach(&second, "pv-1", 5).unwrap();
         let refused = attach(&first, "pv-1", 4).unwrap_err();
         assert!(matches!(refused, VolumeError::StaleFence { offered: 4, highest_seen: 5, .. }));
-        let overtaken = first.node_stage("pv-1", 4, Path::new("/unused")).unwrap_err();
+        let overtaken = first.node_stage(&handle, 4, Path::new("/unused")).unwrap_err();
         assert!(matches!(overtaken, VolumeError::StaleFence { offered: 4, highest_seen: 5, .. }));
     }
 
@@ -149,23 +157,24 @@ mod tests {
     fn content_outlives_a_pod_and_ends_with_the_volume() {
         let dir = tempfile::tempdir().unwrap();
         let driver = DirDriver::new(dir.path().join("storage"));
+        let handle = VolumeHandle::new("pv-1");
         let [old, new] = ["a", "b"].map(|pod| dir.path().join(pod).join("volumes/data"));
-        let publish = |target: &Path| driver.node_publish("pv-1", Path::new("/unused"), target);
+        let publish = |target: &Path| driver.node_publish(&handle, Path::new("/unused"), target);
         assert!(matches!(publish(&old), Err(VolumeError::NotAttached { .. })));
         attach(&driver, "pv-1", 1).unwrap();
         publish(&old).unwrap();
         publish(&old).unwrap();
         fs::write(old.join("table"), [7; 10_000]).unwrap();
-        let stats = driver.node_stats("pv-1", Path::new("/unused"), CAPACITY_BYTES).unwrap();
+        let stats = driver.node_stats(&handle, Path::new("/unused"), CAPACITY_BYTES).unwrap();
         assert!(10_000 <= stats.used_bytes && stats.used_bytes + stats.available_bytes == CAPACITY_BYTES);
-        driver.node_unpublish("pv-1", &old).unwrap();
-        driver.node_unpublish("pv-1", &old).unwrap();
+        driver.node_unpublish(&handle, &old).unwrap();
+        driver.node_unpublish(&handle, &old).unwrap();
         publish(&new).unwrap();
         assert_eq!(fs::read(new.join("table")).unwrap().len(), 10_000);
-        driver.node_unpublish("pv-1", &new).unwrap();
-        driver.delete("pv-1").unwrap();
-        driver.delete("pv-1").unwrap();
-        assert!(driver.node_stats("pv-1", Path::new("/unused"), CAPACITY_BYTES).is_err());
+        driver.node_unpublish(&handle, &new).unwrap();
+        driver.delete(&handle).unwrap();
+        driver.delete(&handle).unwrap();
+        assert!(driver.node_stats(&handle, Path::new("/unused"), CAPACITY_BYTES).is_err());
     }
 
     #[test]
@@ -176,7 +185,8 @@ mod tests {
             assert!(matches!(attach(&driver, handle, 1), Err(VolumeError::BadHandle { .. })));
         }
         attach(&driver, "pv-1", 1).unwrap();
-        let occupied = driver.node_publish("pv-1", Path::new("/unused"), dir.path()).unwrap_err();
+        let handle = VolumeHandle::new("pv-1");
+        let occupied = driver.node_publish(&handle, Path::new("/unused"), dir.path()).unwrap_err();
         assert!(matches!(occupied, VolumeError::TargetOccupied { .. }));
     }
 }

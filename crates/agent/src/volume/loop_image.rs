@@ -23,7 +23,7 @@ use rustix::io::Errno;
 use super::loop_device::{LoopDevice, unmount};
 use super::programs::{self, Ended};
 use super::shelf::Shelf;
-use super::{VolumeDriver, VolumeError, VolumeStats, link};
+use super::{VolumeDriver, VolumeError, VolumeHandle, VolumeStats, link};
 use crate::privacy;
 
 const IMAGE_FILE: &str = "image";
@@ -65,13 +65,14 @@ impl LoopDriver {
             return Err(format!("this machine has no {missing}"));
         }
         let (driver, staging, target) = (Self::new(dir.join("storage")), dir.join("staging"), dir.join("target"));
+        let handle = VolumeHandle::new(CONTENT);
         let tried = driver
-            .create(CONTENT, CAPACITY_BYTES_MIN)
-            .and_then(|()| driver.controller_publish(CONTENT, 1))
-            .and_then(|()| driver.node_stage(CONTENT, 1, &staging))
-            .and_then(|()| driver.node_publish(CONTENT, &staging, &target))
+            .create(&handle, CAPACITY_BYTES_MIN)
+            .and_then(|()| driver.controller_publish(&handle, 1))
+            .and_then(|()| driver.node_stage(&handle, 1, &staging))
+            .and_then(|()| driver.node_publish(&handle, &staging, &target))
             .and_then(|()| driver.stop_all(CONTENT).map(|_| ()));
-        let undone = driver.node_unstage(CONTENT, &staging).and_then(|()| driver.delete(CONTENT));
+        let undone = driver.node_unstage(&handle, &staging).and_then(|()| driver.delete(&handle));
         // The files are deleted only if the volume was unmounted.
         let removed = undone.and_then(|()| files::remove_tree(dir).map_err(VolumeError::io(CONTENT, "deleting")));
         tried.and(removed).map_err(|error| with_causes(&error))
@@ -173,51 +174,54 @@ impl LoopDriver {
 }
 
 impl VolumeDriver for LoopDriver {
-    fn name(&self) -> &'static str {
+    fn name(&self) -> &str {
         DRIVER_LOOP
     }
 
-    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError> {
-        self.shelf.fence_beside(handle, IMAGE_FILE)
+    fn stored_fence(&self, handle: &VolumeHandle) -> Result<Option<u64>, VolumeError> {
+        self.shelf.fence_beside(&handle.id, IMAGE_FILE)
     }
 
-    fn create(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError> {
-        let image = self.image(handle)?;
-        let _lock = self.shelf.lock(handle)?;
+    fn create(&self, handle: &VolumeHandle, capacity_bytes: u64) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        let image = self.image(id)?;
+        let _lock = self.shelf.lock(id)?;
         if image.exists() {
             return Ok(());
         }
         if capacity_bytes < CAPACITY_BYTES_MIN {
             let (bytes, bytes_min) = (capacity_bytes, CAPACITY_BYTES_MIN);
-            return Err(VolumeError::TooSmall { handle: handle.to_owned(), bytes, bytes_min });
+            return Err(VolumeError::TooSmall { handle: id.to_owned(), bytes, bytes_min });
         }
         // The image is created under another name, so that an image with its final name is always complete.
         let aside = image.with_extension("aside");
-        let remove_aside = || files::remove_file(&aside).map_err(VolumeError::io(handle, "making"));
+        let remove_aside = || files::remove_file(&aside).map_err(VolumeError::io(id, "making"));
         remove_aside()?;
-        if let Err(error) = Self::make_image(handle, &aside, capacity_bytes) {
+        if let Err(error) = Self::make_image(id, &aside, capacity_bytes) {
             remove_aside()?;
             return Err(error);
         }
-        fs::rename(&aside, &image).and_then(|()| files::sync_parent(&image)).map_err(VolumeError::io(handle, "making"))
+        fs::rename(&aside, &image).and_then(|()| files::sync_parent(&image)).map_err(VolumeError::io(id, "making"))
     }
 
-    fn delete(&self, handle: &str) -> Result<(), VolumeError> {
-        if !self.shelf.volume_dir(handle)?.exists() {
-            return self.shelf.remove(handle);
+    fn delete(&self, handle: &VolumeHandle) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        if !self.shelf.volume_dir(id)?.exists() {
+            return self.shelf.remove(id);
         }
-        let _lock = self.shelf.lock(handle)?;
-        self.take_away(handle)?;
-        self.shelf.remove(handle)
+        let _lock = self.shelf.lock(id)?;
+        self.take_away(id)?;
+        self.shelf.remove(id)
     }
 
-    fn controller_publish(&self, handle: &str, fence: u64) -> Result<(), VolumeError> {
-        self.shelf.raise_fence(handle, fence)
+    fn controller_publish(&self, handle: &VolumeHandle, fence: u64) -> Result<(), VolumeError> {
+        self.shelf.raise_fence(&handle.id, fence)
     }
 
-    fn controller_expand(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError> {
-        let image = self.image(handle)?;
-        let _lock = self.shelf.lock(handle)?;
+    fn controller_expand(&self, handle: &VolumeHandle, capacity_bytes: u64) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        let image = self.image(id)?;
+        let _lock = self.shelf.lock(id)?;
         let expand = || -> io::Result<bool> {
             let file = File::options().write(true).open(image)?;
             if capacity_bytes <= file.metadata()?.len() {
@@ -227,91 +231,101 @@ impl VolumeDriver for LoopDriver {
             file.sync_all()?;
             Ok(has_room)
         };
-        match expand().map_err(VolumeError::io(handle, "expanding"))? {
+        match expand().map_err(VolumeError::io(id, "expanding"))? {
             true => Ok(()),
-            false => Err(VolumeError::NoRoomToGrow { handle: handle.to_owned(), bytes: capacity_bytes }),
+            false => Err(VolumeError::NoRoomToGrow { handle: id.to_owned(), bytes: capacity_bytes }),
         }
     }
 
-    fn node_stage(&self, handle: &str, fence: u64, staging: &Path) -> Result<(), VolumeError> {
-        let _lock = self.shelf.lock(handle)?;
-        self.shelf.compare(handle, fence)?;
-        let staged = Self::staged(handle, staging)?;
-        let is_usable = staged.map_or(Ok(false), |device| self.is_usable(handle, device))?;
+    fn node_stage(&self, handle: &VolumeHandle, fence: u64, staging: &Path) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        let _lock = self.shelf.lock(id)?;
+        self.shelf.compare(id, fence)?;
+        let staged = Self::staged(id, staging)?;
+        let is_usable = staged.map_or(Ok(false), |device| self.is_usable(id, device))?;
         if !is_usable {
             if staged.is_some() {
-                unmount(staging).map_err(VolumeError::io(handle, "unmounting"))?;
+                unmount(staging).map_err(VolumeError::io(id, "unmounting"))?;
             }
             // The lock of the volume is of no use if its image is reached by a link from another volume.
-            let image = File::open(self.image(handle)?).and_then(|image| image.lock().map(|()| image));
-            let _image = image.map_err(VolumeError::io(handle, "locking"))?;
-            self.take_away(handle)?;
-            self.mount(handle, staging)?;
+            let image = File::open(self.image(id)?).and_then(|image| image.lock().map(|()| image));
+            let _image = image.map_err(VolumeError::io(id, "locking"))?;
+            self.take_away(id)?;
+            self.mount(id, staging)?;
         }
-        fs::create_dir_all(staging.join(DATA_DIR)).map_err(VolumeError::io(handle, "staging"))
+        fs::create_dir_all(staging.join(DATA_DIR)).map_err(VolumeError::io(id, "staging"))
     }
 
-    fn node_unstage(&self, handle: &str, staging: &Path) -> Result<(), VolumeError> {
-        if !self.shelf.volume_dir(handle)?.exists() {
+    fn node_unstage(&self, handle: &VolumeHandle, staging: &Path) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        if !self.shelf.volume_dir(id)?.exists() {
             // The volume was deleted after a person asserted that this node is gone.
-            unmount(staging).map_err(VolumeError::io(handle, "unmounting"))?;
-            return files::remove_empty_dirs(staging).map_err(VolumeError::io(handle, "unstaging"));
+            unmount(staging).map_err(VolumeError::io(id, "unmounting"))?;
+            return files::remove_empty_dirs(staging).map_err(VolumeError::io(id, "unstaging"));
         }
-        let _lock = self.shelf.lock(handle)?;
-        if let Some(device) = Self::staged(handle, staging)? {
+        let _lock = self.shelf.lock(id)?;
+        if let Some(device) = Self::staged(id, staging)? {
             // A volume that was taken away has nothing to save, and would report an error.
-            if self.is_usable(handle, device)? {
+            if self.is_usable(id, device)? {
                 let sync = || File::open(staging).and_then(|root| Ok(rustix::fs::syncfs(root)?));
-                sync().map_err(VolumeError::io(handle, "syncing"))?;
+                sync().map_err(VolumeError::io(id, "syncing"))?;
             }
-            let in_use = || VolumeError::InUse { handle: handle.to_owned(), by: device.users() };
+            let in_use = || VolumeError::InUse { handle: id.to_owned(), by: device.users() };
             unmount(staging).map_err(|error| match error.kind() {
                 io::ErrorKind::ResourceBusy => in_use(),
-                _ => VolumeError::io(handle, "unmounting")(error),
+                _ => VolumeError::io(id, "unmounting")(error),
             })?;
             // A sandbox that is being created at this moment may hold the mount a little longer.
             if !device.wait_detached() {
                 return Err(in_use());
             }
         }
-        files::remove_empty_dirs(staging).map_err(VolumeError::io(handle, "unstaging"))
+        files::remove_empty_dirs(staging).map_err(VolumeError::io(id, "unstaging"))
     }
 
-    fn node_publish(&self, handle: &str, staging: &Path, target: &Path) -> Result<(), VolumeError> {
-        if Self::staged(handle, staging)?.is_none() {
-            return Err(VolumeError::NotAttached { handle: handle.to_owned() });
+    fn node_publish(&self, handle: &VolumeHandle, staging: &Path, target: &Path) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        if Self::staged(id, staging)?.is_none() {
+            return Err(VolumeError::NotAttached { handle: id.to_owned() });
         }
-        link(handle, &staging.join(DATA_DIR), target)
+        link(id, &staging.join(DATA_DIR), target)
     }
 
-    fn node_expand(&self, handle: &str, staging: &Path) -> Result<(), VolumeError> {
-        let _lock = self.shelf.lock(handle)?;
-        let Some(device) = Self::staged(handle, staging)? else {
-            return Err(VolumeError::NotAttached { handle: handle.to_owned() });
+    fn node_expand(&self, handle: &VolumeHandle, staging: &Path) -> Result<(), VolumeError> {
+        let id = handle.id.as_str();
+        let _lock = self.shelf.lock(id)?;
+        let Some(device) = Self::staged(id, staging)? else {
+            return Err(VolumeError::NotAttached { handle: id.to_owned() });
         };
         let device = device.path();
         let ended = programs::run("losetup", ["-c", &device]);
         if ended.code != Some(0) {
-            return Err(failed(handle, "expanding", "losetup", ended));
+            return Err(failed(id, "expanding", "losetup", ended));
         }
-        if file_system_fills(&device).map_err(VolumeError::io(handle, "looking at"))? {
+        if file_system_fills(&device).map_err(VolumeError::io(id, "looking at"))? {
             return Ok(());
         }
         let ended = programs::run("resize2fs", [&device]);
         match ended.code {
             // The kernel may have given back the space of new parts that it filled with zeros.
-            Some(0) => self.fill(handle),
+            Some(0) => self.fill(id),
             // Root may lack this privilege, for example in a container.
-            Some(_) => Err(VolumeError::GrowsLater { handle: handle.to_owned(), said: ended.said }),
-            None => Err(failed(handle, "expanding", "resize2fs", ended)),
+            Some(_) => Err(VolumeError::GrowsLater { handle: id.to_owned(), said: ended.said }),
+            None => Err(failed(id, "expanding", "resize2fs", ended)),
         }
     }
 
-    fn node_stats(&self, handle: &str, staging: &Path, _capacity_bytes: u64) -> Result<VolumeStats, VolumeError> {
-        if Self::staged(handle, staging)?.is_none() {
-            return Err(VolumeError::NotAttached { handle: handle.to_owned() });
+    fn node_stats(
+        &self,
+        handle: &VolumeHandle,
+        staging: &Path,
+        _capacity_bytes: u64,
+    ) -> Result<VolumeStats, VolumeError> {
+        let id = handle.id.as_str();
+        if Self::staged(id, staging)?.is_none() {
+            return Err(VolumeError::NotAttached { handle: id.to_owned() });
         }
-        let found = rustix::fs::statvfs(staging).map_err(|errno| VolumeError::io(handle, "measuring")(errno.into()))?;
+        let found = rustix::fs::statvfs(staging).map_err(|errno| VolumeError::io(id, "measuring")(errno.into()))?;
         Ok(VolumeStats {
             capacity_bytes: found.f_blocks * found.f_frsize,
             used_bytes: (found.f_blocks - found.f_bfree) * found.f_frsize,

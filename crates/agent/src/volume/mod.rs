@@ -17,6 +17,7 @@ mod root_mark;
 mod shelf;
 mod users;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::io;
@@ -115,30 +116,46 @@ pub struct VolumeStats {
     pub available_bytes: u64,
 }
 
+/// A volume as its driver knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeHandle {
+    /// The driver's name for the volume; `volume_id` in CSI.
+    pub id: String,
+    /// Settings that only the driver interprets. As in CSI, the calls that detach a volume must work without them.
+    pub parameters: BTreeMap<String, String>,
+}
+
+impl VolumeHandle {
+    /// A handle without parameters.
+    pub fn new(id: impl Into<String>) -> Self {
+        Self { id: id.into(), parameters: BTreeMap::new() }
+    }
+}
+
 /// A driver, which provides volumes.
 ///
 /// Every call may be repeated with the same arguments, also by another agent, and whether or not it succeeded before.
 /// At most one call for a volume is in progress on a node.
 pub trait VolumeDriver: fmt::Debug + Send + Sync {
     /// The name of the driver in classes and volumes.
-    fn name(&self) -> &'static str;
+    fn name(&self) -> &str;
 
     /// Controller: the highest fence that the storage has seen, or `None` if it does not exist. Changes nothing.
-    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError>;
+    fn stored_fence(&self, handle: &VolumeHandle) -> Result<Option<u64>, VolumeError>;
 
     /// Controller: creates empty storage, unless it exists.
-    fn create(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError>;
+    fn create(&self, handle: &VolumeHandle, capacity_bytes: u64) -> Result<(), VolumeError>;
 
     /// Controller: deletes the storage and its content.
-    fn delete(&self, handle: &str) -> Result<(), VolumeError>;
+    fn delete(&self, handle: &VolumeHandle) -> Result<(), VolumeError>;
 
     /// Controller: gives the volume to the holder of `fence`, and refuses all lower fences from now on.
     ///
     /// The highest fence is durable before this returns. The same fence again is a repeat, a lower one is refused.
-    fn controller_publish(&self, handle: &str, fence: u64) -> Result<(), VolumeError>;
+    fn controller_publish(&self, handle: &VolumeHandle, fence: u64) -> Result<(), VolumeError>;
 
     /// Controller: the holder of `fence` releases the volume. The fence remains the highest seen.
-    fn controller_unpublish(&self, handle: &str, fence: u64) -> Result<(), VolumeError> {
+    fn controller_unpublish(&self, handle: &VolumeHandle, fence: u64) -> Result<(), VolumeError> {
         // By default there is nothing to do, because only fences decide about the access, and they are never taken
         // back.
         let _ = (handle, fence);
@@ -146,30 +163,35 @@ pub trait VolumeDriver: fmt::Debug + Send + Sync {
     }
 
     /// Controller: lets the storage grow. Never makes it smaller.
-    fn controller_expand(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError>;
+    fn controller_expand(&self, handle: &VolumeHandle, capacity_bytes: u64) -> Result<(), VolumeError>;
 
     /// Node: makes the volume ready for the pods of this node. `staging` is a path for the driver's use.
-    fn node_stage(&self, handle: &str, fence: u64, staging: &Path) -> Result<(), VolumeError>;
+    fn node_stage(&self, handle: &VolumeHandle, fence: u64, staging: &Path) -> Result<(), VolumeError>;
 
     /// Node: undoes [`Self::node_stage`]. When this returns, all data has been written to the storage, and nothing of
     /// the volume is left on the node.
-    fn node_unstage(&self, handle: &str, staging: &Path) -> Result<(), VolumeError>;
+    fn node_unstage(&self, handle: &VolumeHandle, staging: &Path) -> Result<(), VolumeError>;
 
     /// Node: makes `target`, a path of one pod, lead to the content of a staged volume.
-    fn node_publish(&self, handle: &str, staging: &Path, target: &Path) -> Result<(), VolumeError>;
+    fn node_publish(&self, handle: &VolumeHandle, staging: &Path, target: &Path) -> Result<(), VolumeError>;
 
     /// Node: undoes [`Self::node_publish`].
-    fn node_unpublish(&self, handle: &str, target: &Path) -> Result<(), VolumeError> {
-        unlink(target).map_err(VolumeError::io(handle, "unpublishing"))
+    fn node_unpublish(&self, handle: &VolumeHandle, target: &Path) -> Result<(), VolumeError> {
+        unlink(target).map_err(VolumeError::io(&handle.id, "unpublishing"))
     }
 
     /// Node: enlarges the file system of a staged volume after [`Self::controller_expand`], while it is in use. If that
     /// is not possible, the error is [`VolumeError::GrowsLater`], and the file system grows when it is staged the next
     /// time.
-    fn node_expand(&self, handle: &str, staging: &Path) -> Result<(), VolumeError>;
+    fn node_expand(&self, handle: &VolumeHandle, staging: &Path) -> Result<(), VolumeError>;
 
     /// Node: measures a staged volume. `capacity_bytes` is the requested size.
-    fn node_stats(&self, handle: &str, staging: &Path, capacity_bytes: u64) -> Result<VolumeStats, VolumeError>;
+    fn node_stats(
+        &self,
+        handle: &VolumeHandle,
+        staging: &Path,
+        capacity_bytes: u64,
+    ) -> Result<VolumeStats, VolumeError>;
 }
 
 /// Makes `target` a link to `content`. It replaces an existing link, but no file or directory.

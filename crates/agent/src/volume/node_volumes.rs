@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::root_mark::RootMark;
 use super::shelf::check_handle;
-use super::{DirDriver, LoopDriver, VolumeDriver, VolumeError, VolumeStats, loop_device, memory};
+use super::{DirDriver, LoopDriver, VolumeDriver, VolumeError, VolumeHandle, VolumeStats, loop_device, memory};
 use crate::layout;
 
 /// The directory below which drivers mount staged volumes. Sandboxes do not see it, because they have a `/run` of their
@@ -36,7 +36,7 @@ pub struct Use {
     /// The name that the pod's mounts use.
     pub name: String,
     pub driver: String,
-    pub handle: String,
+    pub handle: VolumeHandle,
     pub fence: u64,
     /// The name of the volume in the cluster.
     pub volume: String,
@@ -64,7 +64,7 @@ pub(crate) struct Support {
 pub struct NodeVolumes {
     data_dir: PathBuf,
     storage_root: PathBuf,
-    drivers: BTreeMap<&'static str, Arc<dyn VolumeDriver>>,
+    drivers: BTreeMap<String, Arc<dyn VolumeDriver>>,
     /// One lock for each volume, which is held during a call for it.
     turns: Arc<Mutex<BTreeMap<PathBuf, Arc<Mutex<()>>>>>,
 }
@@ -123,7 +123,7 @@ pub struct Attached {
 impl NodeVolumes {
     /// The volumes of the node with this `data_dir`.
     pub fn new(data_dir: PathBuf, storage_root: PathBuf, drivers: Vec<Arc<dyn VolumeDriver>>) -> Self {
-        let drivers = drivers.into_iter().map(|driver| (driver.name(), driver)).collect();
+        let drivers = drivers.into_iter().map(|driver| (driver.name().to_owned(), driver)).collect();
         Self { data_dir, storage_root, drivers, turns: Arc::default() }
     }
 
@@ -148,9 +148,10 @@ impl NodeVolumes {
     /// requested size, and publishes it to the pod.
     pub fn attach(&self, wanted: &Use) -> Result<Attached, VolumeError> {
         let Use { handle, fence, capacity_bytes, .. } = wanted;
-        check_handle(handle)?;
+        let id = handle.id.as_str();
+        check_handle(id)?;
         let driver = self.driver(&wanted.driver)?;
-        let uses = self.uses_dir(&wanted.driver, handle);
+        let uses = self.uses_dir(&wanted.driver, id);
         let pod_dir = layout::pod_dir(&self.data_dir, wanted.pod);
         let is_grown = self.in_turn(&uses, || {
             let noted = UseFile { name: wanted.name.clone(), fence: *fence };
@@ -161,13 +162,13 @@ impl NodeVolumes {
                 fs::create_dir_all(&uses)?;
                 files::write_json_of_boot(&uses.join(wanted.pod.to_string()), &noted)
             };
-            note().map_err(VolumeError::io(handle, "noting the use of"))?;
-            let staging = self.staging(&wanted.driver, handle);
+            note().map_err(VolumeError::io(id, "noting the use of"))?;
+            let staging = self.staging(&wanted.driver, id);
             self.find_or_create(driver.as_ref(), wanted, &uses)?;
             driver.controller_publish(handle, *fence)?;
             let stored = files::write_json_of_boot(&uses.join(STORED_FILE), fence);
-            stored.and_then(|()| self.root_mark().note()).map_err(VolumeError::io(handle, "noting the storage of"))?;
-            let is_used = self.published(wanted.pod, &wanted.name, handle).is_ok();
+            stored.and_then(|()| self.root_mark().note()).map_err(VolumeError::io(id, "noting the storage of"))?;
+            let is_used = self.published(wanted.pod, &wanted.name, id).is_ok();
             let may_grow = has_grown(driver.controller_expand(handle, *capacity_bytes), is_used)?;
             driver.node_stage(handle, *fence, &staging)?;
             let is_grown = may_grow && has_grown(driver.node_expand(handle, &staging), is_used)?;
@@ -175,7 +176,7 @@ impl NodeVolumes {
             Ok(is_grown)
         })?;
         let size_bytes = if is_grown { *capacity_bytes } else { 0 };
-        Ok(Attached { content: self.published(wanted.pod, &wanted.name, handle)?, size_bytes })
+        Ok(Attached { content: self.published(wanted.pod, &wanted.name, id)?, size_bytes })
     }
 
     /// Makes the storage of a new volume. That of any other must be there: an empty one would look like lost data.
@@ -183,10 +184,10 @@ impl NodeVolumes {
         let handle = &wanted.handle;
         // The assignment only knows about earlier attachments, and not about this one.
         let own = files::read_json_if_whole::<u64>(&uses.join(STORED_FILE));
-        let own = own.map_err(VolumeError::io(handle, "checking the storage of"))?;
+        let own = own.map_err(VolumeError::io(&handle.id, "checking the storage of"))?;
         let stored_fence = own.filter(|own| *own == wanted.fence).unwrap_or(wanted.stored_fence);
         if stored_fence == 0 {
-            self.root_mark().check(handle)?;
+            self.root_mark().check(&handle.id)?;
             return driver.create(handle, wanted.capacity_bytes);
         }
         let found = driver.stored_fence(handle)?;
@@ -244,14 +245,14 @@ impl NodeVolumes {
     }
 
     /// Removes a volume's storage.
-    pub fn delete(&self, driver: &str, handle: &str) -> Result<(), VolumeError> {
-        self.root_mark().check(handle)?;
-        self.in_turn(&self.uses_dir(driver, handle), || self.driver(driver)?.delete(handle))
+    pub fn delete(&self, driver: &str, handle: &VolumeHandle) -> Result<(), VolumeError> {
+        self.root_mark().check(&handle.id)?;
+        self.in_turn(&self.uses_dir(driver, &handle.id), || self.driver(driver)?.delete(handle))
     }
 
     /// Enlarges an attached volume while pods use it. A volume that is not attached grows when it is attached.
-    pub fn expand(&self, driver: &str, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError> {
-        let (uses, staging) = (self.uses_dir(driver, handle), self.staging(driver, handle));
+    pub fn expand(&self, driver: &str, handle: &VolumeHandle, capacity_bytes: u64) -> Result<(), VolumeError> {
+        let (uses, staging) = (self.uses_dir(driver, &handle.id), self.staging(driver, &handle.id));
         self.in_turn(&uses, || {
             if pods_in(&uses).is_empty() {
                 return Ok(());
@@ -263,26 +264,27 @@ impl NodeVolumes {
     }
 
     /// Measures an attached volume.
-    pub fn stats(&self, driver: &str, handle: &str, capacity_bytes: u64) -> Result<VolumeStats, VolumeError> {
-        self.driver(driver)?.node_stats(handle, &self.staging(driver, handle), capacity_bytes)
+    pub fn stats(&self, driver: &str, handle: &VolumeHandle, capacity_bytes: u64) -> Result<VolumeStats, VolumeError> {
+        self.driver(driver)?.node_stats(handle, &self.staging(driver, &handle.id), capacity_bytes)
     }
 
-    fn detach(&self, pod: Uid, driver: &str, handle: &str) -> Result<(), VolumeError> {
-        let uses = self.uses_dir(driver, handle);
+    fn detach(&self, pod: Uid, driver: &str, id: &str) -> Result<(), VolumeError> {
+        let uses = self.uses_dir(driver, id);
         let note = uses.join(pod.to_string());
+        let handle = VolumeHandle::new(id);
         self.in_turn(&uses, || {
             if note.exists() {
                 let noted = files::read_json_if_whole::<UseFile>(&note);
-                let noted = noted.map_err(VolumeError::io(handle, "striking out the use of"))?;
+                let noted = noted.map_err(VolumeError::io(id, "striking out the use of"))?;
                 let known = self.driver(driver)?;
                 // If the record was lost, the pod's link to the volume goes with the pod's directory.
                 if let Some(UseFile { name, .. }) = &noted {
-                    known.node_unpublish(handle, &layout::volume_link(&layout::pod_dir(&self.data_dir, pod), name))?;
+                    known.node_unpublish(&handle, &layout::volume_link(&layout::pod_dir(&self.data_dir, pod), name))?;
                 }
                 if pods_in(&uses).iter().all(|user| *user == pod) {
-                    known.node_unstage(handle, &self.staging(driver, handle))?;
+                    known.node_unstage(&handle, &self.staging(driver, id))?;
                     if let Some(UseFile { fence, .. }) = noted {
-                        known.controller_unpublish(handle, fence)?;
+                        known.controller_unpublish(&handle, fence)?;
                     }
                 }
             }
@@ -291,14 +293,14 @@ impl NodeVolumes {
                 files::remove_file(&note)?;
                 if pods_in(&uses).is_empty() { files::remove_tree(&uses) } else { Ok(()) }
             };
-            strike_out().map_err(VolumeError::io(handle, "striking out the use of"))
+            strike_out().map_err(VolumeError::io(id, "striking out the use of"))
         })
     }
 
     fn driver(&self, name: &str) -> Result<&Arc<dyn VolumeDriver>, VolumeError> {
         self.drivers.get(name).ok_or_else(|| VolumeError::NoDriver {
             driver: name.to_owned(),
-            known: self.drivers.keys().copied().collect::<Vec<_>>().join(", "),
+            known: self.drivers.keys().map(String::as_str).collect::<Vec<_>>().join(", "),
         })
     }
 

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use agent::volume::{DirDriver, LoopDriver, NodeVolumes, Use, VolumeDriver, VolumeError, VolumeStats, release_volumes};
+use agent::volume::{
+    DirDriver, LoopDriver, NodeVolumes, Use, VolumeDriver, VolumeError, VolumeHandle, VolumeStats, release_volumes,
+};
 use container_runtime::files;
 use domain::id::Uid;
 use rustix::fs::OFlags;
@@ -29,10 +31,10 @@ struct Dying {
 impl Dying {
     fn step<T>(
         &self,
-        handle: &str,
+        handle: &VolumeHandle,
         deed: impl FnOnce(&dyn VolumeDriver) -> Result<T, VolumeError>,
     ) -> Result<T, VolumeError> {
-        let dead = || VolumeError::NotAttached { handle: handle.to_owned() };
+        let dead = || VolumeError::NotAttached { handle: handle.id.clone() };
         match self.steps_left.load(Ordering::Relaxed) {
             0 if self.does_last_step => deed(&*self.inner).and_then(|_| Err(dead())),
             0 => Err(dead()),
@@ -45,43 +47,48 @@ impl Dying {
 }
 
 impl VolumeDriver for Dying {
-    fn name(&self) -> &'static str {
+    fn name(&self) -> &str {
         self.inner.name()
     }
-    fn stored_fence(&self, handle: &str) -> Result<Option<u64>, VolumeError> {
+    fn stored_fence(&self, handle: &VolumeHandle) -> Result<Option<u64>, VolumeError> {
         self.step(handle, |inner| inner.stored_fence(handle))
     }
-    fn create(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError> {
+    fn create(&self, handle: &VolumeHandle, capacity_bytes: u64) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.create(handle, capacity_bytes))
     }
-    fn delete(&self, handle: &str) -> Result<(), VolumeError> {
+    fn delete(&self, handle: &VolumeHandle) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.delete(handle))
     }
-    fn controller_publish(&self, handle: &str, fence: u64) -> Result<(), VolumeError> {
+    fn controller_publish(&self, handle: &VolumeHandle, fence: u64) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.controller_publish(handle, fence))
     }
-    fn controller_unpublish(&self, handle: &str, fence: u64) -> Result<(), VolumeError> {
+    fn controller_unpublish(&self, handle: &VolumeHandle, fence: u64) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.controller_unpublish(handle, fence))
     }
-    fn controller_expand(&self, handle: &str, capacity_bytes: u64) -> Result<(), VolumeError> {
+    fn controller_expand(&self, handle: &VolumeHandle, capacity_bytes: u64) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.controller_expand(handle, capacity_bytes))
     }
-    fn node_stage(&self, handle: &str, fence: u64, staging: &Path) -> Result<(), VolumeError> {
+    fn node_stage(&self, handle: &VolumeHandle, fence: u64, staging: &Path) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.node_stage(handle, fence, staging))
     }
-    fn node_unstage(&self, handle: &str, staging: &Path) -> Result<(), VolumeError> {
+    fn node_unstage(&self, handle: &VolumeHandle, staging: &Path) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.node_unstage(handle, staging))
     }
-    fn node_publish(&self, handle: &str, staging: &Path, target: &Path) -> Result<(), VolumeError> {
+    fn node_publish(&self, handle: &VolumeHandle, staging: &Path, target: &Path) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.node_publish(handle, staging, target))
     }
-    fn node_unpublish(&self, handle: &str, target: &Path) -> Result<(), VolumeError> {
+    fn node_unpublish(&self, handle: &VolumeHandle, target: &Path) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.node_unpublish(handle, target))
     }
-    fn node_expand(&self, handle: &str, staging: &Path) -> Result<(), VolumeError> {
+    fn node_expand(&self, handle: &VolumeHandle, staging: &Path) -> Result<(), VolumeError> {
         self.step(handle, |inner| inner.node_expand(handle, staging))
     }
-    fn node_stats(&self, handle: &str, staging: &Path, capacity_bytes: u64) -> Result<VolumeStats, VolumeError> {
+    fn node_stats(
+        &self,
+        handle: &VolumeHandle,
+        staging: &Path,
+        capacity_bytes: u64,
+    ) -> Result<VolumeStats, VolumeError> {
         self.inner.node_stats(handle, staging, capacity_bytes)
     }
 }
@@ -128,7 +135,7 @@ impl Place {
             pod: Uid(pod),
             name: "www".to_owned(),
             driver,
-            handle: "pv-1".to_owned(),
+            handle: VolumeHandle::new("pv-1"),
             volume: "pv-1".to_owned(),
             stored_fence: 0,
             fence,
@@ -249,7 +256,7 @@ fn an_agent_that_dies_between_any_two_steps_of_growing_leaves_a_volume_that_the_
         let content = place.node("n1").attach(&place.wanted(1, 5)).unwrap().content;
         fs::write(content.join("file"), "kept").unwrap();
         // There is no error if the kernel postpones the last step.
-        let _ = place.dying("n1", step.0, step.1).expand(driver, "pv-1", 32 * MIB);
+        let _ = place.dying("n1", step.0, step.1).expand(driver, &VolumeHandle::new("pv-1"), 32 * MIB);
         if count % 2 == 0 {
             // Meanwhile the pod was deleted.
             place.clean("n1", 1);
@@ -257,16 +264,16 @@ fn an_agent_that_dies_between_any_two_steps_of_growing_leaves_a_volume_that_the_
         }
         // The next agent gives the volume its assigned size. If the kernel cannot grow a mounted file system, it
         // grows when it is mounted again.
-        place.node("n1").expand(driver, "pv-1", 32 * MIB).unwrap();
+        place.node("n1").expand(driver, &VolumeHandle::new("pv-1"), 32 * MIB).unwrap();
         place.clean("n1", 1);
         let node = place.node("n1");
         let content = node.attach(&larger(2)).unwrap().content;
-        let capacity_bytes = node.stats(driver, "pv-1", 32 * MIB).unwrap().capacity_bytes;
+        let capacity_bytes = node.stats(driver, &VolumeHandle::new("pv-1"), 32 * MIB).unwrap().capacity_bytes;
         assert!(28 * MIB < capacity_bytes, "{capacity_bytes} bytes after {step:?}");
         assert_eq!(fs::read_to_string(content.join("file")).unwrap(), "kept");
         place.clean("n1", 2);
         place.assert_detached("n1");
-        node.delete(driver, "pv-1").unwrap();
+        node.delete(driver, &VolumeHandle::new("pv-1")).unwrap();
     }
 }
 
@@ -275,8 +282,8 @@ fn an_agent_that_dies_while_it_deletes_a_volume_leaves_the_rest_to_the_next_one(
         place.node("n1").attach(&place.wanted(1, 5)).unwrap();
         place.clean("n1", 1);
         let driver = place.driver.name();
-        place.dying("n1", 0, does_last_step).delete(driver, "pv-1").unwrap_err();
-        place.node("n1").delete(driver, "pv-1").unwrap();
+        place.dying("n1", 0, does_last_step).delete(driver, &VolumeHandle::new("pv-1")).unwrap_err();
+        place.node("n1").delete(driver, &VolumeHandle::new("pv-1")).unwrap();
         let left = fs::read_dir(place.dir.path().join("storage")).unwrap().map(|entry| entry.unwrap().file_name());
         assert_eq!(left.collect::<Vec<_>>(), [".storage-id"], "only the mark of the storage is left");
         place.assert_detached("n1");
@@ -291,8 +298,8 @@ fn pods_of_one_node_share_a_volume_and_the_last_one_takes_it_off(place: &Place) 
     assert_eq!(fs::read_to_string(second.join("file")).unwrap(), "shared");
     place.clean("n1", 2);
     place.assert_detached("n1");
-    node.delete(place.driver.name(), "pv-1").unwrap();
-    node.delete(place.driver.name(), "pv-1").unwrap();
+    node.delete(place.driver.name(), &VolumeHandle::new("pv-1")).unwrap();
+    node.delete(place.driver.name(), &VolumeHandle::new("pv-1")).unwrap();
     assert!(!place.dir.path().join("storage/pv-1").exists());
 }
 
@@ -302,7 +309,7 @@ fn a_full_image_is_full_for_its_own_pods_only_and_can_grow() {
     let place = Place::with_images();
     let node = place.node("n1");
     let content = node.attach(&place.wanted(1, 5)).unwrap().content;
-    let stats = || node.stats(place.driver.name(), "pv-1", 0).unwrap();
+    let stats = || node.stats(place.driver.name(), &VolumeHandle::new("pv-1"), 0).unwrap();
     let before = stats();
     assert!((12 * MIB..=16 * MIB).contains(&before.capacity_bytes), "{before:?}");
     let mut file = File::create(content.join("big")).unwrap();
@@ -314,8 +321,8 @@ fn a_full_image_is_full_for_its_own_pods_only_and_can_grow() {
     assert_eq!(fill(&mut file).kind(), io::ErrorKind::StorageFull);
     assert!(stats().available_bytes < 1 << 16, "{:?}", stats());
     fs::write(place.dir.path().join("elsewhere"), [7; 1 << 16]).unwrap();
-    node.expand(place.driver.name(), "pv-1", 32 * MIB).unwrap();
-    node.expand(place.driver.name(), "pv-1", 32 * MIB).unwrap();
+    node.expand(place.driver.name(), &VolumeHandle::new("pv-1"), 32 * MIB).unwrap();
+    node.expand(place.driver.name(), &VolumeHandle::new("pv-1"), 32 * MIB).unwrap();
     // Only with this capability does the kernel grow a mounted file system. Otherwise it grows when it is mounted again.
     if !capabilities(None).unwrap().effective.contains(CapabilitySet::SYS_RESOURCE) {
         assert_eq!(stats().capacity_bytes, before.capacity_bytes);
@@ -341,7 +348,7 @@ fn an_image_has_all_of_its_space_and_gets_it_again_when_it_is_attached() {
     let is_reserved = |bytes: u64| bytes <= image.metadata().unwrap().blocks() * 512;
     let content = node.attach(&place.wanted(1, 5)).unwrap().content;
     assert!(is_reserved(16 * MIB));
-    node.expand(place.driver.name(), "pv-1", 32 * MIB).unwrap();
+    node.expand(place.driver.name(), &VolumeHandle::new("pv-1"), 32 * MIB).unwrap();
     assert!(is_reserved(32 * MIB));
     // This gives the unused space back to the disk.
     let trimmed = Command::new("fstrim").arg(content.parent().unwrap()).status();
@@ -504,8 +511,8 @@ fn a_node_neither_makes_nor_deletes_volumes_in_another_storage_until_a_person_ac
     node.attach(&place.wanted(1, 5)).unwrap();
     place.clean("n1", 1);
     fs::rename(place.dir.path().join("storage"), place.dir.path().join("away")).unwrap();
-    let new = Use { handle: "pv-2".to_owned(), ..place.wanted(2, 6) };
-    assert!(matches!(node.delete(&new.driver, "pv-1"), Err(VolumeError::OtherStorage { .. })));
+    let new = Use { handle: VolumeHandle::new("pv-2"), ..place.wanted(2, 6) };
+    assert!(matches!(node.delete(&new.driver, &VolumeHandle::new("pv-1")), Err(VolumeError::OtherStorage { .. })));
     let Err(VolumeError::OtherStorage { note, .. }) = node.attach(&new) else { panic!("the volume was made") };
     fs::remove_file(note).unwrap();
     node.attach(&new).unwrap();

@@ -1,7 +1,7 @@
 //! Claims: finds the volume for each, and handles the end of both. Never detaches a volume.
 
 use crate::draft::{Draft, class_of, class_or_default, volume_name};
-use crate::driver::{self, DRIVER_DIR};
+use crate::driver::{self, DriverInfo};
 use crate::event::Event;
 use crate::id::{Key, Name, VolumeName};
 use crate::object::{Claim, Pod, Volume, VolumePhase};
@@ -66,7 +66,7 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
     let Some((class_name, class)) = class_of(state, claim.spec.class.as_ref()) else { return Vec::new() };
     let provisioner = &class.spec.provisioner;
     // A claim that was bound to a volume which no node can make would never get another one.
-    if !driver::provisions(provisioner.as_str(), claim.spec.access) || !has_driver(state, provisioner) {
+    if !DriverInfo::of(provisioner).provisions(claim.spec.access) || !has_driver(state, provisioner) {
         return Vec::new();
     }
     let volume = volume_name(state, claim.meta.uid);
@@ -101,7 +101,7 @@ pub(crate) fn volume_growth(state: &State, claim: &Claim, request_bytes: u64) ->
         spec: VolumeSpec { capacity_bytes: request_bytes, ..record.spec.clone() },
     }];
     // If the volume is already growing, only its target changes.
-    if record.growth.is_none() && driver::grows_on_node(record.spec.driver.as_str()) {
+    if record.growth.is_none() && DriverInfo::of(&record.spec.driver).grows_on_node {
         events.push(Event::VolumeGrowthBegan { volume: volume.clone(), from_bytes: record.spec.capacity_bytes });
     }
     events
@@ -109,8 +109,7 @@ pub(crate) fn volume_growth(state: &State, claim: &Claim, request_bytes: u64) ->
 
 /// Whether any node has a volume driver.
 pub(crate) fn has_driver(state: &State, name: &Name) -> bool {
-    // It needs nothing, so every node has it.
-    if name.as_str() == DRIVER_DIR {
+    if DriverInfo::of(name).is_on_every_node {
         return true;
     }
     let feature = driver::feature(name.as_str());

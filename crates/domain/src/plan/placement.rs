@@ -4,7 +4,7 @@
 use super::zones::{Verdict, Zones};
 use crate::affinity::{NodeTerm, node_label};
 use crate::draft::{class_of, display_name};
-use crate::driver;
+use crate::driver::{self, DriverInfo};
 use crate::event::Event;
 use crate::id::{Key, Name, NodeName};
 use crate::object::{Node, Pod, Unplaced, Volume, VolumePhase};
@@ -174,7 +174,7 @@ fn claim_refusal(state: &State, key: &Key, pod: &Pod) -> Option<String> {
         }
         // A volume that a person makes by hand must exist first, because it may be on one node only.
         let waits = class_of(state, claim.spec.class.as_ref()).is_some_and(|(_, class)| {
-            class.spec.waits_for_consumer && driver::provisions(class.spec.provisioner.as_str(), claim.spec.access)
+            class.spec.waits_for_consumer && DriverInfo::of(&class.spec.provisioner).provisions(claim.spec.access)
         });
         match claim.volume.as_ref().map(|volume| state.volumes.get(volume)) {
             None if !waits => return Some(format!("persistentvolumeclaim \"{name}\" is not bound")),
@@ -216,7 +216,7 @@ impl<'a> Search<'a> {
         let unbound = pod.claims.iter().filter_map(|pod_claim| state.claims.get(&pod_claim.claim));
         for claim in unbound.filter(|claim| claim.volume.is_none()) {
             let provisioner = class_of(state, claim.spec.class.as_ref()).map(|(_, class)| &class.spec.provisioner);
-            drivers.extend(provisioner.filter(|driver| driver.as_str() != driver::NO_PROVISIONER));
+            drivers.extend(provisioner.filter(|driver| DriverInfo::of(driver).can_provision));
         }
         let (requests, host_ports) = (pod.template.requests(), pod.template.host_ports().collect());
         let needs_new_agent = pod.template.needs_new_agent();

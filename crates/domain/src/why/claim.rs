@@ -2,7 +2,7 @@
 
 use super::{Exit, Explanation, Reason, listed};
 use crate::draft::{class_of, class_or_default, display_name};
-use crate::driver::{self, DRIVER_DIR, DRIVER_LOOP, NO_PROVISIONER};
+use crate::driver::{self, DRIVER_DIR, DriverInfo};
 use crate::id::{ClassName, Key, Name, VolumeName};
 use crate::object::{Claim, Class, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
@@ -128,10 +128,11 @@ fn not_provisioned(state: &State, claim: &Claim) -> (Reason, String) {
 
 fn not_provisioned_by(state: &State, claim: &Claim, class: &ClassName, record: &Class) -> (Reason, String) {
     let driver = &record.spec.provisioner;
-    if driver.as_str() == DRIVER_LOOP && claim.spec.access.is_shared() {
+    let info = DriverInfo::of(driver);
+    if !info.can_share && claim.spec.access.is_shared() {
         let gives = format!("driver {driver} of class {class} gives a volume to one node at a time");
         (Reason::ClassCannotShare, format!("{gives}, and the claim asks for several"))
-    } else if driver.as_str() == NO_PROVISIONER {
+    } else if !info.can_provision {
         (Reason::NoVolumeFits, format!("no free volume fits, and storage class {class} makes none"))
     } else if record.spec.waits_for_consumer {
         (Reason::WaitsForConsumer, format!("class {class} waits for a pod that uses it"))

@@ -2,7 +2,7 @@
 
 use super::{Exit, Explanation, Reason, claim, listed, roll_call, seconds, volume};
 use crate::draft::display_name;
-use crate::driver::{REASON_NOT_CLEANED, stale_writer_word};
+use crate::driver::{DriverInfo, REASON_NOT_CLEANED};
 use crate::id::{Key, NodeName};
 use crate::object::{CRASHING, ContainerStatus, Hold, Pod, PodEnd};
 use crate::object_kind::ObjectKind;
@@ -210,7 +210,7 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
                 "volume {volume} is attached to {node} under fence {}; driver {} {}",
                 attachment.fence,
                 record.spec.driver,
-                stale_writer_word(record.spec.driver.as_str())
+                DriverInfo::of(&record.spec.driver).stale_writer
             ));
         }
     }
@@ -244,7 +244,7 @@ pub(super) fn with_former_copies(state: &State, key: &Key, pod: &Pod, mut found:
     if state.former_copies(key).next().is_some() {
         for (volume, record) in state.volumes_of(pod) {
             let driver = &record.spec.driver;
-            let word = stale_writer_word(driver.as_str());
+            let word = DriverInfo::of(driver).stale_writer;
             found.evidence.push(format!("both copies may write to volume {volume}; driver {driver} {word}"));
         }
     }

@@ -7,11 +7,13 @@
 use super::Checker;
 use crate::history::{Fact, What};
 use crate::scene::Scene;
-use domain::driver::DRIVER_FENCED;
 use domain::id::{Fence, NodeName, Uid, VolumeName};
 use domain::object::Volume;
 use domain::spec::AccessModes;
 use std::collections::BTreeMap;
+
+/// A driver that checks the fence of every write. It exists only in the simulator.
+pub(super) const DRIVER_FENCED: &str = "fenced.holdfast.dev";
 
 /// See the module.
 #[derive(Debug, Default)]
