@@ -197,14 +197,14 @@ async fn serve(root: PathBuf, address: SocketAddr) -> io::Result<()> {
 }
 
 #[derive(Debug)]
-struct Answer {
+struct HttpResponse {
     status: &'static str,
     content_type: &'static str,
     body: Vec<u8>,
     location: Option<String>,
 }
 
-impl Answer {
+impl HttpResponse {
     fn text(status: &'static str) -> Self {
         let body = format!("{status}\n").into_bytes();
         Self { status, content_type: "text/plain", body, location: None }
@@ -224,8 +224,8 @@ async fn answer(mut stream: TcpStream, client: SocketAddr, root: &Path) -> io::R
     let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let answer = match method {
         "GET" | "HEAD" if target.starts_with('/') => find(root, target),
-        "GET" | "HEAD" | "" => Answer::text("400 Bad Request"),
-        _ => Answer::text("405 Method Not Allowed"),
+        "GET" | "HEAD" | "" => HttpResponse::text("400 Bad Request"),
+        _ => HttpResponse::text("405 Method Not Allowed"),
     };
     say(&format!("{} {method} {target} {}", client.ip(), answer.status))?;
     let location = answer.location.map_or_else(String::new, |to| format!("Location: {to}\r\n"));
@@ -252,34 +252,34 @@ async fn read_head(stream: &mut TcpStream) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&head).into_owned())
 }
 
-fn find(root: &Path, target: &str) -> Answer {
+fn find(root: &Path, target: &str) -> HttpResponse {
     let path = target.split(['?', '#']).next().unwrap_or_default();
     let local = decode(path).and_then(|path| mirrored(root, &path));
     let Some(local) = local else {
-        return Answer::text("400 Bad Request");
+        return HttpResponse::text("400 Bad Request");
     };
     if path == "/" && !root.exists() {
         // As the image whose place this takes: without a volume there is a page of its own.
-        return Answer::html(b"<h1>It works</h1>\n".to_vec());
+        return HttpResponse::html(b"<h1>It works</h1>\n".to_vec());
     }
     if !local.is_dir() {
         return read(&local);
     }
     if !path.ends_with('/') {
         let location = Some(format!("{path}/"));
-        return Answer { location, ..Answer::text("301 Moved Permanently") };
+        return HttpResponse { location, ..HttpResponse::text("301 Moved Permanently") };
     }
     let index = local.join("index.html");
     if index.is_file() { read(&index) } else { list(&local, path) }
 }
 
-fn read(path: &Path) -> Answer {
+fn read(path: &Path) -> HttpResponse {
     let body = match fs::read(path) {
         Ok(body) => body,
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            return Answer::text("403 Forbidden");
+            return HttpResponse::text("403 Forbidden");
         }
-        Err(_) => return Answer::text("404 Not Found"),
+        Err(_) => return HttpResponse::text("404 Not Found"),
     };
     let content_type = match path.extension().and_then(|extension| extension.to_str()) {
         Some("html" | "htm") => "text/html; charset=utf-8",
@@ -292,12 +292,12 @@ fn read(path: &Path) -> Answer {
         Some("txt" | "log" | "md") | None => "text/plain; charset=utf-8",
         Some(_) => "application/octet-stream",
     };
-    Answer { content_type, ..Answer::html(body) }
+    HttpResponse { content_type, ..HttpResponse::html(body) }
 }
 
-fn list(dir: &Path, path: &str) -> Answer {
+fn list(dir: &Path, path: &str) -> HttpResponse {
     let Ok(entries) = fs::read_dir(dir) else {
-        return Answer::text("403 Forbidden");
+        return HttpResponse::text("403 Forbidden");
     };
     let mut names: Vec<String> = entries
         .flatten()
@@ -311,7 +311,7 @@ fn list(dir: &Path, path: &str) -> Answer {
         .iter()
         .map(|name| format!("<li><a href=\"./{}\">{}</a></li>\n", escape(&encode(name)), escape(name)))
         .collect();
-    Answer::html(format!("<h1>Index of {}</h1>\n<ul>\n{items}</ul>\n", escape(path)).into_bytes())
+    HttpResponse::html(format!("<h1>Index of {}</h1>\n<ul>\n{items}</ul>\n", escape(path)).into_bytes())
 }
 
 fn escape(text: &str) -> String {

@@ -19,7 +19,7 @@ use tonic_health::pb::health_client::HealthClient;
 
 use crate::address::ClusterAddress;
 use crate::error::Error;
-use crate::lasting::Lasting;
+use crate::health_tracker::HealthTracker;
 use crate::own_connection::OwnConnection;
 use crate::token::caller_for;
 
@@ -62,7 +62,7 @@ struct Inner {
     servers: Result<Vec<Server>, Error>,
     /// Counts up; the remainder is the server to ask first.
     preferred: AtomicUsize,
-    lasting: Option<Lasting>,
+    health: Option<HealthTracker>,
 }
 
 #[derive(Debug)]
@@ -185,8 +185,8 @@ impl Client {
         caller.dialer = caller.dialer.with_metadata(api::cluster::ID_METADATA, Arc::clone(&cluster));
         let servers = address.servers()?.into_iter().map(|address| Server::new(&caller, address));
         let servers = servers.collect::<Result<Vec<_>, _>>()?;
-        let lasting = Some(Lasting::start(servers.iter().map(|server| server.channel.clone()), cluster));
-        let inner = Arc::new(Inner { caller, servers: Ok(servers), preferred: AtomicUsize::new(0), lasting });
+        let health = Some(HealthTracker::start(servers.iter().map(|server| server.channel.clone()), cluster));
+        let inner = Arc::new(Inner { caller, servers: Ok(servers), preferred: AtomicUsize::new(0), health });
         Ok(Self { inner, answer_ms: LASTING_ANSWER_MS_MAX })
     }
 
@@ -200,7 +200,7 @@ impl Client {
     }
 
     pub(crate) fn is_lasting(&self) -> bool {
-        self.inner.lasting.is_some()
+        self.inner.health.is_some()
     }
 
     /// A client of this cluster for a few calls, with the [token](crate::token()) of this process. It asks the server that
@@ -243,7 +243,7 @@ impl Client {
     }
 
     fn of(caller: Caller, servers: Result<Vec<Server>, Error>) -> Self {
-        let inner = Inner { caller, servers, preferred: AtomicUsize::new(0), lasting: None };
+        let inner = Inner { caller, servers, preferred: AtomicUsize::new(0), health: None };
         Self { inner: Arc::new(inner), answer_ms: ANSWER_MS_MAX }
     }
 
@@ -381,8 +381,8 @@ impl Client {
             let answer = call(channel);
             Box::pin(async move {
                 let response = answer.await?;
-                if let Some(lasting) = &self.inner.lasting {
-                    lasting.note_answer(response.metadata());
+                if let Some(health) = &self.inner.health {
+                    health.note_answer(response.metadata());
                 }
                 *reply.lock().unwrap_or_else(PoisonError::into_inner) = Some(response.into_inner());
                 Ok(())
@@ -408,8 +408,8 @@ impl Client {
         let (mut is_first_round, mut is_any_running, mut may_be_done) = (true, false, false);
         let (mut last, mut distrusted) = (no_server(), None);
         let mut attempts = Attempts(servers.iter().map(|_| None).collect());
-        let lasting = self.inner.lasting.as_ref();
-        let first = lasting.map_or_else(|| self.preferred(servers), Lasting::next_healthy);
+        let health = self.inner.health.as_ref();
+        let first = health.map_or_else(|| self.preferred(servers), HealthTracker::next_healthy);
         loop {
             let mut other_count = 0;
             for index in (first..servers.len()).chain(0..first) {
@@ -447,8 +447,8 @@ impl Client {
                     }
                 };
                 self.inner.preferred.store(index + 1, Ordering::Relaxed);
-                if let Some(lasting) = lasting {
-                    lasting.note_failure(index);
+                if let Some(health) = health {
+                    health.note_failure(index);
                 }
                 if deadline <= Instant::now() {
                     return Err(Unanswered::Status(last));
@@ -462,7 +462,7 @@ impl Client {
                     Unanswered::NotDone(last)
                 });
             }
-            if !is_any_running && starting_until <= Instant::now() && !lasting.is_some_and(Lasting::was_answered) {
+            if !is_any_running && starting_until <= Instant::now() && !health.is_some_and(HealthTracker::was_answered) {
                 // Every connection was refused: no server runs, and waiting would not start one.
                 return Err(distrusted.map_or(Unanswered::NotRunning, Unanswered::Distrusted));
             }

@@ -7,7 +7,7 @@ mod address;
 mod cache;
 mod connection;
 mod error;
-mod lasting;
+mod health_tracker;
 pub mod objects;
 mod own_connection;
 mod resource;

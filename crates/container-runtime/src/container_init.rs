@@ -51,7 +51,7 @@ pub(crate) fn run(args: Vec<OsString>) -> ExitCode {
     };
     let own_program = std::env::current_exe().ok();
     let mut env = environment::unpacked(std::env::vars_os());
-    if let Err(reason) = init.settle(&env) {
+    if let Err(reason) = init.enter_sandbox(&env) {
         return fail(reason, NOT_EXECUTABLE_CODE);
     }
     if let ([verb, rest @ ..], true) = (init.args, init.program == OWN_PROGRAM)
@@ -164,8 +164,9 @@ impl<'a> ContainerInit<'a> {
         if is_orphan { Err("the shim is gone".to_owned()) } else { Ok(()) }
     }
 
-    /// Enters the place of the command, whose environment is `env`.
-    fn settle(&self, env: &BTreeMap<OsString, OsString>) -> Result<(), String> {
+    /// Enters the control groups of the command and its sandbox, if it has one, and takes on its privileges. `env` is its
+    /// environment.
+    fn enter_sandbox(&self, env: &BTreeMap<OsString, OsString>) -> Result<(), String> {
         open_files::allow_usual();
         // Before it starts anything that could get away.
         let enter = |dir: &&Path| cgroups::enter(dir);

@@ -8,7 +8,7 @@ mod roll_call;
 
 use crate::heartbeats::Heartbeats;
 use crate::io::{CallError, Config, Input, Output, RecoverError, Recovered, SnapshotBytes};
-use crate::leader::{Answer, CALLS_MAX, Call, InFlight, Leader, Submitted, Waiter};
+use crate::leader::{CALLS_MAX, Call, InFlight, Leader, Response, Submitted, Waiter};
 use crate::lease::{Leases, Moment};
 use crate::read::{PendingRead, Reads};
 use crate::session::Sessions;
@@ -210,7 +210,7 @@ impl Control {
         if self.has_work() {
             self.calls.push_back(Call::own(self.config.id, "clock", Command::PassTime));
         }
-        self.settle();
+        self.run_until_idle();
         self.publish_state();
         self.send_assignments();
         if self.is_removed() && self.replica.may_leave() {
@@ -322,7 +322,7 @@ impl Control {
 
     fn on_snapshot(&mut self, from: Option<u64>, message: Bytes, bytes: Bytes, decoded: Option<Box<State>>) {
         // Whether the snapshot is wanted depends on all inputs before it.
-        self.settle();
+        self.run_until_idle();
         if let Some(meta) = self.replica.wanted_snapshot(from, &message) {
             let decoded = decoded.filter(|state| state.event_level <= self.config.event_level);
             let state = match decoded.map_or_else(|| decode_state(&bytes, self.config.event_level), |state| Ok(*state))
@@ -347,12 +347,12 @@ impl Control {
             self.received_snapshot = Some((meta, state));
         }
         self.raft_inputs.push(ReplicaInput::SnapshotReceived { from, message });
-        self.settle();
+        self.run_until_idle();
         self.received_snapshot = None;
     }
 
     /// Proposes and applies until no work is left.
-    fn settle(&mut self) {
+    fn run_until_idle(&mut self) {
         loop {
             self.decide_calls();
             if let Some(context) = self.reads.next_read_index() {
@@ -373,7 +373,7 @@ impl Control {
                         let state = self.shared_state();
                         self.out.push(Output::ReadReady { ticket, state });
                     }
-                    PendingRead::Answer(waiter, answer) => self.answer(waiter, answer),
+                    PendingRead::Response(waiter, answer) => self.answer(waiter, answer),
                 }
             }
         }
@@ -423,7 +423,7 @@ impl Control {
     }
 
     /// Answers once a quorum confirms that this server still led when it decided.
-    fn answer_confirmed(&mut self, waiter: Waiter, answer: Answer) {
+    fn answer_confirmed(&mut self, waiter: Waiter, answer: Response) {
         if waiter == Waiter::Nobody {
             return;
         }
@@ -431,7 +431,7 @@ impl Control {
             self.answer(waiter, answer);
             return;
         }
-        if !self.reads.add(PendingRead::Answer(waiter.clone(), answer)) {
+        if !self.reads.add(PendingRead::Response(waiter.clone(), answer)) {
             self.refuse_overload(waiter);
         }
     }
@@ -462,7 +462,7 @@ impl Control {
                 for waiting in self.reads.take_dropped(ctx) {
                     match waiting {
                         PendingRead::Read(ticket) => self.give_up(Waiter::Call(ticket)),
-                        PendingRead::Answer(waiter, _) => self.give_up(waiter),
+                        PendingRead::Response(waiter, _) => self.give_up(waiter),
                     }
                 }
             }
@@ -661,7 +661,7 @@ impl Control {
         self.out.push(Output::Restored { state });
     }
 
-    fn answer(&mut self, waiter: Waiter, answer: Answer) {
+    fn answer(&mut self, waiter: Waiter, answer: Response) {
         match (waiter, answer) {
             (Waiter::Call(ticket), answer) => {
                 self.out.push(Output::Replied { ticket, result: answer.map_err(CallError::Rejected) });

@@ -111,7 +111,7 @@ pub enum Refusal {
     },
     /// It has lost its disk, and the cluster can go on without it.
     DiskLost,
-    /// So many founders have no data that the others are no majority.
+    /// Too few initial members still have their data to form a quorum.
     MajorityLost {
         /// The founder with the newest data.
         holder: u64,

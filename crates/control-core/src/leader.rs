@@ -48,7 +48,7 @@ pub(crate) enum Waiter {
 }
 
 /// The result of a request.
-pub(crate) type Answer = Result<Reply, Rejection>;
+pub(crate) type Response = Result<Reply, Rejection>;
 
 /// A request that waits for a decision.
 #[derive(Clone, Debug)]
@@ -73,7 +73,7 @@ pub(crate) struct InFlight {
     /// Receives the result of the batch itself.
     pub(crate) waiter: Waiter,
     /// Answers to other requests that were decided on a draft with this batch.
-    pub(crate) answers: Vec<(Waiter, Answer)>,
+    pub(crate) answers: Vec<(Waiter, Response)>,
 }
 
 /// The result of deciding a request.
@@ -84,7 +84,7 @@ pub(crate) enum Submitted {
     /// No batch; the answer waits for the last batch in flight.
     Attached,
     /// No batch, and none in flight: the answer depends on committed state only.
-    Settled(Waiter, Answer),
+    Settled(Waiter, Response),
 }
 
 /// One term of leadership.

@@ -2,7 +2,7 @@
 //! share one read index. Answers that can wait use the next read index that is needed anyway, or the next tick, when
 //! the leader sends messages to its followers anyway.
 
-use crate::leader::{Answer, Waiter};
+use crate::leader::{Response, Waiter};
 use std::collections::BTreeMap;
 
 /// How many reads may wait.
@@ -14,7 +14,7 @@ pub(crate) enum PendingRead {
     /// A read, identified by its ticket.
     Read(u64),
     /// An answer to a request that changed nothing, so that no entry of the log confirms it.
-    Answer(Waiter, Answer),
+    Response(Waiter, Response),
 }
 
 impl PendingRead {
@@ -22,8 +22,8 @@ impl PendingRead {
     /// was sent. Otherwise thousands of agents would each cost a round of messages to every server.
     fn can_wait(&self) -> bool {
         match self {
-            Self::Answer(Waiter::Heartbeat { .. }, _) => true,
-            Self::Answer(Waiter::Call(_) | Waiter::Register { .. } | Waiter::Report { .. } | Waiter::Nobody, _)
+            Self::Response(Waiter::Heartbeat { .. }, _) => true,
+            Self::Response(Waiter::Call(_) | Waiter::Register { .. } | Waiter::Report { .. } | Waiter::Nobody, _)
             | Self::Read(_) => false,
         }
     }
@@ -105,7 +105,7 @@ mod tests {
 
     fn heartbeat(session: u64) -> PendingRead {
         let answer = Ok(Reply { revision: Revision(1), changed: false });
-        PendingRead::Answer(Waiter::Heartbeat { session, sent_at_ms: 5, heartbeat_ms: 0 }, answer)
+        PendingRead::Response(Waiter::Heartbeat { session, sent_at_ms: 5, heartbeat_ms: 0 }, answer)
     }
 
     #[test]

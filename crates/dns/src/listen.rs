@@ -2,7 +2,7 @@
 
 use crate::answer::{Reply, answer, failure};
 use crate::counters::Counters;
-use crate::upstream::{NoAnswer, Upstreams, read_framed, write_framed};
+use crate::upstream::{NoResponse, Upstreams, read_framed, write_framed};
 use domain::Names;
 use hickory_proto::op::{Message, ResponseCode};
 use std::io;
@@ -181,15 +181,15 @@ impl Desk {
     async fn forward(&self, bytes: &[u8], question: &Message, is_stream: bool) -> Option<Vec<u8>> {
         let asked = match self.forwards.try_acquire() {
             Ok(_permit) => self.upstreams.ask(bytes, is_stream).await,
-            Err(_) => Err(NoAnswer::Silence),
+            Err(_) => Err(NoResponse::Silence),
         };
         let code = match asked {
             Ok(answer) => {
                 self.counters.note_forwarded();
                 return Some(answer);
             }
-            Err(NoAnswer::NoUpstream) => ResponseCode::Refused,
-            Err(NoAnswer::Silence) => ResponseCode::ServFail,
+            Err(NoResponse::NoUpstream) => ResponseCode::Refused,
+            Err(NoResponse::Silence) => ResponseCode::ServFail,
         };
         self.counters.note_failed();
         failure(question, code).to_vec().ok()

@@ -23,7 +23,7 @@ const DATAGRAM_BYTES_MAX: usize = 4_096;
 
 /// The reason why no resolver answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NoAnswer {
+pub(crate) enum NoResponse {
     /// The host names no resolver.
     NoUpstream,
     /// None of them answered.
@@ -66,10 +66,10 @@ impl Upstreams {
     }
 
     /// The first answer of any of them, in their order.
-    pub(crate) async fn ask(&self, question: &[u8], is_stream: bool) -> Result<Vec<u8>, NoAnswer> {
+    pub(crate) async fn ask(&self, question: &[u8], is_stream: bool) -> Result<Vec<u8>, NoResponse> {
         let upstreams = self.now();
         if upstreams.is_empty() {
-            return Err(NoAnswer::NoUpstream);
+            return Err(NoResponse::NoUpstream);
         }
         for upstream in upstreams {
             let asked = async {
@@ -81,7 +81,7 @@ impl Upstreams {
                 Err(_) => tracing::debug!(%upstream, "a resolver is silent"),
             }
         }
-        Err(NoAnswer::Silence)
+        Err(NoResponse::Silence)
     }
 }
 

@@ -34,7 +34,7 @@ pub enum Command {
     ApplySet { set: Key, labels: Labels, annotations: Labels, spec: SetSpec },
     /// Change only the replicas. With `force_unready`, pods beyond them that are not ready are stopped at once.
     ScaleSet { set: Key, replicas: u32, current: Option<u32>, force_unready: bool },
-    /// Roll back to the template of a revision, by its number; to the one before the present without.
+    /// Rolls back to revision `to`, or to the previous one if `to` is `None`.
     UndoRollout { set: Key, to: Option<u64> },
     /// Let the rollout rest, or go on.
     PauseRollout { set: Key, is_paused: bool },

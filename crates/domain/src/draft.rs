@@ -133,10 +133,10 @@ impl Draft {
             self.dirty.append(&mut self.postponed);
             self.dirty.append(&mut self.inherited);
         }
-        self.settle();
+        self.reconcile();
         if self.state.open_roll_call().is_some() && self.state.roll_call_obstacles().next().is_none() {
             self.record(Event::RollCallEnded { is_asserted: false });
-            self.settle();
+            self.reconcile();
         }
         if self.events.is_empty() {
             return Ok(Outcome::Unchanged(base));
@@ -184,7 +184,7 @@ impl Draft {
     pub fn overlooked(&self) -> Vec<Event> {
         let mut again = self.clone();
         again.dirty = Dirty::all(&self.state);
-        again.settle();
+        again.reconcile();
         again.events.retain(|event| !matches!(event, Event::PodUnplaced { .. }));
         again.events
     }
@@ -211,7 +211,7 @@ impl Draft {
     }
 
     /// Runs the planners until no event follows, or until the batch is full.
-    fn settle(&mut self) {
+    fn reconcile(&mut self) {
         // Objects that are already postponed stay postponed, even if this request concerns them. Otherwise each request
         // would take as long as a whole batch may.
         self.dirty.leave_out(&mut self.postponed);

@@ -62,10 +62,10 @@ pub struct ClaimRetention {
 /// Whether claims stay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Retention {
-    /// They stay.
+    /// Claims are kept.
     #[default]
     Retain,
-    /// They go after their pods.
+    /// Claims are deleted after their pods.
     Delete,
 }
 

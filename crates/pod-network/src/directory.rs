@@ -86,7 +86,7 @@ pub(crate) enum Request {
 pub(crate) type PodKey = (u8, u64);
 
 /// Only [`Request::ListForwards`] is answered with forwards.
-pub(crate) type Answer = Result<Vec<Forward>, String>;
+pub(crate) type Response = Result<Vec<Forward>, String>;
 
 /// The open directory. It may be renamed meanwhile, and its path may be too long for the address of a socket.
 #[derive(Debug)]
@@ -227,6 +227,6 @@ impl Directory {
         let silent =
             |error: io::Error| io::Error::new(error.kind(), format!("the network daemon does not answer: {error}"));
         stream.read_to_end(&mut answer).map_err(silent)?;
-        serde_json::from_slice::<Answer>(&answer)?.map_err(io::Error::other)
+        serde_json::from_slice::<Response>(&answer)?.map_err(io::Error::other)
     }
 }

@@ -67,7 +67,7 @@ impl ServiceProxy {
 }
 
 /// A port of a service.
-type Door = (Key, u32);
+type Frontend = (Key, u32);
 
 /// Serves the addresses, and the node ports at the addresses of the node, until the future is dropped.
 pub(crate) async fn run(mode: ServiceProxy, known: Known, node: Vec<Ipv4Addr>) {
@@ -82,7 +82,7 @@ pub(crate) async fn run_for_pods(mode: ServiceProxy, known: Known, pods: Address
 }
 
 async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>, node: &[Ipv4Addr]) {
-    let mut doors = Doors { open: BTreeMap::new(), known: known.clone(), permits: permits(), pods };
+    let mut listeners = Listeners { open: BTreeMap::new(), known: known.clone(), permits: permits(), pods };
     if mode == ServiceProxy::Off {
         return;
     }
@@ -93,7 +93,7 @@ async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>, no
         let names = if is_released { Names::default() } else { names };
         // Most changes are those of pods, which open and close no port.
         if !names.has_services_of(&served) {
-            doors.make(&wanted(&names, node));
+            listeners.make(&wanted(&names, node));
         }
         served = names;
         tokio::select! {
@@ -117,9 +117,9 @@ async fn is_left_alone(is_told: &mut watch::Receiver<bool>) -> bool {
 }
 
 /// The ports to listen on, with their addresses.
-fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<SocketAddr, Door> {
+fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<SocketAddr, Frontend> {
     let with_address = names.services().filter(|(_, service)| service.address != 0);
-    let doors = with_address.flat_map(|(key, service)| {
+    let frontends = with_address.flat_map(|(key, service)| {
         let tcp = service.ports.iter().filter(|port| port.protocol.as_str() == "TCP");
         tcp.flat_map(move |port| {
             let of_node = node.iter().filter(|_| port.node_port != 0).map(|ip| (*ip, port.node_port));
@@ -128,12 +128,12 @@ fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<SocketAddr, Door> {
             })
         })
     });
-    doors.take(LISTENERS_MAX).collect()
+    frontends.take(LISTENERS_MAX).collect()
 }
 
 /// The ports on which the proxy listens.
-struct Doors {
-    open: BTreeMap<SocketAddr, (Door, Open)>,
+struct Listeners {
+    open: BTreeMap<SocketAddr, (Frontend, Open)>,
     known: Known,
     permits: Arc<Semaphore>,
     /// The addresses of the clients, if these are pods with networks of their own.
@@ -149,10 +149,10 @@ impl Drop for Open {
     }
 }
 
-impl Doors {
-    fn make(&mut self, wanted: &BTreeMap<SocketAddr, Door>) {
-        self.open.retain(|address, (door, _)| wanted.get(address) == Some(door));
-        for (address, door) in wanted {
+impl Listeners {
+    fn make(&mut self, wanted: &BTreeMap<SocketAddr, Frontend>) {
+        self.open.retain(|address, (frontend, _)| wanted.get(address) == Some(frontend));
+        for (address, frontend) in wanted {
             if self.open.contains_key(address) {
                 continue;
             }
@@ -160,15 +160,15 @@ impl Doors {
             // The caller of a node port may be on another node, where answers to its address would go. So the pod sees the
             // node as the caller, as in Kubernetes.
             let callers = self.pods.filter(|_| !address.ip().is_unspecified());
-            let task = tokio::spawn(listen(*address, door.clone(), names, permits, callers));
-            self.open.insert(*address, (door.clone(), Open(task.abort_handle())));
+            let task = tokio::spawn(listen(*address, frontend.clone(), names, permits, callers));
+            self.open.insert(*address, (frontend.clone(), Open(task.abort_handle())));
         }
     }
 }
 
 async fn listen(
     address: SocketAddr,
-    door: Door,
+    frontend: Frontend,
     names: watch::Receiver<Names>,
     permits: Arc<Semaphore>,
     pods: Option<Addresses>,
@@ -186,10 +186,10 @@ async fn listen(
                 continue;
             }
         };
-        let (names, door) = (names.clone(), door.clone());
+        let (names, frontend) = (names.clone(), frontend.clone());
         let first = turn.fetch_add(1, Ordering::Relaxed);
         tokio::spawn(async move {
-            pass_on(client, caller, &door, names, first).await;
+            pass_on(client, caller, &frontend, names, first).await;
             drop(permit);
         });
     }
@@ -220,26 +220,26 @@ async fn connect(caller: Option<Ipv4Addr>, to: SocketAddr) -> io::Result<TcpStre
 async fn pass_on(
     mut client: TcpStream,
     caller: Option<Ipv4Addr>,
-    door: &Door,
+    frontend: &Frontend,
     mut names: watch::Receiver<Names>,
     first: usize,
 ) {
-    let pods = behind(&names.borrow(), door, first);
+    let pods = behind(&names.borrow(), frontend, first);
     for (pod, uid, address) in pods.into_iter().take(TRIES_MAX) {
         let Ok(Ok(mut server)) = timeout(CONNECT_PATIENCE, connect(caller, address)).await else { continue };
         let _ = (client.set_nodelay(true), server.set_nodelay(true));
         tokio::select! {
             // Either side may end the connection; an error cannot be reported to the other one.
             _ = copy_bidirectional(&mut client, &mut server) => {}
-            () = gone(&mut names, &door.0, &pod, uid) => tracing::debug!(service = %door.0, %pod, "its connection ends"),
+            () = gone(&mut names, &frontend.0, &pod, uid) => tracing::debug!(service = %frontend.0, %pod, "its connection ends"),
         }
         return;
     }
-    tracing::debug!(service = %door.0, "no pod takes the connection");
+    tracing::debug!(service = %frontend.0, "no pod takes the connection");
 }
 
 /// The pods for a connection, in an order that begins with the next pod each time.
-fn behind(names: &Names, (key, port): &Door, first: usize) -> Vec<(Name, Uid, SocketAddr)> {
+fn behind(names: &Names, (key, port): &Frontend, first: usize) -> Vec<(Name, Uid, SocketAddr)> {
     let mut pods = addresses(names, key, *port);
     if !pods.is_empty() {
         let by = first % pods.len();

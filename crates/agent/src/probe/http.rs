@@ -27,9 +27,9 @@ struct Target {
     path: String,
 }
 
-/// The beginning of an answer.
+/// The status and the headers that a probe needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Answer {
+struct HttpResponse {
     code: u16,
     /// The place to which it redirects.
     location: Option<String>,
@@ -61,7 +61,7 @@ fn is_called(header: &Header, name: &str) -> bool {
     header.name.as_str().eq_ignore_ascii_case(name)
 }
 
-async fn request(target: &Target, http: &HttpOptions) -> Result<Answer, String> {
+async fn request(target: &Target, http: &HttpOptions) -> Result<HttpResponse, String> {
     let Target { address, path } = target;
     let usual = [
         ("User-Agent", "holdfast-probe".to_owned()),
@@ -85,7 +85,7 @@ async fn exchange(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     request: &str,
     target: &Target,
-) -> Result<Answer, String> {
+) -> Result<HttpResponse, String> {
     let Target { address, path } = target;
     let failed = |error| format!("talking to {address}: {error}");
     stream.write_all(request.as_bytes()).await.map_err(failed)?;
@@ -97,14 +97,14 @@ async fn exchange(
     }
     let code = status_code(&head).ok_or_else(|| format!("http://{address}{path} did not answer in HTTP"))?;
     if !matches!(code, 301 | 302 | 303 | 307 | 308) {
-        return Ok(Answer { code, location: None });
+        return Ok(HttpResponse { code, location: None });
     }
     while location(&head).is_none() && head.len() < HEAD_BYTES_MAX {
         if stream.read_buf(&mut head).await.map_err(failed)? == 0 {
             break;
         }
     }
-    Ok(Answer { code, location: location(&head).flatten() })
+    Ok(HttpResponse { code, location: location(&head).flatten() })
 }
 
 fn status_code(head: &[u8]) -> Option<u16> {

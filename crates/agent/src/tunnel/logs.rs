@@ -288,8 +288,8 @@ fn query(wish: &LogsWish, now: Timestamp) -> LogQuery {
     }
 }
 
-async fn blocking<T: Send + 'static>(deed: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    tokio::task::spawn_blocking(deed).await.map_err(io::Error::other)?
+async fn blocking<T: Send + 'static>(action: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    tokio::task::spawn_blocking(action).await.map_err(io::Error::other)?
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ impl LoopDevice {
 
     /// Waits until the device is free; returns whether it is.
     pub(super) fn wait_detached(self) -> bool {
-        settles(|| !self.is_attached())
+        wait_until(|| !self.is_attached())
     }
 
     /// The file system, which must be mounted somewhere.
@@ -108,7 +108,7 @@ impl LoopDevice {
         // Outstanding requests must end before the next holder writes.
         let synced = File::open(self.path()).and_then(|device| device.sync_all());
         synced.map_err(|error| format!("syncing {}: {error}", self.path()))?;
-        if settles(|| self.is_idle()) { Ok(took_writes) } else { Err("it still has requests under way".to_owned()) }
+        if wait_until(|| self.is_idle()) { Ok(took_writes) } else { Err("it still has requests under way".to_owned()) }
     }
 
     fn is_attached(self) -> bool {
@@ -152,7 +152,7 @@ pub(super) fn release_below(dir: &Path) -> io::Result<()> {
 pub(super) fn unmount(path: &Path) -> io::Result<()> {
     let mut last = Ok(());
     // A process that is just being started has the files of this process open until it executes its program.
-    settles(|| {
+    wait_until(|| {
         last = rustix::mount::unmount(path, UnmountFlags::empty());
         last != Err(Errno::BUSY)
     });
@@ -189,7 +189,7 @@ fn listed(line: &str) -> Option<(LoopDevice, (u64, String))> {
     Some((device, (columns.next()?.parse().ok()?, columns.next()?.to_owned())))
 }
 
-fn settles(mut is_done: impl FnMut() -> bool) -> bool {
+fn wait_until(mut is_done: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + SETTLE_MAX;
     loop {
         if is_done() {

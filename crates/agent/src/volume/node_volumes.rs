@@ -305,7 +305,7 @@ impl NodeVolumes {
     }
 
     /// Runs the calls for a volume one after another.
-    fn in_turn<T>(&self, uses: &Path, deed: impl FnOnce() -> T) -> T {
+    fn in_turn<T>(&self, uses: &Path, action: impl FnOnce() -> T) -> T {
         let turn = {
             let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
             // Unused locks are dropped, so that their number does not grow with every volume that has ever existed.
@@ -313,7 +313,7 @@ impl NodeVolumes {
             Arc::clone(turns.entry(uses.to_owned()).or_default())
         };
         let _turn = turn.lock().unwrap_or_else(PoisonError::into_inner);
-        deed()
+        action()
     }
 
     fn uses_dir(&self, driver: &str, handle: &str) -> PathBuf {

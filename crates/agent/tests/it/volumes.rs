@@ -32,15 +32,15 @@ impl Dying {
     fn step<T>(
         &self,
         handle: &VolumeHandle,
-        deed: impl FnOnce(&dyn VolumeDriver) -> Result<T, VolumeError>,
+        action: impl FnOnce(&dyn VolumeDriver) -> Result<T, VolumeError>,
     ) -> Result<T, VolumeError> {
         let dead = || VolumeError::NotAttached { handle: handle.id.clone() };
         match self.steps_left.load(Ordering::Relaxed) {
-            0 if self.does_last_step => deed(&*self.inner).and_then(|_| Err(dead())),
+            0 if self.does_last_step => action(&*self.inner).and_then(|_| Err(dead())),
             0 => Err(dead()),
             left => {
                 self.steps_left.store(left - 1, Ordering::Relaxed);
-                deed(&*self.inner)
+                action(&*self.inner)
             }
         }
     }

@@ -10,7 +10,7 @@ use crate::state::State;
 use mutants::{Mutant, is_on};
 
 /// Takes the next step for a claim, if there is one.
-pub(crate) fn settle(draft: &mut Draft, key: &Key) {
+pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let Some(claim) = draft.state().claims.get(key).cloned() else { return };
     if claim.volume.is_none() {
         draft.count_work(draft.state().free_volume_count());

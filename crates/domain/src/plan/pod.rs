@@ -11,7 +11,7 @@ use crate::state::State;
 use mutants::{Mutant, is_on};
 
 /// Takes the next step for a pod, if there is one.
-pub(crate) fn settle(draft: &mut Draft, key: &Key) {
+pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let state = draft.state();
     let Some(pod) = state.pods.get(key).cloned() else { return };
     if let Some(deletion) = &pod.deletion {

@@ -92,10 +92,10 @@ impl Dirty {
     /// The kinds of objects with their planners, in the order of their turns.
     pub(crate) fn by_turn(&mut self) -> [(&mut BTreeSet<Key>, Planner); 4] {
         [
-            (&mut self.claims, plan::claim::settle),
-            (&mut self.never_placed, plan::pod::settle),
-            (&mut self.sets, plan::stateful_set::settle),
-            (&mut self.pods, plan::pod::settle),
+            (&mut self.claims, plan::claim::reconcile),
+            (&mut self.never_placed, plan::pod::reconcile),
+            (&mut self.sets, plan::stateful_set::reconcile),
+            (&mut self.pods, plan::pod::reconcile),
         ]
     }
 

@@ -36,7 +36,7 @@ impl Launcher {
             let replaced: Vec<String> = replaced.iter().map(|old| format!("{} ({})", old.id, old.kind)).collect();
             message = format!("{message}; this replaces fault {}", replaced.join(" and fault "));
         }
-        self.carry_out_ends(&replaced)?;
+        self.execute_ends(&replaced)?;
         // A start has a notice of its own.
         if !matches!(fault.kind, FaultKind::Restart { .. }) {
             self.notify(Notice::FaultBegan { fault });
@@ -54,7 +54,7 @@ impl Launcher {
                 .into());
         }
         let ended = self.faults.end(|other| other.id == id);
-        self.carry_out_ends(&ended)?;
+        self.execute_ends(&ended)?;
         Ok(format!("ended 1 fault: {}", fault.kind))
     }
 
@@ -63,7 +63,7 @@ impl Launcher {
             self.slot(target)?;
         }
         let ended = self.faults.heal(target)?;
-        self.carry_out_ends(&ended)?;
+        self.execute_ends(&ended)?;
         Ok(match ended.len() {
             0 => "no partitions or delays are active".into(),
             1 => "ended 1 fault".into(),
@@ -73,7 +73,7 @@ impl Launcher {
 
     pub(super) fn on_clear(&mut self) -> anyhow::Result<String> {
         let ended = self.faults.end(|fault| !fault.kind.needs_restart());
-        self.carry_out_ends(&ended)?;
+        self.execute_ends(&ended)?;
         let killed: Vec<String> =
             self.faults.list().iter().filter_map(|fault| Some(fault.kind.stopped()?.to_string())).collect();
         Ok(match killed.as_slice() {
@@ -85,7 +85,7 @@ impl Launcher {
     pub(super) async fn end_due_faults(&mut self) {
         let (stopped, ended): (Vec<Fault>, _) =
             self.faults.end_due(self.clock.now_ms()).into_iter().partition(|fault| fault.kind.needs_restart());
-        let mut outcomes = vec![self.carry_out_ends(&ended)];
+        let mut outcomes = vec![self.execute_ends(&ended)];
         for Fault { kind, .. } in stopped {
             let Some(target) = kind.stopped() else { continue };
             outcomes.push(self.restart(target, matches!(kind, FaultKind::Shutdown { .. })).await);
@@ -96,7 +96,7 @@ impl Launcher {
     }
 
     /// Brings about exactly the active faults, after these have ended.
-    pub(super) fn carry_out_ends(&mut self, ended: &[Fault]) -> anyhow::Result<()> {
+    pub(super) fn execute_ends(&mut self, ended: &[Fault]) -> anyhow::Result<()> {
         self.impose_faults()?;
         for fault in ended {
             self.notify(Notice::FaultEnded { fault: fault.clone() });

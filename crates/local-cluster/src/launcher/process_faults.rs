@@ -68,7 +68,7 @@ impl Launcher {
             return Err(Refused::new(format!("{target} is not paused")).hint("holdfast fault list").into());
         }
         let ended = self.faults.end(|fault| fault.kind == FaultKind::Pause { target });
-        self.carry_out_ends(&ended)?;
+        self.execute_ends(&ended)?;
         Ok(format!("{target} is resumed"))
     }
 

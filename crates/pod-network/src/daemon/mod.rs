@@ -20,7 +20,7 @@ use tokio::runtime::Runtime;
 
 use crate::addresses::{Addresses, SERVED_BY_NODE, forms};
 use crate::directory::{
-    ANSWER_TIMEOUT, Answer, Directory, Forward, Holder, Plan, PodKey, PodRecord, Request, USER_NAMESPACE,
+    ANSWER_TIMEOUT, Directory, Forward, Holder, Plan, PodKey, PodRecord, Request, Response, USER_NAMESPACE,
 };
 use crate::faults::Fault;
 use crate::namespace::Namespace;
@@ -134,11 +134,11 @@ impl Daemon {
         stream.set_read_timeout(Some(ANSWER_TIMEOUT / 2))?;
         let mut request = Vec::new();
         stream.take(REQUEST_BYTES_MAX).read_to_end(&mut request)?;
-        let answer: Answer = self.carry_out(&serde_json::from_slice(&request)?).map_err(|error| error.to_string());
+        let answer: Response = self.execute(&serde_json::from_slice(&request)?).map_err(|error| error.to_string());
         stream.write_all(&serde_json::to_vec(&answer)?)
     }
 
-    fn carry_out(&mut self, request: &Request) -> io::Result<Vec<Forward>> {
+    fn execute(&mut self, request: &Request) -> io::Result<Vec<Forward>> {
         match *request {
             Request::ListForwards(address) => {
                 let pods = self.pods.values().filter(|(record, _)| record.address == address);

@@ -26,8 +26,8 @@ pub(super) enum AgentEvent {
     /// The ledger that is being saved should be durable now.
     Saved,
     Input(Input),
-    /// A pod's deed takes effect.
-    DeedDone {
+    /// A pod's action takes effect.
+    ActionDone {
         uid: Uid,
     },
     /// The grace of a process is over.
@@ -91,15 +91,15 @@ pub(super) struct Agent {
 /// The task of a pod, with its outstanding actions.
 #[derive(Debug, Default)]
 pub(super) struct Task {
-    pub(super) deeds: VecDeque<Deed>,
-    pub(super) current: Option<Deed>,
+    pub(super) actions: VecDeque<PodAction>,
+    pub(super) current: Option<PodAction>,
     /// Whether the pod was cleaned. Later actions for it are ignored.
     pub(super) is_over: bool,
 }
 
 /// An action for the task of a pod.
 #[derive(Clone, Debug)]
-pub(super) enum Deed {
+pub(super) enum PodAction {
     Attach { pod: Arc<AssignedPod>, volume: AssignedVolume },
     Place { volume: Name },
     Start { pod: Arc<AssignedPod>, container: Name, attempt: u32 },
@@ -153,7 +153,7 @@ impl Agent {
     /// The starts of containers whose result has not arrived.
     pub(super) fn starts_under_way(&self) -> Vec<(Arc<AssignedPod>, Name, u32)> {
         let start = |task: &Task| match &task.current {
-            Some(Deed::Start { pod, container, attempt }) => Some((Arc::clone(pod), container.clone(), *attempt)),
+            Some(PodAction::Start { pod, container, attempt }) => Some((Arc::clone(pod), container.clone(), *attempt)),
             _ => None,
         };
         self.tasks.values().filter_map(start).collect()
@@ -182,7 +182,7 @@ impl World<'_> {
             }
             AgentEvent::Saved => self.finish_save(node),
             AgentEvent::Input(input) => self.give_agent(node, input),
-            AgentEvent::DeedDone { uid } => self.finish_deed(node, uid),
+            AgentEvent::ActionDone { uid } => self.finish_action(node, uid),
             AgentEvent::KillDue { pid } => self.kill_if_due(node, pid),
             AgentEvent::Remove(removal) => self.remove_volume(node, removal),
             AgentEvent::Probe { uid, container, attempt, kind } => self.probe(node, uid, container, attempt, kind),
@@ -267,20 +267,20 @@ impl World<'_> {
                 let event = Event::Agent(node, machine.life, AgentEvent::LookForLeader);
                 self.after(LOOK_MS, event);
             }
-            Output::AttachVolume { uid, pod, volume } => self.hand(node, uid, Deed::Attach { pod, volume }),
-            Output::PlaceVolume { uid, volume, .. } => self.hand(node, uid, Deed::Place { volume }),
+            Output::AttachVolume { uid, pod, volume } => self.hand(node, uid, PodAction::Attach { pod, volume }),
+            Output::PlaceVolume { uid, volume, .. } => self.hand(node, uid, PodAction::Place { volume }),
             // No set of this world has a volume with a limit.
             Output::MeasureVolume { uid, volume } => {
                 self.give_agent(node, Input::VolumeMeasured { uid, volume, used_bytes: Some(0) });
             }
             Output::StartContainer { uid, pod, container, attempt, env: _ } => {
-                self.hand(node, uid, Deed::Start { pod, container, attempt });
+                self.hand(node, uid, PodAction::Start { pod, container, attempt });
             }
             Output::StopContainer { uid, container, grace_ms } => {
-                self.hand(node, uid, Deed::Stop { container, grace_ms });
+                self.hand(node, uid, PodAction::Stop { container, grace_ms });
             }
             Output::RunProbe { uid, container, attempt, kind, probe: _ } => {
-                self.hand(node, uid, Deed::Probe { container, attempt, kind });
+                self.hand(node, uid, PodAction::Probe { container, attempt, kind });
             }
             Output::SaveMilestones { uid, container, attempt, milestones } => {
                 let dir = self.machines.get_mut(&node).and_then(|machine| machine.pods.get_mut(&uid));
@@ -291,9 +291,9 @@ impl World<'_> {
             }
             // Simulated containers have no hooks; one that had would be done with it at once.
             Output::RunHook { uid, container, attempt, kind, .. } => {
-                self.hand(node, uid, Deed::Hook { container, attempt, kind });
+                self.hand(node, uid, PodAction::Hook { container, attempt, kind });
             }
-            Output::KillPod { uid } | Output::CleanPod { uid } => self.hand(node, uid, Deed::Clean),
+            Output::KillPod { uid } | Output::CleanPod { uid } => self.hand(node, uid, PodAction::Clean),
             Output::RemoveVolume(removal) => self.begin_removal(node, removal),
             Output::End => self.power_off_in_order(node),
         }

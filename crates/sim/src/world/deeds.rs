@@ -12,7 +12,7 @@ use journal::Disk as _;
 use journal::testing::MemDisk;
 
 impl World<'_> {
-    pub(super) fn carry_out(&mut self, number: usize) {
+    pub(super) fn execute_step(&mut self, number: usize) {
         let Some(step) = self.steps.get(number) else { return };
         if self.is_calm {
             return;

@@ -249,7 +249,7 @@ impl<'w> World<'w> {
             return;
         }
         match event {
-            Event::Step(number) => self.carry_out(number),
+            Event::Step(number) => self.execute_step(number),
             Event::Calm => self.calm_down(),
             Event::Look => self.look(),
             Event::Server(number, life, event) => self.on_server(number, life, event),

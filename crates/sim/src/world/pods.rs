@@ -2,7 +2,7 @@
 //! fail, and follow one another. A pod writes lines to its volumes. Some pods crash, some never become ready, and some
 //! ignore the signal to stop.
 
-use super::agent::{AgentEvent, Deed, Task};
+use super::agent::{AgentEvent, PodAction, Task};
 use super::machine::{Attempt, KILLED_CODE, PodDir, Running};
 use super::{Event, World};
 use crate::history::What;
@@ -32,14 +32,14 @@ pub(super) enum PodEvent {
 }
 
 impl World<'_> {
-    /// Begins a deed; deeds for one pod are begun in order.
-    pub(super) fn hand(&mut self, node: u64, uid: Uid, deed: Deed) {
+    /// Begins an action; actions for one pod are begun in order.
+    pub(super) fn hand(&mut self, node: u64, uid: Uid, action: PodAction) {
         let Some(agent) = self.agent(node) else { return };
         let task = agent.tasks.entry(uid).or_default();
         if task.is_over {
             return;
         }
-        task.deeds.push_back(deed);
+        task.actions.push_back(action);
         self.go_on_with(node, uid);
     }
 
@@ -51,47 +51,47 @@ impl World<'_> {
         let Some(life) = self.machines.get(&node).map(|machine| machine.life) else { return };
         while let Some(task) = self.task(node, uid)
             && task.current.is_none()
-            && let Some(deed) = task.deeds.pop_front()
+            && let Some(action) = task.actions.pop_front()
         {
-            let duration = match &deed {
-                Deed::Attach { .. } | Deed::Place { .. } | Deed::Hook { .. } => ATTACH_MS,
-                Deed::Start { .. } => START_MS,
-                Deed::Clean => CLEAN_MS,
-                Deed::Stop { container, grace_ms } => {
+            let duration = match &action {
+                PodAction::Attach { .. } | PodAction::Place { .. } | PodAction::Hook { .. } => ATTACH_MS,
+                PodAction::Start { .. } => START_MS,
+                PodAction::Clean => CLEAN_MS,
+                PodAction::Stop { container, grace_ms } => {
                     self.stop(node, uid, container, *grace_ms);
                     continue;
                 }
-                Deed::Probe { container, attempt, kind } => {
+                PodAction::Probe { container, attempt, kind } => {
                     let (container, attempt, kind) = (container.clone(), *attempt, *kind);
                     let probe_ms = self.chances.pods.between(PROBE_MS.0..=PROBE_MS.1);
                     self.after(probe_ms, Event::Agent(node, life, AgentEvent::Probe { uid, container, attempt, kind }));
                     continue;
                 }
             };
-            task.current = Some(deed);
+            task.current = Some(action);
             let done_ms = self.chances.pods.between(duration.0..=duration.1);
-            self.after(done_ms, Event::Agent(node, life, AgentEvent::DeedDone { uid }));
+            self.after(done_ms, Event::Agent(node, life, AgentEvent::ActionDone { uid }));
         }
     }
 
-    pub(super) fn finish_deed(&mut self, node: u64, uid: Uid) {
-        let Some(deed) = self.task(node, uid).and_then(|task| task.current.take()) else { return };
-        match deed {
-            Deed::Attach { pod, volume } => {
+    pub(super) fn finish_action(&mut self, node: u64, uid: Uid) {
+        let Some(action) = self.task(node, uid).and_then(|task| task.current.take()) else { return };
+        match action {
+            PodAction::Attach { pod, volume } => {
                 let result = self.attach(node, &pod, &volume).map(|()| volume.capacity_bytes);
                 self.give_agent(node, Input::AttachDone { uid, volume: volume.volume, result });
             }
-            Deed::Start { pod, container, attempt } => {
+            PodAction::Start { pod, container, attempt } => {
                 let begun = self.begin_process(node, &pod, &container, attempt);
                 let failed = |failure| Input::StartFailed { uid, container, failure };
                 self.give_agent(node, begun.unwrap_or_else(failed));
             }
-            Deed::Place { volume } => self.give_agent(node, Input::VolumePlaced { uid, volume, result: Ok(()) }),
-            Deed::Hook { container, attempt, kind } => {
+            PodAction::Place { volume } => self.give_agent(node, Input::VolumePlaced { uid, volume, result: Ok(()) }),
+            PodAction::Hook { container, attempt, kind } => {
                 self.give_agent(node, Input::HookDone { uid, container, attempt, kind, result: Ok(()) });
             }
-            Deed::Clean => self.clean(node, uid),
-            Deed::Stop { .. } | Deed::Probe { .. } => {}
+            PodAction::Clean => self.clean(node, uid),
+            PodAction::Stop { .. } | PodAction::Probe { .. } => {}
         }
         self.go_on_with(node, uid);
     }
@@ -310,7 +310,7 @@ impl World<'_> {
         self.tell(What::Cleaned { node: name, uid });
         if let Some(task) = self.task(node, uid) {
             task.is_over = true;
-            task.deeds.clear();
+            task.actions.clear();
         }
         self.after(0, Event::Agent(node, life, AgentEvent::Input(Input::PodCleaned { uid })));
     }

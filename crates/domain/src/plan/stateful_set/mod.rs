@@ -31,7 +31,7 @@ pub(crate) struct Creating {
 }
 
 /// Takes all steps that are possible for a set now.
-pub(crate) fn settle(draft: &mut Draft, key: &Key) {
+pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     while let Some(set) = draft.state().sets.get(key).cloned() {
         let events_max = STEP_EVENTS_MAX / draft.share.divisor();
         let version = (set.meta.uid, set.meta.generation);

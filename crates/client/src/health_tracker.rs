@@ -1,4 +1,4 @@
-//! What a client remembers that runs for long: which servers are healthy, whose turn it is, and which cluster it has met.
+//! The state of a long-running client: which servers are healthy, which one is next, and the id of the cluster.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -16,7 +16,7 @@ use tonic_health::pb::health_client::HealthClient;
 const CHECK: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(crate) struct Lasting {
+pub(crate) struct HealthTracker {
     are_healthy: Vec<Arc<AtomicBool>>,
     turn: AtomicUsize,
     /// The id of the cluster that answered first. Each later call names it.
@@ -25,7 +25,7 @@ pub(crate) struct Lasting {
     _checks: JoinSet<()>,
 }
 
-impl Lasting {
+impl HealthTracker {
     pub(crate) fn start(servers: impl Iterator<Item = Channel>, cluster: LateValue) -> Self {
         let (mut are_healthy, mut checks) = (Vec::new(), JoinSet::new());
         for server in servers {
@@ -76,13 +76,14 @@ mod tests {
     #[test]
     fn healthy_servers_take_turns_and_without_any_all_do() {
         let are_healthy = (0..3).map(|_| Arc::new(true.into())).collect();
-        let lasting = Lasting { are_healthy, turn: 0.into(), cluster: LateValue::default(), _checks: JoinSet::new() };
-        let turns = || [(); 4].map(|()| lasting.next_healthy());
+        let tracker =
+            HealthTracker { are_healthy, turn: 0.into(), cluster: LateValue::default(), _checks: JoinSet::new() };
+        let turns = || [(); 4].map(|()| tracker.next_healthy());
         assert_eq!(turns(), [0, 1, 2, 0]);
-        lasting.note_failure(1);
+        tracker.note_failure(1);
         assert_eq!(turns(), [2, 0, 2, 0]);
-        lasting.note_failure(0);
-        lasting.note_failure(2);
+        tracker.note_failure(0);
+        tracker.note_failure(2);
         assert_eq!(turns(), [1, 2, 0, 1]);
     }
 }
