@@ -192,19 +192,19 @@ impl Dialer {
     /// A way to a server, with the settings of an endpoint. TLS is used if there is a token and the server is on another
     /// machine, or if the address begins with `https://`, as for a server behind a forwarded port.
     #[must_use]
-    pub fn to(&self, endpoint: Endpoint) -> Door {
-        Door { endpoint, dialer: self.clone() }
+    pub fn to(&self, endpoint: Endpoint) -> Connector {
+        Connector { endpoint, dialer: self.clone() }
     }
 }
 
-/// A way to one server.
+/// Opens channels to one server.
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct Connector {
     endpoint: Endpoint,
     dialer: Dialer,
 }
 
-impl Door {
+impl Connector {
     /// A channel that connects with its first call, and again after each break.
     #[must_use]
     pub fn connect_lazy(&self) -> Channel {
@@ -228,16 +228,16 @@ impl Door {
         Self { endpoint: change(self.endpoint), ..self }
     }
 
-    fn parts(&self) -> (Endpoint, Connector) {
+    fn parts(&self) -> (Endpoint, StreamConnector) {
         let patience = self.endpoint.get_connect_timeout().unwrap_or(PATIENCE);
         let endpoint = self.endpoint.clone().connect_timeout(patience + MORE_PATIENCE);
-        (endpoint, Connector { dialer: self.dialer.clone(), patience })
+        (endpoint, StreamConnector { dialer: self.dialer.clone(), patience })
     }
 }
 
 /// Opens the connections of a channel.
 #[derive(Clone, Debug)]
-struct Connector {
+struct StreamConnector {
     dialer: Dialer,
     patience: Duration,
 }
@@ -245,7 +245,7 @@ struct Connector {
 /// Either a [`DialError`], or the error of the system.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-impl tower::Service<Uri> for Connector {
+impl tower::Service<Uri> for StreamConnector {
     type Response = TokioIo<Stream>;
     type Error = Failure;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Failure>> + Send>>;
@@ -267,7 +267,7 @@ impl tower::Service<Uri> for Connector {
     }
 }
 
-impl Connector {
+impl StreamConnector {
     async fn connect(&self, uri: Uri, address: &str) -> Result<Stream, Failure> {
         let wants_tls = uri.scheme_str() == Some("https");
         let mut http = HttpConnector::new();

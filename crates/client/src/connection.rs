@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use access::dial::{DialError, Door};
+use access::dial::{Connector, DialError};
 use access::{Channel, Dialer};
 use api::reason;
 use tokio::time::Instant;
@@ -68,14 +68,14 @@ struct Inner {
 #[derive(Debug)]
 struct Server {
     address: String,
-    door: Door,
+    connector: Connector,
     channel: Channel,
 }
 
 impl Server {
     fn new(caller: &Caller, address: String) -> Result<Self, Error> {
-        let door = caller.door(&address)?;
-        Ok(Self { channel: door.connect_lazy(), door, address })
+        let connector = caller.connector(&address)?;
+        Ok(Self { channel: connector.connect_lazy(), connector, address })
     }
 
     fn named_in(&self, status: &Status) -> Status {
@@ -101,7 +101,7 @@ pub(crate) struct Caller {
 
 impl Caller {
     /// The way to a server at `host:port`.
-    fn door(&self, address: &str) -> Result<Door, Error> {
+    fn connector(&self, address: &str) -> Result<Connector, Error> {
         let scheme = if self.wants_tls { "https" } else { "http" };
         let uri = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
         let endpoint = Endpoint::from_shared(uri).map_err(|_| Error::Address(address.to_owned()))?;
@@ -232,7 +232,7 @@ impl Client {
     /// If `name`, which stands in errors, is no valid host name.
     pub fn through(channel: tonic::transport::Channel, name: &str) -> Result<Self, Error> {
         let (caller, channel) = (Caller::default(), Channel::new(channel, access::dial::Credentials::default()));
-        let servers = Ok(vec![Server { address: name.to_owned(), door: caller.door(name)?, channel }]);
+        let servers = Ok(vec![Server { address: name.to_owned(), connector: caller.connector(name)?, channel }]);
         Ok(Self::of(caller, servers))
     }
 
@@ -254,7 +254,7 @@ impl Client {
     pub async fn connect(&self, address: &str) -> Result<Channel, Error> {
         self.servers()?;
         let failed = |error: tonic::transport::Error| Error::Status(Status::from_error(Box::new(error)));
-        self.inner.caller.door(address)?.connect().await.map_err(failed)
+        self.inner.caller.connector(address)?.connect().await.map_err(failed)
     }
 
     fn servers(&self) -> Result<&[Server], Error> {
@@ -350,7 +350,7 @@ impl Client {
     {
         let servers = self.servers()?;
         let server = servers.get(self.preferred(servers)).ok_or_else(no_server)?;
-        let (channel, connection) = OwnConnection::open(&server.door);
+        let (channel, connection) = OwnConnection::open(&server.connector);
         let answer = tokio::time::timeout(Duration::from_millis(self.answer_ms), call(channel)).await;
         Ok((answer.map_err(|_| Error::Silent(server.address.clone()))??.into_inner(), connection))
     }

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use access::Channel;
-use access::dial::Door;
+use access::dial::Connector;
 use tokio::task::JoinSet;
 
 /// Keeps the connection open until it is dropped.
@@ -29,9 +29,9 @@ impl hyper::rt::Executor<Pin<Box<dyn Future<Output = ()> + Send>>> for Tasks {
 
 impl OwnConnection {
     /// A channel that connects with its first call.
-    pub(crate) fn open(door: &Door) -> (Channel, Self) {
+    pub(crate) fn open(connector: &Connector) -> (Channel, Self) {
         let tasks = Tasks::default();
-        let channel = door.clone().with(|endpoint| endpoint.executor(tasks.clone())).connect_lazy();
+        let channel = connector.clone().with(|endpoint| endpoint.executor(tasks.clone())).connect_lazy();
         (channel, Self { tasks })
     }
 }

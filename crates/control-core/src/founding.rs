@@ -17,9 +17,9 @@ pub fn pause_ms(waited_ms: u64) -> u64 {
     (waited_ms / 8).clamp(10, 250)
 }
 
-/// The answer of another founder.
+/// The response of another founder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// It did not answer in the latest round, and is not known to have data.
     Silent {
         /// Whether it had no data when it last answered.
@@ -33,7 +33,7 @@ pub enum Answer {
     OtherFounders,
 }
 
-impl Answer {
+impl Response {
     /// The answer that counts for a founder that did not answer again.
     #[must_use]
     pub fn after_silence(last: Option<&Self>) -> Self {
@@ -123,14 +123,14 @@ pub enum Refusal {
 /// Decides by the answers of all other founders. `is_patience_over`: the founder has waited long enough for those that are
 /// silent, and for a leader.
 #[must_use]
-pub fn decide(others: &BTreeMap<u64, Answer>, is_patience_over: bool) -> Decision {
-    if let Some((founder, _)) = others.iter().find(|(_, answer)| **answer == Answer::OtherFounders) {
+pub fn decide(others: &BTreeMap<u64, Response>, is_patience_over: bool) -> Decision {
+    if let Some((founder, _)) = others.iter().find(|(_, answer)| **answer == Response::OtherFounders) {
         return Decision::Refuse(Refusal::OtherFounders { founder: *founder });
     }
     let holders = || {
         others.iter().filter_map(|(founder, answer)| match answer {
-            Answer::HasData(holder) => Some((*founder, holder)),
-            Answer::Empty | Answer::Silent { .. } | Answer::OtherFounders => None,
+            Response::HasData(holder) => Some((*founder, holder)),
+            Response::Empty | Response::Silent { .. } | Response::OtherFounders => None,
         })
     };
     let Some((holder, &Holder { revision, .. })) = holders().max_by_key(|(_, holder)| holder.revision) else {
@@ -158,8 +158,8 @@ pub fn decide(others: &BTreeMap<u64, Answer>, is_patience_over: bool) -> Decisio
     }
 }
 
-fn decide_without_data(others: &BTreeMap<u64, Answer>, is_patience_over: bool) -> Decision {
-    let silent = others.values().filter(|answer| matches!(answer, Answer::Silent { .. })).count();
+fn decide_without_data(others: &BTreeMap<u64, Response>, is_patience_over: bool) -> Decision {
+    let silent = others.values().filter(|answer| matches!(answer, Response::Silent { .. })).count();
     if silent == 0 {
         Decision::Begin
     } else if is_patience_over && majority(others) <= founders(others) - silent {
@@ -170,32 +170,32 @@ fn decide_without_data(others: &BTreeMap<u64, Answer>, is_patience_over: bool) -
 }
 
 /// The number of founders, with the one that asks.
-fn founders(others: &BTreeMap<u64, Answer>) -> usize {
+fn founders(others: &BTreeMap<u64, Response>) -> usize {
     others.len() + 1
 }
 
-fn majority(others: &BTreeMap<u64, Answer>) -> usize {
+fn majority(others: &BTreeMap<u64, Response>) -> usize {
     founders(others) / 2 + 1
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Answer::{Empty, HasData};
+    use super::Response::{Empty, HasData};
     use super::*;
 
-    const SILENT: Answer = Answer::Silent { was_empty: false };
-    const GONE: Answer = Answer::Silent { was_empty: true };
+    const SILENT: Response = Response::Silent { was_empty: false };
+    const GONE: Response = Response::Silent { was_empty: true };
     const WAIT: Decision = Decision::Wait;
     const BEGIN: Decision = Decision::Begin;
     const DISK_LOST: Decision = Decision::Refuse(Refusal::DiskLost);
 
-    const fn holder(revision: u64, has_leader: bool, asker: Asker) -> Answer {
+    const fn holder(revision: u64, has_leader: bool, asker: Asker) -> Response {
         HasData(Holder { revision, has_leader, asker })
     }
 
     /// The decisions of server 1 before and after the end of its patience.
     #[track_caller]
-    fn check(others: &[Answer], expected: [Decision; 2]) {
+    fn check(others: &[Response], expected: [Decision; 2]) {
         let answers = (2..).zip(others.iter().copied()).collect();
         assert_eq!([false, true].map(|is_patience_over| decide(&answers, is_patience_over)), expected, "{others:?}");
     }
@@ -216,12 +216,12 @@ mod tests {
     #[test]
     fn a_founder_that_falls_silent_still_has_its_data() {
         let last = holder(7, true, Asker::HasRun);
-        assert_eq!(Answer::after_silence(Some(&last)), holder(7, false, Asker::HasRun));
+        assert_eq!(Response::after_silence(Some(&last)), holder(7, false, Asker::HasRun));
         for last in [Empty, GONE] {
-            assert_eq!(Answer::after_silence(Some(&last)), GONE);
+            assert_eq!(Response::after_silence(Some(&last)), GONE);
         }
         for last in [None, Some(&SILENT)] {
-            assert_eq!(Answer::after_silence(last), SILENT);
+            assert_eq!(Response::after_silence(last), SILENT);
         }
     }
 

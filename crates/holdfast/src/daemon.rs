@@ -6,8 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::ValueEnum;
-use instruments::{DiskFault, Imposed};
-use journal::Hindrance;
+use instruments::{DiskFault, InjectedFaults};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
@@ -140,13 +139,13 @@ pub(crate) fn catch_ignored_signals() -> Result<(), CliError> {
 pub(crate) fn follow_imposed_faults() -> Result<(), CliError> {
     let Some(path) = instruments::own_path() else { return Ok(()) };
     let mut changed = listen(SignalKind::from_raw(Signal::URG.as_raw()))?;
-    let follow = move || match Imposed::read(&path) {
-        Ok(Imposed { disk, clock_ahead_ms }) => {
+    let follow = move || match InjectedFaults::read(&path) {
+        Ok(InjectedFaults { disk, clock_ahead_ms }) => {
             monitoring::clock::set_ahead(clock_ahead_ms);
-            journal::hinder_disks(disk.map(|fault| match fault {
-                DiskFault::Full => Hindrance::Full,
-                DiskFault::Failing => Hindrance::Failing,
-                DiskFault::Slow { sync_ms } => Hindrance::Slow(std::time::Duration::from_millis(sync_ms)),
+            journal::set_disk_fault(disk.map(|fault| match fault {
+                DiskFault::Full => journal::DiskFault::Full,
+                DiskFault::Failing => journal::DiskFault::Failing,
+                DiskFault::Slow { sync_ms } => journal::DiskFault::Slow(std::time::Duration::from_millis(sync_ms)),
             }));
         }
         Err(error) => tracing::warn!(%error, "reading the faults of this process"),

@@ -1,10 +1,10 @@
 //! The connection between a process of a local cluster and experiments on it.
 //!
 //! The launcher gives each server and agent the variable [`VARIABLE`]. Such a process [records](observe) facts that the log of
-//! the cluster does not have, and follows the faults of disks and clocks that the launcher [imposes](Imposed). Without the
+//! the cluster does not have, and follows the faults of disks and clocks that the launcher [injects](InjectedFaults). Without the
 //! variable, neither happens.
 
-mod imposed;
+mod injected_faults;
 mod record;
 
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-pub use imposed::{DiskFault, Imposed};
+pub use injected_faults::{DiskFault, InjectedFaults};
 pub use record::{Record, read_all};
 
 /// The path of the files of a process, without their extensions.

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
 use crate::kept::Kept;
-use crate::{DirLock, Disk, hindrance};
+use crate::{DirLock, Disk, disk_fault};
 
 /// Files beginning with a dot are not part of the disk's content.
 const PREPARED_FILE: &str = ".prepared";
@@ -159,7 +159,7 @@ impl Disk for DirDisk {
     }
 
     fn create(&mut self, name: &str, len: u64) -> io::Result<()> {
-        hindrance::before_write()?;
+        disk_fault::before_write()?;
         self.handles.remove(name);
         if self.take_prepared(name, len)? {
             return self.handle(name).map(|_| ());
@@ -171,14 +171,14 @@ impl Disk for DirDisk {
     }
 
     fn write_at(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        hindrance::before_write()?;
+        disk_fault::before_write()?;
         let handle = self.handle(name)?;
         handle.has_unsynced = true;
         handle.file.write_all_at(bytes, offset)
     }
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
-        hindrance::before_sync()?;
+        disk_fault::before_sync()?;
         let handle = self.handle(name)?;
         handle.file.sync_data()?;
         handle.has_unsynced = false;

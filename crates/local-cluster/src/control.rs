@@ -212,10 +212,10 @@ struct Signed {
     by: String,
 }
 
-/// An answer of the launcher.
+/// A response of the launcher.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
-pub enum Answer {
+pub enum Response {
     /// The request was carried out.
     Done {
         /// The result, for people.
@@ -371,9 +371,9 @@ impl Control {
     }
 
     /// Sends a request, and returns the answer. A refusal is an error ([`Refused`]).
-    pub async fn ask(&mut self, request: &Request) -> anyhow::Result<Answer> {
+    pub async fn ask(&mut self, request: &Request) -> anyhow::Result<Response> {
         match self.ask_within(request, ANSWER_MS_MAX).await? {
-            Answer::Refused { message, hint } => Err(Refused { message, hint }.into()),
+            Response::Refused { message, hint } => Err(Refused { message, hint }.into()),
             answer => Ok(answer),
         }
     }
@@ -381,12 +381,12 @@ impl Control {
     /// The state of the cluster.
     pub async fn status(&mut self) -> anyhow::Result<Status> {
         match self.ask(&Request::Status).await? {
-            Answer::Status(status) => Ok(*status),
+            Response::Status(status) => Ok(*status),
             other => anyhow::bail!("unexpected reply from the launcher to a status request: {other:?}"),
         }
     }
 
-    pub(crate) async fn ask_within(&mut self, request: &Request, within_ms: u64) -> anyhow::Result<Answer> {
+    pub(crate) async fn ask_within(&mut self, request: &Request, within_ms: u64) -> anyhow::Result<Response> {
         let asking = async {
             let mut line = serde_json::to_vec(&Signed { request: request.clone(), by: self.by.clone() })?;
             line.push(b'\n');
@@ -413,7 +413,7 @@ fn is_forbidden(error: &anyhow::Error) -> bool {
 pub(crate) struct Asked {
     pub(crate) request: Request,
     pub(crate) by: String,
-    pub(crate) answer: oneshot::Sender<Answer>,
+    pub(crate) answer: oneshot::Sender<Response>,
 }
 
 /// The socket that receives requests, until it is dropped or finished.
@@ -510,7 +510,7 @@ async fn answer_all(stream: UnixStream, asked: mpsc::Sender<Asked>) -> io::Resul
                 let Ok(answer) = answered.await else { return Ok(()) };
                 answer
             }
-            Err(error) => Answer::Refused { message: format!("invalid request: {error}"), hint: None },
+            Err(error) => Response::Refused { message: format!("invalid request: {error}"), hint: None },
         };
         let mut line = serde_json::to_vec(&answer)?;
         line.push(b'\n');

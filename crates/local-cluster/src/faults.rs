@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use instruments::Imposed;
+use instruments::InjectedFaults;
 use pod_network::faults::{self, Party};
 
 use crate::Refused;
@@ -97,16 +97,16 @@ impl Faults {
     }
 
     /// The faults that a process has to bring about itself.
-    pub(crate) fn imposed_on(&self, name: ProcessName) -> Imposed {
-        let mut imposed = Imposed::default();
+    pub(crate) fn injected_into(&self, name: ProcessName) -> InjectedFaults {
+        let mut injected = InjectedFaults::default();
         for fault in self.active.values() {
             match fault.kind {
-                FaultKind::Disk { target, fault } if target == name => imposed.disk = Some(fault),
-                FaultKind::Clock { target, ahead_ms } if target == name => imposed.clock_ahead_ms = ahead_ms,
+                FaultKind::Disk { target, fault } if target == name => injected.disk = Some(fault),
+                FaultKind::Clock { target, ahead_ms } if target == name => injected.clock_ahead_ms = ahead_ms,
                 _ => {}
             }
         }
-        imposed
+        injected
     }
 
     /// When the next fault ends by itself.

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use container_runtime::processes::Identity;
-use instruments::Imposed;
+use instruments::InjectedFaults;
 use journal::DirLock;
 use rustix::process::Signal;
 use tokio::runtime::Handle;
@@ -24,7 +24,7 @@ use tokio::sync::{mpsc, watch};
 
 use self::pod_faults::Scarcity;
 use crate::access::Access;
-use crate::control::{Answer, Asked, ControlSocket, ProcessState, ProcessStatus, Request, Status};
+use crate::control::{Asked, ControlSocket, ProcessState, ProcessStatus, Request, Response, Status};
 use crate::fault::{Fault, FaultKind};
 use crate::faults::Faults;
 use crate::held_port::{self, HeldPort};
@@ -80,7 +80,7 @@ pub(crate) struct Launcher {
     faults: Faults,
     record: FaultRecord,
     /// The faults that each process was last told of.
-    imposed: BTreeMap<ProcessName, Imposed>,
+    injected: BTreeMap<ProcessName, InjectedFaults>,
     scarcity: Scarcity,
     clock: Clock,
     exits: mpsc::Receiver<Exit>,
@@ -149,7 +149,7 @@ impl Launcher {
         let record = FaultRecord::open(&parts.layout, clock.now_ms()).context("opening the record of the faults")?;
         let launcher = Self {
             record,
-            imposed: BTreeMap::new(),
+            injected: BTreeMap::new(),
             scarcity: Scarcity::default(),
             parts,
             own,
@@ -235,9 +235,10 @@ impl Launcher {
                 self.notify(Notice::Failed { message });
             }
         }
-        let (input, instruments, imposed) = (self.input(name), layout.instruments(name), self.faults.imposed_on(name));
-        imposed.write(&instruments).with_context(|| format!("writing the faults of {name}"))?;
-        self.imposed.insert(name, imposed);
+        let (input, instruments, injected) =
+            (self.input(name), layout.instruments(name), self.faults.injected_into(name));
+        injected.write(&instruments).with_context(|| format!("writing the faults of {name}"))?;
+        self.injected.insert(name, injected);
         let runtime = Handle::current();
         let spawn = || {
             let _inside = runtime.enter();
@@ -308,14 +309,14 @@ impl Launcher {
         }
     }
 
-    async fn on_request(&mut self, request: Request) -> anyhow::Result<Answer> {
+    async fn on_request(&mut self, request: Request) -> anyhow::Result<Response> {
         self.note_ready();
         let message = match request {
-            Request::Status => return Ok(Answer::Status(Box::new(self.status()))),
-            Request::List => return Ok(Answer::Faults { faults: self.faults.list() }),
+            Request::Status => return Ok(Response::Status(Box::new(self.status()))),
+            Request::List => return Ok(Response::Faults { faults: self.faults.list() }),
             Request::Forwards { pod } => {
                 let forwards = self.parts.pod_networks.as_ref().map(|networks| networks.directory.forwards(pod));
-                return Ok(Answer::Forwards { forwards: forwards.transpose()? });
+                return Ok(Response::Forwards { forwards: forwards.transpose()? });
             }
             Request::Partition { .. }
             | Request::Delay { .. }
@@ -336,7 +337,7 @@ impl Launcher {
             Request::RemoveServer { target } => self.on_remove_server(target).await?,
             Request::Down { purge } => self.on_down(purge).await?,
         };
-        Ok(Answer::Done { message })
+        Ok(Response::Done { message })
     }
 
     /// Records that the cluster was ready once: from then on, servers without data have lost it.
@@ -350,7 +351,7 @@ impl Launcher {
     }
 
     /// Opens the links of a new server before it starts, so that the others can reach it as soon as they know of it.
-    async fn on_add_server(&mut self) -> anyhow::Result<Answer> {
+    async fn on_add_server(&mut self) -> anyhow::Result<Response> {
         if SERVERS_MAX <= self.parts.file.servers.len() {
             return Err(Refused::new(format!("a local cluster has at most {SERVERS_MAX} servers")).into());
         }
@@ -376,7 +377,7 @@ impl Launcher {
         self.impose_faults()?;
         self.write_routes()?;
         self.start(name)?;
-        Ok(Answer::Added { name, log: self.parts.layout.log(name) })
+        Ok(Response::Added { name, log: self.parts.layout.log(name) })
     }
 
     /// Stops a server that was removed from the control plane, and forgets it.
@@ -590,9 +591,9 @@ fn reached_at(network: Option<&Network>, name: ProcessName) -> Ipv4Addr {
     }
 }
 
-fn refusal(error: anyhow::Error) -> Answer {
+fn refusal(error: anyhow::Error) -> Response {
     let hint = error.downcast_ref::<Refused>().and_then(|refused| refused.hint.clone());
-    Answer::Refused { message: format!("{error:#}"), hint }
+    Response::Refused { message: format!("{error:#}"), hint }
 }
 
 /// Times in milliseconds since 1970. Faults last as long as they should even if the clock of the machine is changed.

@@ -38,7 +38,7 @@ use std::path::Path;
 
 pub use container_runtime::processes::Identity;
 
-pub use control::{Answer, Control, ProcessState, ProcessStatus, Request, Status};
+pub use control::{Control, ProcessState, ProcessStatus, Request, Response, Status};
 pub use fault::{Direction, Endpoint, Fault, FaultKind};
 pub use faults::{Begun, Faults};
 pub use held_port::HeldPort;

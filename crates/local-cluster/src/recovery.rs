@@ -90,7 +90,7 @@ impl Recovery {
     }
 
     /// Makes the server the only one of the cluster. Returns how many servers have to be added to replace the others.
-    pub fn carry_out(self) -> anyhow::Result<u64> {
+    pub fn execute(self) -> anyhow::Result<u64> {
         let Self { layout, mut file, survivor: Survivor { id, server, loss }, .. } = self;
         // Lost changes may have moved pods to other nodes, so every process of the former pods has to end.
         stop::end_cluster(&layout, &mut file)?;
@@ -172,7 +172,7 @@ mod tests {
         assert_eq!((recovery.server(), recovery.revision()), (ProcessName::Server(3), 2));
         assert!(!recovery.is_decided());
         assert!(refusal(Recovery::plan(dir.path())).contains("is running"), "it is locked");
-        assert_eq!(recovery.carry_out().unwrap(), 2);
+        assert_eq!(recovery.execute().unwrap(), 2);
         let file = ClusterFile::read(&layout).unwrap().unwrap();
         assert_eq!(file.servers.keys().copied().collect::<Vec<_>>(), [3]);
         assert!(refusal(Recovery::plan(dir.path())).contains("a majority of its servers still has data"));
@@ -182,7 +182,7 @@ mod tests {
         let again = Recovery::plan(dir.path()).unwrap();
         assert!(again.is_decided());
         let revision = again.revision();
-        assert_eq!(again.carry_out().unwrap(), 2);
+        assert_eq!(again.execute().unwrap(), 2);
         let survivor = Survey::of(&layout, &file).survivor.unwrap();
         let state = &survivor.server.end().state;
         assert!(state.revision.0 == revision && state.classes.contains_key(&ClassName::from(CLASS)));

@@ -17,7 +17,7 @@ use pod_network::directory::{Directory, Holder};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::Signal;
 
-use crate::control::{Answer, Control, Request};
+use crate::control::{Control, Request, Response};
 use crate::layout::{ClusterFile, Layout};
 use crate::procfs;
 use crate::{Refused, access, network, process};
@@ -69,7 +69,7 @@ pub async fn down(data_dir: &Path, purge: bool) -> anyhow::Result<Stopped> {
             Err(error) => Err(error),
         };
         match answer {
-            Ok(Answer::Refused { message, hint }) => return Err(Refused { message, hint }.into()),
+            Ok(Response::Refused { message, hint }) => return Err(Refused { message, hint }.into()),
             Ok(_) => {
                 let deadline = Instant::now() + Duration::from_millis(LAUNCHER_EXIT_MS_MAX);
                 let launcher = file.launcher.filter(|&launcher| Some(launcher) != Identity::of_self());

@@ -261,7 +261,7 @@ async fn faults_are_listed_until_they_end() {
     control.ask(&partition(S1, Vec::new(), None)).await.unwrap();
     control.ask(&Request::Pause { target: S2, for_ms: None }).await.unwrap();
     assert_eq!(fixture.status_of(S2).await.state, ProcessState::Paused);
-    let Answer::Faults { faults } = control.ask(&Request::List).await.unwrap() else { panic!("not a list") };
+    let Response::Faults { faults } = control.ask(&Request::List).await.unwrap() else { panic!("not a list") };
     let texts: Vec<String> = faults.iter().map(|fault| fault.kind.to_string()).collect();
     assert_eq!(texts, ["s1 is partitioned", "s2 is paused"]);
 
@@ -271,7 +271,7 @@ async fn faults_are_listed_until_they_end() {
         let again = control.ask(&Request::End { id }).await.unwrap_err();
         assert!(refused(&again).message.contains("not found"), "{again:?}");
     }
-    assert_eq!(control.ask(&Request::List).await.unwrap(), Answer::Faults { faults: Vec::new() });
+    assert_eq!(control.ask(&Request::List).await.unwrap(), Response::Faults { faults: Vec::new() });
     assert_eq!(fixture.status_of(S2).await.state, ProcessState::Running);
 
     let delay = |delay_ms| Request::Delay {
@@ -283,7 +283,7 @@ async fn faults_are_listed_until_they_end() {
         for_ms: None,
     };
     control.ask(&delay(200)).await.unwrap();
-    let Answer::Done { message } = control.ask(&delay(1)).await.unwrap() else { panic!("not done") };
+    let Response::Done { message } = control.ask(&delay(1)).await.unwrap() else { panic!("not done") };
     assert_eq!(message, "s1 is delayed by 1 ms; this replaces fault 4 (s1 is delayed by 200 ms)");
     control.ask(&Request::Pause { target: S2, for_ms: None }).await.unwrap();
     let again = control.ask(&Request::Pause { target: S2, for_ms: Some(1) }).await.unwrap_err();
@@ -293,7 +293,7 @@ async fn faults_are_listed_until_they_end() {
     assert!(control.ask(&partition(N1, vec![N1], None)).await.is_err());
     assert!(control.ask(&partition(ProcessName::Node(9), Vec::new(), None)).await.is_err());
     control.ask(&Request::Clear).await.unwrap();
-    assert_eq!(control.ask(&Request::List).await.unwrap(), Answer::Faults { faults: Vec::new() });
+    assert_eq!(control.ask(&Request::List).await.unwrap(), Response::Faults { faults: Vec::new() });
     assert_eq!(fixture.status_of(S2).await.state, ProcessState::Running);
     fixture.pod();
     running.down(true).await.unwrap();
@@ -321,7 +321,7 @@ async fn a_running_cluster_gets_a_server_and_loses_one() {
     let cut = Request::Partition { target: S2.into(), from: Vec::new(), direction: Direction::Both, for_ms: None };
     control.ask(&cut).await.unwrap();
     let answer = control.ask(&Request::AddServer).await.unwrap();
-    assert!(matches!(answer, Answer::Added { name, .. } if name == s3), "{answer:?}");
+    assert!(matches!(answer, Response::Added { name, .. } if name == s3), "{answer:?}");
     assert_eq!(fixture.status_of(s3).await.state, ProcessState::Running);
     let routes = |name: ProcessName| {
         let text = std::fs::read_to_string(running.layout().routes(name)).unwrap();
@@ -378,7 +378,7 @@ async fn a_server_without_data_is_not_started_and_is_missing_until_another_one_i
     let status = fixture.control().await.status().await.unwrap();
     assert_eq!((status.lost_servers.len(), status.missing_servers), (0, 1));
     let answer = running.ask(Request::AddServer).await.unwrap();
-    assert!(matches!(answer, Answer::Added { name: ProcessName::Server(4), .. }), "{answer:?}");
+    assert!(matches!(answer, Response::Added { name: ProcessName::Server(4), .. }), "{answer:?}");
     assert_eq!(fixture.control().await.status().await.unwrap().missing_servers, 0);
     fixture.pod();
     running.down(true).await.unwrap();

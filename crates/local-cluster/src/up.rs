@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::access::{self, Access};
-use crate::control::{Answer, Asked, Control, ControlSocket, Request, Status};
+use crate::control::{Asked, Control, ControlSocket, Request, Response, Status};
 use crate::fault::Fault;
 use crate::held_port::HeldPort;
 use crate::launcher::{Launcher, Parts};
@@ -237,12 +237,12 @@ impl Running {
     }
 
     /// Sends a request to the launcher, as [`Control::ask`] does from another process.
-    pub async fn ask(&self, request: Request) -> anyhow::Result<Answer> {
+    pub async fn ask(&self, request: Request) -> anyhow::Result<Response> {
         let (answer, answered) = oneshot::channel();
         let gone = "the cluster is already stopped";
         self.asked.send(Asked { request, by: String::new(), answer }).await.map_err(|_| Refused::new(gone))?;
         match answered.await.map_err(|_| Refused::new(gone))? {
-            Answer::Refused { message, hint } => Err(Refused { message, hint }.into()),
+            Response::Refused { message, hint } => Err(Refused { message, hint }.into()),
             answer => Ok(answer),
         }
     }

@@ -12,7 +12,7 @@ use api::internal::FoundingRequest;
 use api::internal::peer_client::PeerClient;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{ListMembersReply, ListMembersRequest};
-use control_core::founding::{ANSWER_MS_MAX, Answer, Asker, Decision, Holder, Refusal, decide, pause_ms};
+use control_core::founding::{ANSWER_MS_MAX, Asker, Decision, Holder, Refusal, Response, decide, pause_ms};
 use domain::id::ServerId;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -37,14 +37,14 @@ pub(crate) async fn wait(
 /// Asks the other founders until this one may begin. Returns the term in which it begins.
 async fn agree(config: &ServerConfig, channels: &Channels) -> Result<u64, ServerError> {
     let (began_at, patience) = (Instant::now(), Duration::from_millis(config.founding_ms));
-    let mut answers: BTreeMap<u64, Answer> = BTreeMap::new();
+    let mut answers: BTreeMap<u64, Response> = BTreeMap::new();
     let mut is_logged = false;
     loop {
         let mut silent = Vec::new();
         for (founder, answer) in ask_all(config, channels).await {
             let answer = answer.unwrap_or_else(|status| {
                 silent.push(format!("{} ({})", ServerId(founder).name(), status.message()));
-                Answer::after_silence(answers.get(&founder))
+                Response::after_silence(answers.get(&founder))
             });
             answers.insert(founder, answer);
         }
@@ -95,7 +95,7 @@ fn error_of(refusal: Refusal, config: &ServerConfig) -> ServerError {
 }
 
 /// Asks all other founders at once. The error of one that does not answer is the reason.
-pub(crate) async fn ask_all(config: &ServerConfig, channels: &Channels) -> Vec<(u64, Result<Answer, Status>)> {
+pub(crate) async fn ask_all(config: &ServerConfig, channels: &Channels) -> Vec<(u64, Result<Response, Status>)> {
     let mut asked = JoinSet::new();
     for founder in config.founders.iter().copied().filter(|founder| *founder != config.id) {
         let question = ask(founder, config.id, channels.clone());
@@ -107,7 +107,7 @@ pub(crate) async fn ask_all(config: &ServerConfig, channels: &Channels) -> Vec<(
     asked.join_all().await
 }
 
-async fn ask(founder: u64, own_id: u64, channels: Channels) -> Result<Answer, Status> {
+async fn ask(founder: u64, own_id: u64, channels: Channels) -> Result<Response, Status> {
     let channel =
         channels.get(founder).ok_or_else(|| Status::unavailable("its address is not known: --peer names it"))?;
     let request = Detail::Receiver.add(&founder.to_string(), channels.call(FoundingRequest {}));
@@ -119,7 +119,7 @@ async fn ask(founder: u64, own_id: u64, channels: Channels) -> Result<Answer, St
     };
     let differs = reply.as_ref().is_some_and(|reply| reply.founders != channels.addresses().founders());
     if reply.as_ref().is_some_and(|reply| !reply.has_data) {
-        return Ok(if differs { Answer::OtherFounders } else { Answer::Empty });
+        return Ok(if differs { Response::OtherFounders } else { Response::Empty });
     }
     let members = ClusterClient::new(channel).list_members(ListMembersRequest { stale: true }).await?.into_inner();
     if reply.is_none() && members.cluster != channels.addresses().cluster() {
@@ -128,7 +128,7 @@ async fn ask(founder: u64, own_id: u64, channels: Channels) -> Result<Answer, St
     let holder = holder(&members, own_id);
     let is_member = members.members.iter().any(|member| member.id == own_id);
     let is_foreign = holder.asker == Asker::New && (differs || !is_member && members.last_id != 0);
-    Ok(if is_foreign { Answer::OtherFounders } else { Answer::HasData(holder) })
+    Ok(if is_foreign { Response::OtherFounders } else { Response::HasData(holder) })
 }
 
 /// What a founder with data says of itself and of this server.

@@ -18,7 +18,7 @@ use api::internal::joining_client::JoiningClient;
 use api::internal::{JoinServerReply, JoinServerRequest};
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{AddMemberReply, AddMemberRequest};
-use control_core::founding::{Answer, Asker, Holder};
+use control_core::founding::{Asker, Holder, Response};
 use domain::id::ServerId;
 use journal::{DirDisk, Ledger};
 use server_store::{FOUNDERS_FILE, OWNER_FILE, Owner};
@@ -126,7 +126,7 @@ fn take_founders(config: &mut ServerConfig) -> Result<(), ServerError> {
 async fn check_owner_not_lost(config: &ServerConfig) -> Result<(), ServerError> {
     let channels = Channels::new(Addresses::new(config), OwnTokens::before_start(config)?);
     for (_, answer) in founding::ask_all(config, &channels).await {
-        let Ok(Answer::HasData(Holder { asker, .. })) = answer else { continue };
+        let Ok(Response::HasData(Holder { asker, .. })) = answer else { continue };
         match asker {
             Asker::New => {}
             Asker::HasRun => {

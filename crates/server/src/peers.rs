@@ -11,7 +11,7 @@ use crate::own_tokens::OwnTokens;
 use crate::snapshots::Snapshots;
 use crate::status;
 use crate::tunnels::{PassedOn, Tunnels};
-use ::access::dial::{DialError, Door};
+use ::access::dial::{Connector, DialError};
 use ::access::{Caller, Channel, Dialer};
 use api::cluster::Detail;
 use api::internal::peer_client::PeerClient;
@@ -73,7 +73,7 @@ pub(crate) struct Channels {
 struct PeerConnection {
     address: String,
     dialer: Arc<Dialer>,
-    door: Door,
+    door: Connector,
     channel: Channel,
 }
 

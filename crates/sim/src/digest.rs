@@ -1,6 +1,6 @@
 //! One number for everything that happened in a run: two runs with the same number were the same run.
 
-use crate::history::{Answer, Fact, Question, What};
+use crate::history::{Fact, Question, Response, What};
 use domain::{Batch, State};
 use std::fmt::{self, Write as _};
 
@@ -55,7 +55,7 @@ impl Digest {
             What::WentBack { state } => self.note_state(7, 0, state),
             What::Applied { server, batch, .. } => self.note_batch(4, *server, batch),
             What::Watched { watcher, batch, .. } => self.note_batch(5, *watcher, batch),
-            What::Answered { client, answer: Answer::State(state), .. } => self.note_state(6, *client, state),
+            What::Answered { client, answer: Response::State(state), .. } => self.note_state(6, *client, state),
             What::Asked { client, operation, question: Question::Change(request) } => {
                 self.mix(*client);
                 self.mix(*operation);

@@ -5,7 +5,7 @@ mod directories;
 
 use crate::chance::{Chance, Stream};
 use crate::generate;
-use crate::scenario::{Deed, Direction, Namesake, NamesakeKind, Network, Operation, Process, Scenario, Setup, Step};
+use crate::scenario::{Action, Direction, Namesake, NamesakeKind, Network, Operation, Process, Scenario, Setup, Step};
 
 pub use directories::{copies, unmounts};
 
@@ -33,13 +33,13 @@ impl Focus {
         u32::try_from(self.chance.between(range)).expect("invariant: it is drawn from a small range")
     }
 
-    fn put(&mut self, at_ms: u64, deed: Deed) {
-        self.steps.push(Step { at_ms, deed });
+    fn put(&mut self, at_ms: u64, action: Action) {
+        self.steps.push(Step { at_ms, action });
     }
 
     fn ask(&mut self, at_ms: u64, operation: Operation) {
         let client = self.chance.between(1..=self.setup.clients);
-        self.put(at_ms, Deed::Operate { client, operation });
+        self.put(at_ms, Action::Operate { client, operation });
     }
 
     /// Something that makes pods come and go.
@@ -54,17 +54,17 @@ impl Focus {
     }
 
     /// A crash, mostly of the machine; sometimes its peer only loses sight of it.
-    fn crash(&mut self, target: Process) -> (Deed, Deed) {
-        let restart = Deed::Restart { target, new_boot: false };
+    fn crash(&mut self, target: Process) -> (Action, Action) {
+        let restart = Action::Restart { target, new_boot: false };
         match self.chance.below(8) {
-            0 => (Deed::FailDisk { target, after_steps: self.chance.between(0..=6) }, restart),
-            1 => (Deed::Pause { target }, Deed::Resume { target }),
+            0 => (Action::FailDisk { target, after_steps: self.chance.between(0..=6) }, restart),
+            1 => (Action::Pause { target }, Action::Resume { target }),
             2 => {
                 let from = vec![Process::Server(self.chance.between(1..=self.setup.servers))];
-                let heal = Deed::Heal { target: Some(target) };
-                (Deed::Partition { target, from, direction: Direction::Both }, heal)
+                let heal = Action::Heal { target: Some(target) };
+                (Action::Partition { target, from, direction: Direction::Both }, heal)
             }
-            _ => (Deed::PowerLoss { target }, restart),
+            _ => (Action::PowerLoss { target }, restart),
         }
     }
 
@@ -84,9 +84,9 @@ pub fn quiet(seed: u64) -> Scenario {
         let directions = [Direction::Both, Direction::In, Direction::Out];
         let direction = focus.chance.pick(&directions).copied().unwrap_or_default();
         let (begin, end) = match focus.chance.below(4) {
-            0 => (Deed::PowerLoss { target }, Deed::Restart { target, new_boot: false }),
-            1 => (Deed::Pause { target }, Deed::Resume { target }),
-            _ => (Deed::Partition { target, from: Vec::new(), direction }, Deed::Heal { target: Some(target) }),
+            0 => (Action::PowerLoss { target }, Action::Restart { target, new_boot: false }),
+            1 => (Action::Pause { target }, Action::Resume { target }),
+            _ => (Action::Partition { target, from: Vec::new(), direction }, Action::Heal { target: Some(target) }),
         };
         focus.put(at_ms, begin);
         at_ms += focus.chance.between(5_000..=15_000);
@@ -104,8 +104,8 @@ pub fn wrong_options(seed: u64) -> Scenario {
     focus.steps.extend(generate::options::wrong_options(seed, &focus.setup));
     for server in 1..=focus.setup.servers {
         let target = Process::Server(server);
-        focus.put(8_000, Deed::PowerLoss { target });
-        focus.put(9_000, Deed::Restart { target, new_boot: false });
+        focus.put(8_000, Action::PowerLoss { target });
+        focus.put(9_000, Action::Restart { target, new_boot: false });
         focus.stir(10_000 + 1_000 * server);
     }
     focus.done()
@@ -118,9 +118,9 @@ pub fn returns(seed: u64) -> Scenario {
     let target = Process::Server(focus.chance.between(1..=focus.setup.servers));
     let mut at_ms = 10_000;
     while at_ms < focus.setup.faults_ms {
-        focus.put(at_ms, Deed::Partition { target, from: Vec::new(), direction: Direction::Both });
+        focus.put(at_ms, Action::Partition { target, from: Vec::new(), direction: Direction::Both });
         at_ms += focus.chance.between(2_500..=4_000);
-        focus.put(at_ms, Deed::Heal { target: Some(target) });
+        focus.put(at_ms, Action::Heal { target: Some(target) });
         at_ms += focus.chance.between(2_000..=4_000);
     }
     focus.done()
@@ -153,13 +153,13 @@ pub fn reboots(seed: u64) -> Scenario {
         // The delay to the servers is so long that the message of the next start overtakes this one, but shorter than
         // the timeout of the session.
         let delay_ms = focus.chance.between(2_000..=4_000);
-        focus.put(at_ms, Deed::Delay { target, from: Vec::new(), direction: Direction::Out, delay_ms, jitter_ms: 0 });
+        focus.put(at_ms, Action::Delay { target, from: Vec::new(), direction: Direction::Out, delay_ms, jitter_ms: 0 });
         for begins_at_ms in [at_ms + 100, at_ms + focus.chance.between(500..=3 * delay_ms)] {
-            focus.put(begins_at_ms, Deed::PowerLoss { target });
-            focus.put(begins_at_ms + 50, Deed::Restart { target, new_boot: true });
+            focus.put(begins_at_ms, Action::PowerLoss { target });
+            focus.put(begins_at_ms + 50, Action::Restart { target, new_boot: true });
             at_ms = begins_at_ms;
         }
-        focus.put(at_ms, Deed::Heal { target: Some(target) });
+        focus.put(at_ms, Action::Heal { target: Some(target) });
         at_ms += focus.chance.between(8_000..=15_000);
     }
     focus.done()
@@ -176,11 +176,11 @@ pub fn namesakes(seed: u64) -> Scenario {
     while at_ms < focus.setup.faults_ms {
         let target = Process::Node(focus.chance.between(1..=focus.setup.nodes));
         let (begin, end) = match focus.chance.below(3) {
-            0 => (Deed::Kill { target }, Deed::Restart { target, new_boot: false }),
-            1 => (Deed::Break { target }, Deed::Heal { target: Some(target) }),
+            0 => (Action::Kill { target }, Action::Restart { target, new_boot: false }),
+            1 => (Action::Break { target }, Action::Heal { target: Some(target) }),
             _ => {
                 let (from, direction) = (Vec::new(), Direction::Both);
-                (Deed::Partition { target, from, direction }, Deed::Heal { target: Some(target) })
+                (Action::Partition { target, from, direction }, Action::Heal { target: Some(target) })
             }
         };
         focus.put(at_ms, begin);
@@ -197,13 +197,13 @@ pub fn probes(seed: u64) -> Scenario {
     let mut focus = Focus::new(Setup { faults_ms: 150_000, ..Setup::plain(seed) }, Stream::Probes);
     let mut at_ms = 15_000;
     for flavor in [1, 0, 1] {
-        focus.put(at_ms, Deed::FailProbes);
+        focus.put(at_ms, Action::FailProbes);
         for set in SETS {
             let asked_at_ms = at_ms + focus.chance.between(0..=8_000);
             focus.ask(asked_at_ms, Operation::Apply { set: set.to_owned(), replicas: 4, flavor });
         }
         at_ms += if focus.chance.hits(500) { focus.chance.between(2_000..=20_000) } else { 75_000 };
-        focus.put(at_ms, Deed::MendProbes);
+        focus.put(at_ms, Action::MendProbes);
         at_ms += focus.chance.between(10_000..=20_000);
     }
     focus.done()
@@ -219,9 +219,9 @@ pub fn strangers(seed: u64) -> Scenario {
             0 => Process::Server(focus.chance.between(1..=focus.setup.servers)),
             _ => Process::Node(focus.chance.between(1..=focus.setup.nodes)),
         };
-        focus.put(at_ms, Deed::Kill { target });
+        focus.put(at_ms, Action::Kill { target });
         at_ms += focus.chance.between(500..=5_000);
-        focus.put(at_ms, Deed::Restart { target, new_boot: false });
+        focus.put(at_ms, Action::Restart { target, new_boot: false });
         at_ms += focus.chance.between(500..=5_000);
     }
     let visits = generate::strangers::visits(&mut focus.chance, &focus.setup, 500);
@@ -255,16 +255,16 @@ pub fn elections(seed: u64) -> Scenario {
     while at_ms < focus.setup.faults_ms {
         // If it was the leader, both others become candidates.
         let away = focus.chance.between(1..=focus.setup.servers);
-        focus.put(at_ms, Deed::Pause { target: Process::Server(away) });
+        focus.put(at_ms, Action::Pause { target: Process::Server(away) });
         let end_ms = at_ms + focus.chance.between(2_000..=4_000);
         while at_ms < end_ms {
             at_ms += focus.chance.between(100..=700);
             let target = Process::Server(focus.chance.between(1..=focus.setup.servers));
-            focus.put(at_ms, Deed::PowerLoss { target });
+            focus.put(at_ms, Action::PowerLoss { target });
             let down_ms = focus.chance.between(1..=20);
-            focus.put(at_ms + down_ms, Deed::Restart { target, new_boot: false });
+            focus.put(at_ms + down_ms, Action::Restart { target, new_boot: false });
         }
-        focus.put(at_ms + 30, Deed::Resume { target: Process::Server(away) });
+        focus.put(at_ms + 30, Action::Resume { target: Process::Server(away) });
         at_ms += focus.chance.between(100..=2_000);
     }
     focus.done()
@@ -286,7 +286,7 @@ pub fn crashes(seed: u64) -> Scenario {
     let mut focus = Focus::new(setup, Stream::Crashes);
     for server in 1..=focus.setup.servers {
         let sync_ms = focus.chance.between(1..=150);
-        focus.put(3_000, Deed::SlowDisk { target: Process::Server(server), sync_ms });
+        focus.put(3_000, Action::SlowDisk { target: Process::Server(server), sync_ms });
     }
     let longest_ms = focus.chance.between(500..=4_000);
     let mut at_ms = 4_000;
@@ -315,10 +315,10 @@ pub fn assertions(seed: u64) -> Scenario {
         let node = focus.chance.between(1..=focus.setup.nodes);
         let target = Process::Node(node);
         let (begin, end) = if focus.chance.hits(500) {
-            (Deed::Pause { target }, Deed::Resume { target })
+            (Action::Pause { target }, Action::Resume { target })
         } else {
             let (from, direction) = (Vec::new(), Direction::Both);
-            (Deed::Partition { target, from, direction }, Deed::Heal { target: Some(target) })
+            (Action::Partition { target, from, direction }, Action::Heal { target: Some(target) })
         };
         // Pods are assigned to the node when it stops, and until the leader notices that.
         for _ in 0..4 {
@@ -350,8 +350,8 @@ pub fn pauses(seed: u64) -> Scenario {
     while at_ms < focus.setup.faults_ms {
         let target = Process::Server(focus.chance.between(1..=focus.setup.servers));
         let goes_on_at_ms = at_ms + focus.chance.between(3_000..=9_000);
-        focus.put(at_ms, Deed::Pause { target });
-        focus.put(goes_on_at_ms, Deed::Resume { target });
+        focus.put(at_ms, Action::Pause { target });
+        focus.put(goes_on_at_ms, Action::Resume { target });
         while at_ms < goes_on_at_ms + 1_000 {
             let set = (*focus.chance.pick(&SETS).unwrap_or(&SETS[0])).to_owned();
             let operation = match focus.chance.below(3) {

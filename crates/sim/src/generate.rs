@@ -9,7 +9,7 @@ pub(crate) mod tokens;
 
 use crate::chance::{Chance, Stream};
 use crate::focus;
-use crate::scenario::{Deed, Direction, Network, Operation, Pods, Process, Scenario, Setup, Step};
+use crate::scenario::{Action, Direction, Network, Operation, Pods, Process, Scenario, Setup, Step};
 use crate::world::SETS;
 use domain::EventLevel;
 
@@ -194,7 +194,7 @@ fn workload(seed: u64, setup: &Setup) -> Vec<Step> {
 }
 
 const fn step(at_ms: u64, client: u64, operation: Operation) -> Step {
-    Step { at_ms, deed: Deed::Operate { client, operation } }
+    Step { at_ms, action: Action::Operate { client, operation } }
 }
 
 fn small(number: u64) -> u32 {
@@ -241,7 +241,7 @@ fn shutdowns(seed: u64, setup: &Setup) -> Vec<Step> {
     while at_ms < setup.faults_ms {
         let (node, grace_ms) = (chance.between(1..=setup.nodes), chance.between(0..=10_000));
         let off_ms = Some(chance.between(500..=20_000));
-        steps.push(Step { at_ms, deed: Deed::ShutDown { node, grace_ms, off_ms } });
+        steps.push(Step { at_ms, action: Action::ShutDown { node, grace_ms, off_ms } });
         at_ms += chance.between(3_000..=40_000);
     }
     steps
@@ -256,9 +256,9 @@ fn probe_failures(seed: u64, setup: &Setup) -> Vec<Step> {
     }
     let mut at_ms = chance.between(10_000..=40_000);
     while at_ms < setup.faults_ms {
-        steps.push(Step { at_ms, deed: Deed::FailProbes });
+        steps.push(Step { at_ms, action: Action::FailProbes });
         at_ms += if chance.hits(700) { chance.between(1_000..=20_000) } else { chance.between(60_000..=100_000) };
-        steps.push(Step { at_ms, deed: Deed::MendProbes });
+        steps.push(Step { at_ms, action: Action::MendProbes });
         at_ms += chance.between(5_000..=40_000);
     }
     steps
@@ -280,18 +280,18 @@ fn upgrades(seed: u64, setup: &Setup) -> Vec<Step> {
     let mut at_ms = chance.between(3_000..=10_000);
     let target = Process::Server(last);
     if is_down {
-        steps.push(Step { at_ms, deed: Deed::Kill { target } });
+        steps.push(Step { at_ms, action: Action::Kill { target } });
     }
     for server in (1..=setup.servers).filter(|server| *server != last) {
         at_ms += chance.between(100..=5_000);
-        steps.push(Step { at_ms, deed: Deed::Upgrade { server } });
+        steps.push(Step { at_ms, action: Action::Upgrade { server } });
     }
     at_ms += chance.between(1_000..=10_000);
     if is_down {
-        steps.push(Step { at_ms, deed: Deed::Restart { target, new_boot: false } });
+        steps.push(Step { at_ms, action: Action::Restart { target, new_boot: false } });
         at_ms += chance.between(100..=10_000);
     }
-    steps.push(Step { at_ms, deed: Deed::Upgrade { server: last } });
+    steps.push(Step { at_ms, action: Action::Upgrade { server: last } });
     steps
 }
 
@@ -316,7 +316,7 @@ fn faults(seed: u64, setup: &Setup) -> Vec<Step> {
         }
         if pods_crash && faults.chance.hits(200) {
             let pick = faults.chance.draw();
-            faults.put(at_ms, Deed::CrashPod { pick });
+            faults.put(at_ms, Action::CrashPod { pick });
         }
         at_ms += faults.chance.between(200..=longest_ms);
     }
@@ -324,15 +324,15 @@ fn faults(seed: u64, setup: &Setup) -> Vec<Step> {
 }
 
 impl Faults {
-    fn put(&mut self, at_ms: u64, deed: Deed) {
-        self.steps.push(Step { at_ms, deed });
+    fn put(&mut self, at_ms: u64, action: Action) {
+        self.steps.push(Step { at_ms, action });
     }
 
     /// Adds the end of a fault, after at most `most_ms`. A few faults have no end.
-    fn put_end(&mut self, at_ms: u64, most_ms: u64, deed: Deed) {
+    fn put_end(&mut self, at_ms: u64, most_ms: u64, action: Action) {
         let lasting_ms = self.chance.between(most_ms / 100..=most_ms);
         if !self.chance.hits(FOR_GOOD_PERMILLE) {
-            self.put(at_ms + lasting_ms, deed);
+            self.put(at_ms + lasting_ms, action);
         }
     }
 
@@ -361,31 +361,31 @@ impl Faults {
             Kind::Partition => {
                 let (target, direction) = (self.either(), self.direction());
                 let from = if self.chance.hits(300) { vec![self.server()] } else { Vec::new() };
-                self.put(at_ms, Deed::Partition { target, from, direction });
-                self.put_end(at_ms, 30_000, Deed::Heal { target: Some(target) });
+                self.put(at_ms, Action::Partition { target, from, direction });
+                self.put_end(at_ms, 30_000, Action::Heal { target: Some(target) });
             }
             Kind::Island => {
                 let target = self.node();
-                self.put(at_ms, Deed::Partition { target, from: Vec::new(), direction: Direction::Both });
-                self.put_end(at_ms, 40_000, Deed::Heal { target: Some(target) });
+                self.put(at_ms, Action::Partition { target, from: Vec::new(), direction: Direction::Both });
+                self.put_end(at_ms, 40_000, Action::Heal { target: Some(target) });
             }
             Kind::Delay => {
                 let (target, direction, delay_ms) = (self.either(), self.direction(), self.chance.between(20..=3_000));
-                self.put(at_ms, Deed::Delay { target, from: Vec::new(), direction, delay_ms, jitter_ms: 0 });
-                self.put_end(at_ms, 15_000, Deed::Heal { target: Some(target) });
+                self.put(at_ms, Action::Delay { target, from: Vec::new(), direction, delay_ms, jitter_ms: 0 });
+                self.put_end(at_ms, 15_000, Action::Heal { target: Some(target) });
             }
             Kind::Break => {
                 let target = self.either();
-                self.put(at_ms, Deed::Break { target });
+                self.put(at_ms, Action::Break { target });
             }
             Kind::Pause => {
                 let target = self.either();
-                self.put(at_ms, Deed::Pause { target });
-                self.put_end(at_ms, 15_000, Deed::Resume { target });
+                self.put(at_ms, Action::Pause { target });
+                self.put_end(at_ms, 15_000, Action::Resume { target });
             }
             Kind::Clock => {
                 let (target, ahead_ms) = (self.either(), self.chance.between(0..=7_200_000).cast_signed() - 3_600_000);
-                self.put(at_ms, Deed::SetClock { target, ahead_ms });
+                self.put(at_ms, Action::SetClock { target, ahead_ms });
             }
             Kind::KillServer | Kind::KillAgent | Kind::PowerServer | Kind::RebootNode => self.add_death(kind, at_ms),
             Kind::FailDisk | Kind::FillDisk | Kind::SlowDisk | Kind::RotDisk | Kind::LoseDisk => {
@@ -397,11 +397,11 @@ impl Faults {
     fn add_death(&mut self, kind: Kind, at_ms: u64) {
         let target = if matches!(kind, Kind::KillServer | Kind::PowerServer) { self.server() } else { self.node() };
         let dies = match kind {
-            Kind::PowerServer | Kind::RebootNode => Deed::PowerLoss { target },
-            _ => Deed::Kill { target },
+            Kind::PowerServer | Kind::RebootNode => Action::PowerLoss { target },
+            _ => Action::Kill { target },
         };
         self.put(at_ms, dies);
-        self.put_end(at_ms, 12_000, Deed::Restart { target, new_boot: false });
+        self.put_end(at_ms, 12_000, Action::Restart { target, new_boot: false });
     }
 
     fn add_disk(&mut self, kind: Kind, at_ms: u64) {
@@ -409,27 +409,27 @@ impl Faults {
         match kind {
             Kind::FailDisk => {
                 let after_steps = self.chance.between(0..=60);
-                self.put(at_ms, Deed::FailDisk { target, after_steps });
+                self.put(at_ms, Action::FailDisk { target, after_steps });
             }
             Kind::FillDisk => {
-                self.put(at_ms, Deed::FillDisk { target });
-                self.put_end(at_ms, 15_000, Deed::MendDisk { target });
+                self.put(at_ms, Action::FillDisk { target });
+                self.put_end(at_ms, 15_000, Action::MendDisk { target });
             }
             Kind::SlowDisk => {
                 let sync_ms = self.chance.between(20..=2_000);
-                self.put(at_ms, Deed::SlowDisk { target, sync_ms });
-                self.put_end(at_ms, 20_000, Deed::MendDisk { target });
+                self.put(at_ms, Action::SlowDisk { target, sync_ms });
+                self.put_end(at_ms, 20_000, Action::MendDisk { target });
             }
             Kind::RotDisk => {
-                self.put(at_ms, Deed::RotDisk { target: server });
+                self.put(at_ms, Action::RotDisk { target: server });
                 // The damage is noticed only when the server reads its disk again, so the server is killed.
-                self.put(at_ms, Deed::Kill { target: server });
-                self.put_end(at_ms, 5_000, Deed::Restart { target: server, new_boot: false });
+                self.put(at_ms, Action::Kill { target: server });
+                self.put_end(at_ms, 5_000, Action::Restart { target: server, new_boot: false });
             }
             _ => {
                 // A lost server is lost for good: nodes lose their disks more often.
                 let target = if self.chance.hits(100) { server } else { self.node() };
-                self.put(at_ms, Deed::LoseDisk { target });
+                self.put(at_ms, Action::LoseDisk { target });
             }
         }
     }

@@ -229,7 +229,7 @@ pub enum What {
         /// Which operation.
         operation: u64,
         /// The answer.
-        answer: Answer,
+        answer: Response,
     },
     /// A watcher began to watch: the first time, or anew after its server was lost.
     WatchBegan {
@@ -307,9 +307,9 @@ pub enum Question {
     },
 }
 
-/// An answer to a client.
+/// A response to a client.
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum Response {
     /// The change is made, or was not needed.
     Done {
         /// The revision that it led to, or as of which there was nothing to do.

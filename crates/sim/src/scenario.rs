@@ -1,4 +1,4 @@
-//! A scenario as plain data: a setup, and deeds with their times. It comes from a seed, from a file, or from the
+//! A scenario as plain data: a setup, and actions with their times. It comes from a seed, from a file, or from the
 //! shrinker.
 
 use domain::EventLevel;
@@ -15,7 +15,7 @@ pub struct Scenario {
     pub steps: Vec<Step>,
 }
 
-/// A cluster, and how its surroundings behave as long as no deed says otherwise.
+/// A cluster, and how its surroundings behave as long as no action says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setup {
     /// Everything that is left to chance follows from it.
@@ -163,18 +163,18 @@ pub enum Direction {
     Out,
 }
 
-/// A deed, and when.
+/// An action, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     /// In true time.
     pub at_ms: u64,
     /// The action.
-    pub deed: Deed,
+    pub action: Action,
 }
 
 /// An action on a cluster: a fault, its end, or a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum Action {
     /// Links of the target are cut: those to `from`, or all.
     Partition { target: Process, from: Vec<Process>, direction: Direction },
     /// Links of the target are slow: by `delay_ms`, give or take up to `jitter_ms`.
@@ -256,8 +256,8 @@ pub enum Deed {
     Operate { client: u64, operation: Operation },
 }
 
-impl Deed {
-    /// The kind of fault, for tables; `None` if the deed is no fault.
+impl Action {
+    /// The kind of fault, for tables; `None` if the action is no fault.
     #[must_use]
     pub const fn fault(&self) -> Option<&'static str> {
         Some(match self {

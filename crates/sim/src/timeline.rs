@@ -1,7 +1,7 @@
-//! Facts and deeds as lines that people read. Owns wording, nothing else.
+//! Facts and actions as lines that people read. Owns wording, nothing else.
 
-use crate::history::{Answer, Fact, Question, What};
-use crate::scenario::Deed;
+use crate::history::{Fact, Question, Response, What};
+use crate::scenario::Action;
 use domain::Batch;
 use std::fmt::Write as _;
 
@@ -14,8 +14,8 @@ pub fn line(fact: &Fact) -> Option<String> {
 
 /// The line of a step.
 #[must_use]
-pub fn deed_line(at_ms: u64, deed: &Deed) -> String {
-    format!("{:>9}  » {deed:?}", seconds(at_ms))
+pub fn action_line(at_ms: u64, action: &Action) -> String {
+    format!("{:>9}  » {action:?}", seconds(at_ms))
 }
 
 fn seconds(at_ms: u64) -> String {
@@ -105,12 +105,12 @@ fn asked(question: &Question) -> String {
     }
 }
 
-fn heard(answer: &Answer) -> String {
+fn heard(answer: &Response) -> String {
     match answer {
-        Answer::Done { revision, changed: true } => format!("done at {revision}"),
-        Answer::Done { revision, changed: false } => format!("nothing to do as of {revision}"),
-        Answer::Rejected { rejection } => format!("no: {rejection}"),
-        Answer::State(state) => format!("the state at {}", state.revision),
-        Answer::Unknown => "nothing; it gives up".to_owned(),
+        Response::Done { revision, changed: true } => format!("done at {revision}"),
+        Response::Done { revision, changed: false } => format!("nothing to do as of {revision}"),
+        Response::Rejected { rejection } => format!("no: {rejection}"),
+        Response::State(state) => format!("the state at {}", state.revision),
+        Response::Unknown => "nothing; it gives up".to_owned(),
     }
 }

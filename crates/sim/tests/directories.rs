@@ -1,7 +1,7 @@
 //! Servers that are started with other directories than their own.
 
 use sim::history::What;
-use sim::scenario::{Deed, Operation, Process, Scenario, Setup, Step};
+use sim::scenario::{Action, Operation, Process, Scenario, Setup, Step};
 use sim::{Ended, focus, judged, judged_twice};
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=10;
@@ -33,12 +33,12 @@ fn a_majority_of_new_servers_begins_without_a_silent_one_which_joins_later() {
     const PATIENCE_MS: u64 = 10_000;
     const STARTED_AT_MS: u64 = 20_000;
     let late = Process::Server(3);
-    let operate = |at_ms, operation| Step { at_ms, deed: Deed::Operate { client: 1, operation } };
+    let operate = |at_ms, operation| Step { at_ms, action: Action::Operate { client: 1, operation } };
     let steps = vec![
-        Step { at_ms: 1, deed: Deed::Kill { target: late } },
+        Step { at_ms: 1, action: Action::Kill { target: late } },
         operate(15_000, Operation::ApplyClass),
         operate(15_500, Operation::Apply { set: "db".to_owned(), replicas: 2, flavor: 0 }),
-        Step { at_ms: STARTED_AT_MS, deed: Deed::Restart { target: late, new_boot: false } },
+        Step { at_ms: STARTED_AT_MS, action: Action::Restart { target: late, new_boot: false } },
     ];
     let setup = Setup { founders_ask: true, faults_ms: 30_000, ..Setup::plain(1) };
     let (mut led_at_ms, mut joined_at_ms) = (None, None);

@@ -4,7 +4,7 @@ use domain::Event;
 use domain::event::RemovalCause;
 use sim::history::What;
 use sim::judged;
-use sim::scenario::{Deed, Direction, Operation, Process, Scenario, Setup, Step};
+use sim::scenario::{Action, Direction, Operation, Process, Scenario, Setup, Step};
 
 const NODE: u64 = 1;
 const CUT_AT_MS: u64 = 30_000;
@@ -15,13 +15,13 @@ const HEALED_AT_MS: u64 = 70_000;
 /// Three pods on three nodes. One node is cut off, and starts again before its link is healed.
 fn scenario(is_confirmed: bool) -> Scenario {
     let target = Process::Node(NODE);
-    let operate = |at_ms, operation| Step { at_ms, deed: Deed::Operate { client: 1, operation } };
+    let operate = |at_ms, operation| Step { at_ms, action: Action::Operate { client: 1, operation } };
     let mut steps = vec![
         operate(1_500, Operation::ApplyClass),
         operate(2_000, Operation::Apply { set: "db".to_owned(), replicas: 3, flavor: 0 }),
-        Step { at_ms: CUT_AT_MS, deed: Deed::Partition { target, from: Vec::new(), direction: Direction::Both } },
-        Step { at_ms: RESTARTED_AT_MS, deed: Deed::Restart { target, new_boot: true } },
-        Step { at_ms: HEALED_AT_MS, deed: Deed::Heal { target: Some(target) } },
+        Step { at_ms: CUT_AT_MS, action: Action::Partition { target, from: Vec::new(), direction: Direction::Both } },
+        Step { at_ms: RESTARTED_AT_MS, action: Action::Restart { target, new_boot: true } },
+        Step { at_ms: HEALED_AT_MS, action: Action::Heal { target: Some(target) } },
     ];
     if is_confirmed {
         steps.push(operate(CONFIRMED_AT_MS, Operation::ConfirmRestart { node: NODE }));

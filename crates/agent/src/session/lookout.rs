@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::{Code, Status};
 
-use crate::session::door;
+use crate::session::connector;
 use crate::session::membership::Membership;
 
 /// The pause before a server is asked again that does not answer.
@@ -50,8 +50,11 @@ impl Lookout {
 
     async fn ask(&self, id: u64, address: &str) -> Result<(), Status> {
         let unavailable = |error: tonic::transport::Error| Status::unavailable(error.to_string());
-        let channel =
-            door(address, self.token_file.as_deref()).map_err(unavailable)?.connect().await.map_err(unavailable)?;
+        let channel = connector(address, self.token_file.as_deref())
+            .map_err(unavailable)?
+            .connect()
+            .await
+            .map_err(unavailable)?;
         let mut frames = AgentsClient::new(channel).servers(self.membership.servers_request()).await?.into_inner();
         while let Some(frame) = frames.message().await? {
             self.membership.check(&frame.identity, address)?;

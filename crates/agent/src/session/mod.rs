@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use access::dial::{DialError, Door};
+use access::dial::{Connector, DialError};
 use access::{Channel, Dialer, private_file};
 use agent_core::LeaderSearch;
 use api::internal::agents_client::AgentsClient;
@@ -155,7 +155,7 @@ async fn run_session(
     events: &mpsc::Sender<SessionEvent>,
     search: &Search,
 ) -> Result<(), tonic::transport::Error> {
-    let way = door(address, session_config.token_file.as_deref())?;
+    let way = connector(address, session_config.token_file.as_deref())?;
     let channel = tokio::select! {
         channel = way.connect() => channel?,
         () = search.find_other(&mut endings.leaders) => return Ok(()),
@@ -175,7 +175,7 @@ async fn run_session(
     let (tunnels, token_file) = (&mut session_config.tunnels, session_config.token_file.as_deref());
     tunnels.begin_session();
     let on_tunnel = |number, has_ended| {
-        if has_ended { tunnels.end(number) } else { tunnels.open(door(address, token_file), number) }
+        if has_ended { tunnels.end(number) } else { tunnels.open(connector(address, token_file), number) }
     };
     let comparing_clocks = session_config.monitor.compare_clocks(channel.clone());
     let on_registered = || {
@@ -293,7 +293,7 @@ async fn wait_for_close(number: u64, closings: &mut mpsc::UnboundedReceiver<Clos
 }
 
 /// The way to a server, with the present token of the node.
-pub(crate) fn door(address: &str, token_file: Option<&Path>) -> Result<Door, tonic::transport::Error> {
+pub(crate) fn connector(address: &str, token_file: Option<&Path>) -> Result<Connector, tonic::transport::Error> {
     let token = token_file.map(private_file::load).transpose().unwrap_or_else(|error| {
         tracing::warn!(%error, "the token of the node cannot be read");
         None

@@ -12,7 +12,7 @@ mod usage;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use access::dial::Door;
+use access::dial::Connector;
 use api::internal::agents_client::AgentsClient;
 use api::internal::tunnel_frame::Frame;
 use api::internal::tunnel_request::What;
@@ -80,7 +80,7 @@ impl Tunnels {
     }
 
     /// Opens a requested tunnel, and serves it in the background.
-    pub(crate) fn open(&mut self, server: Result<Door, tonic::transport::Error>, number: u64) {
+    pub(crate) fn open(&mut self, server: Result<Connector, tonic::transport::Error>, number: u64) {
         while self.tasks.try_join_next().is_some() {}
         self.of_session.retain(|_, task| !task.is_finished());
         let (context, permits) = (self.context.clone(), Arc::clone(&self.permits));
@@ -98,7 +98,7 @@ impl Tunnels {
 }
 
 async fn serve(
-    server: &Door,
+    server: &Connector,
     number: u64,
     context: Option<Arc<NodeContext>>,
     permits: &Semaphore,

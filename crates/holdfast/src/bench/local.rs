@@ -8,7 +8,7 @@ use api::manifest;
 use api::v1;
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Watch};
-use local_cluster::{Answer, Control, ProcessName, ProcessState, Request, UpOptions};
+use local_cluster::{Control, ProcessName, ProcessState, Request, Response, UpOptions};
 
 use super::Common;
 use super::machine::Usage;
@@ -112,7 +112,7 @@ impl Local {
     /// Asks the launcher to inject or end a fault.
     pub(super) async fn fault(&self, request: &Request) -> Result<(), CliError> {
         match Control::connect(&self.data_dir).await?.ask(request).await? {
-            Answer::Done { .. } => Ok(()),
+            Response::Done { .. } => Ok(()),
             other => Err(CliError::refused(format!("unexpected reply from the launcher: {other:?}"))),
         }
     }

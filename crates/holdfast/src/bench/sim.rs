@@ -46,7 +46,7 @@ fn simulate(seeds: u64) -> Result<(u64, u64, f64), CliError> {
     let (mut simulated_ms, mut fault_count) = (0, 0);
     for seed in 1..=seeds {
         let scenario = ::sim::generate::of_one_size(seed);
-        fault_count += scenario.steps.iter().filter(|step| step.deed.fault().is_some()).count() as u64;
+        fault_count += scenario.steps.iter().filter(|step| step.action.fault().is_some()).count() as u64;
         let ended = ::sim::judged(&scenario, |_| {}).ended;
         if let Some(violation) = ended.violation {
             return Err(CliError::refused(format!("seed {seed}: {violation}")));

@@ -9,7 +9,7 @@ use api::v1;
 use api::v1::cluster_client::ClusterClient;
 use clap::Subcommand;
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, request_id_or_new};
-use local_cluster::{Answer, Control, ProcessName, Request};
+use local_cluster::{Control, ProcessName, Request, Response};
 use tokio::time::Instant;
 
 use crate::error::CliError;
@@ -117,7 +117,7 @@ pub(crate) async fn add_one(address: &ClusterAddress, timeout_ms: u64) -> Result
     };
     let mut control = Control::connect(dir).await?;
     let (name, log) = match control.ask(&Request::AddServer).await? {
-        Answer::Added { name, log } => (name, log),
+        Response::Added { name, log } => (name, log),
         other => return Err(CliError::refused(format!("unexpected reply from the launcher: {other:?}"))),
     };
     print::note(format!("starting {name}"));

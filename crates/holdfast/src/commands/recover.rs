@@ -48,7 +48,7 @@ pub(crate) fn run(args: &Recover, address: &ClusterAddress) -> Result<(), CliErr
             confirm().map_err(|error| error.hint(format!("holdfast recover{cluster} --yes")))?;
         }
     }
-    let missing = recovery.carry_out()?;
+    let missing = recovery.execute()?;
     print::line(format!("{server} is the only server of the cluster"));
     print::line("next:");
     print::line(format!("  holdfast up{}", cluster_flag(data_dir, "--data-dir")));

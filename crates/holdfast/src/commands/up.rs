@@ -15,7 +15,7 @@ use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
 use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
-use local_cluster::{Answer, ClusterFile, NetworkChoice, Request, Running, Status, UpOptions, shell_word};
+use local_cluster::{ClusterFile, NetworkChoice, Request, Response, Running, Status, UpOptions, shell_word};
 
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all, wait_ready};
@@ -171,7 +171,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     }
     let client = connect_to(running.cluster())?;
     let setting_up = async {
-        if let Answer::Status(status) = running.ask(Request::Status).await? {
+        if let Response::Status(status) = running.ask(Request::Status).await? {
             warn_of_ended_processes(&status);
             replace_lost_servers(data_dir, &status).await;
             status.network_note.iter().for_each(print::note);

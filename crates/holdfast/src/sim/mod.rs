@@ -182,7 +182,7 @@ fn one(args: &Sim, source: &Source<'_>, seed: u64) -> Result<(), CliError> {
             return;
         }
         while let Some(step) = steps.next_if(|step| step.at_ms <= fact.at_ms) {
-            print::line(sim::timeline::deed_line(step.at_ms, &step.deed));
+            print::line(sim::timeline::action_line(step.at_ms, &step.action));
         }
         if let Some(line) = sim::timeline::line(fact) {
             print::line(line);
@@ -256,7 +256,7 @@ fn shrunk(scenario: Scenario) -> Result<Scenario, CliError> {
     let shrunk = sim::shrink(&scenario, |candidate| broken(candidate) == Some(checker));
     print::note(format!("{} of {step_count} steps remain:", shrunk.steps.len()));
     for step in &shrunk.steps {
-        print::note(sim::timeline::deed_line(step.at_ms, &step.deed));
+        print::note(sim::timeline::action_line(step.at_ms, &step.action));
     }
     Ok(shrunk)
 }

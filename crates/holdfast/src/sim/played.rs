@@ -6,7 +6,7 @@ use std::sync::Arc;
 use domain::Command;
 use sim::Judged;
 use sim::checker::{self, Violation};
-use sim::history::{Answer, Fact, Question, What};
+use sim::history::{Fact, Question, Response, What};
 use sim::scenario::Scenario;
 
 use super::quietly;
@@ -119,7 +119,7 @@ impl Refusals<'_> {
             What::Answered { client: CLIENT, operation, answer } => {
                 let Some(asked_ms) = self.asked.remove(operation) else { return };
                 let step = self.changes.iter().rev().find(|change| change.at_ms <= asked_ms);
-                if let (Answer::Rejected { rejection }, Some(step)) = (answer, step)
+                if let (Response::Rejected { rejection }, Some(step)) = (answer, step)
                     && !step.may_fail
                 {
                     self.first

@@ -12,7 +12,7 @@ use domain::id::Key;
 use domain::object::Pod;
 use local_cluster::{Endpoint, ProcessName};
 use sim::checker::Violation;
-use sim::scenario::{Deed, Operation, Setup};
+use sim::scenario::{Action as SimAction, Operation, Setup};
 
 use super::lookout::look_out;
 use super::played::{CLIENT, Change, Played, STEP_FAILED, failed};
@@ -55,7 +55,7 @@ impl Script {
             done: Vec::new(),
             repetitions: BTreeMap::new(),
         };
-        player.stage.put(0, Deed::Steady { client: CLIENT, server: None });
+        player.stage.put(0, SimAction::Steady { client: CLIENT, server: None });
         player.stage.operate(CLASS_AT_MS, Operation::ApplyClass);
         self.objects.iter().for_each(|operation| player.stage.operate(SETS_AT_MS, operation.clone()));
         let failure = match player.play(self) {
@@ -173,8 +173,8 @@ impl Player {
                 server = Some(id);
             }
             let at_ms = self.stage.now_ms + load.every_ms * u64::from(number) / u64::from(load.clients);
-            self.stage.put(self.stage.now_ms, Deed::Steady { client, server });
-            self.stage.put(at_ms, Deed::Count { client, every_ms: load.every_ms });
+            self.stage.put(self.stage.now_ms, SimAction::Steady { client, server });
+            self.stage.put(at_ms, SimAction::Count { client, every_ms: load.every_ms });
         }
         self.advance(self.stage.now_ms + if plan.scenario.loads.is_empty() { 0 } else { WARM_UP_MS })
     }
@@ -393,19 +393,19 @@ mod tests {
         script(text).unwrap().play(9)
     }
 
-    /// The deeds after the sets were made, with their times in the file.
-    fn deeds(text: &str) -> Vec<(u64, Deed)> {
+    /// The actions after the sets were made, with their times in the file.
+    fn actions(text: &str) -> Vec<(u64, SimAction)> {
         let played = play(text);
         assert_eq!(played.failure, None);
         let steps = played.scenario.steps.into_iter().filter(|step| BEGIN_MS <= step.at_ms);
-        steps.map(|step| (step.at_ms - BEGIN_MS, step.deed)).collect()
+        steps.map(|step| (step.at_ms - BEGIN_MS, step.action)).collect()
     }
 
     const N1: Process = Process::Node(1);
     const N2: Process = Process::Node(2);
 
     #[test]
-    fn command_lines_become_deeds_and_faults_last_as_long_as_they_should() {
+    fn command_lines_become_actions_and_faults_last_as_long_as_they_should() {
         let text = "
 nodes: 2
 sets: {shop: 2}
@@ -420,21 +420,21 @@ steps:
 ";
         let links = (N1, vec![Process::Server(1)], Direction::Out);
         let (target, from, direction) = links.clone();
-        let operate = |operation| Deed::Operate { client: CLIENT, operation };
+        let operate = |operation| SimAction::Operate { client: CLIENT, operation };
         let expected = [
-            (0, Deed::Partition { target, from, direction }),
+            (0, SimAction::Partition { target, from, direction }),
             (1_000, operate(Operation::Scale { set: "shop".into(), replicas: 4 })),
-            (2_000, Deed::Pause { target: N2 }),
-            (3_000, Deed::Resume { target: N2 }),
-            (4_000, Deed::Restart { target: N2, new_boot: true }),
-            (4_000, Deed::Kill { target: Process::Server(2) }),
-            (4_000, Deed::Pause { target: N1 }),
-            (5_000, Deed::EndPartition { target: links.0, from: links.1, direction: links.2 }),
+            (2_000, SimAction::Pause { target: N2 }),
+            (3_000, SimAction::Resume { target: N2 }),
+            (4_000, SimAction::Restart { target: N2, new_boot: true }),
+            (4_000, SimAction::Kill { target: Process::Server(2) }),
+            (4_000, SimAction::Pause { target: N1 }),
+            (5_000, SimAction::EndPartition { target: links.0, from: links.1, direction: links.2 }),
             (9_000, operate(Operation::ConfirmRestart { node: 2 })),
-            (13_000, Deed::Resume { target: N1 }),
-            (13_000, Deed::Restart { target: Process::Server(2), new_boot: false }),
+            (13_000, SimAction::Resume { target: N1 }),
+            (13_000, SimAction::Restart { target: Process::Server(2), new_boot: false }),
         ];
-        assert_eq!(deeds(text), expected);
+        assert_eq!(actions(text), expected);
         let setup = play(text).scenario.setup;
         assert_eq!((setup.seed, setup.servers, setup.nodes, setup.faults_ms), (9, 3, 2, BEGIN_MS + 23_001));
     }
@@ -451,19 +451,19 @@ steps:
 - {at: 6s, do: fault clear}
 ";
         let (target, from, direction) = (N1, Vec::new(), Direction::Both);
-        let cut = Deed::Partition { target, from: from.clone(), direction };
-        let delay = |delay_ms| Deed::Delay { target, from: from.clone(), direction, delay_ms, jitter_ms: 0 };
-        let end_delay = Deed::EndDelay { target, from: from.clone(), direction };
+        let cut = SimAction::Partition { target, from: from.clone(), direction };
+        let delay = |delay_ms| SimAction::Delay { target, from: from.clone(), direction, delay_ms, jitter_ms: 0 };
+        let end_delay = SimAction::EndDelay { target, from: from.clone(), direction };
         let expected = [
             (0, cut.clone()),
             (1_000, cut),
             (2_000, delay(100)),
             (3_000, end_delay.clone()),
             (3_000, delay(7)),
-            (6_000, Deed::EndPartition { target, from: from.clone(), direction }),
+            (6_000, SimAction::EndPartition { target, from: from.clone(), direction }),
             (6_000, end_delay),
         ];
-        assert_eq!(deeds(text), expected);
+        assert_eq!(actions(text), expected);
     }
 
     #[test]
@@ -481,8 +481,8 @@ steps:
         let played = play(text);
         assert_eq!(played.judged(|_| {}).ended.violation, None);
         let [held_ms, whole_ms] = [Operation::Cordon { node: 1 }, Operation::Uncordon { node: 1 }].map(|operation| {
-            let deed = Deed::Operate { client: CLIENT, operation };
-            played.scenario.steps.iter().find(|step| step.deed == deed).unwrap().at_ms - BEGIN_MS
+            let action = SimAction::Operate { client: CLIENT, operation };
+            played.scenario.steps.iter().find(|step| step.action == action).unwrap().at_ms - BEGIN_MS
         });
         assert!((1_001..8_000).contains(&held_ms), "the node is missed after some seconds: {held_ms}");
         assert!((8_000..60_000).contains(&whole_ms), "the pod is ready after the partition: {whole_ms}");

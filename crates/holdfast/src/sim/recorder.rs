@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use domain::Batch;
 use domain::id::{NodeName, Revision};
-use sim::history::{Answer, Fact, Question, What};
+use sim::history::{Fact, Question, Response, What};
 use sim::recording::Recording;
 
 use super::played::CLIENT;
@@ -73,7 +73,7 @@ impl Recorder {
                 self.asked.insert(*client, Change { load, client: number, at_ms, took_ms: 0, is_done: false, request });
             }
             What::Answered { client, answer, .. } => {
-                let is_done = matches!(answer, Answer::Done { .. });
+                let is_done = matches!(answer, Response::Done { .. });
                 facts.changes.extend(self.asked.remove(client).map(|change| Change {
                     took_ms: at_ms - change.at_ms,
                     is_done,

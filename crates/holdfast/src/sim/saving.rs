@@ -8,7 +8,7 @@ use domain::{Command, Request};
 use serde_json::{Map, Value, json};
 use sim::checker::Violation;
 use sim::history::{Question, What};
-use sim::scenario::{Deed, Direction, Process, Scenario};
+use sim::scenario::{Action, Direction, Process, Scenario};
 
 use super::played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use super::script::Script;
@@ -67,16 +67,16 @@ pub(super) fn to_file(scenario: &Scenario) -> (String, BTreeMap<String, usize>) 
     let (mut lines, mut sets, mut left_out) =
         (Vec::<(u64, String)>::new(), BTreeMap::new(), BTreeMap::<String, usize>::new());
     for step in scenario.steps.iter().filter(|step| step.at_ms < scenario.setup.faults_ms) {
-        let line = match &step.deed {
-            Deed::Operate { .. } => continue,
-            Deed::CrashPod { .. } => {
+        let line = match &step.action {
+            Action::Operate { .. } => continue,
+            Action::CrashPod { .. } => {
                 crashed.get(&step.at_ms).cloned().flatten().map(|pod| vec![format!("crash pod/{pod}")])
             }
-            deed => fault_lines(deed),
+            action => fault_lines(action),
         };
         match line {
             Some(found) => lines.extend(found.into_iter().map(|line| (step.at_ms, format!("fault {line}")))),
-            None => *left_out.entry(kind_of(&step.deed)).or_default() += 1,
+            None => *left_out.entry(kind_of(&step.action)).or_default() += 1,
         }
     }
     for (at_ms, request) in requests {
@@ -108,7 +108,7 @@ fn kind_of(value: &impl std::fmt::Debug) -> String {
 }
 
 /// The words after `fault`.
-fn fault_lines(deed: &Deed) -> Option<Vec<String>> {
+fn fault_lines(action: &Action) -> Option<Vec<String>> {
     let links = |target: &Process, from: &[Process], direction: &Direction| {
         let from: Vec<String> = from.iter().filter(|other| *other != target).map(ToString::to_string).collect();
         let from = if from.is_empty() { String::new() } else { format!(" --from {}", from.join(",")) };
@@ -119,40 +119,40 @@ fn fault_lines(deed: &Deed) -> Option<Vec<String>> {
         };
         format!("{target}{from}{way}")
     };
-    Some(vec![match deed {
-        Deed::Partition { target, from, direction } => format!("partition {}", links(target, from, direction)),
-        Deed::Delay { target, from, direction, delay_ms, jitter_ms } => {
+    Some(vec![match action {
+        Action::Partition { target, from, direction } => format!("partition {}", links(target, from, direction)),
+        Action::Delay { target, from, direction, delay_ms, jitter_ms } => {
             format!("delay {} {delay_ms}ms --jitter {}ms", links(target, from, direction), jitter_ms.min(delay_ms))
         }
-        Deed::Loss { target, from, direction, permille } => {
+        Action::Loss { target, from, direction, permille } => {
             format!("loss {} {}%", links(target, from, direction), f64::from((*permille).clamp(1, 999)) / 10.0)
         }
-        Deed::Heal { target: None } => "heal".to_owned(),
-        Deed::Heal { target: Some(target) }
-        | Deed::EndPartition { target, .. }
-        | Deed::EndDelay { target, .. }
-        | Deed::EndLoss { target, .. }
-        | Deed::MendDisk { target } => format!("heal {target}"),
-        Deed::Break { target } => format!("reset {target}"),
-        Deed::Kill { target } | Deed::PowerLoss { target: target @ Process::Server(_) } => format!("kill {target}"),
-        Deed::PowerLoss { target } => {
+        Action::Heal { target: None } => "heal".to_owned(),
+        Action::Heal { target: Some(target) }
+        | Action::EndPartition { target, .. }
+        | Action::EndDelay { target, .. }
+        | Action::EndLoss { target, .. }
+        | Action::MendDisk { target } => format!("heal {target}"),
+        Action::Break { target } => format!("reset {target}"),
+        Action::Kill { target } | Action::PowerLoss { target: target @ Process::Server(_) } => format!("kill {target}"),
+        Action::PowerLoss { target } => {
             return Some(vec![format!("restart {target} --new-boot"), format!("kill {target}")]);
         }
-        Deed::ShutDown { node, grace_ms, off_ms } => {
+        Action::ShutDown { node, grace_ms, off_ms } => {
             format!(
                 "shutdown n{node}{}",
                 off_ms.map(|off_ms| format!(" --for {}", writing::time(grace_ms + off_ms))).unwrap_or_default()
             )
         }
-        Deed::Restart { target: target @ Process::Node(_), new_boot: true } => format!("restart {target} --new-boot"),
-        Deed::Restart { target, .. } => format!("restart {target}"),
-        Deed::Upgrade { server } => format!("restart s{server}"),
-        Deed::Pause { target } => format!("pause {target}"),
-        Deed::Resume { target } => format!("resume {target}"),
-        Deed::FailDisk { target, .. } => format!("disk {target} fail --for 1s"),
-        Deed::FillDisk { target } => format!("disk {target} full"),
-        Deed::SlowDisk { target, sync_ms } => format!("disk {target} slow {sync_ms}ms"),
-        Deed::SetClock { target, ahead_ms } => format!("clock {target} {ahead_ms:+}ms"),
+        Action::Restart { target: target @ Process::Node(_), new_boot: true } => format!("restart {target} --new-boot"),
+        Action::Restart { target, .. } => format!("restart {target}"),
+        Action::Upgrade { server } => format!("restart s{server}"),
+        Action::Pause { target } => format!("pause {target}"),
+        Action::Resume { target } => format!("resume {target}"),
+        Action::FailDisk { target, .. } => format!("disk {target} fail --for 1s"),
+        Action::FillDisk { target } => format!("disk {target} full"),
+        Action::SlowDisk { target, sync_ms } => format!("disk {target} slow {sync_ms}ms"),
+        Action::SetClock { target, ahead_ms } => format!("clock {target} {ahead_ms:+}ms"),
         _ => return None,
     }])
 }

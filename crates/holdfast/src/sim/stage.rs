@@ -1,9 +1,9 @@
-//! The deeds of a simulated scenario so far, and its faults, with the same rules as in a local cluster.
+//! The actions of a simulated scenario so far, and its faults, with the same rules as in a local cluster.
 
 use instruments::DiskFault;
 use local_cluster::{Endpoint, Fault, FaultKind, Faults, ProcessName, Request};
 use pod_network::faults::Harm;
-use sim::scenario::{Deed, Direction, Operation, Process, Scenario, Setup, Step};
+use sim::scenario::{Action, Direction, Operation, Process, Scenario, Setup, Step};
 
 use super::played::CLIENT;
 use super::script::check_sort;
@@ -29,12 +29,12 @@ impl Stage {
         Self { scenario: Scenario { setup, steps: Vec::new() }, faults: Faults::default(), record: Vec::new(), now_ms }
     }
 
-    pub(super) fn put(&mut self, at_ms: u64, deed: Deed) {
-        self.scenario.steps.push(Step { at_ms, deed });
+    pub(super) fn put(&mut self, at_ms: u64, action: Action) {
+        self.scenario.steps.push(Step { at_ms, action });
     }
 
     pub(super) fn operate(&mut self, at_ms: u64, operation: Operation) {
-        self.put(at_ms, Deed::Operate { client: CLIENT, operation });
+        self.put(at_ms, Action::Operate { client: CLIENT, operation });
     }
 
     /// The scenario whose faults are mended after this time.
@@ -102,13 +102,13 @@ impl Stage {
         let (continued, ended): (Vec<Fault>, _) = begun.replaced.into_iter().partition(goes_on);
         self.record_ends(&continued);
         self.put_ends(&ended);
-        beginnings_of(&begun.fault.kind).into_iter().for_each(|deed| self.put(self.now_ms, deed));
+        beginnings_of(&begun.fault.kind).into_iter().for_each(|action| self.put(self.now_ms, action));
         self.record.push(Fault { until_ms: begun.fault.kind.is_momentary().then_some(self.now_ms), ..begun.fault });
         Ok(())
     }
 
     fn restart(&mut self, target: ProcessName, new_boot: bool) {
-        self.put(self.now_ms, Deed::Restart { target: process(target), new_boot });
+        self.put(self.now_ms, Action::Restart { target: process(target), new_boot });
         if let (ProcessName::Node(node), true) = (target, new_boot) {
             self.operate(self.now_ms + CONFIRM_AFTER_MS, Operation::ConfirmRestart { node });
         }
@@ -122,7 +122,7 @@ impl Stage {
 
     fn put_ends(&mut self, ended: &[Fault]) {
         self.record_ends(ended);
-        ended.iter().flat_map(|fault| ends_of(&fault.kind)).for_each(|deed| self.put(self.now_ms, deed));
+        ended.iter().flat_map(|fault| ends_of(&fault.kind)).for_each(|action| self.put(self.now_ms, action));
     }
 
     fn record_ends(&mut self, ended: &[Fault]) {
@@ -138,8 +138,8 @@ impl Stage {
     }
 }
 
-/// The deed for the links of one target. Simulated pods send nothing, so only links between processes count.
-fn on_links(links: pod_network::faults::Fault<Endpoint>) -> Option<Deed> {
+/// The action for the links of one target. Simulated pods send nothing, so only links between processes count.
+fn on_links(links: pod_network::faults::Fault<Endpoint>) -> Option<Action> {
     let links = links.among(|end: &Endpoint| end.process().map(process))?;
     let (target, mut from) = (links.target, links.others);
     // The same names in the same order are the same links.
@@ -151,44 +151,44 @@ fn on_links(links: pod_network::faults::Fault<Endpoint>) -> Option<Deed> {
         (false, _) => Direction::Out,
     };
     match links.harm {
-        Harm::Cut => Some(Deed::Partition { target, from, direction }),
-        Harm::Delay { delay_ms, jitter_ms } => Some(Deed::Delay { target, from, direction, delay_ms, jitter_ms }),
-        Harm::Loss { permille } => Some(Deed::Loss { target, from, direction, permille }),
+        Harm::Cut => Some(Action::Partition { target, from, direction }),
+        Harm::Delay { delay_ms, jitter_ms } => Some(Action::Delay { target, from, direction, delay_ms, jitter_ms }),
+        Harm::Loss { permille } => Some(Action::Loss { target, from, direction, permille }),
         Harm::Narrow { .. } => None,
     }
 }
 
-fn beginnings_of(kind: &FaultKind) -> Vec<Deed> {
+fn beginnings_of(kind: &FaultKind) -> Vec<Action> {
     vec![match *kind {
-        FaultKind::Pause { target } => Deed::Pause { target: process(target) },
-        FaultKind::Kill { target } => Deed::Kill { target: process(target) },
+        FaultKind::Pause { target } => Action::Pause { target: process(target) },
+        FaultKind::Kill { target } => Action::Kill { target: process(target) },
         FaultKind::Shutdown { target: ProcessName::Node(node) } => {
-            Deed::ShutDown { node, grace_ms: SHUTDOWN_GRACE_MS, off_ms: None }
+            Action::ShutDown { node, grace_ms: SHUTDOWN_GRACE_MS, off_ms: None }
         }
-        FaultKind::Reset { target } => Deed::Break { target: process(target) },
-        FaultKind::Clock { target, ahead_ms } => Deed::SetClock { target: process(target), ahead_ms },
-        FaultKind::Disk { target, fault: DiskFault::Full } => Deed::FillDisk { target: process(target) },
+        FaultKind::Reset { target } => Action::Break { target: process(target) },
+        FaultKind::Clock { target, ahead_ms } => Action::SetClock { target: process(target), ahead_ms },
+        FaultKind::Disk { target, fault: DiskFault::Full } => Action::FillDisk { target: process(target) },
         FaultKind::Disk { target, fault: DiskFault::Failing } => {
-            Deed::FailDisk { target: process(target), after_steps: 0 }
+            Action::FailDisk { target: process(target), after_steps: 0 }
         }
         FaultKind::Disk { target, fault: DiskFault::Slow { sync_ms } } => {
-            Deed::SlowDisk { target: process(target), sync_ms }
+            Action::SlowDisk { target: process(target), sync_ms }
         }
-        FaultKind::Crash { target: Endpoint::Pod { ref name, .. }, .. } => Deed::CrashNamedPod { pod: name.clone() },
+        FaultKind::Crash { target: Endpoint::Pod { ref name, .. }, .. } => Action::CrashNamedPod { pod: name.clone() },
         _ => return kind.on_links().into_iter().filter_map(on_links).collect(),
     }]
 }
 
 /// The end of a fault; nothing if only a restart ends it.
-fn ends_of(kind: &FaultKind) -> Vec<Deed> {
-    let end = |deed| match deed {
-        Deed::Partition { target, from, direction } => Some(Deed::EndPartition { target, from, direction }),
-        Deed::Delay { target, from, direction, .. } => Some(Deed::EndDelay { target, from, direction }),
-        Deed::Loss { target, from, direction, .. } => Some(Deed::EndLoss { target, from, direction }),
-        Deed::Pause { target } => Some(Deed::Resume { target }),
-        Deed::SetClock { target, .. } => Some(Deed::SetClock { target, ahead_ms: 0 }),
-        Deed::FillDisk { target } | Deed::FailDisk { target, .. } | Deed::SlowDisk { target, .. } => {
-            Some(Deed::MendDisk { target })
+fn ends_of(kind: &FaultKind) -> Vec<Action> {
+    let end = |action| match action {
+        Action::Partition { target, from, direction } => Some(Action::EndPartition { target, from, direction }),
+        Action::Delay { target, from, direction, .. } => Some(Action::EndDelay { target, from, direction }),
+        Action::Loss { target, from, direction, .. } => Some(Action::EndLoss { target, from, direction }),
+        Action::Pause { target } => Some(Action::Resume { target }),
+        Action::SetClock { target, .. } => Some(Action::SetClock { target, ahead_ms: 0 }),
+        Action::FillDisk { target } | Action::FailDisk { target, .. } | Action::SlowDisk { target, .. } => {
+            Some(Action::MendDisk { target })
         }
         _ => None,
     };

@@ -102,9 +102,9 @@ impl Launcher {
 
     pub(super) fn impose_on_processes(&mut self) -> anyhow::Result<()> {
         for (&name, slot) in &self.slots {
-            let imposed = self.faults.imposed_on(name);
-            if self.imposed.insert(name, imposed).unwrap_or_default() != imposed {
-                let told = imposed.write(&self.parts.layout.instruments(name));
+            let injected = self.faults.injected_into(name);
+            if self.injected.insert(name, injected).unwrap_or_default() != injected {
+                let told = injected.write(&self.parts.layout.instruments(name));
                 let told = told.and_then(|()| slot.process.map_or(Ok(true), |process| process.signal(Signal::URG)));
                 told.with_context(|| format!("imposing faults on {name}"))?;
             }

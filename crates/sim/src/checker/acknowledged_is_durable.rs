@@ -2,7 +2,7 @@
 //! client was given, and on every server that runs at the end.
 
 use super::{Checker, Committed};
-use crate::history::{Answer, Fact, Question, What};
+use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
 use domain::id::{RequestId, Revision};
 use std::collections::BTreeMap;
@@ -48,8 +48,8 @@ impl Checker for AcknowledgedIsDurable {
             What::Answered { client, operation, answer } => {
                 let id = self.asked.remove(&(*client, *operation)).flatten();
                 match answer {
-                    Answer::Done { revision, changed } => self.judge_answer(scene, id.as_ref(), *revision, *changed),
-                    Answer::Rejected { .. } | Answer::State(_) | Answer::Unknown => Ok(()),
+                    Response::Done { revision, changed } => self.judge_answer(scene, id.as_ref(), *revision, *changed),
+                    Response::Rejected { .. } | Response::State(_) | Response::Unknown => Ok(()),
                 }
             }
             What::Rest => self.judge_rest(scene),
@@ -110,7 +110,7 @@ mod tests {
         let operation = story.asks(1, change("a"));
         story.commits_request("a", scaled(1));
         let revision = story.state().revision;
-        story.hears(1, operation, Answer::Done { revision, changed: true });
+        story.hears(1, operation, Response::Done { revision, changed: true });
         story.fact(What::Rest);
         story.holds();
     }
@@ -119,13 +119,13 @@ mod tests {
     fn an_answer_before_the_log_has_it_is_noticed() {
         let mut story = Story::judged_by(AcknowledgedIsDurable::default());
         let operation = story.asks(1, change("a"));
-        story.hears(1, operation, Answer::Done { revision: Revision(1), changed: true });
+        story.hears(1, operation, Response::Done { revision: Revision(1), changed: true });
         story.is_broken("the log has 0");
 
         let mut other = Story::judged_by(AcknowledgedIsDurable::default());
         let operation = other.asks(1, change("a"));
         other.commits_request("b", scaled(1));
-        other.hears(1, operation, Answer::Done { revision: Revision(1), changed: true });
+        other.hears(1, operation, Response::Done { revision: Revision(1), changed: true });
         other.is_broken("does not have it");
     }
 
@@ -134,7 +134,7 @@ mod tests {
         let mut story = Story::judged_by(AcknowledgedIsDurable::default());
         let operation = story.asks(1, change("a"));
         story.commits_request("a", scaled(1));
-        story.hears(1, operation, Answer::Done { revision: Revision(1), changed: true });
+        story.hears(1, operation, Response::Done { revision: Revision(1), changed: true });
         story.fact(What::ServerStopped { server: 1 });
         story.fact(What::ServerStarted { server: 1, state: std::sync::Arc::default() });
         story.fact(What::Rest);

@@ -6,7 +6,7 @@
 
 use super::state_equals_fold::judge_state;
 use super::{Checker, Committed};
-use crate::history::{Answer, Fact, Question, What};
+use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
 use domain::State;
 use domain::command::{Command, Request};
@@ -75,18 +75,18 @@ impl Checker for Linearizable {
 }
 
 impl Linearizable {
-    fn judge(&mut self, scene: &Scene, open: &Open, answer: &Answer) -> Result<(), String> {
+    fn judge(&mut self, scene: &Scene, open: &Open, answer: &Response) -> Result<(), String> {
         let (floor, known) = (open.floor, scene.log.revision());
         let (revision, is_change) = match answer {
-            Answer::Done { revision, changed } => (*revision, *changed),
-            Answer::State(state) => (state.revision, false),
-            Answer::Rejected { .. } | Answer::Unknown => return Ok(()),
+            Response::Done { revision, changed } => (*revision, *changed),
+            Response::State(state) => (state.revision, false),
+            Response::Rejected { .. } | Response::Unknown => return Ok(()),
         };
         self.judged_count += 1;
         if known < revision {
             return Err(format!("was told of revision {revision}, and the log has {known}"));
         }
-        if let Answer::State(state) = answer {
+        if let Response::State(state) = answer {
             judge_state(scene, state, self.judged_count.is_multiple_of(SAMPLE_EVERY))
                 .map_err(|why| format!("read a state {why}"))?;
         }
@@ -144,7 +144,7 @@ mod tests {
         let operation = story.asks(2, change(id));
         story.commits_request(id, vec![Event::SetScaled { set: key("web"), replicas: 1 }]);
         let revision = story.state().revision;
-        story.hears(2, operation, Answer::Done { revision, changed: true });
+        story.hears(2, operation, Response::Done { revision, changed: true });
     }
 
     #[test]
@@ -153,12 +153,12 @@ mod tests {
         let old = Arc::new(story.state().clone());
         let before = read(&mut story, false);
         acknowledged(&mut story, "a");
-        story.hears(1, before, Answer::State(Arc::clone(&old)));
+        story.hears(1, before, Response::State(Arc::clone(&old)));
         let stale = read(&mut story, true);
-        story.hears(1, stale, Answer::State(old));
+        story.hears(1, stale, Response::State(old));
         let after = read(&mut story, false);
         let new = Arc::new(story.state().clone());
-        story.hears(1, after, Answer::State(new));
+        story.hears(1, after, Response::State(new));
         story.holds();
     }
 
@@ -168,7 +168,7 @@ mod tests {
         let old = Arc::new(story.state().clone());
         acknowledged(&mut story, "a");
         let operation = read(&mut story, false);
-        story.hears(1, operation, Answer::State(old));
+        story.hears(1, operation, Response::State(old));
         story.is_broken("had been seen before it was asked");
     }
 
@@ -180,7 +180,7 @@ mod tests {
         let new = Arc::new(story.state().clone());
         for state in [new, old] {
             let operation = read(&mut story, false);
-            story.hears(1, operation, Answer::State(state));
+            story.hears(1, operation, Response::State(state));
         }
         story.is_broken("had been seen before it was asked");
     }
@@ -202,7 +202,7 @@ mod tests {
         let operation = read(&mut story, true);
         let mut state = story.state().clone();
         state.pods = Default::default();
-        story.hears(1, operation, Answer::State(Arc::new(state)));
+        story.hears(1, operation, Response::State(Arc::new(state)));
         story.is_broken("read a state of revision");
     }
 }

@@ -6,7 +6,7 @@
 //! relies on. A history is cut wherever no operation is in progress, so each search is short.
 
 use super::{Checker, Committed};
-use crate::history::{Answer, Fact, Question, What};
+use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
 use domain::id::{Key, RequestId};
 use domain::{Command, Rejection, Request};
@@ -101,18 +101,20 @@ impl Action {
     }
 
     /// The effect according to the answer; `None` if it is not known.
-    fn answered(self, key: &Key, answer: &Answer) -> Option<Self> {
+    fn answered(self, key: &Key, answer: &Response) -> Option<Self> {
         match answer {
-            Answer::Unknown => None,
-            Answer::Done { changed: true, .. } => Some(self),
-            Answer::Done { changed: false, .. } => Some(match self {
+            Response::Unknown => None,
+            Response::Done { changed: true, .. } => Some(self),
+            Response::Done { changed: false, .. } => Some(match self {
                 Self::Write { new, .. } | Self::Replace(_, new) => Self::Read(Some(new)),
                 Self::Clear | Self::Read(_) | Self::Nothing => Self::Nothing,
             }),
-            Answer::Rejected { rejection: Rejection::ReplicasMoved { actual, .. } } => Some(Self::Read(Some(*actual))),
-            Answer::Rejected { rejection: Rejection::NotFound { kind: "statefulset", .. } } => Some(Self::Read(None)),
-            Answer::Rejected { .. } => Some(Self::Nothing),
-            Answer::State(state) => Some(Self::Read(state.sets.get(key).map(|set| set.spec.replicas))),
+            Response::Rejected { rejection: Rejection::ReplicasMoved { actual, .. } } => {
+                Some(Self::Read(Some(*actual)))
+            }
+            Response::Rejected { rejection: Rejection::NotFound { kind: "statefulset", .. } } => Some(Self::Read(None)),
+            Response::Rejected { .. } => Some(Self::Nothing),
+            Response::State(state) => Some(Self::Read(state.sets.get(key).map(|set| set.spec.replicas))),
         }
     }
 }
@@ -199,7 +201,7 @@ impl Registers {
         }
     }
 
-    fn on_answered(&mut self, at: (u64, u64), answer: &Answer) -> Result<(), String> {
+    fn on_answered(&mut self, at: (u64, u64), answer: &Response) -> Result<(), String> {
         let clock = self.clock;
         for (key, number) in self.open.remove(&at).unwrap_or_default() {
             let Some(register) = self.registers.get_mut(&key) else { continue };
@@ -319,7 +321,7 @@ mod tests {
         )
     }
 
-    const DONE: Answer = Answer::Done { revision: Revision(1), changed: true };
+    const DONE: Response = Response::Done { revision: Revision(1), changed: true };
 
     fn reads(story: &mut Story, replicas: u32) {
         let operation = story.asks(9, Question::Read { stale: false });
@@ -327,7 +329,7 @@ mod tests {
         let mut set = (*state.sets[&key("web")]).clone();
         set.spec.replicas = replicas;
         state.sets.insert(key("web"), Arc::new(set));
-        story.hears(9, operation, Answer::State(Arc::new(state)));
+        story.hears(9, operation, Response::State(Arc::new(state)));
     }
 
     #[test]
@@ -361,7 +363,7 @@ mod tests {
         let second = scale(&mut one, 2, Some(1), 3);
         one.hears(1, first, DONE);
         let rejection = Rejection::ReplicasMoved { name: "web".to_owned(), expected: 1, actual: 2 };
-        one.hears(2, second, Answer::Rejected { rejection });
+        one.hears(2, second, Response::Rejected { rejection });
         one.holds();
 
         let mut both = story();
@@ -377,7 +379,7 @@ mod tests {
         let mut story = story();
         let operation = scale(&mut story, 1, Some(5), 2);
         let rejection = Rejection::ReplicasMoved { name: "web".to_owned(), expected: 5, actual: 1 };
-        story.hears(1, operation, Answer::Rejected { rejection });
+        story.hears(1, operation, Response::Rejected { rejection });
         let to_five = scale(&mut story, 2, None, 5);
         story.hears(2, to_five, DONE);
         story.commits_request("1-2", vec![domain::Event::SetScaled { set: key("web"), replicas: 2 }]);
@@ -392,7 +394,7 @@ mod tests {
         let to_two = scale(&mut story, 2, None, 2);
         story.hears(2, to_two, DONE);
         story.commits_request("1-1", vec![domain::Event::SetScaled { set: key("web"), replicas: 1 }]);
-        story.hears(1, operation, Answer::Done { revision: Revision(1), changed: false });
+        story.hears(1, operation, Response::Done { revision: Revision(1), changed: false });
         reads(&mut story, 1);
         story.holds();
     }
@@ -402,14 +404,14 @@ mod tests {
         for value in [1, 2] {
             let mut story = story();
             let first = scale(&mut story, 1, None, 2);
-            story.hears(1, first, Answer::Unknown);
+            story.hears(1, first, Response::Unknown);
             reads(&mut story, 1);
             reads(&mut story, value);
             story.holds();
         }
         let mut story = story();
         let first = scale(&mut story, 1, None, 2);
-        story.hears(1, first, Answer::Unknown);
+        story.hears(1, first, Response::Unknown);
         reads(&mut story, 3);
         story.is_broken("no order explains");
     }

@@ -5,7 +5,7 @@
 //! have been on its way when a later one was answered, and the answer was true when it was given.
 
 use super::{Checker, Committed};
-use crate::history::{Answer, Fact, Question, What};
+use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
 use domain::REQUESTS_MAX;
 use domain::id::{RequestId, Revision};
@@ -68,28 +68,28 @@ impl Checker for RequestOnce {
 }
 
 impl RequestOnce {
-    fn judge_answer(&mut self, at_ms: u64, id: &RequestId, answer: &Answer) -> Result<(), String> {
+    fn judge_answer(&mut self, at_ms: u64, id: &RequestId, answer: &Response) -> Result<(), String> {
         self.judged_count += 1;
         let logged = self.logged.get(id).map(|(revision, _)| *revision);
         let said = match answer {
-            Answer::Unknown | Answer::State(_) => return Ok(()),
-            Answer::Done { revision, changed: true } if logged == Some(*revision) => return Ok(()),
-            Answer::Done { revision, changed: true } => {
+            Response::Unknown | Response::State(_) => return Ok(()),
+            Response::Done { revision, changed: true } if logged == Some(*revision) => return Ok(()),
+            Response::Done { revision, changed: true } => {
                 return Err(format!(
                     "request {id} was acknowledged at revision {revision}, and the log has it at {logged:?}"
                 ));
             }
             // Said before it was applied, and heard after that.
-            Answer::Done { revision, changed: false } if logged.is_some_and(|logged| *revision < logged) => {
+            Response::Done { revision, changed: false } if logged.is_some_and(|logged| *revision < logged) => {
                 return Ok(());
             }
-            Answer::Rejected { .. }
+            Response::Rejected { .. }
                 if self.logged_at_ms.get(id).is_some_and(|logged| at_ms < logged + ANSWER_MS_MAX) =>
             {
                 return Ok(());
             }
-            Answer::Done { revision, changed: false } => format!("that revision {revision} needs no change"),
-            Answer::Rejected { rejection } => format!("a refusal ({rejection})"),
+            Response::Done { revision, changed: false } => format!("that revision {revision} needs no change"),
+            Response::Rejected { rejection } => format!("a refusal ({rejection})"),
         };
         match logged {
             Some(revision) => Err(format!("request {id} was applied at revision {revision}, and answered with {said}")),
@@ -114,7 +114,7 @@ mod tests {
         story.commits_request("a", scaled());
         for client in [1, 2] {
             let operation = story.asks(client, change("a"));
-            story.hears(client, operation, Answer::Done { revision: Revision(1), changed: true });
+            story.hears(client, operation, Response::Done { revision: Revision(1), changed: true });
         }
         story.holds();
     }
@@ -143,14 +143,14 @@ mod tests {
         let mut story = Story::judged_by(RequestOnce::default());
         story.commits_request("a", scaled());
         let operation = story.asks(1, change("a"));
-        story.hears(1, operation, Answer::Done { revision: Revision(1), changed: false });
+        story.hears(1, operation, Response::Done { revision: Revision(1), changed: false });
         story.is_broken("needs no change");
 
         let mut refused = Story::judged_by(RequestOnce::default());
         refused.commits_request("a", scaled());
         refused.waits(ANSWER_MS_MAX);
         refused.asks(1, change("a"));
-        refused.hears(1, 1, Answer::Rejected { rejection: rejection() });
+        refused.hears(1, 1, Response::Rejected { rejection: rejection() });
         refused.is_broken("answered with a refusal");
     }
 
@@ -166,8 +166,8 @@ mod tests {
             (story.asks(1, change("a")), story.asks(1, change("b")), story.state().revision);
         story.commits_request("a", scaled());
         story.commits_request("b", scaled());
-        story.hears(1, refused, Answer::Rejected { rejection: rejection() });
-        story.hears(1, unneeded, Answer::Done { revision: before, changed: false });
+        story.hears(1, refused, Response::Rejected { rejection: rejection() });
+        story.hears(1, unneeded, Response::Done { revision: before, changed: false });
         story.holds();
     }
 
@@ -175,7 +175,7 @@ mod tests {
     fn an_earlier_attempt_may_arrive_after_a_later_one_was_refused() {
         let mut story = Story::judged_by(RequestOnce::default());
         let operation = story.asks(1, change("a"));
-        story.hears(1, operation, Answer::Rejected { rejection: rejection() });
+        story.hears(1, operation, Response::Rejected { rejection: rejection() });
         story.commits_request("a", scaled());
         story.holds();
         story.commits_request("a", scaled());

@@ -2,7 +2,7 @@
 //! written by hand.
 
 use super::{Checker, Violation};
-use crate::history::{Answer, Fact, Question, What};
+use crate::history::{Fact, Question, Response, What};
 use crate::judge::Judge;
 use domain::command::PodReport;
 use domain::event::Registration;
@@ -278,7 +278,7 @@ impl Story {
         operation
     }
 
-    pub(crate) fn hears(&mut self, client: u64, operation: u64, answer: Answer) {
+    pub(crate) fn hears(&mut self, client: u64, operation: u64, answer: Response) {
         self.fact(What::Answered { client, operation, answer });
     }
 

@@ -1,7 +1,7 @@
 //! `token-once`: a token for joining is used once, in its time, and not after it was revoked.
 
 use super::{Checker, Committed};
-use crate::history::{Answer, Fact, Question, What};
+use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
 use domain::id::{Name, RequestId, Revision};
 use domain::{Command, Event};
@@ -69,7 +69,7 @@ impl Checker for TokenOnce {
             }
             What::Answered { client, operation, answer } => {
                 let Some((token, id)) = self.asked.remove(&(*client, *operation)) else { return Ok(()) };
-                if !matches!(answer, Answer::Done { .. }) {
+                if !matches!(answer, Response::Done { .. }) {
                     return Ok(());
                 }
                 self.judged_count += 1;
@@ -151,7 +151,7 @@ mod tests {
             let id = Some(RequestId::new(id));
             Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected: None, command }))
         };
-        let done = || Answer::Done { revision: Revision(2), changed: true };
+        let done = || Response::Done { revision: Revision(2), changed: true };
         for _ in 0..2 {
             let again = story.asks(1, joins("a"));
             story.hears(1, again, done());

@@ -2,7 +2,7 @@
 
 use super::Focus;
 use crate::chance::Stream;
-use crate::scenario::{Deed, Operation, Process, Scenario, Setup};
+use crate::scenario::{Action, Operation, Process, Scenario, Setup};
 
 /// Servers whose directories are not mounted for a while, mostly so many that the others are no majority. All are started
 /// again within the time for which an empty server waits for the others.
@@ -34,16 +34,16 @@ pub fn copies(seed: u64) -> Scenario {
     let mut at_ms = 8_000;
     while at_ms < focus.setup.faults_ms {
         let server = focus.chance.between(1..=focus.setup.servers);
-        focus.put(at_ms, Deed::CopyDirectory { server });
+        focus.put(at_ms, Action::CopyDirectory { server });
         for _ in 0..focus.chance.between(1..=6) {
             let asked_at_ms = at_ms + focus.chance.between(100..=5_000);
             focus.stir(asked_at_ms);
         }
         // Long after the last request, so that the others have everything.
         at_ms += focus.chance.between(12_000..=20_000);
-        focus.put(at_ms, Deed::RestoreDirectory { server });
+        focus.put(at_ms, Action::RestoreDirectory { server });
         let started_at_ms = at_ms + focus.chance.between(100..=2_000);
-        focus.put(started_at_ms, Deed::Restart { target: Process::Server(server), new_boot: false });
+        focus.put(started_at_ms, Action::Restart { target: Process::Server(server), new_boot: false });
         for _ in 0..focus.chance.below(5) {
             let asked_at_ms = at_ms + focus.chance.between(0..=3_000);
             focus.stir(asked_at_ms);
@@ -63,17 +63,17 @@ impl Focus {
         for place in 0..servers {
             let server = (first + place) % servers + 1;
             let target = Process::Server(server);
-            let restart = Deed::Restart { target, new_boot: false };
+            let restart = Action::Restart { target, new_boot: false };
             let ends_at_ms = at_ms + self.chance.between(0..=2_000);
             let starts_at_ms = ends_at_ms + self.chance.between(100..=4_000);
             if place < unmounted_count {
                 let mounted_at_ms = at_ms + self.chance.between(10_000..=20_000);
-                self.put(ends_at_ms, Deed::Unmount { server });
+                self.put(ends_at_ms, Action::Unmount { server });
                 self.put(starts_at_ms, restart.clone());
-                self.put(mounted_at_ms, Deed::Mount { server });
+                self.put(mounted_at_ms, Action::Mount { server });
                 self.put(mounted_at_ms + 100, restart);
             } else if do_all_end {
-                self.put(ends_at_ms, Deed::PowerLoss { target });
+                self.put(ends_at_ms, Action::PowerLoss { target });
                 self.put(starts_at_ms, restart);
             }
         }

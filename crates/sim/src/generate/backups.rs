@@ -2,17 +2,17 @@
 
 use super::step;
 use crate::chance::{Chance, Stream};
-use crate::scenario::{Deed, Direction, Operation, Process, Setup, Step};
+use crate::scenario::{Action, Direction, Operation, Process, Setup, Step};
 
 /// In one of eight seeds, the servers go back in time once or twice.
 pub(super) fn add(setup: &mut Setup, steps: &mut Vec<Step>) {
-    let deed = match setup.seed % 16 {
-        9 => Deed::RestoreBackup,
+    let action = match setup.seed % 16 {
+        9 => Action::RestoreBackup,
         11 => {
             // Old directories are noticed only if the clocks of the servers did not go back with them.
             (setup.skew_ms_max, setup.drift_ppm_max) = (0, 0);
-            steps.retain(|step| !matches!(step.deed, Deed::SetClock { target: Process::Server(_), .. }));
-            Deed::PutAllDirectoriesBack
+            steps.retain(|step| !matches!(step.action, Action::SetClock { target: Process::Server(_), .. }));
+            Action::PutAllDirectoriesBack
         }
         _ => return,
     };
@@ -22,15 +22,18 @@ pub(super) fn add(setup: &mut Setup, steps: &mut Vec<Step>) {
         at_ms += chance.between(5_000..=setup.faults_ms / 3);
         // Otherwise the same backup is restored again.
         if round == 0 || chance.hits(600) {
-            steps.push(Step { at_ms, deed: Deed::SaveBackup });
+            steps.push(Step { at_ms, action: Action::SaveBackup });
         }
         at_ms += chance.between(1_000..=setup.faults_ms / 3);
-        steps.push(Step { at_ms, deed: deed.clone() });
+        steps.push(Step { at_ms, action: action.clone() });
         if chance.hits(600) {
             let target = Process::Node(chance.between(1..=setup.nodes));
-            steps.push(Step { at_ms, deed: Deed::Partition { target, from: Vec::new(), direction: Direction::Both } });
+            steps.push(Step {
+                at_ms,
+                action: Action::Partition { target, from: Vec::new(), direction: Direction::Both },
+            });
             let healed_at_ms = at_ms + chance.between(3_000..=30_000);
-            steps.push(Step { at_ms: healed_at_ms, deed: Deed::Heal { target: Some(target) } });
+            steps.push(Step { at_ms: healed_at_ms, action: Action::Heal { target: Some(target) } });
         }
         if chance.hits(150) {
             steps.push(step(at_ms + chance.between(3_000..=20_000), 1, Operation::EndRollCall));

@@ -1,7 +1,7 @@
 //! Options that people forget or change before a server starts again.
 
 use crate::chance::{Chance, Stream};
-use crate::scenario::{Deed, Setup, Step};
+use crate::scenario::{Action, Setup, Step};
 
 /// Of a thousand servers, so many get wrong options.
 const PERMILLE: u32 = 400;
@@ -15,8 +15,8 @@ pub(crate) fn wrong_options(seed: u64, setup: &Setup) -> Vec<Step> {
     for server in 1..=setup.servers {
         if chance.hits(PERMILLE) {
             let highest = if chance.hits(500) { 0 } else { chance.between(1..=setup.servers + SURPLUS_MAX) };
-            let deed = Deed::ChangeOptions { server, peers: (1..=highest).collect() };
-            steps.push(Step { at_ms: chance.between(500..=5_000), deed });
+            let action = Action::ChangeOptions { server, peers: (1..=highest).collect() };
+            steps.push(Step { at_ms: chance.between(500..=5_000), action });
         }
     }
     steps

@@ -1,7 +1,7 @@
 //! Strangers: programs with the token of a node or of a server, which speak in the name of others.
 
 use crate::chance::{Chance, Stream};
-use crate::scenario::{Deed, Setup, Step};
+use crate::scenario::{Action, Setup, Step};
 
 /// Of a thousand seeds, so many have strangers.
 const PERMILLE: u32 = 250;
@@ -18,7 +18,7 @@ pub(crate) fn visits(chance: &mut Chance, setup: &Setup, pause_ms_max: u64) -> V
     let mut at_ms = chance.between(500..=pause_ms_max);
     while at_ms < setup.faults_ms {
         let (server, pick) = (chance.between(1..=setup.servers), chance.draw());
-        steps.push(Step { at_ms, deed: Deed::Impersonate { server, pick } });
+        steps.push(Step { at_ms, action: Action::Impersonate { server, pick } });
         at_ms += chance.between(1..=pause_ms_max);
     }
     steps

@@ -6,7 +6,7 @@ use super::links::Place;
 use super::server::ServerEvent;
 use super::workload::Truth;
 use super::{Event, World, workload};
-use crate::history::{Answer, Question, What};
+use crate::history::{Question, Response, What};
 use crate::scenario::Operation;
 use domain::Command;
 use domain::id::ServerId;
@@ -121,7 +121,7 @@ impl World<'_> {
     /// Every client gives up its current operation.
     pub(super) fn give_up_operations(&mut self) {
         for number in self.clients.keys().copied().collect::<Vec<_>>() {
-            self.finish_operation(number, Answer::Unknown);
+            self.finish_operation(number, Response::Unknown);
         }
     }
 
@@ -195,9 +195,9 @@ impl World<'_> {
 
     fn take_answer(&mut self, number: u64, call: u64, outcome: Outcome) {
         let answer = match outcome {
-            Outcome::Done(reply) => Answer::Done { revision: reply.revision, changed: reply.changed },
-            Outcome::Rejected(rejection) => Answer::Rejected { rejection },
-            Outcome::State(state) => Answer::State(state),
+            Outcome::Done(reply) => Response::Done { revision: reply.revision, changed: reply.changed },
+            Outcome::Rejected(rejection) => Response::Rejected { rejection },
+            Outcome::State(state) => Response::State(state),
             Outcome::NotLeader(_) | Outcome::Lost => {
                 let pause_ms = self.draw_time(number, PAUSE_MS, STEADY_PAUSE_MS);
                 self.after(pause_ms, Event::Client(number, ClientEvent::Again { call }));
@@ -220,16 +220,16 @@ impl World<'_> {
         }
         if client.active.as_ref().is_some_and(|active| active.until_ms <= self.now_ms) {
             self.tally("operation given up");
-            self.finish_operation(number, Answer::Unknown);
+            self.finish_operation(number, Response::Unknown);
         } else {
             self.tally("operation repeated");
             self.attempt(number);
         }
     }
 
-    fn finish_operation(&mut self, number: u64, answer: Answer) {
+    fn finish_operation(&mut self, number: u64, answer: Response) {
         let Some(active) = self.clients.get_mut(&number).and_then(|client| client.active.take()) else { return };
-        if matches!(answer, Answer::Unknown) {
+        if matches!(answer, Response::Unknown) {
             self.removals_given_up.extend(server_to_remove(&active.question));
         }
         self.tell(What::Answered { client: number, operation: active.operation, answer });

@@ -6,7 +6,7 @@ use super::links::Place;
 use super::server::{SUPERVISE_MS, ServerEvent};
 use super::{Event, World};
 use crate::scenario::Process;
-use control_core::founding::{ANSWER_MS_MAX, Answer, Asker, Decision, Holder, PATIENCE_MS, decide, pause_ms};
+use control_core::founding::{ANSWER_MS_MAX, Asker, Decision, Holder, PATIENCE_MS, Response, decide, pause_ms};
 use domain::State;
 use domain::id::ServerId;
 use std::collections::BTreeMap;
@@ -17,9 +17,9 @@ pub(super) struct Founding {
     began_at_ms: u64,
     round: u64,
     /// The answers in this round.
-    heard: BTreeMap<u64, Answer>,
+    heard: BTreeMap<u64, Response>,
     /// The answers that counted after the last round.
-    answers: BTreeMap<u64, Answer>,
+    answers: BTreeMap<u64, Response>,
 }
 
 /// A step in the conversation of the first servers.
@@ -30,7 +30,7 @@ pub(super) enum FoundingEvent {
     /// Another server, in one of its lives, asks this one.
     Question { from: u64, life: u64, round: u64 },
     /// Another server has answered.
-    Answer { from: u64, round: u64, answer: Answer },
+    Response { from: u64, round: u64, answer: Response },
     /// No more answers are waited for in this round.
     TimeOver { round: u64 },
 }
@@ -62,10 +62,15 @@ impl World<'_> {
             FoundingEvent::Ask => self.ask_founders(number),
             FoundingEvent::Question { from, life, round } => {
                 if let Some(answer) = self.answer_to_founder(number, from) {
-                    self.send_founding(number, from, Some(life), FoundingEvent::Answer { from: number, round, answer });
+                    self.send_founding(
+                        number,
+                        from,
+                        Some(life),
+                        FoundingEvent::Response { from: number, round, answer },
+                    );
                 }
             }
-            FoundingEvent::Answer { from, round, answer } => {
+            FoundingEvent::Response { from, round, answer } => {
                 let Some(founding) = self.founding(number).filter(|founding| founding.round == round) else { return };
                 founding.heard.insert(from, answer);
                 let heard_count = founding.heard.len();
@@ -109,14 +114,14 @@ impl World<'_> {
     }
 
     /// The answer of a server; `None` if it is down.
-    fn answer_to_founder(&self, number: u64, asker: u64) -> Option<Answer> {
+    fn answer_to_founder(&self, number: u64, asker: u64) -> Option<Response> {
         let server = self.servers.get(&number)?;
-        let Some(running) = &server.running else { return server.founding.as_ref().map(|_| Answer::Empty) };
+        let Some(running) = &server.running else { return server.founding.as_ref().map(|_| Response::Empty) };
         let status = running.control.status();
         if !status.has_data {
-            return Some(Answer::Empty);
+            return Some(Response::Empty);
         }
-        Some(Answer::HasData(Holder {
+        Some(Response::HasData(Holder {
             revision: running.shown.revision.0,
             has_leader: status.leader.is_some(),
             asker: known_as(&running.shown, ServerId(asker)),
@@ -131,7 +136,7 @@ impl World<'_> {
         founding.round += 1;
         let heard = std::mem::take(&mut founding.heard);
         for founder in others {
-            let silence = || Answer::after_silence(founding.answers.get(&founder));
+            let silence = || Response::after_silence(founding.answers.get(&founder));
             let answer = heard.get(&founder).copied().unwrap_or_else(silence);
             founding.answers.insert(founder, answer);
         }

@@ -1,6 +1,7 @@
 //! The world: servers, nodes, pods and clients, and the links between them, in one thread and with one queue of events.
 //! Only the world has the true time; the clocks of its processes may be wrong.
 
+mod actions;
 mod agent;
 mod answers;
 mod backups;
@@ -8,7 +9,6 @@ mod calm;
 mod client;
 mod clock;
 mod connection;
-mod deeds;
 mod directories;
 mod founding;
 mod late_changes;

@@ -2,7 +2,7 @@
 
 use api::v1;
 use client::ClusterAddress;
-use local_cluster::{Answer, Control, Request};
+use local_cluster::{Control, Request, Response};
 use pod_network::directory::Forward;
 
 use super::{field, show_conditions};
@@ -19,7 +19,7 @@ pub(super) async fn ways_from_machine(cluster: &ClusterAddress, pod: &v1::Pod) -
         let mut launcher = Control::connect(local_dir(cluster).ok()?).await.ok()?;
         Some((ip, launcher.ask(&Request::Forwards { pod: ip }).await.ok()?))
     };
-    let Some((ip, Answer::Forwards { forwards })) = asking.await else { return Vec::new() };
+    let Some((ip, Response::Forwards { forwards })) = asking.await else { return Vec::new() };
     let Some(forwards) = forwards else {
         let ports = pod.spec.iter().flat_map(|spec| &spec.containers).flat_map(|container| &container.ports);
         let line = |port: &v1::ContainerPort| {

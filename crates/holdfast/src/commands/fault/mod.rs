@@ -12,7 +12,7 @@ use api::v1;
 use api::v1::pods_client::PodsClient;
 use clap::Subcommand;
 use client::{Client, ClusterAddress, Error, read};
-use local_cluster::{Answer, Control, Endpoint, FaultKind, ProcessName, Request};
+use local_cluster::{Control, Endpoint, FaultKind, ProcessName, Request, Response};
 use tokio::time::Instant;
 
 use self::injection::Injection;
@@ -133,7 +133,7 @@ async fn send(client: &Client, control: &mut Control, mut request: Request) -> R
         return restart::restart_partitioned(client, control, &request, target).await;
     }
     match control.ask(&request).await? {
-        Answer::Done { message } => {
+        Response::Done { message } => {
             if let Request::Restart { target, .. } = request {
                 restart::check_still_running(control, target).await?;
             }

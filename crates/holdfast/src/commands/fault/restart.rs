@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::v1;
 use api::v1::nodes_client::NodesClient;
 use client::{Client, Error, change, new_request_id, read};
-use local_cluster::{Answer, Control, ProcessName, Request};
+use local_cluster::{Control, ProcessName, Request, Response};
 use tokio::time::Instant;
 
 use crate::error::CliError;
@@ -29,7 +29,7 @@ pub(super) async fn restart_partitioned(
     target: ProcessName,
 ) -> Result<String, CliError> {
     let node = target.to_string();
-    let Answer::Done { message } = control.ask(request).await? else {
+    let Response::Done { message } = control.ask(request).await? else {
         return Err(CliError::refused(format!("unexpected reply from the launcher to a restart of {node}")));
     };
     check_still_running(control, target).await?;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-static PRESENT: Mutex<Option<Hindrance>> = Mutex::new(None);
+static PRESENT: Mutex<Option<DiskFault>> = Mutex::new(None);
 
 /// A fault of every [`DirDisk`](crate::DirDisk).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hindrance {
+pub enum DiskFault {
     /// Writes fail with ENOSPC.
     Full,
     /// Writes and syncs fail with EIO.
@@ -20,27 +20,27 @@ pub enum Hindrance {
 }
 
 /// Begins a fault, or ends it.
-pub fn hinder_disks(hindrance: Option<Hindrance>) {
-    *PRESENT.lock().unwrap_or_else(PoisonError::into_inner) = hindrance;
+pub fn set_disk_fault(fault: Option<DiskFault>) {
+    *PRESENT.lock().unwrap_or_else(PoisonError::into_inner) = fault;
 }
 
-fn present() -> Option<Hindrance> {
+fn present() -> Option<DiskFault> {
     *PRESENT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(crate) fn before_write() -> io::Result<()> {
     match present() {
-        Some(Hindrance::Full) => Err(Errno::NOSPC.into()),
-        Some(Hindrance::Failing) => Err(Errno::IO.into()),
-        Some(Hindrance::Slow(_)) | None => Ok(()),
+        Some(DiskFault::Full) => Err(Errno::NOSPC.into()),
+        Some(DiskFault::Failing) => Err(Errno::IO.into()),
+        Some(DiskFault::Slow(_)) | None => Ok(()),
     }
 }
 
 pub(crate) fn before_sync() -> io::Result<()> {
     match present() {
-        Some(Hindrance::Failing) => return Err(Errno::IO.into()),
-        Some(Hindrance::Slow(time)) => std::thread::sleep(time),
-        Some(Hindrance::Full) | None => {}
+        Some(DiskFault::Failing) => return Err(Errno::IO.into()),
+        Some(DiskFault::Slow(time)) => std::thread::sleep(time),
+        Some(DiskFault::Full) | None => {}
     }
     Ok(())
 }

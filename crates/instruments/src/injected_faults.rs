@@ -12,7 +12,7 @@ const EXTENSION: &str = "imposed";
 
 /// The faults of one process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Imposed {
+pub struct InjectedFaults {
     pub disk: Option<DiskFault>,
     /// By how much its wall clock is ahead.
     pub clock_ahead_ms: i64,
@@ -40,7 +40,7 @@ impl fmt::Display for DiskFault {
     }
 }
 
-impl Imposed {
+impl InjectedFaults {
     /// Reads the faults of the process with this path.
     pub fn read(path: &Path) -> io::Result<Self> {
         match fs::read(path.with_extension(EXTENSION)) {

@@ -4,7 +4,7 @@ use super::links::{LinkFault, Place};
 use super::server::Rot;
 use super::{Event, World};
 use crate::history::What;
-use crate::scenario::{Deed, Process};
+use crate::scenario::{Action, Process};
 use agent_core::Input;
 use domain::EventLevel;
 use domain::id::{Key, ServerId};
@@ -17,64 +17,64 @@ impl World<'_> {
         if self.is_calm {
             return;
         }
-        let deed = step.deed.clone();
-        if let Some(fault) = deed.fault() {
+        let action = step.action.clone();
+        if let Some(fault) = action.fault() {
             self.tally(fault);
         }
-        match deed {
-            Deed::Partition { target, from, direction } => self.partition(LinkFault { target, from, direction }),
-            Deed::Delay { target, from, direction, delay_ms, jitter_ms } => {
+        match action {
+            Action::Partition { target, from, direction } => self.partition(LinkFault { target, from, direction }),
+            Action::Delay { target, from, direction, delay_ms, jitter_ms } => {
                 let others = self.others(&from);
                 self.links.slow(LinkFault { target, from, direction }, &others, delay_ms, jitter_ms);
             }
-            Deed::Loss { target, from, direction, permille } => {
+            Action::Loss { target, from, direction, permille } => {
                 let others = self.others(&from);
                 self.links.lose(LinkFault { target, from, direction }, &others, permille);
             }
-            Deed::EndLoss { target, from, direction } => self.links.end_loss(&LinkFault { target, from, direction }),
-            Deed::Heal { target } => self.heal(target),
-            Deed::EndPartition { target, from, direction } => {
+            Action::EndLoss { target, from, direction } => self.links.end_loss(&LinkFault { target, from, direction }),
+            Action::Heal { target } => self.heal(target),
+            Action::EndPartition { target, from, direction } => {
                 self.links.end_cut(&LinkFault { target, from, direction });
                 self.note_links_opened();
             }
-            Deed::EndDelay { target, from, direction } => {
+            Action::EndDelay { target, from, direction } => {
                 self.links.end_delay(&LinkFault { target, from, direction });
             }
-            Deed::Break { target } => self.break_connections(target),
-            Deed::Kill { target: Process::Server(number) } => self.stop_server(number, true),
-            Deed::Kill { target: Process::Node(number) } => self.kill_agent(number),
-            Deed::PowerLoss { target } => self.power_off(target),
-            Deed::ShutDown { node, grace_ms, off_ms } => self.shut_down(node, grace_ms, off_ms),
-            Deed::Upgrade { server } => self.upgrade(server),
-            Deed::Restart { target, new_boot } => self.restart(target, new_boot),
-            Deed::Pause { target } => self.pause(target),
-            Deed::Resume { target } => self.thaw(target),
-            Deed::FailDisk { target, after_steps } => self.fail_disk(target, after_steps),
-            Deed::FillDisk { target } => self.disks_of(target).iter().for_each(MemDisk::fill),
-            Deed::SlowDisk { target, sync_ms } => self.set_sync(target, Some(sync_ms)),
-            Deed::MendDisk { target } => {
+            Action::Break { target } => self.break_connections(target),
+            Action::Kill { target: Process::Server(number) } => self.stop_server(number, true),
+            Action::Kill { target: Process::Node(number) } => self.kill_agent(number),
+            Action::PowerLoss { target } => self.power_off(target),
+            Action::ShutDown { node, grace_ms, off_ms } => self.shut_down(node, grace_ms, off_ms),
+            Action::Upgrade { server } => self.upgrade(server),
+            Action::Restart { target, new_boot } => self.restart(target, new_boot),
+            Action::Pause { target } => self.pause(target),
+            Action::Resume { target } => self.thaw(target),
+            Action::FailDisk { target, after_steps } => self.fail_disk(target, after_steps),
+            Action::FillDisk { target } => self.disks_of(target).iter().for_each(MemDisk::fill),
+            Action::SlowDisk { target, sync_ms } => self.set_sync(target, Some(sync_ms)),
+            Action::MendDisk { target } => {
                 self.set_sync(target, None);
                 self.disks_of(target).iter().for_each(MemDisk::mend);
             }
-            Deed::RotDisk { target } => self.rot(target),
-            Deed::LoseDisk { target } => self.lose_disk(target),
-            Deed::Unmount { server } => self.unmount_directory(server),
-            Deed::Mount { server } => self.mount_directory(server),
-            Deed::CopyDirectory { server } => self.copy_directory(server),
-            Deed::RestoreDirectory { server } => self.restore_directory(server),
-            Deed::SaveBackup => self.save_backup(),
-            Deed::RestoreBackup => self.restore_backup(),
-            Deed::PutAllDirectoriesBack => self.put_all_directories_back(),
-            Deed::SetClock { target, ahead_ms } => self.set_clock(target, ahead_ms),
-            Deed::CrashPod { pick } => self.crash_pod(pick),
-            Deed::CrashNamedPod { pod } => self.crash_named_pod(&pod),
-            Deed::Steady { client, server } => self.make_steady(client, server),
-            Deed::Count { client, every_ms } => self.count(client, every_ms),
-            Deed::FailProbes => self.do_probes_fail = true,
-            Deed::MendProbes => self.do_probes_fail = false,
-            Deed::Impersonate { server, pick } => self.invite_stranger(server, pick),
-            Deed::ChangeOptions { server, peers } => self.change_options(server, peers),
-            Deed::Operate { client, operation } => self.operate(client, operation),
+            Action::RotDisk { target } => self.rot(target),
+            Action::LoseDisk { target } => self.lose_disk(target),
+            Action::Unmount { server } => self.unmount_directory(server),
+            Action::Mount { server } => self.mount_directory(server),
+            Action::CopyDirectory { server } => self.copy_directory(server),
+            Action::RestoreDirectory { server } => self.restore_directory(server),
+            Action::SaveBackup => self.save_backup(),
+            Action::RestoreBackup => self.restore_backup(),
+            Action::PutAllDirectoriesBack => self.put_all_directories_back(),
+            Action::SetClock { target, ahead_ms } => self.set_clock(target, ahead_ms),
+            Action::CrashPod { pick } => self.crash_pod(pick),
+            Action::CrashNamedPod { pod } => self.crash_named_pod(&pod),
+            Action::Steady { client, server } => self.make_steady(client, server),
+            Action::Count { client, every_ms } => self.count(client, every_ms),
+            Action::FailProbes => self.do_probes_fail = true,
+            Action::MendProbes => self.do_probes_fail = false,
+            Action::Impersonate { server, pick } => self.invite_stranger(server, pick),
+            Action::ChangeOptions { server, peers } => self.change_options(server, peers),
+            Action::Operate { client, operation } => self.operate(client, operation),
         }
     }
 
