@@ -47,10 +47,6 @@ const PRINTED: [&str; 10] = [
     "Connection",
 ];
 
-/// The objects that a watch carries. They are boxed, as in `manifest::Object`.
-const WATCHED: [&str; 10] =
-    ["stateful_set", "pod", "claim", "volume", "storage_class", "node", "service", "budget", "config_map", "secret"];
-
 /// Fields whose camelCase is not Kubernetes' own spelling.
 const SPELLINGS: [(&str, &str); 9] = [
     ("pod_ip", "podIP"),
@@ -129,8 +125,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         .field_attribute(".holdfast.v1.WatchReply.objects", "#[serde(skip)]")
         .field_attribute(".holdfast.v1.WatchReply.has_more", "#[serde(skip)]")
         .field_attribute(".holdfast.v1.Event.derived", "#[serde(skip)]");
-    for kind in WATCHED {
-        builder = builder.boxed(format!(".holdfast.v1.WatchedObject.object.{kind}"));
+    // The objects that a watch carries are boxed, as in `manifest::Object`.
+    let watched =
+        files.file.iter().flat_map(|file| &file.message_type).find(|message| message.name() == "WatchedObject");
+    for field in watched.ok_or("no message WatchedObject")?.field.iter().filter(|field| field.oneof_index.is_some()) {
+        builder = builder.boxed(format!(".holdfast.v1.WatchedObject.object.{}", field.name()));
     }
     builder = read_and_written_as_kubernetes_does(builder, objects)?;
     for message in PRINTED {

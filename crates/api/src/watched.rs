@@ -4,12 +4,10 @@
 //! volume. The rules here follow what `convert` writes. They may name an object that has not changed, and must miss none; a test
 //! compares them with all objects of simulated clusters.
 
-use crate::convert;
-use crate::manifest::Object;
-use crate::v1::{self, watched_object};
-use domain::config::ConfigKind;
-use domain::id::{ClassName, Key, Name, NodeName, Revision, VolumeName};
-use domain::spec::Labels;
+use crate::kinds::{ApiResource, Kinds, Verb};
+use crate::record::Record;
+use crate::v1;
+use domain::id::{Key, Name, NodeName, Revision, VolumeName};
 use domain::{Event, ObjectKind, State};
 use std::collections::BTreeSet;
 
@@ -18,88 +16,29 @@ pub const SET_STATUS_CHANGED: &str = "SetStatusChanged";
 /// The limit of the label selector of a watch. It is lower than that of a list, because a server keeps it for each watch.
 pub const SELECTOR_BYTES_MAX: usize = 1 << 10;
 
-macro_rules! carried {
-    ($($kind:ident = $field:ident,)*) => {
-        /// The kinds that a watch can carry.
-        pub const KINDS: &[ObjectKind] = &[$(ObjectKind::$kind),*];
-
-        impl v1::WatchedObject {
-            /// An object as a state has it, or the news that it is gone.
-            #[must_use]
-            pub fn of(state: &State, kind: ObjectKind, key: &Key) -> Self {
-                let object = match find(state, kind, key) {
-                    $(Some(Object::$kind(object)) => Some(watched_object::Object::$field(object)),)*
-                    _ => None,
-                };
-                let (namespace, name) = (key.namespace.to_string(), key.name.to_string());
-                Self { kind: kind.to_string(), namespace, name, gone: object.is_none(), object }
-            }
-        }
-
-        impl From<watched_object::Object> for Object {
-            fn from(object: watched_object::Object) -> Self {
-                match object { $(watched_object::Object::$field(object) => Self::$kind(object),)* }
-            }
-        }
-    };
-}
-
-carried! {
-    ConfigMap = ConfigMap,
-    Node = Node,
-    PersistentVolume = Volume,
-    PersistentVolumeClaim = Claim,
-    Pod = Pod,
-    PodDisruptionBudget = Budget,
-    Secret = Secret,
-    Service = Service,
-    StatefulSet = StatefulSet,
-    StorageClass = StorageClass,
-}
-
-/// An object as clients see it. The namespace of kinds without one is ignored.
+/// The kinds whose objects a watch can carry, in the order of their names.
 #[must_use]
-pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Object> {
-    let name = key.name.as_str();
-    let config = |kind| state.configs.get(&(kind, key.clone()));
-    Some(match kind {
-        ObjectKind::ConfigMap => convert::config_map_to_wire(state, key, config(ConfigKind::ConfigMap)?).into(),
-        ObjectKind::Secret => convert::secret_to_wire(state, key, config(ConfigKind::Secret)?).into(),
-        ObjectKind::Node => convert::node_to_wire(state, &name.into(), state.nodes.get(&NodeName::new(name))?).into(),
-        ObjectKind::PersistentVolume => {
-            convert::volume_to_wire(state, &name.into(), state.volumes.get(&VolumeName::new(name))?).into()
-        }
-        ObjectKind::StorageClass => {
-            convert::class_to_wire(state, &name.into(), state.classes.get(&ClassName::new(name))?).into()
-        }
-        ObjectKind::PersistentVolumeClaim => convert::claim_to_wire(state, key, state.claims.get(key)?).into(),
-        ObjectKind::Pod => convert::pod_to_wire(state, key, state.pods.get(key)?).into(),
-        ObjectKind::PodDisruptionBudget => convert::budget_to_wire(state, key, state.budgets.get(key)?).into(),
-        ObjectKind::Service => convert::service_to_wire(state, key, state.services.get(key)?).into(),
-        ObjectKind::StatefulSet => convert::set_to_wire(state, key, state.sets.get(key)?).into(),
-        ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => return None,
-    })
+pub fn kinds(table: &Kinds) -> Vec<ObjectKind> {
+    let watched = table.iter().filter(|row| row.supports(Verb::Watch));
+    let mut kinds: Vec<_> = watched.filter_map(ApiResource::event_subject).collect();
+    kinds.sort_unstable();
+    kinds
 }
 
-/// The labels of an object, if it exists and its kind has labels.
+/// The object that events of this kind and key are about.
 #[must_use]
-pub fn labels<'a>(state: &'a State, kind: ObjectKind, key: &Key) -> Option<&'a Labels> {
-    let name = key.name.as_str();
-    let config = |kind| state.configs.get(&(kind, key.clone()));
-    let meta = match kind {
-        ObjectKind::ConfigMap => &config(ConfigKind::ConfigMap)?.meta,
-        ObjectKind::Secret => &config(ConfigKind::Secret)?.meta,
-        ObjectKind::Node => &state.nodes.get(&NodeName::new(name))?.meta,
-        ObjectKind::PersistentVolume => &state.volumes.get(&VolumeName::new(name))?.meta,
-        ObjectKind::StorageClass => &state.classes.get(&ClassName::new(name))?.meta,
-        ObjectKind::PersistentVolumeClaim => &state.claims.get(key)?.meta,
-        ObjectKind::Pod => &state.pods.get(key)?.meta,
-        ObjectKind::PodDisruptionBudget => &state.budgets.get(key)?.meta,
-        ObjectKind::Service => &state.services.get(key)?.meta,
-        ObjectKind::StatefulSet => &state.sets.get(key)?.meta,
-        ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => return None,
-    };
-    Some(&meta.labels)
+pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Record> {
+    Kinds::built_in().get(kind.as_str())?.store.find(state, key)
+}
+
+impl v1::WatchedObject {
+    /// An object as a state has it, or the news that it is gone.
+    #[must_use]
+    pub fn of(state: &State, kind: ObjectKind, key: &Key) -> Self {
+        let object = find(state, kind, key).and_then(|record| record.to_object(state).into_watched());
+        let (namespace, name) = (key.namespace.to_string(), key.name.to_string());
+        Self { kind: kind.to_string(), namespace, name, gone: object.is_none(), object }
+    }
 }
 
 /// The set whose status an event of a pod may change. It goes by the name of the pod, so there may be no such set.

@@ -1,8 +1,10 @@
 //! The kinds of objects that can be asked for.
 
-use api::manifest;
+use api::kinds::{self, ApiResource, Scope};
+use std::sync::LazyLock;
 
 /// A kind of objects that can be asked for.
+// Programs match it exhaustively, so it gets no new variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Resource {
     /// Sets of pods.
@@ -35,88 +37,72 @@ pub enum Resource {
     Secret,
 }
 
-/// Kind, qualified name, and the words that people type, for each resource; the first word is the whole one.
-const NAMES: [(Resource, &str, &str, &[&str]); 14] = [
-    (
-        Resource::StatefulSet,
-        "StatefulSet",
-        "statefulset.apps",
-        &["statefulset", "statefulsets", "sts", "statefulset.apps", "statefulsets.apps"],
-    ),
-    (Resource::Pod, "Pod", "pod", &["pod", "pods", "po"]),
-    (
-        Resource::Claim,
-        "PersistentVolumeClaim",
-        "persistentvolumeclaim",
-        &["persistentvolumeclaim", "persistentvolumeclaims", "pvc"],
-    ),
-    (Resource::Volume, "PersistentVolume", "persistentvolume", &["persistentvolume", "persistentvolumes", "pv"]),
-    (
-        Resource::Class,
-        "StorageClass",
-        "storageclass.storage.k8s.io",
-        &["storageclass", "storageclasses", "sc", "storageclass.storage.k8s.io"],
-    ),
-    (Resource::Node, "Node", "node", &["node", "nodes", "no"]),
-    (Resource::Service, "Service", "service", &["service", "services", "svc"]),
-    (Resource::Endpoints, "Endpoints", "endpoints", &["endpoints", "ep"]),
-    (
-        Resource::Attachment,
-        "VolumeAttachment",
-        "volumeattachment.storage.k8s.io",
-        &["volumeattachment", "volumeattachments", "volumeattachment.storage.k8s.io"],
-    ),
-    (Resource::Event, "Event", "event", &["event", "events", "ev"]),
-    (
-        Resource::Budget,
-        "PodDisruptionBudget",
-        "poddisruptionbudget.policy",
-        &["poddisruptionbudget", "poddisruptionbudgets", "pdb", "poddisruptionbudget.policy"],
-    ),
-    (
-        Resource::Revision,
-        "ControllerRevision",
-        "controllerrevision.apps",
-        &["controllerrevision", "controllerrevisions", "controllerrevision.apps"],
-    ),
-    (Resource::ConfigMap, "ConfigMap", "configmap", &["configmap", "configmaps", "cm"]),
-    (Resource::Secret, "Secret", "secret", &["secret", "secrets"]),
+/// The row of each resource in the table of kinds.
+static ROWS: [(Resource, &ApiResource); 14] = [
+    (Resource::StatefulSet, &kinds::STATEFUL_SET),
+    (Resource::Pod, &kinds::POD),
+    (Resource::Claim, &kinds::CLAIM),
+    (Resource::Volume, &kinds::VOLUME),
+    (Resource::Class, &kinds::CLASS),
+    (Resource::Node, &kinds::NODE),
+    (Resource::Service, &kinds::SERVICE),
+    (Resource::Endpoints, &kinds::ENDPOINTS),
+    (Resource::Attachment, &kinds::ATTACHMENT),
+    (Resource::Event, &kinds::EVENT),
+    (Resource::Budget, &kinds::BUDGET),
+    (Resource::Revision, &kinds::REVISION),
+    (Resource::ConfigMap, &kinds::CONFIG_MAP),
+    (Resource::Secret, &kinds::SECRET),
 ];
+
+/// The names that follow from a row.
+struct Names {
+    qualified: &'static str,
+    words: Vec<&'static str>,
+}
+
+/// In the order of [`ROWS`]. They are made once, and kept until the program ends.
+static NAMES: LazyLock<[Names; 14]> = LazyLock::new(|| {
+    ROWS.map(|(_, row)| Names {
+        qualified: row.qualify(&row.singular()).leak(),
+        words: row.names().into_iter().map(|name| &*name.leak()).collect(),
+    })
+});
 
 impl Resource {
     /// Every kind.
     pub fn all() -> impl Iterator<Item = Self> {
-        NAMES.iter().map(|entry| entry.0)
+        ROWS.iter().map(|(resource, _)| *resource)
     }
 
     /// The resource of a kind, as manifests and events write it.
     #[must_use]
     pub fn of_kind(kind: &str) -> Option<Self> {
-        NAMES.iter().find(|entry| entry.1 == kind).map(|entry| entry.0)
+        Self::all().find(|resource| resource.kind() == kind)
     }
 
     /// The resource that a word in small letters means: "statefulset", "statefulsets" and "sts" are the same.
     #[must_use]
     pub fn of_word(word: &str) -> Option<Self> {
-        NAMES.iter().find(|entry| entry.3.contains(&word)).map(|entry| entry.0)
+        Self::all().find(|resource| resource.words().contains(&word))
     }
 
     /// The kind, such as "StatefulSet".
     #[must_use]
     pub fn kind(self) -> &'static str {
-        self.entry().1
+        &self.row().kind
     }
 
     /// The word with the group of the kind, as lists of names have it: "statefulset.apps".
     #[must_use]
     pub fn qualified_name(self) -> &'static str {
-        self.entry().2
+        NAMES[self.index()].qualified
     }
 
     /// The words that mean this resource; the first is the whole one in the singular.
     #[must_use]
     pub fn words(self) -> &'static [&'static str] {
-        self.entry().3
+        &NAMES[self.index()].words
     }
 
     /// The whole word in the singular: "statefulset".
@@ -128,8 +114,7 @@ impl Resource {
     /// The whole word in the plural: "statefulsets".
     #[must_use]
     pub fn plural(self) -> &'static str {
-        let second = self.words().get(1).filter(|second| second.starts_with(self.word()));
-        second.copied().unwrap_or_else(|| self.word())
+        &self.row().plural
     }
 
     /// The shortest word that is easy to read: "sts".
@@ -148,17 +133,22 @@ impl Resource {
     /// Whether its objects have a namespace.
     #[must_use]
     pub fn is_namespaced(self) -> bool {
-        manifest::KINDS.iter().any(|kind| kind.kind == self.kind() && kind.is_namespaced)
+        self.row().scope == Scope::Namespaced
     }
 
-    fn entry(self) -> &'static (Self, &'static str, &'static str, &'static [&'static str]) {
-        NAMES.iter().find(|entry| entry.0 == self).expect("invariant: every resource has an entry")
+    fn row(self) -> &'static ApiResource {
+        ROWS[self.index()].1
+    }
+
+    fn index(self) -> usize {
+        ROWS.iter().position(|(resource, _)| *resource == self).expect("invariant: every resource has a row")
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use api::manifest;
 
     #[test]
     fn every_kind_of_a_manifest_is_a_resource() {

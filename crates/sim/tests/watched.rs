@@ -1,8 +1,9 @@
 //! A watch with objects sends those that `api::watched` names for its events. In the logs of simulated clusters, every object that
 //! differs between two revisions is among them.
 
+use api::kinds::Kinds;
 use api::manifest::Object;
-use api::watched::{Changes, KINDS, find, sources, with_former_copies};
+use api::watched::{Changes, find, kinds, sources, with_former_copies};
 use domain::config::ConfigKind;
 use domain::id::Key;
 use domain::{Batch, ObjectKind, State};
@@ -31,8 +32,10 @@ fn objects(state: &State) -> BTreeMap<(ObjectKind, Key), Object> {
     let keys = state.pods.keys().chain(state.sets.keys()).chain(state.claims.keys()).chain(state.budgets.keys());
     let configs = state.configs.keys().map(|(_, key): &(ConfigKind, Key)| key);
     let keys = keys.chain(state.services.keys()).chain(configs).cloned().chain(names);
-    let found = keys
-        .flat_map(|key| KINDS.iter().filter_map(move |kind| Some(((*kind, key.clone()), find(state, *kind, &key)?))));
+    let kinds = kinds(Kinds::built_in());
+    let found = keys.flat_map(|key| {
+        kinds.iter().filter_map(move |kind| Some(((*kind, key.clone()), find(state, *kind, &key)?.to_object(state))))
+    });
     found.filter(|((_, key), object)| key.namespace.as_str() == object.namespace()).collect()
 }
 

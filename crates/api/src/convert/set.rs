@@ -301,7 +301,19 @@ fn held_condition(state: &State, key: &Key) -> Option<v1::Condition> {
 /// Writes the templates that a set remembers, the lowest number first.
 #[must_use]
 pub fn set_revisions_to_wire(state: &State, key: &Key, set: &Set) -> Vec<v1::ControllerRevision> {
-    let revision = |revision: &Arc<domain::object::TemplateRevision>| v1::ControllerRevision {
+    let mut revisions: Vec<_> = set.revisions.iter().collect();
+    revisions.sort_by_key(|revision| revision.number);
+    revisions.into_iter().map(|revision| revision_to_wire(state, key, set, revision)).collect()
+}
+
+/// Writes one template that a set remembers.
+pub(crate) fn revision_to_wire(
+    state: &State,
+    key: &Key,
+    set: &Set,
+    revision: &domain::object::TemplateRevision,
+) -> v1::ControllerRevision {
+    v1::ControllerRevision {
         api_version: "apps/v1".to_owned(),
         kind: "ControllerRevision".to_owned(),
         metadata: Some(v1::ObjectMeta {
@@ -321,10 +333,7 @@ pub fn set_revisions_to_wire(state: &State, key: &Key, set: &Set) -> Vec<v1::Con
             spec: Some(v1::ControllerRevisionSpec { template: Some(template_to_wire(&revision.template)) }),
         }),
         revision: i64::try_from(revision.number).unwrap_or(i64::MAX),
-    };
-    let mut revisions: Vec<_> = set.revisions.iter().collect();
-    revisions.sort_by_key(|revision| revision.number);
-    revisions.into_iter().map(revision).collect()
+    }
 }
 
 /// A number as Kubernetes' fields hold it.

@@ -1,6 +1,6 @@
 //! How explanations are shown.
 
-use crate::manifest::KINDS;
+use crate::kinds::Kinds;
 use crate::v1;
 use domain::id::{Key, Revision};
 use domain::why::Exit;
@@ -34,7 +34,7 @@ pub fn problem_to_wire(problem: &Problem) -> v1::Problem {
 
 /// Refers to an object. Kinds that no manifest has are of no API version.
 fn reference(kind: ObjectKind, key: &Key) -> v1::ObjectReference {
-    let api_version = KINDS.iter().find(|known| known.kind == kind.as_str()).map_or("", |known| known.api_version);
+    let api_version = Kinds::built_in().get(kind.as_str()).map_or("", |row| &row.api_version);
     v1::ObjectReference {
         api_version: api_version.to_owned(),
         kind: kind.as_str().to_owned(),

@@ -1,13 +1,15 @@
-//! The objects that a manifest may hold, their kinds, and how they are written. Never checks them.
+//! The objects that have a protobuf message of their own, and how they are written. Never checks them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::v1;
+use crate::kinds::{self, ApiResource, Scope};
+use crate::v1::{self, watched_object};
 
-/// One kind of object.
+/// The names and the scope of a kind that has a message, as constants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kind {
     /// Such as "apps/v1".
@@ -16,6 +18,20 @@ pub struct Kind {
     pub kind: &'static str,
     /// Whether objects of this kind have a namespace.
     pub is_namespaced: bool,
+}
+
+impl Kind {
+    const fn of(row: &'static ApiResource) -> Self {
+        #[allow(clippy::ptr_arg, reason = "a constant function cannot dereference a Cow")]
+        const fn text(text: &'static Cow<'static, str>) -> &'static str {
+            match text {
+                Cow::Borrowed(text) => text,
+                Cow::Owned(text) => text.as_str(),
+            }
+        }
+        let is_namespaced = matches!(row.scope, Scope::Namespaced);
+        Self { api_version: text(&row.api_version), kind: text(&row.kind), is_namespaced }
+    }
 }
 
 /// The message of one kind of object.
@@ -27,31 +43,39 @@ pub trait Typed: Clone + Into<Object> + Send + Sync + 'static {
     fn of(object: Object) -> Option<Self>;
 }
 
-macro_rules! objects {
-    ($($(#[$doc:meta])* $variant:ident($message:ty) = $api_version:literal $kind:literal $is_namespaced:literal,)*) => {
+/// Connects each message with its row in the table of kinds, and with its field in a watch.
+macro_rules! messages {
+    ($($(#[$doc:meta])* $variant:ident($message:ty) = $row:ident $(in $watched:ident)?,)*) => {
         /// One object, as users write and read it.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Object { $($(#[$doc])* $variant(Box<$message>),)* }
 
-        /// Every kind there is.
-        pub const KINDS: &[Kind] =
-            &[$(Kind { api_version: $api_version, kind: $kind, is_namespaced: $is_namespaced },)*];
+        /// The kinds that a manifest may hold.
+        pub const KINDS: &[Kind] = &[$(<$message>::KIND,)*];
 
         impl Object {
             /// The kind of the object.
             #[must_use]
             pub const fn kind(&self) -> Kind {
-                match self {
-                    $(Self::$variant(_) => {
-                        Kind { api_version: $api_version, kind: $kind, is_namespaced: $is_namespaced }
-                    })*
-                }
+                match self { $(Self::$variant(_) => <$message>::KIND,)* }
+            }
+
+            /// The row of its kind in the table of kinds.
+            #[must_use]
+            pub fn resource(&self) -> &'static ApiResource {
+                match self { $(Self::$variant(_) => &kinds::$row,)* }
             }
 
             /// Its name and marks, if they are given.
             #[must_use]
             pub const fn metadata(&self) -> Option<&v1::ObjectMeta> {
                 match self { $(Self::$variant(object) => object.metadata.as_ref(),)* }
+            }
+
+            /// The size of its message as protobuf.
+            #[must_use]
+            pub fn encoded_len(&self) -> usize {
+                match self { $(Self::$variant(object) => prost::Message::encoded_len(object),)* }
             }
 
             /// Its message as protobuf.
@@ -64,25 +88,39 @@ macro_rules! objects {
                 match self { $(Self::$variant(_) => prost::Message::decode(bytes).map(Self::$variant),)* }
             }
 
+            /// The object as a watch carries it. `None` if its kind cannot be watched.
+            pub(crate) fn into_watched(self) -> Option<watched_object::Object> {
+                match self {
+                    $($(Self::$variant(object) => Some(watched_object::Object::$watched(object)),)?)*
+                    _ => None,
+                }
+            }
+
             /// Reads an object of the kind.
             pub(super) fn read<'de, D: Deserializer<'de>>(kind: &str, deserializer: D) -> Result<Option<Self>, D::Error> {
-                match kind {
-                    $($kind => <$message as Deserialize>::deserialize(deserializer).map(|object| Some(object.into())),)*
-                    _ => Ok(None),
-                }
+                $(if kind == <$message>::KIND.kind {
+                    return <$message as Deserialize>::deserialize(deserializer).map(|object| Some(object.into()));
+                })*
+                Ok(None)
             }
         }
 
         $(impl From<$message> for Object {
             fn from(mut object: $message) -> Self {
-                object.api_version = $api_version.to_owned();
-                object.kind = $kind.to_owned();
+                <$message>::KIND.api_version.clone_into(&mut object.api_version);
+                <$message>::KIND.kind.clone_into(&mut object.kind);
                 Self::$variant(Box::new(object))
             }
         })*
 
+        impl From<watched_object::Object> for Object {
+            fn from(object: watched_object::Object) -> Self {
+                match object { $($(watched_object::Object::$watched(object) => Self::$variant(object),)?)* }
+            }
+        }
+
         $(impl Typed for $message {
-            const KIND: Kind = Kind { api_version: $api_version, kind: $kind, is_namespaced: $is_namespaced };
+            const KIND: Kind = Kind::of(&kinds::$row);
 
             fn of(object: Object) -> Option<Self> {
                 match object {
@@ -100,35 +138,36 @@ macro_rules! objects {
     };
 }
 
-objects! {
+// Programs match `Object` exhaustively, so this list does not grow.
+messages! {
     /// A set of pods.
-    StatefulSet(v1::StatefulSet) = "apps/v1" "StatefulSet" true,
+    StatefulSet(v1::StatefulSet) = STATEFUL_SET in StatefulSet,
     /// A pod.
-    Pod(v1::Pod) = "v1" "Pod" true,
+    Pod(v1::Pod) = POD in Pod,
     /// A claim.
-    PersistentVolumeClaim(v1::PersistentVolumeClaim) = "v1" "PersistentVolumeClaim" true,
+    PersistentVolumeClaim(v1::PersistentVolumeClaim) = CLAIM in Claim,
     /// A volume.
-    PersistentVolume(v1::PersistentVolume) = "v1" "PersistentVolume" false,
+    PersistentVolume(v1::PersistentVolume) = VOLUME in Volume,
     /// A class of volumes.
-    StorageClass(v1::StorageClass) = "storage.k8s.io/v1" "StorageClass" false,
+    StorageClass(v1::StorageClass) = CLASS in StorageClass,
     /// A node.
-    Node(v1::Node) = "v1" "Node" false,
+    Node(v1::Node) = NODE in Node,
     /// A name for pods.
-    Service(v1::Service) = "v1" "Service" true,
+    Service(v1::Service) = SERVICE in Service,
     /// The pods behind a service.
-    Endpoints(v1::Endpoints) = "v1" "Endpoints" true,
+    Endpoints(v1::Endpoints) = ENDPOINTS,
     /// Texts that pods read.
-    ConfigMap(v1::ConfigMap) = "v1" "ConfigMap" true,
+    ConfigMap(v1::ConfigMap) = CONFIG_MAP in ConfigMap,
     /// Bytes that pods read.
-    Secret(v1::Secret) = "v1" "Secret" true,
+    Secret(v1::Secret) = SECRET in Secret,
     /// How many pods may be away.
-    PodDisruptionBudget(v1::PodDisruptionBudget) = "policy/v1" "PodDisruptionBudget" true,
+    PodDisruptionBudget(v1::PodDisruptionBudget) = BUDGET in Budget,
     /// A volume on a node.
-    VolumeAttachment(v1::VolumeAttachment) = "storage.k8s.io/v1" "VolumeAttachment" false,
+    VolumeAttachment(v1::VolumeAttachment) = ATTACHMENT,
     /// A template that a set has had.
-    ControllerRevision(v1::ControllerRevision) = "apps/v1" "ControllerRevision" true,
+    ControllerRevision(v1::ControllerRevision) = REVISION,
     /// An entry of the event log.
-    Event(v1::ObjectEvent) = "v1" "Event" true,
+    Event(v1::ObjectEvent) = EVENT,
 }
 
 impl Object {

@@ -107,7 +107,7 @@ fn filter_of(request: &WatchRequest) -> Result<Filter, Status> {
     if with_objects && !labels.is_empty() {
         return Err(status::invalid("labelSelector", "cannot be combined with withObjects"));
     }
-    let accepted = if with_objects { api::watched::KINDS } else { ObjectKind::ALL };
+    let accepted = if with_objects { &api::watched::kinds(api::kinds::Kinds::built_in()) } else { ObjectKind::ALL };
     let kinds: BTreeSet<_> =
         request.kinds.iter().map(|kind| kind_of("kinds", kind, accepted)).collect::<Result<_, _>>()?;
     let (namespace, name, caller) = (request.namespace.clone(), request.name.clone(), request.caller.clone());

@@ -4,11 +4,11 @@ use crate::core::Core;
 use crate::status;
 use crate::watchers::{Filter, Place, Watchers};
 use api::convert::events_to_wire;
+use api::record::Record;
 use api::v1::{self, WatchReply, WatchedObject};
 use api::watched::{self, Changes, SET_STATUS_CHANGED, with_former_copies};
 use control_core::watch::Poll;
 use domain::id::{Key, Revision};
-use domain::spec::Labels;
 use domain::{AppliedBatch, Event, ObjectKind, State, revisions_of, uid_text};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -185,7 +185,9 @@ impl Watcher {
         }
         if !self.filter.labels.is_empty() && !events.is_empty() {
             let state = self.core.state_at(applied.revision).await.map_err(|_| Ended)?;
-            events.retain(|event| labels_of(&state, event).is_none_or(|labels| self.filter.labels.selects(labels)));
+            events.retain(|event| {
+                subject(&state, event).is_none_or(|record| self.filter.labels.selects(record.labels()))
+            });
         }
         self.cursor = applied.revision;
         self.send_events(events, Vec::new(), applied.batch.at_ms).await
@@ -291,9 +293,9 @@ impl Watcher {
     }
 }
 
-/// The labels of the object that an event is about.
-fn labels_of<'a>(state: &'a State, event: &v1::Event) -> Option<&'a Labels> {
-    watched::labels(state, ObjectKind::from_name(&event.kind)?, &Key::new(&event.namespace, &event.name))
+/// The object that an event is about.
+fn subject(state: &State, event: &v1::Event) -> Option<Record> {
+    watched::find(state, ObjectKind::from_name(&event.kind)?, &Key::new(&event.namespace, &event.name))
 }
 
 /// Adds an event for each of these sets that exists, in the order of the revisions.

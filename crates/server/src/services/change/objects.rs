@@ -33,7 +33,7 @@ enum Part {
 impl Edit {
     /// The command that applies the edited object, and the revision of the last change to the object.
     pub(super) fn command(&self, state: &State) -> Result<(Command, Needs, Revision), Status> {
-        let known = api::watched::find(state, self.kind, &self.key);
+        let known = api::watched::find(state, self.kind, &self.key).map(|record| record.to_object(state));
         let known =
             known.ok_or_else(|| status::not_found(&self.kind.as_str().to_lowercase(), self.key.name.as_str()))?;
         let modified = known.metadata().and_then(|metadata| metadata.resource_version.parse().ok());
