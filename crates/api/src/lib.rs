@@ -33,6 +33,7 @@ pub mod internal {
 pub mod cluster;
 pub mod cluster_file;
 pub mod convert;
+pub mod error;
 mod kept;
 pub mod kinds;
 pub mod manifest;
@@ -49,6 +50,8 @@ mod text;
 pub mod time;
 pub mod watched;
 mod wire;
+
+pub use error::ApiError;
 
 /// The encoded descriptors of everything in `proto/`, for server reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

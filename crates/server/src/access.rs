@@ -14,6 +14,7 @@ use crate::{AccessConfig, ServerConfig, ServerError};
 use ::access::rights::{is_stream, needed_for};
 use ::access::token::NoToken;
 use ::access::{Authority, Caller, Fingerprint, Right, Token, private_file, same_machine};
+use api::ApiError;
 use domain::access::{Access, Refusal, Role};
 use domain::id::{Name, ServerId};
 use domain::{Command, EventLevel};
@@ -21,7 +22,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
-use tonic::Status;
 use tonic::codegen::http::{HeaderMap, header::AUTHORIZATION};
 
 pub(crate) use connected::{Arrival, Connected, Proof};
@@ -148,9 +148,9 @@ impl Guard {
     }
 
     /// Finds the caller of a request, and refuses calls that it may not make.
-    pub(crate) fn admit(&self, path: &str, headers: &HeaderMap, origin: Option<&Origin>) -> Result<Admitted, Status> {
+    pub(crate) fn admit(&self, path: &str, headers: &HeaderMap, origin: Option<&Origin>) -> Result<Admitted, ApiError> {
         let Some(needed) = needed_for(path) else {
-            return Err(Status::unimplemented(format!("this server has no call {path}")));
+            return Err(ApiError::new(api::reason::UNKNOWN_CALL, format!("this server has no call {path}")));
         };
         let unknown = Origin::default();
         let origin = origin.unwrap_or(&unknown);
@@ -171,7 +171,7 @@ impl Guard {
     }
 
     /// The caller, and its token if that is why it may call.
-    fn find_caller(&self, headers: &HeaderMap, origin: &Origin) -> Result<(Caller, Option<Token>), Status> {
+    fn find_caller(&self, headers: &HeaderMap, origin: &Origin) -> Result<(Caller, Option<Token>), ApiError> {
         let user = origin.user;
         let is_plain = !origin.encryption.is_on() && !origin.is_loopback();
         if is_plain && self.is_closed() {
@@ -214,13 +214,13 @@ impl Guard {
     }
 
     /// Refuses a token that this cluster has not made, or that does not count any more.
-    fn check(&self, token: &Token) -> Result<(), Status> {
+    fn check(&self, token: &Token) -> Result<(), ApiError> {
         let signer = self.signer(token.fingerprint).ok_or_else(refusal::of_other_cluster)?;
         self.check_signed(token, &signer)
     }
 
     /// The same for a token that names this authority.
-    fn check_signed(&self, token: &Token, signer: &Authority) -> Result<(), Status> {
+    fn check_signed(&self, token: &Token, signer: &Authority) -> Result<(), ApiError> {
         if !token.is_signed_with(signer.token_key()) {
             return Err(refusal::of_changed_token());
         }
@@ -273,7 +273,7 @@ impl Guard {
     }
 
     /// Waits until a caller has lost its right. Returns the error for it.
-    async fn end_of(self, basis: Basis) -> Status {
+    async fn end_of(self, basis: Basis) -> ApiError {
         let mut changes = self.shared.core.access_changes();
         loop {
             changes.mark_unchanged();
@@ -291,7 +291,7 @@ impl Guard {
             let left = ends_at.duration_since(SystemTime::now()).unwrap_or_default();
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() {
-                    return crate::status::stopping();
+                    return ApiError::stopping();
                 },
                 () = tokio::time::sleep(left), if expires_at_s != 0 => {}
             }
@@ -349,8 +349,8 @@ impl Guard {
                 let command = Command::AddAuthority { fingerprint, pem };
                 let (actor, caller) = (caller.clone(), caller.clone());
                 let request = domain::Request { actor, caller, id: None, expected: None, command };
-                if let Err(status) = forward.change(Box::new(request), Instant::now() + PATIENCE).await {
-                    tracing::warn!(reason = status.message(), "the cluster does not have its authority yet");
+                if let Err(error) = forward.change(Box::new(request), Instant::now() + PATIENCE).await {
+                    tracing::warn!(reason = error.message(), "the cluster does not have its authority yet");
                 }
                 tokio::time::sleep(PAUSE).await;
             }

@@ -1,6 +1,7 @@
 //! The cluster to which this server belongs, and the address of each of its servers. This module opens no connections.
 
-use crate::{ServerConfig, status};
+use crate::ServerConfig;
+use api::ApiError;
 use api::cluster::Detail;
 use domain::SERVERS_MAX;
 use std::collections::{BTreeMap, BTreeSet};
@@ -115,14 +116,16 @@ impl Addresses {
     /// Refuses a call from another cluster, or for another server. They reach this server if an address is reused.
     pub(crate) fn check_cluster<T>(&self, request: &Request<T>) -> Result<(), Status> {
         if let Some(other) = api::cluster::other(self.cluster(), request) {
-            return Err(status::other_cluster(self.cluster(), &other));
+            return Err(other_cluster(self.cluster(), &other).into());
         }
         let own = self.identity().borrow();
         if let Some(other) = Detail::Identity.of(request).filter(|other| !own.is_empty() && *other != *own) {
-            return Err(status::other_identity(self.cluster(), &own, &other));
+            return Err(other_identity(self.cluster(), &own, &other).into());
         }
         match Detail::Receiver.of(request).filter(|wanted| wanted.parse() != Ok(self.own_id())) {
-            Some(wanted) => Err(status::other_server(self.own_id(), &wanted)),
+            Some(wanted) => {
+                Err(Status::unavailable(format!("server s{} has this address, and not s{wanted}", self.own_id())))
+            }
             None => Ok(()),
         }
     }
@@ -201,6 +204,21 @@ impl Known {
             Err(error) => tracing::warn!(path = %path.display(), %error, "the routes cannot be read"),
         }
     }
+}
+
+/// The caller belongs to another cluster than this server.
+fn other_cluster(own: &str, other: &str) -> ApiError {
+    let text = format!("this server belongs to cluster {own}, and the caller to cluster {other}: check the addresses");
+    ApiError::new(api::reason::OTHER_CLUSTER, text).with_detail("cluster", own)
+}
+
+/// The caller belongs to another cluster, which may have the same name.
+pub(crate) fn other_identity(cluster: &str, own: &str, other: &str) -> ApiError {
+    let text = format!(
+        "this server belongs to cluster {cluster} with the identity {own}, and the caller to another cluster (identity: \
+         {other}): check the addresses"
+    );
+    ApiError::new(api::reason::OTHER_CLUSTER, text).with_detail("cluster", cluster)
 }
 
 #[cfg(test)]

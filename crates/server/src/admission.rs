@@ -4,11 +4,11 @@
 //! all of them were repeated during an election, these connections would wait for seconds: the leader would be replaced, and nodes
 //! would count as unreachable. A call that waits here costs no processor time.
 
-use crate::status;
+use crate::core::call_error;
+use api::ApiError;
 use control_core::CallError;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
-use tonic::Status;
 
 /// So many calls are worked on at a time. An unoptimised server answers them in less than the time after which a leader is replaced.
 const ADMITTED_MAX: usize = 1_024;
@@ -30,11 +30,11 @@ impl Default for Admission {
 
 impl Admission {
     /// Waits for a place, which is free again when the result is dropped. A call that gets none has had no effect.
-    pub(crate) async fn enter(&self, until: Instant) -> Result<SemaphorePermit<'_>, Status> {
+    pub(crate) async fn enter(&self, until: Instant) -> Result<SemaphorePermit<'_>, ApiError> {
         if let Ok(place) = self.admitted.try_acquire() {
             return Ok(place);
         }
-        let overloaded = || status::call_error(&CallError::Overloaded);
+        let overloaded = || call_error(CallError::Overloaded);
         let _waiting = self.waiting.try_acquire().map_err(|_| overloaded())?;
         // Boxed, because it is rare: otherwise the future of every call would have the size for it.
         let place = Box::pin(tokio::time::timeout_at(until, self.admitted.acquire())).await;
@@ -58,7 +58,7 @@ mod tests {
         let (mut second, mut third) = (pin!(admission.enter(later)), pin!(admission.enter(later)));
         assert!(second.as_mut().poll(&mut context).is_pending() && third.as_mut().poll(&mut context).is_pending());
         let fourth = admission.enter(later).await.unwrap_err();
-        assert_eq!([status::reason(&late), status::reason(&fourth)], [api::reason::OVERLOADED; 2]);
+        assert_eq!([late.reason(), fourth.reason()], [api::reason::OVERLOADED; 2]);
         drop(first);
         assert!(third.as_mut().poll(&mut context).is_pending());
         drop(second.await.unwrap());

@@ -6,9 +6,9 @@ use crate::core::Core;
 use crate::joining::renew_token;
 use crate::membership;
 use crate::names;
-use crate::status;
 use crate::tunnels::{TunnelOrder, Tunnels};
 use ::access::Caller;
+use api::ApiError;
 use api::internal::agents_server::Agents;
 use api::internal::{
     AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, ServersFrame,
@@ -58,13 +58,13 @@ impl AgentService {
 
     /// Waits for a leader during an election. Otherwise the agent would try one server after another, with growing
     /// pauses.
-    async fn wait_for_leader(&self) -> Result<(), Status> {
+    async fn wait_for_leader(&self) -> Result<(), ApiError> {
         let mut topology = self.core.topology();
         let known = topology.wait_for(|topology| topology.leader.is_some());
         match tokio::time::timeout(LEADER_WAIT, known).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(status::stopping()),
-            Err(_) => Err(status::not_leader(None)),
+            Ok(Err(_)) => Err(ApiError::stopping()),
+            Err(_) => Err(ApiError::not_leader(None)),
         }
     }
 }
@@ -81,7 +81,7 @@ impl Agents for AgentService {
         let (sender, frames) = mpsc::channel(FRAMES_MAX);
         let refusals = sender.downgrade();
         let caller = caller(&request);
-        let session = self.core.open_session(agent_caller(&caller), sender).await.map_err(|_| status::stopping())?;
+        let session = self.core.open_session(agent_caller(&caller), sender).await.map_err(|_| ApiError::stopping())?;
         let tunnel_requests = self.tunnels.open_line(session);
         let (arrival, incoming) = (self.guard.connected().arrival(&request), request.into_inner());
         let agent =

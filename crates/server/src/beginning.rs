@@ -2,8 +2,8 @@
 //! the token of the administrator. Its directory keeps them, so that the same command line starts it again.
 
 use crate::data_dir::open_dir;
-use crate::forward::draw_request_id;
-use crate::identity::{JOINING, check_empty, load, refused, take_owner};
+use crate::forward::random_id;
+use crate::identity::{JOINING, check_empty, load, take_owner};
 use crate::{ServerConfig, ServerError};
 use access::{Authority, Grant, Role, authority, private_file};
 use domain::access::ADMINISTRATOR;
@@ -59,7 +59,7 @@ fn begin(config: &ServerConfig) -> Result<String, ServerError> {
     let token = administrator.sign(&authority.fingerprint(), authority.token_key());
     let path = data_dir.join(ADMIN_TOKEN);
     private_file::save(&path, &format!("{token}\n")).map_err(failed(&path))?;
-    let cluster = draw_request_id().map_err(|status| refused(&status))?.as_str().replace('-', "");
+    let cluster = random_id().map_err(ServerError::System)?;
     Ledger::open(disk, BEGUN)?.save(cluster.as_bytes())?;
     tell(config, &cluster, &path);
     Ok(cluster)

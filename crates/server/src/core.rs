@@ -1,6 +1,7 @@
 //! The handle on the core, which all other tasks of the server use. Cheap to clone.
 
 use crate::metrics::Metrics;
+use api::{ApiError, reason};
 use control_core::watch::Ring;
 use control_core::{AgentCaller, CallError, Input, Reply, Status};
 use domain::access::Access;
@@ -71,6 +72,22 @@ pub(crate) struct Topology {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this server is stopping")]
 pub(crate) struct Stopped;
+
+impl From<Stopped> for ApiError {
+    fn from(_: Stopped) -> Self {
+        Self::stopping()
+    }
+}
+
+/// The error for the caller of a request that the core did not execute.
+pub(crate) fn call_error(error: CallError) -> ApiError {
+    match error {
+        CallError::Rejected(rejection) => rejection.into(),
+        CallError::OutcomeUnknown => ApiError::new(reason::OUTCOME_UNKNOWN, error.to_string()),
+        CallError::NotTakenOver => ApiError::new(reason::NOT_TAKEN_OVER, error.to_string()),
+        CallError::Overloaded => ApiError::new(reason::OVERLOADED, error.to_string()),
+    }
+}
 
 /// The handle on the core.
 #[derive(Clone, Debug)]

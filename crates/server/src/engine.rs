@@ -403,9 +403,5 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 }
 
 fn draw_seed() -> Result<u64, ServerError> {
-    use std::io::Read as _;
-    let mut bytes = [0; 8];
-    let mut random = std::fs::File::open("/dev/urandom").map_err(ServerError::System)?;
-    random.read_exact(&mut bytes).map_err(ServerError::System)?;
-    Ok(u64::from_le_bytes(bytes))
+    getrandom::u64().map_err(|error| ServerError::System(std::io::Error::other(error)))
 }

@@ -3,7 +3,8 @@
 
 use crate::core::Core;
 use crate::forward::parse_timeout;
-use crate::{library_errors, status};
+use crate::library_errors;
+use api::ApiError;
 use api::cluster::ID_METADATA;
 use api::reason;
 use std::pin::Pin;
@@ -51,7 +52,7 @@ impl Cluster {
         self.identity().cloned().or_else(|| HeaderValue::from_str(&self.name).ok())
     }
 
-    fn refusal(&self, wanted: &HeaderValue) -> Option<Status> {
+    fn refusal(&self, wanted: &HeaderValue) -> Option<ApiError> {
         if *wanted == self.name || self.identity() == Some(wanted) {
             return None;
         }
@@ -62,12 +63,10 @@ impl Cluster {
                 let message = format!(
                     "this server belongs to cluster {own}, and the call is for cluster {wanted}: was that made anew?"
                 );
-                status::status(reason::OTHER_CLUSTER, message, &[("cluster", own)])
+                ApiError::new(reason::OTHER_CLUSTER, message).with_detail("cluster", own)
             }
             // It may be about to learn that this is its identity.
-            None => {
-                status::status(reason::NO_LEADER, format!("this server does not know of cluster {}", text(wanted)), &[])
-            }
+            None => ApiError::new(reason::NO_LEADER, format!("this server does not know of cluster {}", text(wanted))),
         })
     }
 }
@@ -99,7 +98,7 @@ where
         let timeout = headers.get("grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?));
         let late_at = timeout.map(|timeout| Instant::now() + (timeout - DEADLINE_MARGIN.min(timeout / 4)));
         let answer = match headers.get(ID).and_then(|wanted| self.cluster.refusal(wanted)) {
-            Some(refusal) => Err(refusal),
+            Some(refusal) => Err(refusal.into()),
             None => Ok(self.routes.call(request)),
         };
         Answer { answer, is_public: true, id: self.cluster.id(), late_at }
@@ -128,7 +127,7 @@ impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for Answer
             Poll::Ready(answer) => answer,
             // The library has a timer for the deadline. It polls this once more, and then answers `CANCELLED`.
             Poll::Pending if self.late_at.is_some_and(|late_at| late_at <= Instant::now()) => {
-                status::status(reason::DEADLINE_EXCEEDED, "the time of the call is over", &[]).into_http()
+                Status::from(ApiError::new(reason::DEADLINE_EXCEEDED, "the time of the call is over")).into_http()
             }
             Poll::Pending => return Poll::Pending,
         };

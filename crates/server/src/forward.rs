@@ -2,11 +2,11 @@
 //! caller. A change keeps its request id over all attempts, so that it is executed once.
 
 use crate::admission::Admission;
-use crate::core::{Core, CoreAnswer, Topology};
+use crate::core::{Core, CoreAnswer, Topology, call_error};
 use crate::peers::Channels;
-use crate::status;
 use api::internal::ProposeRequest;
 use api::internal::peer_client::PeerClient;
+use api::{ApiError, reason};
 use control_core::{CallError, Reply};
 use domain::id::{RequestId, Revision};
 use domain::{Rejection, Request, State};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tonic::{Code, Status};
+use tonic::Code;
 
 /// The pause after a failed attempt: the first one, and the maximum.
 const PAUSE_MS: std::ops::RangeInclusive<u64> = 10..=200;
@@ -43,10 +43,10 @@ pub(crate) struct Forward {
 /// The result of one attempt.
 enum Attempt<T> {
     Done(T),
-    Refused(Status),
+    Refused(ApiError),
     /// The attempt had no effect, or its outcome is not known. It can be repeated, on the leader if that is known.
     Retry {
-        why: Status,
+        why: ApiError,
         leader: Option<u64>,
     },
 }
@@ -65,30 +65,30 @@ impl Forward {
         &self,
         mut request: Box<Request>,
         until: Instant,
-    ) -> Result<(Reply, Arc<State>), Status> {
+    ) -> Result<(Reply, Arc<State>), ApiError> {
         if request.id.is_none() {
             request.id = Some(draw_request_id()?);
         }
         let _place = self.admission.enter(until).await?;
-        let reply = self.propose(&request, until).await.map_err(|status| add_request_id(status, &request))?;
+        let reply = self.propose(&request, until).await.map_err(|error| add_request_id(error, &request))?;
         let state = self.state_at(reply.revision, until).await?;
         Ok((reply, state))
     }
 
     /// Executes many changes in order. Those that this server cannot execute as the leader are forwarded one after
     /// another, which keeps the order.
-    pub(crate) async fn change_many(&self, mut requests: Vec<Request>, until: Instant) -> Vec<Result<Reply, Status>> {
+    pub(crate) async fn change_many(&self, mut requests: Vec<Request>, until: Instant) -> Vec<Result<Reply, ApiError>> {
         for request in requests.iter_mut().filter(|request| request.id.is_none()) {
             match draw_request_id() {
                 Ok(id) => request.id = Some(id),
-                Err(status) => return vec![Err(status); requests.len()],
+                Err(error) => return vec![Err(error); requests.len()],
             }
         }
         let Ok(answers) = self.core.calls(requests.clone()).await else {
-            return vec![Err(status::stopping()); requests.len()];
+            return vec![Err(ApiError::stopping()); requests.len()];
         };
         let mut results = Vec::with_capacity(answers.len());
-        let mut given_up: Option<Status> = None;
+        let mut given_up: Option<ApiError> = None;
         for (request, answer) in requests.iter().zip(answers) {
             results.push(match (self.result_of(answer), &given_up) {
                 // A later change must not be executed without the earlier ones.
@@ -96,7 +96,7 @@ impl Forward {
                 (Err(why), None) if is_retryable(&why) => {
                     let result = self.propose(request, until).await;
                     given_up = result.as_ref().err().filter(|why| is_retryable(why)).cloned();
-                    result.map_err(|status| add_request_id(status, request))
+                    result.map_err(|error| add_request_id(error, request))
                 }
                 (result, _) => result,
             });
@@ -109,7 +109,7 @@ impl Forward {
         }
     }
 
-    async fn propose(&self, request: &Request, until: Instant) -> Result<Reply, Status> {
+    async fn propose(&self, request: &Request, until: Instant) -> Result<Reply, ApiError> {
         let mut backoff = Backoff::new(until);
         let (offered_at, mut may_be_done) = (self.core.status().revision, None);
         loop {
@@ -122,10 +122,10 @@ impl Forward {
             }
             let why = match attempt {
                 Attempt::Done(reply) => return Ok(reply),
-                Attempt::Refused(status) => return Err(status),
+                Attempt::Refused(error) => return Err(error),
                 Attempt::Retry { why, .. } => why,
             };
-            if ![status::NOT_LEADER, status::NO_LEADER].contains(&status::reason(&why)) {
+            if ![reason::NOT_LEADER, reason::NO_LEADER].contains(&why.reason()) {
                 may_be_done = Some(why.clone());
             }
             let status = self.core.status();
@@ -138,12 +138,12 @@ impl Forward {
     }
 
     /// Makes one attempt on this server.
-    pub(crate) async fn propose_once(&self, request: Box<Request>) -> Result<Reply, Status> {
-        self.result_of(self.core.call(request).await.map_err(|_| status::stopping())?)
+    pub(crate) async fn propose_once(&self, request: Box<Request>) -> Result<Reply, ApiError> {
+        self.result_of(self.core.call(request).await?)
     }
 
     /// Converts an answer for the caller.
-    fn result_of(&self, answer: CoreAnswer) -> Result<Reply, Status> {
+    fn result_of(&self, answer: CoreAnswer) -> Result<Reply, ApiError> {
         match answer {
             CoreAnswer::Done(reply) => Ok(reply),
             CoreAnswer::Failed(CallError::Rejected(rejection @ Rejection::RequestIdReused { revision, .. })) => {
@@ -152,70 +152,81 @@ impl Forward {
                 let event = batches.first().and_then(|applied| applied.batch.events.first());
                 let earlier = event.map(|event| format!("; the earlier change: {}", api::convert::sentence(event)));
                 let text = format!("{rejection}{}", earlier.unwrap_or_default());
-                Err(status::status(api::reason::REQUEST_ID_REUSED, text, &[("revision", revision.to_string())]))
+                Err(ApiError::new(reason::REQUEST_ID_REUSED, text).with_detail("revision", revision))
             }
-            CoreAnswer::Failed(error) => Err(status::call_error(&error)),
-            CoreAnswer::NotLeader { leader } => Err(status::not_leader(leader)),
-            CoreAnswer::State(_) => Err(Status::internal("a call was answered like a read")),
+            CoreAnswer::Failed(error) => Err(call_error(error)),
+            CoreAnswer::NotLeader { leader } => Err(ApiError::not_leader(leader)),
+            CoreAnswer::State(_) => Err(ApiError::internal("a call was answered like a read")),
         }
     }
 
     async fn propose_here(&self, request: &Request) -> Attempt<Reply> {
-        match self.propose_once(Box::new(request.clone())).await {
+        let result = match self.core.call(Box::new(request.clone())).await {
+            Ok(CoreAnswer::NotLeader { leader }) => {
+                return Attempt::Retry { why: ApiError::not_leader(leader), leader };
+            }
+            Ok(answer) => self.result_of(answer),
+            Err(stopped) => Err(stopped.into()),
+        };
+        match result {
             Ok(reply) => Attempt::Done(reply),
-            Err(why) if is_retryable(&why) => Attempt::Retry { leader: leader_of(&why), why },
+            Err(why) if is_retryable(&why) => Attempt::Retry { why, leader: None },
             Err(why) => Attempt::Refused(why),
         }
     }
 
     async fn propose_at(&self, leader: u64, request: &Request, until: Instant) -> Attempt<Reply> {
         let Some(channel) = self.channels.get(leader) else {
-            let why = Status::internal(format!("this server knows no address of the leader, server {leader}"));
+            let why = ApiError::internal(format!("this server knows no address of the leader, server {leader}"));
             return Attempt::Refused(why);
         };
         let command = match control_core::known_to_all(&self.core.state(), request.clone()) {
             Ok(request) => bytes::Bytes::from(codec::encode(&request)),
             // An older leader would skip the fields that it does not know.
-            Err(rejection) => return Attempt::Refused(status::rejected(&rejection)),
+            Err(rejection) => return Attempt::Refused(rejection.into()),
         };
         let attempt_until = until.min(Instant::now() + Duration::from_millis(ATTEMPT_MS));
         let mut client = PeerClient::new(channel);
         let call = client.propose(self.channels.call(ProposeRequest { command }));
         let call = unless_replaced(leader, self.core.topology(), call);
         let outcome = match tokio::time::timeout_at(attempt_until, call).await {
-            Ok(Some(outcome)) => outcome.map(tonic::Response::into_inner),
+            Ok(Some(outcome)) => {
+                outcome.map(tonic::Response::into_inner).map_err(|status| ApiError::from_status(&status))
+            }
             Ok(None) | Err(_) => Err(outcome_unknown(leader)),
         };
         match outcome {
             Ok(reply) => match decode_reply(&reply.reply) {
                 Some(reply) => Attempt::Done(reply),
-                None => Attempt::Refused(Status::internal("this version does not understand the reply of the leader")),
+                None => {
+                    Attempt::Refused(ApiError::internal("this version does not understand the reply of the leader"))
+                }
             },
             Err(why) if is_retryable(&why) => {
                 // An error without a reason comes from the connection, and not from the core of the other server.
-                let why = if status::reason(&why).is_empty() { outcome_unknown(leader) } else { why };
+                let why = if why.reason().is_empty() { outcome_unknown(leader) } else { why };
                 Attempt::Retry { leader: None, why }
             }
             // The address of the leader now belongs to a server of another cluster, which has not executed the change.
             // An earlier attempt may have.
-            Err(why) if status::reason(&why) == status::OTHER_CLUSTER => {
-                Attempt::Retry { leader: None, why: status::no_leader() }
+            Err(why) if why.reason() == reason::OTHER_CLUSTER => {
+                Attempt::Retry { leader: None, why: ApiError::no_leader() }
             }
             Err(why) => Attempt::Refused(why),
         }
     }
 
     /// A state with all changes that were acknowledged before; if `stale`, the state that this server has.
-    pub(crate) async fn read(&self, stale: bool, until: Instant) -> Result<Arc<State>, Status> {
+    pub(crate) async fn read(&self, stale: bool, until: Instant) -> Result<Arc<State>, ApiError> {
         // A stale read shows what is wrong with a server, also when all places are taken by calls that wait for a leader.
         let _place = if stale { None } else { Some(self.admission.enter(until).await?) };
         let mut backoff = Backoff::new(until);
         loop {
-            let leader = match self.core.read(stale).await.map_err(|_| status::stopping())? {
+            let leader = match self.core.read(stale).await? {
                 CoreAnswer::State(state) => return Ok(state),
-                CoreAnswer::Failed(error) => return Err(status::call_error(&error)),
+                CoreAnswer::Failed(error) => return Err(call_error(error)),
                 CoreAnswer::NotLeader { leader } => leader,
-                CoreAnswer::Done(_) => return Err(Status::internal("a read was answered like a call")),
+                CoreAnswer::Done(_) => return Err(ApiError::internal("a read was answered like a call")),
             };
             if !backoff.wait_for_leader(leader.is_some()).await {
                 return Err(no_quorum(leader));
@@ -223,14 +234,14 @@ impl Forward {
         }
     }
 
-    async fn state_at(&self, revision: Revision, until: Instant) -> Result<Arc<State>, Status> {
+    async fn state_at(&self, revision: Revision, until: Instant) -> Result<Arc<State>, ApiError> {
         match tokio::time::timeout_at(until, self.core.state_at(revision)).await {
-            Ok(state) => state.map_err(|_| status::stopping()),
+            Ok(state) => Ok(state?),
             Err(_) => {
                 let text = format!(
                     "the change is committed at revision {revision}, but this server has not applied it in time"
                 );
-                Err(status::status(api::reason::BEHIND, text, &[("revision", revision.to_string())]))
+                Err(ApiError::new(reason::BEHIND, text).with_detail("revision", revision))
             }
         }
     }
@@ -315,51 +326,52 @@ fn decode_reply(bytes: &[u8]) -> Option<Reply> {
 }
 
 /// Whether an error may be temporary, because it results from a server that fails or starts. Refusals are final.
-pub(crate) fn is_retryable(why: &Status) -> bool {
+pub(crate) fn is_retryable(why: &ApiError) -> bool {
     match why.code() {
         Code::Unavailable | Code::Unknown | Code::Cancelled | Code::DeadlineExceeded => true,
-        // The transport reports this code when a connection breaks during a call.
-        Code::Internal => status::reason(why).is_empty(),
+        // The transport reports this code, without a reason, when a connection breaks during a call.
+        Code::Internal => ["", reason::INTERNAL].contains(&why.reason()),
         _ => false,
     }
 }
 
-fn leader_of(why: &Status) -> Option<u64> {
-    why.metadata().get(status::LEADER)?.to_str().ok()?.parse().ok()
-}
-
-fn outcome_unknown(leader: u64) -> Status {
+fn outcome_unknown(leader: u64) -> ApiError {
     let text = format!("the leader, server {leader}, did not answer: the change may or may not have been carried out");
-    status::status(status::OUTCOME_UNKNOWN, text, &[])
+    ApiError::new(reason::OUTCOME_UNKNOWN, text)
 }
 
-fn no_quorum(leader: Option<u64>) -> Status {
+fn no_quorum(leader: Option<u64>) -> ApiError {
     match leader {
         Some(id) => {
             let text = format!(
                 "no quorum confirms that server {id} is still the leader; with `stale`, this server returns its own state"
             );
-            status::status(api::reason::NO_QUORUM, text, &[(status::LEADER, id.to_string())])
+            ApiError::new(reason::NO_QUORUM, text).with_detail(api::error::LEADER, id)
         }
-        None => status::no_leader(),
+        None => ApiError::no_leader(),
     }
 }
 
 /// Adds the request id to an error of unknown outcome, so that the caller can repeat the change under the same id.
-fn add_request_id(why: Status, request: &Request) -> Status {
+fn add_request_id(why: ApiError, request: &Request) -> ApiError {
     match &request.id {
-        Some(id) if status::reason(&why) == status::OUTCOME_UNKNOWN => {
+        Some(id) if why.reason() == reason::OUTCOME_UNKNOWN => {
             let text = format!("{} (request id {})", why.message(), id.name());
-            status::status(status::OUTCOME_UNKNOWN, text, &[("request-id", id.name().to_owned())])
+            ApiError::new(reason::OUTCOME_UNKNOWN, text).with_detail("request-id", id.name())
         }
         _ => why,
     }
 }
 
-pub(crate) fn draw_request_id() -> Result<RequestId, Status> {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/uuid")
-        .map_err(|error| Status::internal(format!("creating a request id: {error}")))?;
-    Ok(text.trim().into())
+fn draw_request_id() -> Result<RequestId, ApiError> {
+    random_id().map(RequestId::from).map_err(|error| ApiError::internal(format!("creating a request id: {error}")))
+}
+
+/// 128 random bits, as hexadecimal digits.
+pub(crate) fn random_id() -> std::io::Result<String> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(std::io::Error::other)?;
+    Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 
 #[cfg(test)]

@@ -84,7 +84,7 @@ where
         let Admitted { caller, basis } =
             match self.guard.admit(path, request.headers(), request.extensions().get::<Origin>()) {
                 Ok(admitted) => admitted,
-                Err(refused) => return Answer::Refused(Some(refused.into_http())),
+                Err(refused) => return Answer::Refused(Some(tonic::Status::from(refused).into_http())),
             };
         request.extensions_mut().insert(caller);
         if let Some(Basis::Token(token)) = &basis {

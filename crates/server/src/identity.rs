@@ -6,16 +6,17 @@ use crate::access::own_authority;
 use crate::addresses::Addresses;
 use crate::beginning::{self, ADMIN_TOKEN, BEGUN};
 use crate::data_dir::{founders, has_journal, open_dir, owner_of};
-use crate::forward::{Backoff, draw_request_id, is_retryable};
+use crate::forward::{Backoff, is_retryable, random_id};
 use crate::founding;
 use crate::own_tokens::OwnTokens;
 use crate::peers::Channels;
-use crate::status::{NOT_FOUND, SERVERS_CHANGING, reason};
 use crate::{ServerConfig, ServerError};
 use access::dial::DialError;
 use access::{Dialer, Role, Token, authority, private_file};
+use api::ApiError;
 use api::internal::joining_client::JoiningClient;
 use api::internal::{JoinServerReply, JoinServerRequest};
+use api::reason::{self, NOT_FOUND, SERVERS_CHANGING};
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{AddMemberReply, AddMemberRequest};
 use control_core::founding::{Asker, Holder, Response};
@@ -197,7 +198,7 @@ impl Ids {
 }
 
 fn draw() -> Result<String, ServerError> {
-    draw_request_id().map(|id| id.to_string()).map_err(|status| refused(&status))
+    random_id().map_err(ServerError::System)
 }
 
 async fn ask_to_join(config: &ServerConfig) -> Result<Joined, ServerError> {
@@ -219,15 +220,17 @@ async fn ask_to_join(config: &ServerConfig) -> Result<Joined, ServerError> {
                     return Err(ServerError::NotAdded { why: format!("{}. {TOKEN_WANTED}", status.message()) });
                 }
                 // Another change of the servers is in progress, and will end.
-                Err(status) if is_retryable(&status) || reason(&status) == SERVERS_CHANGING => {
+                Err(status)
+                    if is_retryable(&ApiError::from_status(&status)) || reason::of(&status) == SERVERS_CHANGING =>
+                {
                     last = format!("{address}: {}", message(&status));
                 }
                 // It was added for this request, and has been removed since. A used token is not enough to come back.
-                Err(status) if reason(&status) == NOT_FOUND && has_token => {
+                Err(status) if reason::of(&status) == NOT_FOUND && has_token => {
                     let why = "it was added before, and removed: start it with an empty directory and another token";
                     return Err(ServerError::NotAdded { why: why.to_owned() });
                 }
-                Err(status) if reason(&status) == NOT_FOUND => {
+                Err(status) if reason::of(&status) == NOT_FOUND => {
                     ids = ids.for_another_member(config)?;
                     last = format!("{address}: {}", status.message());
                 }

@@ -5,8 +5,8 @@ use crate::access::{self, Guard};
 use crate::core::Core;
 use crate::forward::deadline;
 use crate::services::Api;
-use crate::status;
 use ::access::{Authority, Caller, Grant, Role};
+use api::ApiError;
 use api::internal::joining_server::Joining;
 use api::internal::{
     JoinNodeReply, JoinNodeRequest, JoinServerReply, JoinServerRequest, RenewTokenReply, RenewTokenRequest,
@@ -30,9 +30,9 @@ impl JoiningService {
     }
 
     /// Records that a token is used by this request, unless another one has used it.
-    async fn use_token(&self, grant: &Grant, id: &str, caller: Name, until: Instant) -> Result<(), Status> {
+    async fn use_token(&self, grant: &Grant, id: &str, caller: Name, until: Instant) -> Result<(), ApiError> {
         if id.is_empty() {
-            return Err(status::invalid("requestId", "must be given"));
+            return Err(ApiError::invalid("requestId", "must be given"));
         }
         // The caller may have another token when it asks again.
         self.api.use_token(grant, &format!("{id}.{}", grant.number), caller, until).await
@@ -45,13 +45,13 @@ impl JoiningService {
 }
 
 /// The grant of a caller with a token for this purpose.
-fn grant_for(caller: &Caller, role: Role) -> Result<&Grant, Status> {
+fn grant_for(caller: &Caller, role: Role) -> Result<&Grant, ApiError> {
     match caller {
         Caller::Holder(grant) if grant.role == role => Ok(grant),
         _ => {
             let what = if role == Role::JoinServer { "server" } else { "node NAME" };
             let text = format!("this call needs a join token, as `holdfast token create --join {what}` prints it");
-            Err(status::status(api::reason::ROLE, text, &[]))
+            Err(ApiError::new(api::reason::ROLE, text))
         }
     }
 }
@@ -96,7 +96,7 @@ pub(crate) async fn renew_token(
     let caller = access::caller(&request);
     let RenewTokenRequest { node, fingerprint } = request.into_inner();
     if !caller.may_speak_for_node(&node) {
-        return Err(access::of_other_name(&caller, &format!("node {node}")));
+        return Err(access::of_other_name(&caller, &format!("node {node}")).into());
     }
     let mut changes = core.access_changes();
     loop {
@@ -110,7 +110,7 @@ pub(crate) async fn renew_token(
             };
             return Ok(RenewTokenReply { token: node_token(&newest, &node, number) });
         }
-        changes.changed().await.map_err(|_| status::stopping())?;
+        changes.changed().await.map_err(|_| ApiError::stopping())?;
     }
 }
 

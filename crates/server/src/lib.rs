@@ -38,7 +38,6 @@ mod saved_history;
 mod serve;
 mod services;
 mod snapshots;
-mod status;
 mod stopped;
 mod tickets;
 mod transport;

@@ -1,7 +1,7 @@
 //! Gives reasons to the errors of the gRPC library, and to others that have only a code. The library refuses a request that is too
 //! large with `OUT_OF_RANGE`, which means here that a revision is not available.
 
-use crate::status;
+use api::ApiError;
 use api::reason;
 use tonic::body::Body;
 use tonic::codegen::http::Response;
@@ -18,29 +18,31 @@ pub(crate) fn explain(response: Response<Body>) -> Response<Body> {
     if !headers.contains_key(Status::GRPC_STATUS) || headers.contains_key(reason::METADATA) {
         return response;
     }
-    Status::from_header_map(headers).and_then(|found| named(&found)).map_or(response, Status::into_http)
+    Status::from_header_map(headers)
+        .and_then(|found| named(&found))
+        .map_or(response, |error| Status::from(error).into_http())
 }
 
-fn named(found: &Status) -> Option<Status> {
+fn named(found: &Status) -> Option<ApiError> {
     let reason = match found.code() {
         Code::Internal => reason::INTERNAL,
         Code::Unimplemented => reason::UNKNOWN_CALL,
         Code::DeadlineExceeded => reason::DEADLINE_EXCEEDED,
         _ => return of_request(found),
     };
-    Some(status::status(reason, found.message(), &[]))
+    Some(ApiError::new(reason, found.message()))
 }
 
 /// The answer to a request that cannot be read. `None` for other errors of a stream of requests, such as a broken connection.
-pub(crate) fn of_request(found: &Status) -> Option<Status> {
+pub(crate) fn of_request(found: &Status) -> Option<ApiError> {
     if found.message().starts_with(UNDECODABLE) {
-        return Some(status::status(reason::INTERNAL, found.message(), &[]));
+        return Some(ApiError::new(reason::INTERNAL, found.message()));
     }
     let numbers = found.message().strip_prefix(TOO_LARGE)?;
     let mut numbers = numbers.split(|char: char| !char.is_ascii_digit()).filter(|number| !number.is_empty());
     let (size, limit) = (numbers.next()?, numbers.next()?);
     let text = format!("request: may have {limit} bytes, and has {size}");
-    Some(status::status(reason::REQUEST_TOO_LARGE, text, &[("limit", limit.to_owned())]))
+    Some(ApiError::new(reason::REQUEST_TOO_LARGE, text).with_detail("limit", limit))
 }
 
 #[cfg(test)]
@@ -52,13 +54,13 @@ mod tests {
         let large = Status::out_of_range(format!("{TOO_LARGE}: found 5242900 bytes, the limit is: 4194304 bytes"));
         for (given, code, reason, message) in [
             (large, Code::ResourceExhausted, "RequestTooLarge", "request: may have 4194304 bytes, and has 5242900"),
-            (status::status(reason::COMPACTED, "gone", &[]), Code::OutOfRange, "Compacted", "gone"),
-            (status::status(reason::EXEC_FAILED, "no", &[]), Code::Internal, "ExecFailed", "no"),
+            (ApiError::new(reason::COMPACTED, "gone").into(), Code::OutOfRange, "Compacted", "gone"),
+            (ApiError::new(reason::EXEC_FAILED, "no").into(), Code::Internal, "ExecFailed", "no"),
             (Status::internal("bad"), Code::Internal, "Internal", "bad"),
             (Status::unimplemented("new"), Code::Unimplemented, "UnknownCall", "new"),
         ] {
             let found = Status::from_header_map(explain(given.into_http()).headers()).expect("it is an error");
-            assert_eq!((found.code(), status::reason(&found), found.message()), (code, reason, message));
+            assert_eq!((found.code(), reason::of(&found), found.message()), (code, reason, message));
         }
     }
 }

@@ -9,10 +9,10 @@ use crate::forward::{Forward, deadline, encode_reply};
 use crate::long_work::at_low_priority;
 use crate::own_tokens::OwnTokens;
 use crate::snapshots::Snapshots;
-use crate::status;
 use crate::tunnels::{PassedOn, Tunnels};
 use ::access::dial::{Connector, DialError};
 use ::access::{Caller, Channel, Dialer};
+use api::ApiError;
 use api::cluster::Detail;
 use api::internal::peer_client::PeerClient;
 use api::internal::peer_server::Peer;
@@ -286,7 +286,7 @@ impl Link {
             if was_open || !is_reported {
                 tracing::info!(peer = self.peer, reason = ended.message(), "the way to a peer is broken");
             }
-            if status::reason(&ended) == status::REMOVED {
+            if api::reason::of(&ended) == api::reason::REMOVED {
                 // The peer knows better: this server may never receive the entry that removes it.
                 let _ = self.core.send_message(CoreMessage::Failed(ServerError::Removed { id: self.from })).await;
                 return;
@@ -411,10 +411,10 @@ impl PeerService {
     }
 
     /// Refuses a removed server, and one that speaks with the number of another.
-    fn check_sender(&self, caller: &Caller, from: u64) -> Result<(), Status> {
+    fn check_sender(&self, caller: &Caller, from: u64) -> Result<(), ApiError> {
         check_sender(&self.forward.core().state(), number_of(caller), from).map_err(|refused| match refused {
             SenderRefused::OtherNumber { from, .. } => of_other_name(caller, &format!("server {}", from.name())),
-            SenderRefused::Removed { .. } => status::status(status::REMOVED, refused.to_string(), &[]),
+            SenderRefused::Removed { .. } => ApiError::new(api::reason::REMOVED, refused.to_string()),
         })
     }
 
@@ -438,11 +438,11 @@ impl PeerService {
         if own.is_empty() || is_member || self.addresses.founders().contains(&from) {
             return Ok(());
         }
-        Err(status::other_identity(self.addresses.cluster(), &own, "none"))
+        Err(crate::addresses::other_identity(self.addresses.cluster(), &own, "none").into())
     }
 
     async fn send_input(&self, input: Input) -> Result<(), Status> {
-        self.forward.core().send(input).await.map_err(|_| status::stopping())
+        Ok(self.forward.core().send(input).await.map_err(ApiError::from)?)
     }
 }
 
@@ -509,7 +509,7 @@ impl Peer for PeerService {
             }
             let is_next = chunk.offset == bytes.len() as u64;
             if !is_next || SNAPSHOT_BYTES_MAX < size_bytes || size_bytes < chunk.offset + chunk.data.len() as u64 {
-                return Err(status::invalid("offset", "the pieces must follow each other and fit the size"));
+                return Err(ApiError::invalid("offset", "the pieces must follow each other and fit the size").into());
             }
             if chunk.offset == 0 {
                 // A buffer that grows is copied, and meanwhile this thread serves nobody.
@@ -527,7 +527,7 @@ impl Peer for PeerService {
         let encoded = bytes.clone();
         // The core goes on meanwhile, and so do other servers on this machine. If this fails, the core finds the reason itself.
         let decode = move || at_low_priority("snapshot", || codec::decode_state(&encoded, EventLevel::NEWEST).ok());
-        let decoded = tokio::task::spawn_blocking(decode).await.map_err(|_| status::stopping())?.map(Box::new);
+        let decoded = tokio::task::spawn_blocking(decode).await.map_err(|_| ApiError::stopping())?.map(Box::new);
         self.send_input(Input::SnapshotReceived { from, message, bytes, decoded }).await?;
         Ok(Response::new(SnapshotReply { received_bytes }))
     }
@@ -536,7 +536,7 @@ impl Peer for PeerService {
         self.addresses.check_cluster(&request)?;
         let caller = caller(&request);
         let decoded = codec::decode_strictly::<domain::Request>(&request.into_inner().command);
-        let mut request = decoded.map_err(|error| status::invalid("command", &error.to_string()))?;
+        let mut request = decoded.map_err(|error| ApiError::invalid("command", &error.to_string()))?;
         // Only a server may say that somebody else has called it.
         if let Caller::User { .. } = &caller {
             request.caller = caller.to_string().into();

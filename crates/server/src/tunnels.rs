@@ -10,8 +10,8 @@ use crate::access::of_other_name;
 use crate::core::Core;
 use crate::forward::Backoff;
 use crate::peers::Channels;
-use crate::status;
 use ::access::Caller;
+use api::ApiError;
 use api::internal::peer_client::PeerClient;
 use api::internal::tunnel_frame::Frame;
 use api::internal::{LogGap, TunnelEnd, TunnelFrame, TunnelRequest};
@@ -219,7 +219,7 @@ impl Tunnel {
         self.outgoing.downgrade()
     }
 
-    fn broke(&self, why: &Status) -> Status {
+    fn broke(&self, why: &Status) -> ApiError {
         match self.leader {
             // The error does not come from the leader: the connection to it broke.
             Some(leader) if std::error::Error::source(why).is_some() => {
@@ -230,7 +230,7 @@ impl Tunnel {
     }
 
     /// The next piece, or an error: that of the agent, or that the tunnel broke.
-    pub(crate) async fn next(&mut self) -> Result<Piece, Status> {
+    pub(crate) async fn next(&mut self) -> Result<Piece, ApiError> {
         loop {
             let message = self.incoming.message().await;
             if let Ok(Some(frame)) = &message {
@@ -254,10 +254,10 @@ impl Tunnel {
     }
 }
 
-fn ended(end: &TunnelEnd) -> Result<Piece, Status> {
+fn ended(end: &TunnelEnd) -> Result<Piece, ApiError> {
     match Code::from_i32(end.code) {
         Code::Ok => Ok(Piece::End { exit_code: end.exit_code }),
-        code => Err(status::with_code(code, &end.reason, &end.message, &[])),
+        code => Err(ApiError::remote(code.into(), &end.reason, &end.message)),
     }
 }
 
@@ -308,7 +308,7 @@ impl Tunnels {
         mut incoming: Streaming<TunnelFrame>,
     ) -> Result<mpsc::Receiver<TunnelFrame>, Status> {
         let Some(TunnelFrame { frame: Some(Frame::Number(number)) }) = incoming.message().await? else {
-            return Err(status::invalid("frame", "the first must be the tunnel's number"));
+            return Err(ApiError::invalid("frame", "the first must be the tunnel's number").into());
         };
         let given_up = || Status::not_found("nobody waits for this tunnel any more");
         let dial = {
@@ -316,7 +316,7 @@ impl Tunnels {
             let dial = lines.dials.get(&number).ok_or_else(given_up)?;
             let node = lines.by_session.get(&dial.session).and_then(|line| line.node.as_ref()).ok_or_else(given_up)?;
             if !caller.may_speak_for_node(node.as_str()) {
-                return Err(of_other_name(caller, &format!("node {node}")));
+                return Err(of_other_name(caller, &format!("node {node}")).into());
             }
             lines.dials.remove(&number).ok_or_else(given_up)?
         };
@@ -334,7 +334,7 @@ impl Tunnels {
                 self.lock().passed_on.remove(&id);
                 return Err(Status::cancelled("the tunnel has ended"));
             }
-            Some(_) | None => return Err(status::invalid("frame", "the first must be the request")),
+            Some(_) | None => return Err(ApiError::invalid("frame", "the first must be the request").into()),
         };
         let permit = self.permit()?;
         let id = request.id.clone();
@@ -367,7 +367,7 @@ impl Tunnels {
     }
 
     /// Opens a tunnel to the agent of a node, through the leader if necessary.
-    pub(crate) async fn open(&self, request: TunnelRequest, until: Instant) -> Result<Tunnel, Status> {
+    pub(crate) async fn open(&self, request: TunnelRequest, until: Instant) -> Result<Tunnel, ApiError> {
         let permit = self.permit()?;
         let until = until.min(Instant::now() + Duration::from_millis(OPEN_MS_MAX));
         let node = NodeName::new(&request.node);
@@ -380,7 +380,7 @@ impl Tunnels {
                     let notice = EndNotice::new(to);
                     return Ok(Tunnel { node: request.node, leader, outgoing, incoming, notice, _permit: permit });
                 }
-                Err(why) if status::reason(&why) == NO_LINE => why,
+                Err(why) if why.reason() == NO_LINE => why,
                 Err(why) => return Err(why),
             };
             if !backoff.wait().await {
@@ -394,7 +394,7 @@ impl Tunnels {
         leader: Option<u64>,
         request: TunnelRequest,
         until: Instant,
-    ) -> Result<(Ends, NoticeReceiver), Status> {
+    ) -> Result<(Ends, NoticeReceiver), ApiError> {
         let Some(leader) = leader else {
             let (ends, at_agent) = self.open_here(request, until).await?;
             return Ok((ends, NoticeReceiver::Agent(at_agent)));
@@ -404,7 +404,7 @@ impl Tunnels {
         Ok((ends, NoticeReceiver::Leader { channels: self.channels.clone(), leader, id }))
     }
 
-    async fn open_here(&self, request: TunnelRequest, until: Instant) -> Result<(Ends, AgentTunnel), Status> {
+    async fn open_here(&self, request: TunnelRequest, until: Instant) -> Result<(Ends, AgentTunnel), ApiError> {
         let until = until.min(Instant::now() + Duration::from_millis(ANSWER_MS_MAX));
         let (wish, at_agent, answer) = self.wish(&request.node)?;
         let ends = match tokio::time::timeout_at(until, answer).await {
@@ -421,7 +421,7 @@ impl Tunnels {
     }
 
     /// Requests a tunnel from the agent of a node, which must be connected to this server.
-    fn wish(&self, node: &str) -> Result<(Wish<'_>, AgentTunnel, oneshot::Receiver<Ends>), Status> {
+    fn wish(&self, node: &str) -> Result<(Wish<'_>, AgentTunnel, oneshot::Receiver<Ends>), ApiError> {
         let mut lines = self.lock();
         let number = lines.next_number();
         let line = lines.by_node.get(&NodeName::new(node)).and_then(|session| {
@@ -434,8 +434,8 @@ impl Tunnels {
         Ok((Wish { tunnels: self, number }, AgentTunnel { orders, number }, answered))
     }
 
-    async fn open_at(&self, leader: u64, request: TunnelRequest, until: Instant) -> Result<Ends, Status> {
-        let lost = || status::status(NO_LINE, format!("the leader, server {leader}, does not answer"), &[]);
+    async fn open_at(&self, leader: u64, request: TunnelRequest, until: Instant) -> Result<Ends, ApiError> {
+        let lost = || ApiError::new(NO_LINE, format!("the leader, server {leader}, does not answer"));
         let (outgoing, frames) = mpsc::channel(FRAMES_MAX);
         let frame = TunnelFrame { frame: Some(Frame::Request(request)) };
         let _ = outgoing.try_send(frame);
@@ -445,17 +445,17 @@ impl Tunnels {
         };
         match tokio::time::timeout_at(until, call).await {
             Ok(Ok(response)) => Ok(Ends { outgoing, incoming: response.into_inner() }),
-            Ok(Err(why)) if status::reason(&why).is_empty() => Err(lost()),
-            Ok(Err(why)) => Err(why),
+            Ok(Err(why)) if api::reason::of(&why).is_empty() => Err(lost()),
+            Ok(Err(why)) => Err(ApiError::from_status(&why)),
             Err(_) => Err(lost()),
         }
     }
 
     /// Refuses the tunnel if the state shows that the node does not exist or is unreachable.
-    fn check_reachable(&self, name: &NodeName) -> Result<(), Status> {
+    fn check_reachable(&self, name: &NodeName) -> Result<(), ApiError> {
         let state = self.core.state();
         let Some(node) = state.nodes.get(name) else {
-            return Err(status::not_found("node", name.as_str()));
+            return Err(ApiError::not_found("node", name.as_str()));
         };
         match &node.unreachable {
             Some(silence) => {
@@ -466,13 +466,13 @@ impl Tunnels {
         }
     }
 
-    fn permit(&self) -> Result<OwnedSemaphorePermit, Status> {
+    fn permit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         Arc::clone(&self.permits).try_acquire_owned().map_err(|_| {
             let text = format!(
                 "{} streams of logs, commands and connections are open through server {}, and it takes no more",
                 self.max, self.id
             );
-            status::status(api::reason::TOO_MANY_TUNNELS, text, &[])
+            ApiError::new(api::reason::TOO_MANY_TUNNELS, text)
         })
     }
 
@@ -494,18 +494,18 @@ impl Drop for Wish<'_> {
     }
 }
 
-fn no_line(id: u64, node: &str) -> Status {
+fn no_line(id: u64, node: &str) -> ApiError {
     let text = format!("its agent is not connected to server {id}");
-    status::status(NO_LINE, text, &[("node", node.to_owned())])
+    ApiError::new(NO_LINE, text).with_detail("node", node)
 }
 
 /// The error when no server can reach the node now.
-fn unreachable(node: &str, why: &str) -> Status {
+fn unreachable(node: &str, why: &str) -> ApiError {
     let text = format!("node {node} cannot be reached: {why}");
-    status::status(api::reason::NODE_UNREACHABLE, text, &[("node", node.to_owned())])
+    ApiError::new(api::reason::NODE_UNREACHABLE, text).with_detail("node", node)
 }
 
-fn broken(node: &str, why: &str) -> Status {
+fn broken(node: &str, why: &str) -> ApiError {
     let text = format!("the connection to node {node} broke, and data may be missing: {why}");
-    status::status(api::reason::TUNNEL_BROKE, text, &[("node", node.to_owned())])
+    ApiError::new(api::reason::TUNNEL_BROKE, text).with_detail("node", node)
 }

@@ -5,7 +5,7 @@
 //! the table, reads the batches that it has missed from the ring, and joins again.
 
 use crate::core::Core;
-use crate::status;
+use api::ApiError;
 use api::selector::Selector;
 use api::watched;
 use control_core::watch::Poll;
@@ -14,7 +14,6 @@ use domain::{AppliedBatch, Event, ObjectKind};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tonic::Status;
 
 /// More watches than this are refused: each takes some 12 KiB.
 const WATCHERS_MAX: usize = 32_768;
@@ -125,11 +124,11 @@ impl Watchers {
     }
 
     /// A permit for one watch, which is held until the watch ends.
-    pub(crate) fn permit(&self) -> Result<OwnedSemaphorePermit, Status> {
+    pub(crate) fn permit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         Arc::clone(&self.permits).try_acquire_owned().map_err(|_| {
             let text =
                 format!("{WATCHERS_MAX} watches are open through this server, and it takes no more: use another one");
-            status::status(api::reason::TOO_MANY_WATCHES, text, &[])
+            ApiError::new(api::reason::TOO_MANY_WATCHES, text)
         })
     }
 

@@ -2,6 +2,7 @@
 //! revoked.
 
 use super::{Basis, Guard};
+use api::ApiError;
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
 use std::fmt;
@@ -17,7 +18,7 @@ pub(crate) struct Ending {
     guard: Guard,
     basis: Basis,
     /// Ends when the right is lost. Most contents are whole before anybody has to wait, and need none.
-    end: Option<Pin<Box<dyn Future<Output = Status> + Send>>>,
+    end: Option<Pin<Box<dyn Future<Output = ApiError> + Send>>>,
     has_ended: bool,
     is_answer: bool,
 }
@@ -80,7 +81,8 @@ impl http_body::Body for Ending {
 
 impl Ending {
     /// An answer ends with the error in its trailers, as a service would end it. A request breaks.
-    fn last_frame(&mut self, refused: Status) -> Result<Frame<Bytes>, Status> {
+    fn last_frame(&mut self, refused: ApiError) -> Result<Frame<Bytes>, Status> {
+        let refused = Status::from(refused);
         self.has_ended = true;
         if !self.is_answer {
             return Err(refused);

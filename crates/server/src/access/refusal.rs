@@ -1,53 +1,48 @@
 //! The errors for callers without the right to a call. They name the caller as this server knows it, its rights, and the
 //! missing one.
 
-use crate::status::status;
 use ::access::{Caller, Grant, Right};
+use api::ApiError;
 use api::reason;
 use domain::access::{Refusal, Role};
 use std::time::Duration;
-use tonic::Status;
-
-fn unauthenticated(reason: &str, text: impl Into<String>) -> Status {
-    status(reason, text, &[])
-}
 
 /// The caller sent no token, and is no trusted user.
-pub(super) fn of_missing_token(trusted_users: &[u32], user: Option<u32>) -> Status {
+pub(super) fn of_missing_token(trusted_users: &[u32], user: Option<u32>) -> ApiError {
     match (trusted_users.first(), user) {
         (Some(owner), Some(user)) => {
             let text = format!("this cluster is user {owner}'s, and this program is user {user}'s");
-            unauthenticated(reason::NOT_OWNER, text)
+            ApiError::new(reason::NOT_OWNER, text)
         }
-        _ => unauthenticated(reason::NO_TOKEN, "this cluster serves only callers with a token, and this call has none"),
+        _ => ApiError::new(reason::NO_TOKEN, "this cluster serves only callers with a token, and this call has none"),
     }
 }
 
 /// The caller sent something else than a token.
-pub(super) fn of_no_token() -> Status {
-    unauthenticated(reason::BAD_TOKEN, format!("the call has no usable token: {}", ::access::token::NoToken))
+pub(super) fn of_no_token() -> ApiError {
+    ApiError::new(reason::BAD_TOKEN, format!("the call has no usable token: {}", ::access::token::NoToken))
 }
 
 /// The token was changed on its way.
-pub(super) fn of_changed_token() -> Status {
-    unauthenticated(reason::BAD_TOKEN, "the token is damaged: its signature does not fit. Was it copied whole?")
+pub(super) fn of_changed_token() -> ApiError {
+    ApiError::new(reason::BAD_TOKEN, "the token is damaged: its signature does not fit. Was it copied whole?")
 }
 
 /// The token is of an authority that this cluster does not have, or has no more.
-pub(super) fn of_other_cluster() -> Status {
+pub(super) fn of_other_cluster() -> ApiError {
     let text = "the token is of another cluster, or of an authority that this cluster has replaced";
-    unauthenticated(reason::OTHER_AUTHORITY, text)
+    ApiError::new(reason::OTHER_AUTHORITY, text)
 }
 
 /// The call came unencrypted from another machine.
-pub(super) fn of_plain_call(has_token: bool) -> Status {
+pub(super) fn of_plain_call(has_token: bool) -> ApiError {
     let text = "this cluster accepts calls from other machines over TLS only";
     let leaked = if has_token { ". The token of this call was readable on its way: revoke it" } else { "" };
-    unauthenticated(reason::PLAIN_TEXT, format!("{text}{leaked}"))
+    ApiError::new(reason::PLAIN_TEXT, format!("{text}{leaked}"))
 }
 
 /// The token does not count any more. `since_ms` says since when, if that is known.
-pub(super) fn of_token(grant: &Grant, why: Refusal, since_ms: u64, now: Duration) -> Status {
+pub(super) fn of_token(grant: &Grant, why: Refusal, since_ms: u64, now: Duration) -> ApiError {
     let age = now.saturating_sub(Duration::from_millis(since_ms));
     let (reason, text) = match why {
         Refusal::Revoked => (reason::REVOKED, format!("was revoked {} ago", roughly(age))),
@@ -56,7 +51,7 @@ pub(super) fn of_token(grant: &Grant, why: Refusal, since_ms: u64, now: Duration
         Refusal::Used => (reason::USED, "works only once, and was used already".to_owned()),
         Refusal::Unknown => (reason::REVOKED, "is not known to this cluster any more".to_owned()),
     };
-    unauthenticated(reason, format!("{} {text}", name(grant)))
+    ApiError::new(reason, format!("{} {text}", name(grant)))
 }
 
 /// A time in the largest unit of which it has two, or in seconds.
@@ -69,7 +64,7 @@ fn roughly(age: Duration) -> String {
 }
 
 /// The caller is known, and its role does not allow the call.
-pub(super) fn of_role(caller: &Caller, path: &str, needed: Right) -> Status {
+pub(super) fn of_role(caller: &Caller, path: &str, needed: Right) -> ApiError {
     let call = path.rsplit('.').next().unwrap_or(path).replace('/', ".");
     let needs = match needed {
         Right::Anybody => "nothing",
@@ -83,18 +78,18 @@ pub(super) fn of_role(caller: &Caller, path: &str, needed: Right) -> Status {
         Caller::Holder(grant) => format!("{} may {}, and {call} needs {needs}", name(grant), allowed(grant.role)),
         Caller::Anybody { .. } | Caller::User { .. } | Caller::Unknown { .. } => format!("{call} needs {needs}"),
     };
-    status(reason::ROLE, text, &[])
+    ApiError::new(reason::ROLE, text)
 }
 
 /// The caller speaks for another node or server than its own.
-pub(crate) fn of_other_name(caller: &Caller, claimed: &str) -> Status {
+pub(crate) fn of_other_name(caller: &Caller, claimed: &str) -> ApiError {
     let text = match caller {
         Caller::Holder(grant) => format!("{} does not allow to speak for {claimed}", name(grant)),
         Caller::Anybody { .. } | Caller::User { .. } | Caller::Unknown { .. } => {
             format!("this caller may not speak for {claimed}")
         }
     };
-    status(reason::OTHER_NAME, text, &[])
+    ApiError::new(reason::OTHER_NAME, text)
 }
 
 fn name(grant: &Grant) -> String {

@@ -37,8 +37,8 @@ fn header(authority: &Authority, grant: &Grant) -> HeaderMap {
 }
 
 /// The name of the caller, or the reason of the refusal.
-fn outcome(admitted: Result<Admitted, Status>) -> String {
-    admitted.map_or_else(|status| reason::of(&status).to_owned(), |admitted| admitted.caller.to_string())
+fn outcome(admitted: Result<Admitted, ApiError>) -> String {
+    admitted.map_or_else(|error| error.reason().to_owned(), |admitted| admitted.caller.to_string())
 }
 
 #[test]
@@ -101,7 +101,7 @@ async fn a_revoked_token_ends_the_streams_of_its_holder() {
     publish(&state);
     assert_eq!(outcome(admit()), reason::REVOKED);
     let ended = tokio::time::timeout(PATIENCE, end).await.expect("the stream ends").unwrap();
-    assert_eq!(reason::of(&ended), reason::REVOKED);
+    assert_eq!(ended.reason(), reason::REVOKED);
 }
 
 #[tokio::test]
@@ -115,7 +115,7 @@ async fn the_streams_of_strangers_end_when_an_open_cluster_is_closed() {
     state.apply(&Event::TokensRequired);
     guard.shared.core.publish_state(Arc::new(state));
     let ended = tokio::time::timeout(PATIENCE, end).await.expect("the stream ends").unwrap();
-    assert_eq!(reason::of(&ended), reason::NO_TOKEN);
+    assert_eq!(ended.reason(), reason::NO_TOKEN);
     assert_eq!(outcome(admit(CALL)), reason::PLAIN_TEXT);
 }
 

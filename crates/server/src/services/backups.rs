@@ -3,8 +3,9 @@
 use super::Api;
 use super::change::Change;
 use crate::access::{Guard, caller_name};
+use crate::backup;
 use crate::forward::deadline;
-use crate::{backup, status};
+use api::ApiError;
 use api::v1::{self, EndRollCallReply, EndRollCallRequest, SaveBackupReply, SaveBackupRequest};
 use domain::{Command, State};
 use std::sync::Arc;
@@ -41,7 +42,7 @@ impl v1::backups_server::Backups for Backups {
     async fn save(&self, request: Request<SaveBackupRequest>) -> Result<Response<Self::SaveStream>, Status> {
         let room = Arc::clone(&self.room).try_acquire_owned().map_err(|_| {
             let message = format!("this server already sends {BACKUPS_MAX} backups: try again later");
-            status::status(api::reason::OVERLOADED, message, &[])
+            ApiError::new(api::reason::OVERLOADED, message)
         })?;
         let mut state = State::clone(&*self.api.read(false, deadline(&request)).await?);
         // Options and files may close a cluster, too, and the restored server has neither.
@@ -55,7 +56,7 @@ impl v1::backups_server::Backups for Backups {
             };
             if backup::write(&state, |piece| piece.chunks(PIECE_BYTES_MAX).try_for_each(send)).is_err() {
                 let message = format!("the caller has read nothing of the backup for {} s", PATIENCE.as_secs());
-                last.send(Err(status::status(api::reason::READER_TOO_SLOW, message, &[])));
+                last.send(Err(ApiError::new(api::reason::READER_TOO_SLOW, message).into()));
             }
             drop(room);
         });

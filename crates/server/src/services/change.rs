@@ -4,8 +4,8 @@ mod objects;
 mod requests;
 
 use crate::forward::Forward;
-use crate::status;
-use api::convert::{FieldError, claim_onto, drops_claim, volume_onto};
+use api::ApiError;
+use api::convert::{claim_onto, drops_claim, volume_onto};
 use domain::event::USER;
 use domain::id::{Name, RequestId, Revision};
 use domain::{Command, Draft, Outcome, Rejection, Request, State};
@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
-use tonic::Status;
 
 pub(super) use requests::Deleted;
 
@@ -99,14 +98,14 @@ impl Wish {
 }
 
 impl Change {
-    pub(super) fn new(id: &str, expected: Option<u64>, command: Command) -> Result<Self, Status> {
+    pub(super) fn new(id: &str, expected: Option<u64>, command: Command) -> Result<Self, ApiError> {
         Self::of(id, expected, Wish::Command(command, Needs::Nothing))
     }
 
-    fn of(id: &str, expected: Option<u64>, wish: Wish) -> Result<Self, Status> {
+    fn of(id: &str, expected: Option<u64>, wish: Wish) -> Result<Self, ApiError> {
         if REQUEST_ID_BYTES_MAX < id.len() || !id.bytes().all(|b| b.is_ascii_graphic()) {
             let rule = format!("must be at most {REQUEST_ID_BYTES_MAX} visible ASCII characters");
-            return Err(status::invalid("requestId", &rule));
+            return Err(ApiError::invalid("requestId", &rule));
         }
         let id = (!id.is_empty()).then(|| RequestId::of_change(id, wish.checksum()));
         Ok(Self { caller: Name::default(), id, expected: expected.map(Revision), is_dry_run: false, wish })
@@ -118,7 +117,7 @@ impl Change {
     }
 
     /// Executes the change, and waits until the state of this server contains it.
-    pub(super) async fn carry_out(&self, forward: &Forward, until: Instant) -> Result<Done, Status> {
+    pub(super) async fn carry_out(&self, forward: &Forward, until: Instant) -> Result<Done, ApiError> {
         let mut attempt_count = 0;
         loop {
             let request = match &self.wish {
@@ -135,7 +134,8 @@ impl Change {
                         let change = self.clone();
                         // Planning may take long, and this thread answers other calls meanwhile.
                         let rehearsed = spawn_blocking(move || change.rehearse(&state)).await;
-                        return rehearsed.map_err(|error| Status::internal(format!("rehearsing a change: {error}")))?;
+                        return rehearsed
+                            .map_err(|error| ApiError::internal(format!("rehearsing a change: {error}")))?;
                     }
                     self.complete(&state)?
                 }
@@ -166,9 +166,9 @@ impl Change {
     }
 
     /// Whether it was refused only because the state has changed since it was read.
-    fn may_read_again(&self, why: &Status) -> bool {
+    fn may_read_again(&self, why: &ApiError) -> bool {
         // The object may also have been deleted in between.
-        let is_lost_race = [status::REVISION_MOVED, status::NOT_FOUND].contains(&status::reason(why));
+        let is_lost_race = [api::reason::REVISION_MOVED, api::reason::NOT_FOUND].contains(&why.reason());
         !matches!(self.wish, Wish::Command(_, Needs::Nothing)) && self.expected.is_none() && is_lost_race
     }
 
@@ -178,7 +178,7 @@ impl Change {
 
     /// Completes the command from `state`. It is refused if the data that it depends on has changed when it is
     /// executed.
-    fn complete(&self, state: &State) -> Result<Request, Status> {
+    fn complete(&self, state: &State) -> Result<Request, ApiError> {
         let (mut command, needs, expected) = match &self.wish {
             Wish::Command(command, needs) => (command.clone(), needs.clone(), self.expected),
             Wish::Edit(edit) => {
@@ -190,10 +190,10 @@ impl Change {
         match (&needs, &mut command) {
             (Needs::Nothing, _) => {}
             (Needs::RestartedAt(at), Command::ApplySet { set, labels, annotations, spec }) => {
-                let known = state.sets.get(set).ok_or_else(|| status::not_found("statefulset", set.name.as_str()))?;
+                let known = state.sets.get(set).ok_or_else(|| ApiError::not_found("statefulset", set.name.as_str()))?;
                 if known.spec.is_paused {
                     let rejection = Rejection::RolloutIsPaused { name: set.name.to_string() };
-                    return Err(status::rejected(&rejection));
+                    return Err(rejection.into());
                 }
                 seen = Some(known.meta.modified);
                 labels.clone_from(&known.meta.labels);
@@ -232,25 +232,21 @@ impl Change {
                 }
             }
             (Needs::Replicas | Needs::Known | Needs::KnownVolume(_) | Needs::Finalizers | Needs::RestartedAt(_), _) => {
-                return Err(Status::internal("the objects that the command needs were not read"));
+                return Err(ApiError::internal("the objects that the command needs were not read"));
             }
         }
         Ok(self.request(command, expected.or(seen)))
     }
 
     /// A dry run: decides the change on a copy of the state, with the same refusals, and changes nothing.
-    fn rehearse(&self, state: &State) -> Result<Done, Status> {
+    fn rehearse(&self, state: &State) -> Result<Done, ApiError> {
         let mut draft = Draft::new(state.clone());
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let at_ms = state.at_ms.max(u64::try_from(wall.as_millis()).unwrap_or(u64::MAX));
-        let outcome = draft.submit(&self.complete(state)?, at_ms).map_err(|rejection| status::rejected(&rejection))?;
+        let outcome = draft.submit(&self.complete(state)?, at_ms)?;
         let changed = !matches!(outcome, Outcome::Unchanged(_));
         Ok(Done { revision: state.revision, state: Arc::new(draft.state().clone()), changed })
     }
-}
-
-fn refused(error: &FieldError) -> Status {
-    status::invalid(&error.path, &error.rule)
 }
 
 #[cfg(test)]
@@ -263,7 +259,6 @@ mod tests {
     use domain::id::Key;
     use domain::object::Set;
     use std::sync::Arc;
-    use tonic::Code;
 
     #[test]
     fn replicas_that_are_not_named_stay_as_they_are() {
@@ -295,7 +290,7 @@ mod tests {
         claim.meta.modified = known;
         state.claims.insert(Key::new("default", "www"), Arc::new(claim));
 
-        let outcome = |change: Result<Change, Status>| match change.unwrap().complete(&state).unwrap() {
+        let outcome = |change: Result<Change, ApiError>| match change.unwrap().complete(&state).unwrap() {
             Request { command: Command::MarkPod { finalizers, .. }, expected, .. }
             | Request { command: Command::ApplyClaim { finalizers, .. }, expected, .. } => (finalizers, expected),
             other => panic!("{other:?}"),
@@ -341,7 +336,7 @@ mod tests {
         ];
         for (field, change) in table {
             let why = change.unwrap_err();
-            assert_eq!(why.code(), Code::InvalidArgument, "{field}");
+            assert_eq!(why.reason(), api::reason::INVALID, "{field}");
             assert!(why.message().starts_with(field), "{field}: {}", why.message());
         }
     }

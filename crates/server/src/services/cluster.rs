@@ -60,12 +60,12 @@ impl cluster_server::Cluster for Cluster {
 
     async fn list_members(&self, request: Request<ListMembersRequest>) -> Result<Response<ListMembersReply>, Status> {
         let (until, request) = (deadline(&request), request.into_inner());
-        self.0.list_members(request.stale, until).await.map(Response::new)
+        Ok(Response::new(self.0.list_members(request.stale, until).await?))
     }
 
     async fn add_member(&self, request: Request<AddMemberRequest>) -> Result<Response<AddMemberReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
-        self.0.add_member(request, caller, until).await.map(Response::new)
+        Ok(Response::new(self.0.add_member(request, caller, until).await?))
     }
 
     async fn remove_member(
@@ -73,7 +73,7 @@ impl cluster_server::Cluster for Cluster {
         request: Request<RemoveMemberRequest>,
     ) -> Result<Response<RemoveMemberReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
-        self.0.remove_member(request, caller, until).await.map(Response::new)
+        Ok(Response::new(self.0.remove_member(request, caller, until).await?))
     }
 
     async fn transfer_leader(
@@ -81,7 +81,7 @@ impl cluster_server::Cluster for Cluster {
         request: Request<TransferLeaderRequest>,
     ) -> Result<Response<TransferLeaderReply>, Status> {
         let (until, request) = (deadline(&request), request.into_inner());
-        self.0.transfer_leader(request, until).await.map(Response::new)
+        Ok(Response::new(self.0.transfer_leader(request, until).await?))
     }
 }
 

@@ -2,7 +2,8 @@
 
 use super::change::{Change, Deleted};
 use super::{Api, COMMIT_BYTES_MAX};
-use crate::{library_errors, status};
+use crate::library_errors;
+use api::ApiError;
 use api::v1::commit_request::Mutation;
 use api::v1::{CommitManyReply, CommitManyRequest, CommitReply, CommitRequest};
 use domain::config::ConfigKind;
@@ -57,7 +58,7 @@ where
     R: Send + 'static,
     F: Future<Output = R> + Send + 'static,
 {
-    let (begun, mut to_answer) = mpsc::channel::<Result<JoinHandle<R>, Status>>(in_flight_max);
+    let (begun, mut to_answer) = mpsc::channel::<Result<JoinHandle<R>, ApiError>>(in_flight_max);
     let (replies, answers) = mpsc::channel(in_flight_max);
     tokio::spawn(async move {
         // A broken stream ends like a finished one: the changes before its end are executed and answered.
@@ -81,12 +82,12 @@ where
     });
     tokio::spawn(async move {
         while let Some(change) = to_answer.recv().await {
-            let failed = |error| status::status(api::reason::INTERNAL, format!("carrying out a change: {error}"), &[]);
+            let failed = |error| ApiError::new(api::reason::INTERNAL, format!("carrying out a change: {error}"));
             let reply = match change {
                 Ok(change) => change.await.map_err(failed),
                 Err(why) => Err(why),
             };
-            if replies.send(reply).await.is_err() {
+            if replies.send(reply.map_err(Status::from)).await.is_err() {
                 return;
             }
         }
@@ -99,7 +100,7 @@ async fn carry_out_many(api: Api, caller: Name, request: CommitManyRequest) -> C
     let until = Instant::now() + PATIENCE;
     let count = request.changes.len();
     if CHANGES_MAX < count {
-        let why = status::invalid("changes", &format!("must be at most {CHANGES_MAX}"));
+        let why = ApiError::invalid("changes", &format!("must be at most {CHANGES_MAX}"));
         let refused = |change: CommitRequest| reply_to(request_id(change), Err(why.clone()));
         return CommitManyReply { replies: request.changes.into_iter().map(refused).collect() };
     }
@@ -153,7 +154,7 @@ async fn carry_out(api: Api, caller: Name, request: CommitRequest) -> CommitRepl
     reply_to(id, result.map(|done| done.revision.0))
 }
 
-fn reply_to(request_id: String, result: Result<u64, Status>) -> CommitReply {
+fn reply_to(request_id: String, result: Result<u64, ApiError>) -> CommitReply {
     match result {
         Ok(revision) => CommitReply { request_id, revision, ..CommitReply::default() },
         Err(why) => CommitReply {
@@ -161,13 +162,13 @@ fn reply_to(request_id: String, result: Result<u64, Status>) -> CommitReply {
             revision: 0,
             code: i32::from(why.code()),
             message: why.message().to_owned(),
-            reason: status::reason(&why).to_owned(),
+            reason: why.reason().to_owned(),
         },
     }
 }
 
-fn change_of(mutation: Option<&Mutation>) -> Result<Change, Status> {
-    match mutation.ok_or_else(|| status::invalid("mutation", "must be given"))? {
+fn change_of(mutation: Option<&Mutation>) -> Result<Change, ApiError> {
+    match mutation.ok_or_else(|| ApiError::invalid("mutation", "must be given"))? {
         Mutation::ApplyStatefulSet(request) => Change::try_from(&**request),
         Mutation::ScaleStatefulSet(request) => Change::try_from(request),
         Mutation::DeleteStatefulSet(request) => Change::try_from(request),

@@ -5,7 +5,7 @@ use super::selector::{Filter, Page, Position};
 use super::{Api, Done, delete_reply, key_of, key_of_object};
 use crate::access::caller_name;
 use crate::forward::deadline;
-use crate::status;
+use api::ApiError;
 use api::convert::{config_map_to_wire, secret_to_wire};
 use api::v1::{
     ApplyConfigMapRequest, ApplySecretRequest, ConfigMapReply, DeleteReply, DeleteRequest, GetRequest,
@@ -21,9 +21,9 @@ use tonic::{Request, Response, Status};
 #[derive(Clone, Debug)]
 pub(super) struct Configs(pub(super) Api);
 
-fn find<'a>(done: &'a Done, kind: ConfigKind, key: &Key) -> Result<&'a Arc<Config>, Status> {
+fn find<'a>(done: &'a Done, kind: ConfigKind, key: &Key) -> Result<&'a Arc<Config>, ApiError> {
     let found = done.state.configs.get(&(kind, key.clone()));
-    found.ok_or_else(|| status::not_found(kind.word(), key.name.as_str()))
+    found.ok_or_else(|| ApiError::not_found(kind.word(), key.name.as_str()))
 }
 
 fn config_map_reply(done: &Done, key: &Key) -> Result<Response<ConfigMapReply>, Status> {

@@ -5,7 +5,7 @@ use super::selector::{Filter, Page, Position};
 use super::{Api, Done, delete_reply, key_of, key_of_object};
 use crate::access::caller_name;
 use crate::forward::deadline;
-use crate::status;
+use api::ApiError;
 use api::convert::budget_to_wire;
 use api::v1::{
     ApplyBudgetRequest, BudgetReply, DeleteReply, DeleteRequest, GetRequest, ListBudgetsReply, ListRequest,
@@ -20,7 +20,7 @@ pub(super) struct Disruptions(pub(super) Api);
 
 fn reply(done: &Done, key: &Key) -> Result<Response<BudgetReply>, Status> {
     let budget =
-        done.state.budgets.get(key).ok_or_else(|| status::not_found("poddisruptionbudget", key.name.as_str()))?;
+        done.state.budgets.get(key).ok_or_else(|| ApiError::not_found("poddisruptionbudget", key.name.as_str()))?;
     let object = Some(budget_to_wire(&done.state, key, budget));
     Ok(Response::new(BudgetReply { revision: done.revision.0, object }))
 }

@@ -3,8 +3,8 @@
 
 use super::Api;
 use super::stream::{Replies, carry, find, first};
-use crate::status;
 use crate::tunnels::Piece;
+use api::ApiError;
 use api::internal::tunnel_frame::Frame;
 use api::internal::tunnel_request::What;
 use api::internal::{AttachWish, CopyWish, ExecWish, TerminalSize};
@@ -22,10 +22,10 @@ pub(super) async fn exec(
     until: Instant,
 ) -> Result<Replies<ExecReply>, Status> {
     let Some(exec_request::Content::Start(start)) = first(&mut requests, until).await?.content else {
-        return Err(status::invalid("start", "must be the first message"));
+        return Err(ApiError::invalid("start", "must be the first message").into());
     };
     if start.command.first().is_none_or(String::is_empty) {
-        return Err(status::invalid("start.command", "must be given"));
+        return Err(ApiError::invalid("start.command", "must be given").into());
     }
     let (command, stdin, tty) = (start.command, start.stdin, start.tty);
     let what = What::Exec(ExecWish { command, stdin, tty, size: start.size.map(size) });
@@ -62,10 +62,10 @@ pub(super) async fn copy(
     until: Instant,
 ) -> Result<Replies<CopyReply>, Status> {
     let Some(copy_request::Content::Start(start)) = first(&mut requests, until).await?.content else {
-        return Err(status::invalid("start", "must be the first message"));
+        return Err(ApiError::invalid("start", "must be the first message").into());
     };
     if start.path.is_empty() || start.path.contains('\0') {
-        return Err(status::invalid("start.path", "must be a path"));
+        return Err(ApiError::invalid("start.path", "must be a path").into());
     }
     let what = What::Copy(CopyWish { path: start.path, to_container: start.to_container });
     let tunnel =
@@ -95,7 +95,7 @@ pub(super) async fn attach(
     until: Instant,
 ) -> Result<Replies<AttachReply>, Status> {
     let Some(attach_request::Content::Start(start)) = first(&mut requests, until).await?.content else {
-        return Err(status::invalid("start", "must be the first message"));
+        return Err(ApiError::invalid("start", "must be the first message").into());
     };
     let what = What::Attach(AttachWish { stdin: start.stdin, size: start.size.map(size) });
     let tunnel =

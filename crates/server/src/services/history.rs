@@ -3,10 +3,11 @@
 use super::selector::parse_selector;
 use super::watch::{Watcher, compacted};
 use super::{Api, key_of};
+use crate::access;
 use crate::forward::deadline;
 use crate::watchers::Filter;
-use crate::{access, status};
 use ::access::Right;
+use api::ApiError;
 use api::convert::{problem_to_wire, why_to_wire};
 use api::v1::{ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server};
 use api::watched::SELECTOR_BYTES_MAX;
@@ -33,11 +34,9 @@ impl history_server::History for History {
         let (caller, until, request) = (access::caller(&request), deadline(&request), request.into_inner());
         let filter = filter_of(&request)?;
         if filter.with_objects && filter.kinds.contains(&ObjectKind::Secret) && !caller.may(Right::Admin) {
-            return Err(status::status(
-                api::reason::ROLE,
-                "a watch with the objects of secrets needs the role admin",
-                &[],
-            ));
+            return Err(
+                ApiError::new(api::reason::ROLE, "a watch with the objects of secrets needs the role admin").into()
+            );
         }
         let core = self.0.forward.core().clone();
         let (since, applied) =
@@ -47,12 +46,12 @@ impl history_server::History for History {
         let now = if is_current { self.0.read(false, until).await?.revision } else { applied };
         let cursor = since.unwrap_or(now);
         if now < cursor {
-            return Err(status::rejected(&Rejection::RevisionAhead { expected: cursor, actual: now }));
+            return Err(ApiError::from(Rejection::RevisionAhead { expected: cursor, actual: now }).into());
         }
         if !request.from_oldest
             && let Poll::Compacted { floor } = core.ring().poll(cursor)
         {
-            return Err(compacted(floor));
+            return Err(compacted(floor).into());
         }
         let (watchers, permit) = (self.0.watchers.clone(), self.0.watchers.permit()?);
         let (watcher, replies) = Watcher::new(core, watchers, filter, cursor, request.until_now.then_some(now));
@@ -69,7 +68,7 @@ impl history_server::History for History {
         let key = key_of(&request.namespace, &request.name)?;
         let state = self.0.read(request.stale, until).await?;
         let explanation = domain::explain(&state, kind, &key)
-            .ok_or_else(|| status::not_found(&kind.as_str().to_lowercase(), key.name.as_str()))?;
+            .ok_or_else(|| ApiError::not_found(&kind.as_str().to_lowercase(), key.name.as_str()))?;
         let mut reply = why_to_wire(&explanation, state.revision);
         reply.since_revision = since_revision(&state, kind, &key);
         Ok(Response::new(reply))
@@ -94,18 +93,18 @@ impl history_server::History for History {
     }
 }
 
-fn filter_of(request: &WatchRequest) -> Result<Filter, Status> {
+fn filter_of(request: &WatchRequest) -> Result<Filter, ApiError> {
     if ObjectKind::ALL.len() < request.kinds.len() {
         let rule = format!("may have {} entries, and has {}", ObjectKind::ALL.len(), request.kinds.len());
-        return Err(status::invalid("kinds", &rule));
+        return Err(ApiError::invalid("kinds", &rule));
     }
     let with_objects = request.with_objects;
     if with_objects && (request.kinds.is_empty() || request.from_oldest || !request.caller.is_empty()) {
-        return Err(status::invalid("withObjects", "needs kinds, and goes with neither caller nor fromOldest"));
+        return Err(ApiError::invalid("withObjects", "needs kinds, and goes with neither caller nor fromOldest"));
     }
     let labels = parse_selector(&request.label_selector, SELECTOR_BYTES_MAX)?;
     if with_objects && !labels.is_empty() {
-        return Err(status::invalid("labelSelector", "cannot be combined with withObjects"));
+        return Err(ApiError::invalid("labelSelector", "cannot be combined with withObjects"));
     }
     let accepted = if with_objects { &api::watched::kinds(api::kinds::Kinds::built_in()) } else { ObjectKind::ALL };
     let kinds: BTreeSet<_> =
@@ -115,10 +114,10 @@ fn filter_of(request: &WatchRequest) -> Result<Filter, Status> {
 }
 
 /// The kind that a field names, which must be one of `accepted`.
-fn kind_of(field: &str, name: &str, accepted: &[ObjectKind]) -> Result<ObjectKind, Status> {
+fn kind_of(field: &str, name: &str, accepted: &[ObjectKind]) -> Result<ObjectKind, ApiError> {
     ObjectKind::from_name(name).filter(|kind| accepted.contains(kind)).ok_or_else(|| {
         let names: Vec<_> = accepted.iter().map(|kind| kind.as_str()).collect();
-        status::invalid(field, &format!("must be one of {}, and is {name:?}", names.join(", ")))
+        ApiError::invalid(field, &format!("must be one of {}, and is {name:?}", names.join(", ")))
     })
 }
 

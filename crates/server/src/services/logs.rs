@@ -1,8 +1,8 @@
 //! Logs of containers: finds the node of the pod, and passes on the text that its agent sends. Nothing is stored here.
 
 use super::{Api, stream};
-use crate::status;
 use crate::tunnels::{FRAMES_MAX, Piece};
+use api::ApiError;
 use api::internal::tunnel_request::What;
 use api::internal::{self, LogsWish};
 use api::reason::NOT_STARTED;
@@ -32,7 +32,7 @@ pub(super) async fn logs(
     };
     let mut tunnel = found.open(api, What::Logs(wish), until).await?;
     let (replies, stream) = mpsc::channel(FRAMES_MAX);
-    let explain = move |why: Status| match status::reason(&why) {
+    let explain = move |why: ApiError| match why.reason() {
         NOT_STARTED => waiting(&found.state, &found.key, &found.container),
         _ => why,
     };
@@ -51,29 +51,29 @@ fn reply(piece: Piece) -> Option<LogsReply> {
     }
 }
 
-fn wish(request: &LogsRequest) -> Result<LogsWish, Status> {
+fn wish(request: &LogsRequest) -> Result<LogsWish, ApiError> {
     let since_ms = match request.since_seconds {
         None => None,
         Some(seconds) => match u64::try_from(seconds) {
             Ok(seconds) if 0 < seconds => Some(seconds.saturating_mul(1_000)),
-            Ok(_) | Err(_) => return Err(status::invalid("sinceSeconds", "must be greater than 0")),
+            Ok(_) | Err(_) => return Err(ApiError::invalid("sinceSeconds", "must be greater than 0")),
         },
     };
     let since_time_ms = match request.since_time.as_str() {
         "" => None,
-        text => Some(api::time::parse_ms(text).map_err(|error| status::invalid("sinceTime", &error.to_string()))?),
+        text => Some(api::time::parse_ms(text).map_err(|error| ApiError::invalid("sinceTime", &error.to_string()))?),
     };
     if since_ms.is_some() && since_time_ms.is_some() {
-        return Err(status::invalid("sinceTime", "must not be given together with since_seconds"));
+        return Err(ApiError::invalid("sinceTime", "must not be given together with since_seconds"));
     }
     let tail_lines = match request.tail_lines.map(u64::try_from) {
         None => None,
         Some(Ok(lines)) => Some(lines),
-        Some(Err(_)) => return Err(status::invalid("tailLines", "must not be negative")),
+        Some(Err(_)) => return Err(ApiError::invalid("tailLines", "must not be negative")),
     };
     let after = request.after.clone();
     if !after.is_empty() && (tail_lines.is_some() || since_ms.is_some() || since_time_ms.is_some()) {
-        return Err(status::invalid(
+        return Err(ApiError::invalid(
             "after",
             "must not be given together with tail_lines, since_seconds or since_time",
         ));
@@ -82,7 +82,7 @@ fn wish(request: &LogsRequest) -> Result<LogsWish, Status> {
     Ok(LogsWish { follow, previous, tail_lines, since_ms, since_time_ms, timestamps, after, ..LogsWish::default() })
 }
 
-pub(super) fn container_of(key: &Key, pod: &Pod, wanted: &str) -> Result<String, Status> {
+pub(super) fn container_of(key: &Key, pod: &Pod, wanted: &str) -> Result<String, ApiError> {
     // Without a name, the first container that is not an init container.
     let all = || pod.template.containers.iter().chain(&pod.template.init_containers);
     let mut names = all().map(|container| container.name.as_str());
@@ -90,12 +90,12 @@ pub(super) fn container_of(key: &Key, pod: &Pod, wanted: &str) -> Result<String,
     found.map(str::to_owned).ok_or_else(|| {
         let names: Vec<_> = all().map(|container| container.name.as_str()).collect();
         let rule = format!("pod {} has no container {wanted}; it has {}", key.name, names.join(", "));
-        status::invalid("container", &rule)
+        ApiError::invalid("container", &rule)
     })
 }
 
 /// The error for a container that has not run yet, with the reason.
-pub(super) fn waiting(state: &State, key: &Key, container: &str) -> Status {
+pub(super) fn waiting(state: &State, key: &Key, container: &str) -> ApiError {
     let pod = state.pods.get(key);
     let own = |pod: &Pod| {
         let mut all = pod.status.containers.iter().chain(&pod.status.init_containers);
@@ -111,5 +111,5 @@ pub(super) fn waiting(state: &State, key: &Key, container: &str) -> Status {
         }
     });
     let text = format!("container {container} of pod {} has not started: {reason}", key.name);
-    status::status(NOT_STARTED, text, &[])
+    ApiError::new(NOT_STARTED, text)
 }

@@ -3,9 +3,9 @@
 
 use super::change::Change;
 use super::{Api, VERSION, name_of};
-use crate::core::CoreAnswer;
+use crate::core::{CoreAnswer, call_error};
 use crate::forward::Backoff;
-use crate::status;
+use api::ApiError;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{
     AddMemberReply, AddMemberRequest, ListMembersReply, Member, RemoveMemberReply, RemoveMemberRequest,
@@ -14,13 +14,12 @@ use api::v1::{
 use domain::id::{Name, ServerId};
 use domain::{Command, EventLevel, Rejection, State};
 use tokio::time::{Instant, timeout_at};
-use tonic::Status;
 
 /// The number of a server by its name.
-fn server_of(name: &str) -> Result<ServerId, Status> {
+fn server_of(name: &str) -> Result<ServerId, ApiError> {
     let id = name_of(name)?.strip_prefix('s').and_then(|number| number.parse().ok());
     let id = id.map(ServerId).filter(|id| id.name() == name);
-    id.ok_or_else(|| status::not_found("server", name))
+    id.ok_or_else(|| ApiError::not_found("server", name))
 }
 
 impl Api {
@@ -46,7 +45,7 @@ impl Api {
         ids.into_iter().map(member).collect()
     }
 
-    pub(super) async fn list_members(&self, stale: bool, until: Instant) -> Result<ListMembersReply, Status> {
+    pub(super) async fn list_members(&self, stale: bool, until: Instant) -> Result<ListMembersReply, ApiError> {
         let state = self.read(stale, until).await?;
         let mut members = self.members(&state);
         if !stale {
@@ -65,11 +64,11 @@ impl Api {
         request: AddMemberRequest,
         caller: Name,
         until: Instant,
-    ) -> Result<AddMemberReply, Status> {
+    ) -> Result<AddMemberReply, ApiError> {
         let level = self.forward.core().state().event_level;
         if EventLevel(request.event_level) < level {
             // It could not apply the log.
-            return Err(status::rejected(&Rejection::ServersOutdated { version: level.version() }));
+            return Err(Rejection::ServersOutdated { version: level.version() }.into());
         }
         let server = (request.id != 0).then_some(ServerId(request.id));
         let address = request.address.as_str();
@@ -77,7 +76,7 @@ impl Api {
         let done = self.carry_out(Change::new(&request.request_id, None, command), caller, until).await?;
         // A retry finds it by its address, too.
         let added = done.state.servers.iter().find(|(_, server)| server.address.as_str() == address);
-        let (id, _) = added.ok_or_else(|| status::not_found("server", &format!("at {address}")))?;
+        let (id, _) = added.ok_or_else(|| ApiError::not_found("server", &format!("at {address}")))?;
         Ok(AddMemberReply {
             revision: done.revision.0,
             id: id.0,
@@ -92,7 +91,7 @@ impl Api {
         request: RemoveMemberRequest,
         caller: Name,
         until: Instant,
-    ) -> Result<RemoveMemberReply, Status> {
+    ) -> Result<RemoveMemberReply, ApiError> {
         let command = Command::RemoveServer { server: server_of(&request.name)? };
         let done = self.carry_out(Change::new(&request.request_id, None, command), caller, until).await?;
         Ok(RemoveMemberReply { revision: done.revision.0 })
@@ -103,19 +102,19 @@ impl Api {
         &self,
         request: TransferLeaderRequest,
         until: Instant,
-    ) -> Result<TransferLeaderReply, Status> {
+    ) -> Result<TransferLeaderReply, ApiError> {
         let to = if request.to.is_empty() { None } else { Some(server_of(&request.to)?.0) };
         let core = self.forward.core();
         let mut backoff = Backoff::new(until);
         loop {
-            let leader = match core.transfer(to).await.map_err(|_| status::stopping())? {
+            let leader = match core.transfer(to).await? {
                 CoreAnswer::Done(_) => {
                     let leader = core.status().leader.map(|id| ServerId(id).name()).unwrap_or_default();
                     return Ok(TransferLeaderReply { leader });
                 }
-                CoreAnswer::Failed(error) => return Err(status::call_error(&error)),
+                CoreAnswer::Failed(error) => return Err(call_error(error)),
                 CoreAnswer::NotLeader { leader } => leader,
-                CoreAnswer::State(_) => return Err(Status::internal("a handover was answered like a read")),
+                CoreAnswer::State(_) => return Err(ApiError::internal("a handover was answered like a read")),
             };
             let other = leader.filter(|leader| *leader != self.config.id).and_then(|leader| self.channels.get(leader));
             if let Some(channel) = other {
@@ -123,10 +122,11 @@ impl Api {
                 let mut client = ClusterClient::new(channel);
                 let call = client.transfer_leader(request.clone());
                 let answer = timeout_at(until, call).await;
-                return answer.map_err(|_| status::not_leader(leader))?.map(tonic::Response::into_inner);
+                let answer = answer.map_err(|_| ApiError::not_leader(leader))?;
+                return answer.map(tonic::Response::into_inner).map_err(|status| ApiError::from_status(&status));
             }
             if !backoff.wait().await {
-                return Err(status::not_leader(leader));
+                return Err(ApiError::not_leader(leader));
             }
         }
     }

@@ -27,10 +27,10 @@ use crate::ServerConfig;
 use crate::access::Guard;
 use crate::forward::Forward;
 use crate::peers::Channels;
-use crate::status;
 use crate::tunnels::Tunnels;
 use crate::watchers::Watchers;
 use ::access::Grant;
+use api::ApiError;
 use api::v1;
 use change::{Change, Done};
 use digests::Digests;
@@ -39,7 +39,6 @@ use domain::{Command, State};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tonic::Status;
 use tonic::service::Routes;
 
 pub use stateful_sets::rollout_of;
@@ -75,7 +74,7 @@ impl Api {
         Self { config, forward, channels, tunnels, watchers, digests: Digests::default(), commit_room }
     }
 
-    async fn read(&self, stale: bool, until: Instant) -> Result<Arc<State>, Status> {
+    async fn read(&self, stale: bool, until: Instant) -> Result<Arc<State>, ApiError> {
         self.forward.read(stale, until).await
     }
 
@@ -86,7 +85,7 @@ impl Api {
         request_id: &str,
         caller: Name,
         until: Instant,
-    ) -> Result<(), Status> {
+    ) -> Result<(), ApiError> {
         let (token, number) = (grant.role.key(&grant.name), Revision(grant.number));
         let change = Change::new(request_id, None, Command::UseToken { token, number });
         self.carry_out(change, caller, until).await.map(drop)
@@ -95,10 +94,10 @@ impl Api {
     /// The future of a call is kept small, because thousands of calls wait at the same time.
     fn carry_out(
         &self,
-        change: Result<Change, Status>,
+        change: Result<Change, ApiError>,
         caller: Name,
         until: Instant,
-    ) -> impl Future<Output = Result<Done, Status>> + use<'_> {
+    ) -> impl Future<Output = Result<Done, ApiError>> + use<'_> {
         let change = change.map(|change| Box::new(change.called_by(caller)));
         async move { change?.carry_out(&self.forward, until).await }
     }
@@ -121,18 +120,18 @@ pub(crate) fn add_all(routes: Routes, api: &Api, guard: &Guard) -> Routes {
         .add_service(v1::tokens_server::TokensServer::new(tokens::Tokens::new(api(), guard)))
 }
 
-fn name_of(name: &str) -> Result<&str, Status> {
-    if name.is_empty() { Err(status::invalid("name", "must be given")) } else { Ok(name) }
+fn name_of(name: &str) -> Result<&str, ApiError> {
+    if name.is_empty() { Err(ApiError::invalid("name", "must be given")) } else { Ok(name) }
 }
 
-fn key_of(namespace: &str, name: &str) -> Result<Key, Status> {
+fn key_of(namespace: &str, name: &str) -> Result<Key, ApiError> {
     let namespace = if namespace.is_empty() { api::convert::DEFAULT_NAMESPACE } else { namespace };
     Ok(Key::new(namespace, name_of(name)?))
 }
 
 /// The key of the object in an apply request, which has been checked before.
-fn key_of_object(metadata: Option<&v1::ObjectMeta>) -> Result<Key, Status> {
-    let metadata = metadata.ok_or_else(|| status::invalid("object.metadata", "must be given"))?;
+fn key_of_object(metadata: Option<&v1::ObjectMeta>) -> Result<Key, ApiError> {
+    let metadata = metadata.ok_or_else(|| ApiError::invalid("object.metadata", "must be given"))?;
     key_of(&metadata.namespace, &metadata.name)
 }
 

@@ -6,7 +6,7 @@ use super::{Api, Done, name_of};
 use crate::access::caller_name;
 use crate::core::Core;
 use crate::forward::deadline;
-use crate::status;
+use api::ApiError;
 use api::convert::node_to_wire;
 use api::v1::{
     ConfirmRestartRequest, GetRequest, ListNodesReply, ListRequest, MarkRequest, NodeReply, NodeRequest,
@@ -23,7 +23,7 @@ pub(super) struct Nodes(pub(super) Api);
 
 fn reply(done: &Done, name: &str) -> Result<Response<NodeReply>, Status> {
     let name = NodeName::new(name);
-    let node = done.state.nodes.get(&name).ok_or_else(|| status::not_found("node", name.as_str()))?;
+    let node = done.state.nodes.get(&name).ok_or_else(|| ApiError::not_found("node", name.as_str()))?;
     let object = Some(node_to_wire(&done.state, &name, node));
     Ok(Response::new(NodeReply { revision: done.revision.0, object }))
 }

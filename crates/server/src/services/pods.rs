@@ -6,7 +6,7 @@ use super::stream::Replies;
 use super::{Api, delete_reply, exec, key_of, logs, port_forward};
 use crate::access::caller_name;
 use crate::forward::deadline;
-use crate::status;
+use api::ApiError;
 use api::convert::pod_to_wire;
 use api::v1::{
     ApplyPodRequest, AttachReply, AttachRequest, CopyReply, CopyRequest, DeletePodRequest, DeleteReply,
@@ -30,7 +30,7 @@ impl pods_server::Pods for Pods {
         let (until, request) = (deadline(&request), request.into_inner());
         let key = key_of(&request.namespace, &request.name)?;
         let state = self.0.read(request.stale, until).await?;
-        let pod = state.pods.get(&key).ok_or_else(|| status::not_found("pod", key.name.as_str()))?;
+        let pod = state.pods.get(&key).ok_or_else(|| ApiError::not_found("pod", key.name.as_str()))?;
         let object = Some(pod_to_wire(&state, &key, pod));
         Ok(Response::new(PodReply { revision: state.revision.0, object }))
     }

@@ -2,8 +2,8 @@
 
 use super::Api;
 use super::stream::{Replies, carry, find, first};
-use crate::status;
 use crate::tunnels::Piece;
+use api::ApiError;
 use api::internal::PortWish;
 use api::internal::tunnel_frame::Frame;
 use api::internal::tunnel_request::What;
@@ -20,10 +20,10 @@ pub(super) async fn port_forward(
     until: Instant,
 ) -> Result<Replies<PortForwardReply>, Status> {
     let Some(Content::Start(start)) = first(&mut requests, until).await?.content else {
-        return Err(status::invalid("start", "must be the first message"));
+        return Err(ApiError::invalid("start", "must be the first message").into());
     };
     if !(1..=u32::from(u16::MAX)).contains(&start.port) {
-        return Err(status::invalid("start.port", "must be between 1 and 65535"));
+        return Err(ApiError::invalid("start.port", "must be between 1 and 65535").into());
     }
     let what = What::Port(PortWish { port: start.port });
     let tunnel = find(api, [&start.namespace, &start.name], "", until).await?.open(api, what, until).await?;

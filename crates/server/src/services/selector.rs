@@ -1,12 +1,11 @@
 //! Which objects a list shows: by namespace and by labels, and page by page.
 
 use crate::long_work::make_room;
-use crate::status;
+use api::ApiError;
 use api::selector::Selector;
 use api::v1::ListRequest;
 use domain::id::{Key, Name};
 use domain::spec::Labels;
-use tonic::Status;
 
 /// The conversion of more objects than this may take long.
 const MANY: usize = 16;
@@ -58,7 +57,7 @@ impl<'a> Position<'a> {
 }
 
 impl Filter {
-    pub(super) fn new(request: &ListRequest) -> Result<Self, Status> {
+    pub(super) fn new(request: &ListRequest) -> Result<Self, ApiError> {
         Ok(Self {
             namespace: (!request.namespace.is_empty()).then(|| Name::new(&request.namespace)),
             selector: parse_selector(&request.label_selector, SELECTOR_BYTES_MAX)?,
@@ -137,14 +136,14 @@ impl Filter {
 }
 
 /// Reads the label selector of a request.
-pub(super) fn parse_selector(text: &str, bytes_max: usize) -> Result<Selector, Status> {
+pub(super) fn parse_selector(text: &str, bytes_max: usize) -> Result<Selector, ApiError> {
     if bytes_max < text.len() {
-        return Err(status::invalid("labelSelector", &format!("may have {bytes_max} bytes, and has {}", text.len())));
+        return Err(ApiError::invalid("labelSelector", &format!("may have {bytes_max} bytes, and has {}", text.len())));
     }
-    Selector::parse(text).map_err(|error| status::invalid("labelSelector", &error))
+    Selector::parse(text).map_err(|error| ApiError::invalid("labelSelector", &error))
 }
 
-fn parse_token(token: &str) -> Result<Option<(String, String, u64)>, Status> {
+fn parse_token(token: &str) -> Result<Option<(String, String, u64)>, ApiError> {
     if token.is_empty() {
         return Ok(None);
     }
@@ -155,7 +154,7 @@ fn parse_token(token: &str) -> Result<Option<(String, String, u64)>, Status> {
     };
     match place {
         Some(place) => Ok(Some(place)),
-        None => Err(status::invalid("continueToken", "must be the token of the previous reply, or empty")),
+        None => Err(ApiError::invalid("continueToken", "must be the token of the previous reply, or empty")),
     }
 }
 
@@ -163,7 +162,7 @@ fn parse_token(token: &str) -> Result<Option<(String, String, u64)>, Status> {
 mod tests {
     use super::*;
 
-    fn filter(namespace: &str, label_selector: &str) -> Result<Filter, Status> {
+    fn filter(namespace: &str, label_selector: &str) -> Result<Filter, ApiError> {
         let (namespace, label_selector) = (namespace.to_owned(), label_selector.to_owned());
         Filter::new(&ListRequest { namespace, label_selector, ..ListRequest::default() })
     }
@@ -188,7 +187,7 @@ mod tests {
     #[test]
     fn what_is_no_selector_is_refused_with_its_field() {
         let status = filter("", "a b").unwrap_err();
-        assert_eq!(status.code(), tonic::Code::InvalidArgument);
+        assert_eq!(status.reason(), api::reason::INVALID);
         assert!(status.message().starts_with("labelSelector: "), "{}", status.message());
     }
 

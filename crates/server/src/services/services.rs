@@ -5,7 +5,7 @@ use super::selector::{Filter, Page, Position};
 use super::{Api, Done, delete_reply, key_of, key_of_object};
 use crate::access::caller_name;
 use crate::forward::deadline;
-use crate::status;
+use api::ApiError;
 use api::convert::{endpoints_to_wire, service_to_wire};
 use api::v1::{
     ApplyServiceRequest, DeleteReply, DeleteRequest, EndpointsReply, GetRequest, ListEndpointsReply, ListRequest,
@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 pub(super) struct Services(pub(super) Api);
 
 fn reply(done: &Done, key: &Key) -> Result<Response<ServiceReply>, Status> {
-    let service = done.state.services.get(key).ok_or_else(|| status::not_found("service", key.name.as_str()))?;
+    let service = done.state.services.get(key).ok_or_else(|| ApiError::not_found("service", key.name.as_str()))?;
     let object = Some(service_to_wire(&done.state, key, service));
     Ok(Response::new(ServiceReply { revision: done.revision.0, object }))
 }
@@ -55,7 +55,7 @@ impl services_server::Services for Services {
         let (until, request) = (deadline(&request), request.into_inner());
         let key = key_of(&request.namespace, &request.name)?;
         let state = self.0.read(request.stale, until).await?;
-        let service = state.services.get(&key).ok_or_else(|| status::not_found("endpoints", key.name.as_str()))?;
+        let service = state.services.get(&key).ok_or_else(|| ApiError::not_found("endpoints", key.name.as_str()))?;
         let object = Some(endpoints_to_wire(&state, &key, service, &NamedService::of(&state, &key, service)));
         Ok(Response::new(EndpointsReply { revision: state.revision.0, object }))
     }

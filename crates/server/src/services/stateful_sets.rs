@@ -5,7 +5,7 @@ use super::selector::{Filter, Page, Position};
 use super::{Api, Done, delete_reply, key_of, key_of_object};
 use crate::access::caller_name;
 use crate::forward::deadline;
-use crate::status;
+use api::ApiError;
 use api::convert::{set_revisions_to_wire, set_to_wire, why_to_wire};
 use api::v1::{
     ApplyStatefulSetRequest, DeleteReply, DeleteStatefulSetRequest, GetRequest, ListRequest, ListRevisionsReply,
@@ -23,8 +23,8 @@ use tonic::{Request, Response, Status};
 #[derive(Clone, Debug)]
 pub(super) struct StatefulSets(pub(super) Api);
 
-fn find(state: &State, key: &Key) -> Result<StatefulSet, Status> {
-    let set = state.sets.get(key).ok_or_else(|| status::not_found("statefulset", key.name.as_str()))?;
+fn find(state: &State, key: &Key) -> Result<StatefulSet, ApiError> {
+    let set = state.sets.get(key).ok_or_else(|| ApiError::not_found("statefulset", key.name.as_str()))?;
     Ok(set_to_wire(state, key, set))
 }
 
@@ -86,7 +86,7 @@ impl stateful_sets_server::StatefulSets for StatefulSets {
         let (until, request) = (deadline(&request), request.into_inner());
         let key = key_of(&request.namespace, &request.name)?;
         let state = self.0.read(request.stale, until).await?;
-        let set = state.sets.get(&key).ok_or_else(|| status::not_found("statefulset", key.name.as_str()))?;
+        let set = state.sets.get(&key).ok_or_else(|| ApiError::not_found("statefulset", key.name.as_str()))?;
         Ok(Response::new(rollout_of(&state, &key, set)))
     }
 
@@ -94,7 +94,7 @@ impl stateful_sets_server::StatefulSets for StatefulSets {
         let (until, request) = (deadline(&request), request.into_inner());
         let key = key_of(&request.namespace, &request.name)?;
         let state = self.0.read(request.stale, until).await?;
-        let set = state.sets.get(&key).ok_or_else(|| status::not_found("statefulset", key.name.as_str()))?;
+        let set = state.sets.get(&key).ok_or_else(|| ApiError::not_found("statefulset", key.name.as_str()))?;
         let items = set_revisions_to_wire(&state, &key, set);
         let continue_token = String::new();
         Ok(Response::new(ListRevisionsReply { revision: state.revision.0, items, continue_token }))
@@ -137,7 +137,7 @@ impl stateful_sets_server::StatefulSets for StatefulSets {
             .filter(|(set_key, set)| set_key.namespace == key.namespace && has_it(set))
             .flat_map(|(set_key, set)| set_revisions_to_wire(&state, set_key, set))
             .find(|revision| revision.metadata.as_ref().is_some_and(|meta| meta.name == key.name.as_str()));
-        let object = Some(found.ok_or_else(|| status::not_found("controllerrevision", key.name.as_str()))?);
+        let object = Some(found.ok_or_else(|| ApiError::not_found("controllerrevision", key.name.as_str()))?);
         Ok(Response::new(RevisionReply { revision: state.revision.0, object }))
     }
 
@@ -165,7 +165,7 @@ impl stateful_sets_server::StatefulSets for StatefulSets {
 impl StatefulSets {
     async fn roll(
         &self,
-        change: Result<Change, Status>,
+        change: Result<Change, ApiError>,
         request: &RolloutRequest,
         caller: Name,
         until: Instant,

@@ -5,8 +5,8 @@ use super::selector::{Filter, Page, Position};
 use super::{Api, Done, delete_reply, key_of, key_of_object, name_of};
 use crate::access::caller_name;
 use crate::forward::deadline;
-use crate::status;
 use crate::tunnels::Piece;
+use api::ApiError;
 use api::convert::{attachments_to_wire, claim_to_wire, class_to_wire, volume_to_wire};
 use api::internal::tunnel_request::What;
 use api::internal::{TunnelRequest, Usage, UsageWish};
@@ -28,20 +28,20 @@ pub(super) struct Storage(pub(super) Api);
 
 fn claim_reply(done: &Done, key: &Key) -> Result<Response<ClaimReply>, Status> {
     let claim = done.state.claims.get(key);
-    let claim = claim.ok_or_else(|| status::not_found("persistentvolumeclaim", key.name.as_str()))?;
+    let claim = claim.ok_or_else(|| ApiError::not_found("persistentvolumeclaim", key.name.as_str()))?;
     let object = Some(claim_to_wire(&done.state, key, claim));
     Ok(Response::new(ClaimReply { revision: done.revision.0, object }))
 }
 
 fn volume_reply(done: &Done, name: &VolumeName) -> Result<Response<VolumeReply>, Status> {
     let volume = done.state.volumes.get(name);
-    let volume = volume.ok_or_else(|| status::not_found("persistentvolume", name.as_str()))?;
+    let volume = volume.ok_or_else(|| ApiError::not_found("persistentvolume", name.as_str()))?;
     let object = Some(volume_to_wire(&done.state, name, volume));
     Ok(Response::new(VolumeReply { revision: done.revision.0, object }))
 }
 
 fn class_reply(done: &Done, name: &ClassName) -> Result<Response<ClassReply>, Status> {
-    let class = done.state.classes.get(name).ok_or_else(|| status::not_found("storageclass", name.as_str()))?;
+    let class = done.state.classes.get(name).ok_or_else(|| ApiError::not_found("storageclass", name.as_str()))?;
     let object = Some(class_to_wire(&done.state, name, class));
     Ok(Response::new(ClassReply { revision: done.revision.0, object }))
 }
@@ -157,7 +157,7 @@ impl storage_server::Storage for Storage {
         let state = self.0.read(request.stale, until).await?;
         let is_meant = |item: &api::v1::VolumeAttachment| item.metadata.as_ref().is_some_and(|m| m.name == name);
         let object = attachments_to_wire(&state).into_iter().find(is_meant);
-        let object = Some(object.ok_or_else(|| status::not_found("volumeattachment", name))?);
+        let object = Some(object.ok_or_else(|| ApiError::not_found("volumeattachment", name))?);
         Ok(Response::new(AttachmentReply { revision: state.revision.0, object }))
     }
 
@@ -194,7 +194,7 @@ impl storage_server::Storage for Storage {
 /// Asks a node that has the volume how full it is, because only such a node can measure it.
 async fn usage(api: &Api, state: &State, key: &Key, until: Instant) -> Result<ClaimUsageReply, Status> {
     let claim = state.claims.get(key);
-    let claim = claim.ok_or_else(|| status::not_found("persistentvolumeclaim", key.name.as_str()))?;
+    let claim = claim.ok_or_else(|| ApiError::not_found("persistentvolumeclaim", key.name.as_str()))?;
     let volume = claim.volume.as_ref().and_then(|name| state.volumes.get(name));
     let attached = volume.and_then(|volume| {
         let (node, _) = volume.attachments.iter().find(|(_, attachment)| attachment.is_attached)?;
@@ -202,7 +202,7 @@ async fn usage(api: &Api, state: &State, key: &Key, until: Instant) -> Result<Cl
     });
     let Some((volume, node)) = attached else {
         let text = format!("the volume of claim {} is not attached to a node", key.name);
-        return Err(status::status(api::reason::NOT_ATTACHED, text, &[]));
+        return Err(ApiError::new(api::reason::NOT_ATTACHED, text).into());
     };
     let wish = UsageWish {
         driver: volume.spec.driver.to_string(),

@@ -2,8 +2,9 @@
 //! only as fast as they are read. Nothing is stored here.
 
 use super::{Api, key_of, logs};
+use crate::library_errors;
 use crate::tunnels::{FRAMES_MAX, Piece, Tunnel};
-use crate::{library_errors, status};
+use api::ApiError;
 use api::internal::tunnel_frame::Frame;
 use api::internal::tunnel_request::What;
 use api::internal::{TunnelFrame, TunnelRequest};
@@ -22,7 +23,7 @@ pub(super) type Replies<R> = ReceiverStream<Result<R, Status>>;
 pub(super) async fn first<Q>(requests: &mut Streaming<Q>, until: Instant) -> Result<Q, Status> {
     let first = tokio::time::timeout_at(until, requests.message()).await;
     let first = first.map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))??;
-    first.ok_or_else(|| status::invalid("start", "must be the first message"))
+    first.ok_or_else(|| ApiError::invalid("start", "must be the first message").into())
 }
 
 /// A container that is on a node.
@@ -37,7 +38,7 @@ pub(super) struct Found {
 
 impl Found {
     /// Opens a tunnel to it.
-    pub(super) async fn open(&self, api: &Api, what: What, until: Instant) -> Result<Tunnel, Status> {
+    pub(super) async fn open(&self, api: &Api, what: What, until: Instant) -> Result<Tunnel, ApiError> {
         let (node, container) = (self.node.clone(), self.container.clone());
         api.tunnels
             .open(TunnelRequest { node, pod: self.pod.0, container, what: Some(what), id: String::new() }, until)
@@ -51,10 +52,10 @@ pub(super) async fn find(
     [namespace, name]: [&str; 2],
     container: &str,
     until: Instant,
-) -> Result<Found, Status> {
+) -> Result<Found, ApiError> {
     let key = key_of(namespace, name)?;
     let state = api.read(false, until).await?;
-    let pod = state.pods.get(&key).ok_or_else(|| status::not_found("pod", key.name.as_str()))?;
+    let pod = state.pods.get(&key).ok_or_else(|| ApiError::not_found("pod", key.name.as_str()))?;
     let container = logs::container_of(&key, pod, container)?;
     let Some(binding) = &pod.binding else { return Err(logs::waiting(&state, &key, &container)) };
     let (node, pod) = (binding.node.to_string(), pod.meta.uid);
@@ -85,7 +86,7 @@ pub(super) fn carry<Q: Send + 'static, R: Send + 'static>(
         tokio::select! {
             why = requests => {
                 // The client may be gone.
-                let _ = replies.send(Err(why)).await;
+                let _ = replies.send(Err(why.into())).await;
             }
             () = pass_on_replies(&mut tunnel, replies.clone(), reply, |why| why) => {}
         }
@@ -98,12 +99,12 @@ async fn pass_on_requests<Q>(
     mouth: mpsc::WeakSender<TunnelFrame>,
     takes_data: bool,
     frame: fn(Q) -> Option<Frame>,
-) -> Result<(), Status> {
+) -> Result<(), ApiError> {
     loop {
         let (frame, is_last) = match requests.message().await {
             Ok(Some(request)) => match frame(request) {
                 Some(Frame::Data(data)) if !takes_data && !data.is_empty() => {
-                    return Err(status::invalid(
+                    return Err(ApiError::invalid(
                         "start",
                         "must ask for input (stdin, or toContainer) before data is sent",
                     ));
@@ -129,7 +130,7 @@ pub(super) async fn pass_on_replies<R>(
     tunnel: &mut Tunnel,
     replies: mpsc::Sender<Result<R, Status>>,
     reply: fn(Piece) -> Option<R>,
-    explain: impl Fn(Status) -> Status,
+    explain: impl Fn(ApiError) -> ApiError,
 ) {
     loop {
         let next = tokio::select! {
@@ -139,7 +140,7 @@ pub(super) async fn pass_on_replies<R>(
         let is_last = matches!(next, Ok(Piece::End { .. }) | Err(_));
         let reply = match next {
             Ok(piece) => reply(piece).map(Ok),
-            Err(why) => Some(Err(explain(why))),
+            Err(why) => Some(Err(explain(why).into())),
         };
         if let Some(reply) = reply
             && replies.send(reply).await.is_err()

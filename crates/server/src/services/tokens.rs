@@ -5,8 +5,8 @@ use super::change::{Change, Done};
 use super::{Api, name_of};
 use crate::access::{Guard, Proof, caller_name};
 use crate::forward::{Backoff, deadline};
-use crate::status;
 use ::access::{Authority, Fingerprint, Grant};
+use api::ApiError;
 use api::reason;
 use api::v1::tokens_client::TokensClient;
 use api::v1::{
@@ -48,18 +48,18 @@ impl Tokens {
     }
 
     /// The leader of a new cluster makes its authority soon after the start.
-    async fn wait_for_authority(&self, until: Instant) -> Result<(), Status> {
+    async fn wait_for_authority(&self, until: Instant) -> Result<(), ApiError> {
         let mut access = self.api.forward.core().access_changes();
         let made = access.wait_for(|access| !access.authorities.is_empty());
         match timeout_at(until.min(Instant::now() + AUTHORITY_WAIT), made).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(status::stopping()),
+            Ok(Err(_)) => Err(ApiError::stopping()),
             Err(_) => Err(no_authority()),
         }
     }
 
     /// The connections of the leader, which all servers and agents have.
-    async fn connections(&self, until: Instant) -> Result<Vec<Connection>, Status> {
+    async fn connections(&self, until: Instant) -> Result<Vec<Connection>, ApiError> {
         let (core, mut backoff) = (self.api.forward.core(), Backoff::new(until));
         loop {
             let leader = core.status().leader;
@@ -70,13 +70,15 @@ impl Tokens {
                 let request = self.api.channels.call(ListTokensRequest { stale: true });
                 match timeout_at(until, TokensClient::new(channel).list(request)).await {
                     Ok(Ok(reply)) => return Ok(reply.into_inner().connections),
-                    Ok(Err(status)) if status.code() != Code::Unavailable => return Err(status),
+                    Ok(Err(status)) if status.code() != Code::Unavailable => {
+                        return Err(ApiError::from_status(&status));
+                    }
                     // It may lead no more.
                     _ => {}
                 }
             }
             if !backoff.wait().await {
-                return Err(status::not_leader(leader));
+                return Err(ApiError::not_leader(leader));
             }
         }
     }
@@ -100,7 +102,7 @@ impl Tokens {
 
     /// Refuses a change while a server cannot be reached. That server has to learn of the present authority before the others
     /// refuse callers without one of its tokens: they would not even hear which entries of the log it lacks.
-    async fn check_servers(&self, until: Instant) -> Result<(), Status> {
+    async fn check_servers(&self, until: Instant) -> Result<(), ApiError> {
         let members = self.api.list_members(false, until).await?.members;
         let absent: Vec<String> = members.into_iter().filter(|one| !one.reachable).map(|one| one.name).collect();
         refuse_if_any(&absent, "these servers cannot be reached, so start or remove them first")
@@ -112,7 +114,7 @@ impl Tokens {
         request: &RotateAuthorityRequest,
         (caller, signer): (&Name, Option<Fingerprint>),
         until: Instant,
-    ) -> Result<Done, Status> {
+    ) -> Result<Done, ApiError> {
         let state = self.api.read(false, until).await?;
         let former: Vec<Name> =
             state.access.authorities.iter().skip(1).map(|authority| authority.fingerprint.clone()).collect();
@@ -121,7 +123,7 @@ impl Tokens {
                 return Ok(Done::seen(state));
             }
             let text = "no authority is being replaced: `holdfast token rotate` begins that";
-            return Err(status::status(api::reason::NOT_ROTATING, text, &[]));
+            return Err(ApiError::new(api::reason::NOT_ROTATING, text));
         }
         if !request.force {
             let signer = signer.map(|signer| Name::new(&signer.to_string()));
@@ -151,15 +153,15 @@ impl Tokens {
         request: &RotateAuthorityRequest,
         caller: &Name,
         until: Instant,
-    ) -> Result<Done, Status> {
+    ) -> Result<Done, ApiError> {
         let state = self.api.read(false, until).await?;
         let is_repeated = state.requests.contains(&RequestId::new(&request.request_id));
         if 1 < state.access.authorities.len() && !is_repeated && !request.force {
             let text = "an authority is being replaced already: `holdfast token rotate --finish` ends that";
-            return Err(status::status(api::reason::ROTATING, text, &[]));
+            return Err(ApiError::new(api::reason::ROTATING, text));
         }
         let authority =
-            Authority::generate().map_err(|error| Status::internal(format!("making an authority: {error}")))?;
+            Authority::generate().map_err(|error| ApiError::internal(format!("making an authority: {error}")))?;
         let (fingerprint, pem) = (authority.fingerprint().to_string().into(), authority.to_pem().into());
         let change = Change::new(&request.request_id, None, Command::AddAuthority { fingerprint, pem });
         self.api.carry_out(change, caller.clone(), until).await
@@ -179,14 +181,14 @@ fn late_nodes(state: &State, connections: &[Connection]) -> Vec<String> {
 }
 
 /// Refuses a change that would lock somebody out.
-fn refuse_if_any(names: &[String], what: &str) -> Result<(), Status> {
+fn refuse_if_any(names: &[String], what: &str) -> Result<(), ApiError> {
     if names.is_empty() {
         return Ok(());
     }
     let (listed, others) = names.split_at(names.len().min(NAMES_MAX));
     let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
     let text = format!("{what}: {}{others}. They would be refused", listed.join(", "));
-    Err(status::status(reason::WOULD_LOCK_OUT, text, &[]))
+    Err(ApiError::new(reason::WOULD_LOCK_OUT, text))
 }
 
 fn now_ms() -> u64 {
@@ -195,17 +197,17 @@ fn now_ms() -> u64 {
 }
 
 /// When a new token ends, in whole seconds, because its text has no smaller unit; 0 for never. It never ends early.
-fn end_of(role: Role, seconds: u64, now_ms: u64) -> Result<u64, Status> {
+fn end_of(role: Role, seconds: u64, now_ms: u64) -> Result<u64, ApiError> {
     if EXPIRES_SECONDS_MAX < seconds {
-        return Err(status::invalid("expiresInSeconds", &format!("must be at most {EXPIRES_SECONDS_MAX}")));
+        return Err(ApiError::invalid("expiresInSeconds", &format!("must be at most {EXPIRES_SECONDS_MAX}")));
     }
     let seconds = if seconds == 0 && role.works_once() { JOIN_SECONDS } else { seconds };
     Ok(if seconds == 0 { 0 } else { (now_ms.div_ceil(1_000) + seconds) * 1_000 })
 }
 
-fn role_of(word: &str) -> Result<Role, Status> {
+fn role_of(word: &str) -> Result<Role, ApiError> {
     let role = Role::of_word(word).filter(|role| ROLES.contains(role));
-    role.ok_or_else(|| status::invalid("role", &format!("must be one of {}", ROLES.map(Role::word).join(", "))))
+    role.ok_or_else(|| ApiError::invalid("role", &format!("must be one of {}", ROLES.map(Role::word).join(", "))))
 }
 
 /// The name that a token was made for, without the part of its key that says its role.
@@ -214,12 +216,12 @@ fn plain_name(key: &Name) -> &str {
 }
 
 /// The text of the newest token with this key.
-fn sign(access: &Access, key: &Name, token: &Token) -> Result<String, Status> {
+fn sign(access: &Access, key: &Name, token: &Token) -> Result<String, ApiError> {
     let signer = access.signer(token.number).map(|authority| Authority::from_pem(authority.pem.as_str()));
     let signer = match signer {
         Some(Ok(signer)) => signer,
-        Some(Err(error)) => return Err(Status::internal(format!("reading the authority: {error}"))),
-        None => return Err(status::not_found("token", key.as_str())),
+        Some(Err(error)) => return Err(ApiError::internal(format!("reading the authority: {error}"))),
+        None => return Err(ApiError::not_found("token", key.as_str())),
     };
     let (name, number) = (plain_name(key).to_owned(), token.number.0);
     let grant = Grant { role: token.role, name, number, expires_at_s: token.expires_at_ms / 1_000 };
@@ -276,7 +278,7 @@ impl tokens_server::Tokens for Tokens {
         let access = &done.state.access;
         // After a repeated request, another token may have this name already.
         let made = access.tokens.get(&key).filter(|token| token.number <= done.revision && token.role == role);
-        let made = made.ok_or_else(|| status::not_found("token", key.as_str()))?;
+        let made = made.ok_or_else(|| ApiError::not_found("token", key.as_str()))?;
         Ok(Response::new(CreateTokenReply {
             revision: done.revision.0,
             token: sign(access, &key, made)?,
@@ -337,9 +339,9 @@ impl tokens_server::Tokens for Tokens {
     }
 }
 
-fn no_authority() -> Status {
+fn no_authority() -> ApiError {
     let text = "this cluster has no authority yet, which signs tokens: the servers make one soon after their start";
-    status::status(api::reason::NO_AUTHORITY, text, &[])
+    ApiError::new(api::reason::NO_AUTHORITY, text)
 }
 
 #[cfg(test)]

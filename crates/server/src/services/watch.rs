@@ -1,8 +1,8 @@
 //! One watch: sends the events that its client wants, the objects that they changed, and bookmarks.
 
 use crate::core::Core;
-use crate::status;
 use crate::watchers::{Filter, Place, Watchers};
+use api::ApiError;
 use api::convert::events_to_wire;
 use api::record::Record;
 use api::v1::{self, WatchReply, WatchedObject};
@@ -16,7 +16,6 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
 
 /// How many replies may wait for a watcher. A watcher that reads too slowly falls behind, and finally gets an error.
 const REPLIES_MAX: usize = 16;
@@ -48,7 +47,7 @@ pub(super) struct Watcher {
     end: Option<Revision>,
     /// For a watch with objects: the pods that had former copies at the cursor, once that is known.
     had_former_copies: Option<BTreeSet<Key>>,
-    replies: mpsc::Sender<Result<WatchReply, Status>>,
+    replies: mpsc::Sender<Result<WatchReply, tonic::Status>>,
 }
 
 /// The watch has ended: the client is gone, or has got an error.
@@ -62,7 +61,7 @@ impl Watcher {
         filter: Filter,
         cursor: Revision,
         end: Option<Revision>,
-    ) -> (Self, ReceiverStream<Result<WatchReply, Status>>) {
+    ) -> (Self, ReceiverStream<Result<WatchReply, tonic::Status>>) {
         let (replies, stream) = mpsc::channel(if filter.with_objects { OBJECT_REPLIES_MAX } else { REPLIES_MAX });
         let (told, told_at) = (cursor, Instant::now());
         (
@@ -150,7 +149,7 @@ impl Watcher {
                     self.bookmark().await?;
                     leaderless_looks = if self.core.status().leader.is_some() { 0 } else { leaderless_looks + 1 };
                     if LEADERLESS_LOOKS_MAX <= leaderless_looks {
-                        return self.fail(status::no_leader()).await;
+                        return self.fail(ApiError::no_leader()).await;
                     }
                 }
                 next = place.next() => match next {
@@ -287,8 +286,8 @@ impl Watcher {
         Ok(())
     }
 
-    async fn fail(&self, why: Status) -> Result<(), Ended> {
-        self.replies.send(Err(why)).await.map_err(|_| Ended)?;
+    async fn fail(&self, why: ApiError) -> Result<(), Ended> {
+        self.replies.send(Err(why.into())).await.map_err(|_| Ended)?;
         Err(Ended)
     }
 }
@@ -318,9 +317,9 @@ fn add_status_events(events: &mut Vec<v1::Event>, counted: BTreeMap<Key, (Revisi
     events.sort_by_key(|event| event.revision);
 }
 
-pub(super) fn compacted(floor: Revision) -> Status {
+pub(super) fn compacted(floor: Revision) -> ApiError {
     let message = format!(
         "compacted: the oldest available revision is {floor}; list the objects, and watch from the revision of that list"
     );
-    status::status(api::reason::COMPACTED, message, &[("floor", floor.to_string())])
+    ApiError::new(api::reason::COMPACTED, message).with_detail("floor", floor)
 }

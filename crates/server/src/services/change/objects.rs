@@ -1,8 +1,8 @@
 //! Reads the requests that carry an object, or a part of one, and checks them.
 
-use super::{Change, Needs, Wish, refused};
+use super::{Change, Needs, Wish};
 use crate::services::{key_of, key_of_object};
-use crate::status;
+use api::ApiError;
 use api::convert::{self, FieldError, WantedService};
 use api::manifest::{Object, Typed};
 use api::mask::Mask;
@@ -12,7 +12,6 @@ use domain::id::{Key, Revision};
 use domain::{ANNOTATION_CHANGE_CAUSE, Command, ObjectKind, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tonic::Status;
 
 /// A change to a part of an object. The rest is as the state has it.
 #[derive(Clone, Debug)]
@@ -32,20 +31,20 @@ enum Part {
 
 impl Edit {
     /// The command that applies the edited object, and the revision of the last change to the object.
-    pub(super) fn command(&self, state: &State) -> Result<(Command, Needs, Revision), Status> {
+    pub(super) fn command(&self, state: &State) -> Result<(Command, Needs, Revision), ApiError> {
         let known = api::watched::find(state, self.kind, &self.key).map(|record| record.to_object(state));
         let known =
-            known.ok_or_else(|| status::not_found(&self.kind.as_str().to_lowercase(), self.key.name.as_str()))?;
+            known.ok_or_else(|| ApiError::not_found(&self.kind.as_str().to_lowercase(), self.key.name.as_str()))?;
         let modified = known.metadata().and_then(|metadata| metadata.resource_version.parse().ok());
         let modified = Revision(modified.expect("invariant: a stored object has a revision"));
         let edited = match &self.part {
-            Part::Fields { given, mask } => mask.merge(&known, given).map_err(|why| status::invalid(MASK, &why))?,
+            Part::Fields { given, mask } => mask.merge(&known, given).map_err(|why| ApiError::invalid(MASK, &why))?,
             Part::Images { images, cause } => {
                 with_images(v1::StatefulSet::of(known).expect("invariant: only sets have images"), images, cause)?
                     .into()
             }
         };
-        let (command, needs) = command_of(&edited).map_err(|error| refused(&error))?;
+        let (command, needs) = command_of(&edited)?;
         // The object has all finalizers that it shall have, even if there are none.
         Ok((command, if needs == Needs::Finalizers { Needs::Known } else { needs }, modified))
     }
@@ -73,14 +72,14 @@ fn with_images(
     mut set: v1::StatefulSet,
     images: &BTreeMap<String, String>,
     cause: &str,
-) -> Result<v1::StatefulSet, Status> {
+) -> Result<v1::StatefulSet, ApiError> {
     let pod = set.spec.get_or_insert_default().template.get_or_insert_default().spec.get_or_insert_default();
     let names: Vec<&str> =
         pod.containers.iter().chain(&pod.init_containers).map(|container| container.name.as_str()).collect();
     let is_known = |name: &str| name == ALL || names.contains(&name) || (name.is_empty() && pod.containers.len() == 1);
     if let Some(name) = images.keys().find(|name| !is_known(name)) {
         let rule = format!("must name containers of the set ({}), and names {name:?}", names.join(", "));
-        return Err(status::invalid("images", &rule));
+        return Err(ApiError::invalid("images", &rule));
     }
     for (index, container) in pod.containers.iter_mut().chain(&mut pod.init_containers).enumerate() {
         let image = images.get(&container.name).or(images.get("").filter(|_| index == 0)).or(images.get(ALL));
@@ -95,12 +94,12 @@ fn with_images(
 }
 
 impl TryFrom<&v1::SetImageRequest> for Change {
-    type Error = Status;
+    type Error = ApiError;
 
-    fn try_from(request: &v1::SetImageRequest) -> Result<Self, Status> {
+    fn try_from(request: &v1::SetImageRequest) -> Result<Self, ApiError> {
         let key = key_of(&request.namespace, &request.name)?;
         if request.images.is_empty() || request.images.values().any(String::is_empty) {
-            return Err(status::invalid("images", "must be given"));
+            return Err(ApiError::invalid("images", "must be given"));
         }
         let part = Part::Images { images: request.images.clone(), cause: request.change_cause.clone() };
         let wish = Wish::Edit(Box::new(Edit { kind: ObjectKind::StatefulSet, key, part }));
@@ -116,17 +115,17 @@ trait Applied: Typed {
     fn command(&self) -> Result<(Command, Needs), FieldError>;
 }
 
-fn wish_of<T: Applied>(object: Option<&T>, mask: Option<&FieldMask>) -> Result<Wish, Status> {
-    let object = object.ok_or_else(|| status::invalid("object", "must be given"))?;
+fn wish_of<T: Applied>(object: Option<&T>, mask: Option<&FieldMask>) -> Result<Wish, ApiError> {
+    let object = object.ok_or_else(|| ApiError::invalid("object", "must be given"))?;
     let [api_version, kind] = object.stated_kind();
     for (field, stated, own) in [("kind", kind, T::KIND.kind), ("apiVersion", api_version, T::KIND.api_version)] {
         if !stated.is_empty() && stated != own {
-            return Err(status::invalid(field, &format!("must be {own} or empty, and is {stated:?}")));
+            return Err(ApiError::invalid(field, &format!("must be {own} or empty, and is {stated:?}")));
         }
     }
     match mask.filter(|mask| names_a_part(mask)) {
         Some(mask) => edit_of(object.clone().into(), mask),
-        None => object.command().map(|(command, needs)| Wish::Command(command, needs)).map_err(|error| refused(&error)),
+        None => object.command().map(|(command, needs)| Wish::Command(command, needs)).map_err(ApiError::from),
     }
 }
 
@@ -135,10 +134,10 @@ fn names_a_part(mask: &FieldMask) -> bool {
     !mask.paths.is_empty() && mask.paths != [ALL]
 }
 
-fn edit_of(given: Object, mask: &FieldMask) -> Result<Wish, Status> {
+fn edit_of(given: Object, mask: &FieldMask) -> Result<Wish, ApiError> {
     let kind = ObjectKind::from_name(given.kind().kind).expect("invariant: events name all kinds that can be applied");
     let key = key_of_object(given.metadata())?;
-    let mask = Mask::new(&given, &mask.paths).map_err(|why| status::invalid(MASK, &why))?;
+    let mask = Mask::new(&given, &mask.paths).map_err(|why| ApiError::invalid(MASK, &why))?;
     Ok(Wish::Edit(Box::new(Edit { kind, key, part: Part::Fields { given, mask } })))
 }
 
@@ -155,9 +154,9 @@ macro_rules! applied {
         }
 
         $(impl TryFrom<&v1::$request> for Change {
-            type Error = Status;
+            type Error = ApiError;
 
-            fn try_from(request: &v1::$request) -> Result<Self, Status> {
+            fn try_from(request: &v1::$request) -> Result<Self, ApiError> {
                 let wish = wish_of(request.object.as_ref(), request.update_mask.as_ref())?;
                 Ok(Self { is_dry_run: request.dry_run, ..Self::of(&request.request_id, request.expected_revision, wish)? })
             }
@@ -186,9 +185,9 @@ applied! {
 
 /// This request may have the finalizers beside the object.
 impl TryFrom<&v1::ApplyClaimRequest> for Change {
-    type Error = Status;
+    type Error = ApiError;
 
-    fn try_from(request: &v1::ApplyClaimRequest) -> Result<Self, Status> {
+    fn try_from(request: &v1::ApplyClaimRequest) -> Result<Self, ApiError> {
         let (mut object, mut mask) = (request.object.clone(), request.update_mask.clone());
         if let (Some(wanted), Some(object)) = (&request.finalizers, &mut object) {
             object.metadata.get_or_insert_default().finalizers.clone_from(&wanted.names);

@@ -1,0 +1,82 @@
+//! An error as gRPC carries it: a code, a message, and the reason and details both as `google.rpc.ErrorInfo` and as metadata.
+
+use super::ApiError;
+use crate::reason;
+use std::collections::HashMap;
+use tonic::metadata::AsciiMetadataKey;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
+
+const DOMAIN: &str = "holdfast";
+const METADATA_PREFIX: &str = "holdfast-";
+
+impl ApiError {
+    /// The gRPC code.
+    #[must_use]
+    pub fn code(&self) -> Code {
+        self.remote_code.map_or_else(|| reason::code(&self.reason), Code::from_i32)
+    }
+
+    /// The error that another server has returned. Its reason is empty if it comes from the transport.
+    #[must_use]
+    pub fn from_status(status: &Status) -> Self {
+        let mut details: Vec<_> = status.get_details_error_info().into_iter().flat_map(|info| info.metadata).collect();
+        details.sort();
+        let (reason, message) = (reason::of(status).to_owned().into(), status.message().to_owned());
+        Self { reason, message, details, remote_code: Some(status.code().into()) }
+    }
+}
+
+impl From<ApiError> for Status {
+    fn from(error: ApiError) -> Self {
+        let code = error.code();
+        if error.reason.is_empty() {
+            return Self::new(code, error.message);
+        }
+        let details: HashMap<_, _> = error.details.iter().cloned().collect();
+        let details = ErrorDetails::with_error_info(error.reason(), DOMAIN, details);
+        let mut status = Self::with_error_details(code, error.message(), details);
+        let details = error.details.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        for (name, value) in [(reason::METADATA, error.reason())].into_iter().chain(details) {
+            let name = format!("{METADATA_PREFIX}{}", name.strip_prefix(METADATA_PREFIX).unwrap_or(name));
+            // A value that is no valid metadata is still in the `ErrorInfo`.
+            if let (Ok(name), Ok(value)) = (name.parse::<AsciiMetadataKey>(), value.parse()) {
+                status.metadata_mut().insert(name, value);
+            }
+        }
+        status
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_headers_of_an_error_fit_into_the_limit_of_clients() {
+        for name in ["x".repeat(7_000), "ü\n".repeat(7_000)] {
+            let response = Status::from(ApiError::not_found("statefulset", &name)).into_http::<()>();
+            let bytes: usize = response.headers().iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
+            assert!(bytes < 8 << 10, "{bytes}");
+        }
+    }
+
+    #[test]
+    fn an_error_passes_through_another_server_unchanged() {
+        let of_later_version = ApiError::remote(Code::Aborted.into(), "NotInventedYet", "no").with_detail("uid", "ü");
+        for error in [ApiError::not_leader(Some(2)), ApiError::invalid("spec", "is wrong"), of_later_version] {
+            let passed = ApiError::from_status(&error.clone().into());
+            assert_eq!(
+                (passed.code(), passed.reason(), passed.message(), passed.details()),
+                (error.code(), error.reason(), error.message(), error.details())
+            );
+        }
+    }
+
+    #[test]
+    fn the_reason_and_the_details_are_metadata_too() {
+        let status = Status::from(ApiError::not_leader(Some(2)).with_detail("node", "n1"));
+        let value = |name| status.metadata().get(name).unwrap().to_str().unwrap();
+        assert_eq!(["holdfast-reason", "holdfast-leader", "holdfast-node"].map(value), ["NotLeader", "2", "n1"]);
+    }
+}
