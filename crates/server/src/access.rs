@@ -26,7 +26,7 @@ use tonic::codegen::http::{HeaderMap, header::AUTHORIZATION};
 
 pub(crate) use connected::{Arrival, Connected, Proof};
 pub(crate) use ending::Ending;
-pub(crate) use refusal::of_other_name;
+pub(crate) use refusal::{of_other_name, of_role};
 
 /// The events about authorities have this level.
 const AUTHORITIES_SINCE: EventLevel = EventLevel(1);
@@ -160,7 +160,7 @@ impl Guard {
             Err(refused) => return Err(refused),
         };
         if !caller.may(needed) {
-            return Err(refusal::of_role(&caller, path, needed));
+            return Err(refusal::of_path(&caller, path, needed));
         }
         let basis = match (&caller, token) {
             (_, Some(token)) => Some(Basis::Token(token)),

@@ -4,7 +4,7 @@
 use crate::access::{self, Guard};
 use crate::core::Core;
 use crate::forward::deadline;
-use crate::services::Api;
+use crate::grpc::Api;
 use ::access::{Authority, Caller, Grant, Role};
 use api::ApiError;
 use api::internal::joining_server::Joining;

@@ -9,16 +9,15 @@ use crate::engine::{Engine, Opened};
 use crate::envelope::Enveloped;
 use crate::forward::Forward;
 use crate::gathering::Gathering;
+use crate::grpc::{self, Api};
 use crate::http::Guarded;
 use crate::identity::Start;
 use crate::joining::JoiningService;
 use crate::monitor::{Counted, Monitor};
 use crate::own_tokens::OwnTokens;
 use crate::peers::{Channels, KEEPALIVE, PeerService};
-use crate::services::{self, Api};
 use crate::transport::Certificates;
 use crate::tunnels::{TUNNELS_MAX, Tunnels};
-use crate::watchers::Watchers;
 use crate::{ServerConfig, ServerError, agents, founding, http, identity, membership, names, peers, transport};
 use api::internal::agents_server::AgentsServer;
 use api::internal::joining_server::JoiningServer;
@@ -162,14 +161,13 @@ async fn answer(
     .max_decoding_message_size(peers::MESSAGE_BYTES_MAX);
     let agents = AgentsServer::new(AgentService::new(addresses, core.clone(), guard.clone(), tunnels.clone(), names))
         .max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
-    let watchers = Watchers::new(core.clone());
-    let handing_out = watchers.clone().run();
     let monitor = Monitor::new(config, core.clone(), channels.clone());
-    let api = Api::new(Arc::clone(config), forward, channels, tunnels, watchers);
+    let api = Api::new(Arc::clone(config), forward, channels, tunnels);
+    let handing_out = api.registry().clone().run();
     let joining = JoiningServer::new(JoiningService::new(api.clone(), guard.clone()));
     let routes = Routes::new(health_service).add_service(peer).add_service(agents).add_service(joining);
     let reflection = "the descriptors that this program was built from";
-    let routes = services::add_all(routes, &api, guard)
+    let routes = grpc::add_all(routes, &api, guard)
         .add_service(reflection_builder().build_v1().expect(reflection))
         .add_service(reflection_builder().build_v1alpha().expect(reflection));
     let routes = Guarded::new(http::with_monitoring(routes, &monitor).prepare(), guard.clone());

@@ -5,12 +5,12 @@ use crate::access::Guard;
 use crate::addresses::Addresses;
 use crate::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
 use crate::forward::Forward;
+use crate::grpc::{self, Api};
 use crate::own_tokens::OwnTokens;
 use crate::peers::Channels;
-use crate::services::{self, Api};
 use crate::tunnels::Tunnels;
-use crate::watchers::Watchers;
 use crate::{ServerConfig, ServerError};
+use access::Caller;
 use control_core::watch::Ring;
 use domain::{AppliedBatch, State};
 use std::collections::BTreeMap;
@@ -31,16 +31,10 @@ pub async fn show(
     batches: Vec<Arc<AppliedBatch>>,
     connection: DuplexStream,
 ) -> Result<(), ServerError> {
-    let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let config = Arc::new(ServerConfig::new(0, nowhere, "/".into(), BTreeMap::new(), state.cluster.as_str()));
     let (messages, mut waiting) = mpsc::channel(INPUTS_MAX);
     let core = Core::new(messages, Latest { state: Arc::clone(&state), ..Latest::default() }, Vec::new());
     *core.ring() = Ring::of(batches, state.revision, usize::MAX);
-    let guard = Guard::new(&config, None, core.clone());
-    let channels = Channels::new(Addresses::new(&config), OwnTokens::new(0, core.clone(), guard.clone()));
-    let forward = Forward::new(0, core.clone(), channels.clone());
-    let tunnels = Tunnels::new(0, core.clone(), channels.clone(), 0);
-    let api = Api::new(config, forward, channels, tunnels, Watchers::new(core));
+    let (api, guard) = detached(&core);
     let answering = async {
         while let Some(message) = waiting.recv().await {
             // Every other message is dropped, and its call fails.
@@ -51,9 +45,22 @@ pub async fn show(
         }
     };
     let incoming = tokio_stream::once(Ok::<_, std::io::Error>(connection)).chain(tokio_stream::pending());
-    let routes = services::add_all(Routes::default(), &api, &guard);
+    let routes = grpc::add_all(Routes::default(), &api, &guard);
+    // Only the process that made the connection can call.
+    let server = Server::builder().layer(axum::Extension(Caller::Anybody { user: None }));
     tokio::select! {
-        served = Server::builder().serve_with_incoming(routes, incoming) => served.map_err(ServerError::Transport),
+        served = server.serve_with_incoming(routes, incoming) => served.map_err(ServerError::Transport),
         () = answering => Ok(()),
     }
+}
+
+/// The services of a server that has a core, and no other servers.
+pub(crate) fn detached(core: &Core) -> (Api, Guard) {
+    let nowhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    let config = Arc::new(ServerConfig::new(0, nowhere, "/".into(), BTreeMap::new(), core.state().cluster.as_str()));
+    let guard = Guard::new(&config, None, core.clone());
+    let channels = Channels::new(Addresses::new(&config), OwnTokens::new(0, core.clone(), guard.clone()));
+    let forward = Forward::new(0, core.clone(), channels.clone());
+    let tunnels = Tunnels::new(0, core.clone(), channels.clone(), 0);
+    (Api::new(config, forward, channels, tunnels), guard)
 }

@@ -64,8 +64,12 @@ fn roughly(age: Duration) -> String {
 }
 
 /// The caller is known, and its role does not allow the call.
-pub(super) fn of_role(caller: &Caller, path: &str, needed: Right) -> ApiError {
-    let call = path.rsplit('.').next().unwrap_or(path).replace('/', ".");
+pub(super) fn of_path(caller: &Caller, path: &str, needed: Right) -> ApiError {
+    of_role(caller, &path.rsplit('.').next().unwrap_or(path).replace('/', "."), needed)
+}
+
+/// The same for a call with any name.
+pub(crate) fn of_role(caller: &Caller, call: &str, needed: Right) -> ApiError {
     let needs = match needed {
         Right::Anybody => "nothing",
         Right::View => "the role view or admin",
@@ -124,7 +128,7 @@ mod tests {
         let revoked = of_token(&grant(Role::Admin, "anna"), Refusal::Revoked, 1_000 * (1_000_000 - 200), now);
         let table = [
             (
-                of_role(&grafana, "/holdfast.v1.Pods/Exec", Right::Admin),
+                of_path(&grafana, "/holdfast.v1.Pods/Exec", Right::Admin),
                 "token \"grafana\" may look, and Pods.Exec needs the role admin",
             ),
             (of_missing_token(&[0], Some(1_000)), "this cluster is user 0's, and this program is user 1000's"),

@@ -1,7 +1,6 @@
-//! The public services. Each request is converted, passed on, and answered from the state. The rules are in the domain.
+//! The public gRPC services. Those for objects are adapters of the [registry](crate::registry). The rules are in the domain.
 
 mod backups;
-mod change;
 mod cluster;
 mod commit;
 mod configs;
@@ -12,36 +11,38 @@ mod history;
 mod logs;
 mod members;
 mod nodes;
+mod objects;
 mod pods;
 mod port_forward;
-mod selector;
+mod requests;
+mod rollout;
 #[allow(clippy::module_inception, reason = "the service is called Services")]
 mod services;
 mod stateful_sets;
 mod storage;
 mod stream;
+#[cfg(test)]
+mod tests;
 mod tokens;
-mod watch;
 
 use crate::ServerConfig;
-use crate::access::Guard;
-use crate::forward::Forward;
+use crate::access::{Guard, caller};
+use crate::forward::{Forward, deadline};
 use crate::peers::Channels;
+use crate::registry::{Context, Registry};
 use crate::tunnels::Tunnels;
-use crate::watchers::Watchers;
 use ::access::Grant;
 use api::ApiError;
 use api::v1;
-use change::{Change, Done};
 use digests::Digests;
-use domain::id::{Key, Name, Revision};
+use domain::id::{Name, Revision};
 use domain::{Command, State};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tonic::service::Routes;
 
-pub use stateful_sets::rollout_of;
+pub use rollout::rollout_of;
 
 /// The version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -57,21 +58,20 @@ pub(crate) struct Api {
     forward: Forward,
     channels: Channels,
     tunnels: Tunnels,
-    watchers: Watchers,
+    registry: Registry,
     digests: Digests,
     commit_room: Arc<Semaphore>,
 }
 
 impl Api {
-    pub(crate) fn new(
-        config: Arc<ServerConfig>,
-        forward: Forward,
-        channels: Channels,
-        tunnels: Tunnels,
-        watchers: Watchers,
-    ) -> Self {
+    pub(crate) fn new(config: Arc<ServerConfig>, forward: Forward, channels: Channels, tunnels: Tunnels) -> Self {
         let commit_room = Arc::new(Semaphore::new(COMMIT_BYTES_MAX));
-        Self { config, forward, channels, tunnels, watchers, digests: Digests::default(), commit_room }
+        let registry = Registry::new(forward.clone());
+        Self { config, forward, channels, tunnels, registry, digests: Digests::default(), commit_room }
+    }
+
+    pub(crate) const fn registry(&self) -> &Registry {
+        &self.registry
     }
 
     async fn read(&self, stale: bool, until: Instant) -> Result<Arc<State>, ApiError> {
@@ -86,20 +86,8 @@ impl Api {
         caller: Name,
         until: Instant,
     ) -> Result<(), ApiError> {
-        let (token, number) = (grant.role.key(&grant.name), Revision(grant.number));
-        let change = Change::new(request_id, None, Command::UseToken { token, number });
-        self.carry_out(change, caller, until).await.map(drop)
-    }
-
-    /// The future of a call is kept small, because thousands of calls wait at the same time.
-    fn carry_out(
-        &self,
-        change: Result<Change, ApiError>,
-        caller: Name,
-        until: Instant,
-    ) -> impl Future<Output = Result<Done, ApiError>> + use<'_> {
-        let change = change.map(|change| Box::new(change.called_by(caller)));
-        async move { change?.carry_out(&self.forward, until).await }
+        let command = Command::UseToken { token: grant.role.key(&grant.name), number: Revision(grant.number) };
+        self.registry.submit(request_id, command, caller, until).await.map(drop)
     }
 }
 
@@ -120,22 +108,7 @@ pub(crate) fn add_all(routes: Routes, api: &Api, guard: &Guard) -> Routes {
         .add_service(v1::tokens_server::TokensServer::new(tokens::Tokens::new(api(), guard)))
 }
 
-fn name_of(name: &str) -> Result<&str, ApiError> {
-    if name.is_empty() { Err(ApiError::invalid("name", "must be given")) } else { Ok(name) }
-}
-
-fn key_of(namespace: &str, name: &str) -> Result<Key, ApiError> {
-    let namespace = if namespace.is_empty() { api::convert::DEFAULT_NAMESPACE } else { namespace };
-    Ok(Key::new(namespace, name_of(name)?))
-}
-
-/// The key of the object in an apply request, which has been checked before.
-fn key_of_object(metadata: Option<&v1::ObjectMeta>) -> Result<Key, ApiError> {
-    let metadata = metadata.ok_or_else(|| ApiError::invalid("object.metadata", "must be given"))?;
-    key_of(&metadata.namespace, &metadata.name)
-}
-
-/// The answer to a deletion.
-fn delete_reply(done: &Done, is_gone: bool) -> v1::DeleteReply {
-    v1::DeleteReply { revision: done.revision.0, gone: is_gone }
+/// The caller of a request, as the guard has found it, and its deadline.
+fn context<T>(request: &tonic::Request<T>) -> Context {
+    Context { caller: caller(request), deadline: deadline(request) }
 }

@@ -1,21 +1,23 @@
 //! One watch: sends the events that its client wants, the objects that they changed, and bookmarks.
 
+use super::authorize::authorize;
+use super::watchers::{Filter, Place, Watchers};
+use super::{Context, Registry};
 use crate::core::Core;
-use crate::watchers::{Filter, Place, Watchers};
 use api::ApiError;
 use api::convert::events_to_wire;
+use api::kinds::{EVENT, Verb};
 use api::record::Record;
 use api::v1::{self, WatchReply, WatchedObject};
 use api::watched::{self, Changes, SET_STATUS_CHANGED, with_former_copies};
 use control_core::watch::Poll;
 use domain::id::{Key, Revision};
-use domain::{AppliedBatch, Event, ObjectKind, State, revisions_of, uid_text};
+use domain::{AppliedBatch, Event, ObjectKind, Rejection, State, revisions_of, uid_text};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 
 /// How many replies may wait for a watcher. A watcher that reads too slowly falls behind, and finally gets an error.
 const REPLIES_MAX: usize = 16;
@@ -31,9 +33,68 @@ const EVENTS_PER_REPLY_MAX: usize = 1_000;
 /// So are more bytes of objects, unless it is one object.
 const OBJECT_BYTES_PER_REPLY_MAX: usize = 1 << 20;
 
+/// The events that a watch sends, and where it begins and ends.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WatchOptions {
+    pub(crate) filter: Filter,
+    /// The watch begins after this revision; at the present if there is none.
+    pub(crate) since: Option<Revision>,
+    /// It begins with the oldest event that is available.
+    pub(crate) from_oldest: bool,
+    /// It ends at the present.
+    pub(crate) until_now: bool,
+}
+
+impl Registry {
+    /// Starts a watch. It ends with an error, or when the receiver is dropped.
+    pub(crate) async fn watch(
+        &self,
+        context: &Context,
+        WatchOptions { filter, since, from_oldest, until_now }: WatchOptions,
+    ) -> Result<mpsc::Receiver<Result<WatchReply, ApiError>>, ApiError> {
+        authorize(&context.caller, Verb::Watch, &EVENT)?;
+        for kind in filter.kinds.iter().filter(|_| filter.with_objects) {
+            let row = self.kinds.get(kind.as_str());
+            let row = row.ok_or_else(|| ApiError::invalid("kinds", &format!("{kind} has no objects to watch")))?;
+            authorize(&context.caller, Verb::Watch, row)?;
+        }
+        let core = self.forward.core().clone();
+        let since = since.filter(|_| !from_oldest);
+        let applied = core.ring().revision();
+        // This server may be behind the one from which the client has its revision, or its objects.
+        let needs_present = until_now || filter.with_objects || since.is_some_and(|since| since > applied);
+        let now = if needs_present { self.forward.read(false, context.deadline).await?.revision } else { applied };
+        let cursor = since.unwrap_or(now);
+        if cursor > now {
+            return Err(Rejection::RevisionAhead { expected: cursor, actual: now }.into());
+        }
+        if !from_oldest && let Poll::Compacted { floor } = core.ring().poll(cursor) {
+            return Err(compacted(floor));
+        }
+        let permit = self.watchers.permit()?;
+        let (replies, receiver) = mpsc::channel(if filter.with_objects { OBJECT_REPLIES_MAX } else { REPLIES_MAX });
+        let watcher = Watcher {
+            core,
+            watchers: self.watchers.clone(),
+            filter,
+            cursor,
+            told: cursor,
+            told_at: Instant::now(),
+            end: until_now.then_some(now),
+            had_former_copies: None,
+            replies,
+        };
+        tokio::spawn(async move {
+            watcher.run(from_oldest).await;
+            drop(permit);
+        });
+        Ok(receiver)
+    }
+}
+
 /// A watch and its client.
 #[derive(Debug)]
-pub(super) struct Watcher {
+struct Watcher {
     core: Core,
     watchers: Watchers,
     filter: Filter,
@@ -47,30 +108,14 @@ pub(super) struct Watcher {
     end: Option<Revision>,
     /// For a watch with objects: the pods that had former copies at the cursor, once that is known.
     had_former_copies: Option<BTreeSet<Key>>,
-    replies: mpsc::Sender<Result<WatchReply, tonic::Status>>,
+    replies: mpsc::Sender<Result<WatchReply, ApiError>>,
 }
 
 /// The watch has ended: the client is gone, or has got an error.
 struct Ended;
 
 impl Watcher {
-    /// A watch of the events after `cursor`, and its replies.
-    pub(super) fn new(
-        core: Core,
-        watchers: Watchers,
-        filter: Filter,
-        cursor: Revision,
-        end: Option<Revision>,
-    ) -> (Self, ReceiverStream<Result<WatchReply, tonic::Status>>) {
-        let (replies, stream) = mpsc::channel(if filter.with_objects { OBJECT_REPLIES_MAX } else { REPLIES_MAX });
-        let (told, told_at) = (cursor, Instant::now());
-        (
-            Self { core, watchers, filter, cursor, told, told_at, end, had_former_copies: None, replies },
-            ReceiverStream::new(stream),
-        )
-    }
-
-    pub(super) async fn run(mut self, from_oldest: bool) {
+    async fn run(mut self, from_oldest: bool) {
         // The stream ends in any case.
         let _ = self.send_all(from_oldest).await;
     }
@@ -287,7 +332,7 @@ impl Watcher {
     }
 
     async fn fail(&self, why: ApiError) -> Result<(), Ended> {
-        self.replies.send(Err(why.into())).await.map_err(|_| Ended)?;
+        self.replies.send(Err(why)).await.map_err(|_| Ended)?;
         Err(Ended)
     }
 }
@@ -317,7 +362,7 @@ fn add_status_events(events: &mut Vec<v1::Event>, counted: BTreeMap<Key, (Revisi
     events.sort_by_key(|event| event.revision);
 }
 
-pub(super) fn compacted(floor: Revision) -> ApiError {
+fn compacted(floor: Revision) -> ApiError {
     let message = format!(
         "compacted: the oldest available revision is {floor}; list the objects, and watch from the revision of that list"
     );

@@ -1,10 +1,10 @@
 //! The servers of the control plane: lists, adds and removes them, and transfers the leadership. The rules are in the
 //! domain.
 
-use super::change::Change;
-use super::{Api, VERSION, name_of};
+use super::{Api, VERSION};
 use crate::core::{CoreAnswer, call_error};
 use crate::forward::Backoff;
+use crate::registry::name_of;
 use api::ApiError;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{
@@ -73,7 +73,7 @@ impl Api {
         let server = (request.id != 0).then_some(ServerId(request.id));
         let address = request.address.as_str();
         let command = Command::AddServer { server, address: address.into() };
-        let done = self.carry_out(Change::new(&request.request_id, None, command), caller, until).await?;
+        let done = self.registry.submit(&request.request_id, command, caller, until).await?;
         // A retry finds it by its address, too.
         let added = done.state.servers.iter().find(|(_, server)| server.address.as_str() == address);
         let (id, _) = added.ok_or_else(|| ApiError::not_found("server", &format!("at {address}")))?;
@@ -93,7 +93,7 @@ impl Api {
         until: Instant,
     ) -> Result<RemoveMemberReply, ApiError> {
         let command = Command::RemoveServer { server: server_of(&request.name)? };
-        let done = self.carry_out(Change::new(&request.request_id, None, command), caller, until).await?;
+        let done = self.registry.submit(&request.request_id, command, caller, until).await?;
         Ok(RemoveMemberReply { revision: done.revision.0 })
     }
 

@@ -3,6 +3,7 @@
 
 use super::Api;
 use super::stream::{Replies, carry, find, first};
+use crate::registry::Context;
 use crate::tunnels::Piece;
 use api::ApiError;
 use api::internal::tunnel_frame::Frame;
@@ -12,16 +13,15 @@ use api::v1::{
     AttachReply, AttachRequest, CopyReply, CopyRequest, ExecReply, ExecRequest, ExecTerminalSize, attach_reply,
     attach_request, copy_reply, copy_request, exec_reply, exec_request,
 };
-use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
 /// Runs a command in a container.
 pub(super) async fn exec(
     api: &Api,
     mut requests: Streaming<ExecRequest>,
-    until: Instant,
+    context: &Context,
 ) -> Result<Replies<ExecReply>, Status> {
-    let Some(exec_request::Content::Start(start)) = first(&mut requests, until).await?.content else {
+    let Some(exec_request::Content::Start(start)) = first(&mut requests, context.deadline).await?.content else {
         return Err(ApiError::invalid("start", "must be the first message").into());
     };
     if start.command.first().is_none_or(String::is_empty) {
@@ -29,8 +29,10 @@ pub(super) async fn exec(
     }
     let (command, stdin, tty) = (start.command, start.stdin, start.tty);
     let what = What::Exec(ExecWish { command, stdin, tty, size: start.size.map(size) });
-    let tunnel =
-        find(api, [&start.namespace, &start.name], &start.container, until).await?.open(api, what, until).await?;
+    let tunnel = find(api, [&start.namespace, &start.name], &start.container, context)
+        .await?
+        .open(api, what, context.deadline)
+        .await?;
     Ok(carry(requests, tunnel, stdin, exec_frame, |piece| Some(ExecReply { content: Some(exec_content(piece)?) })))
 }
 
@@ -59,17 +61,19 @@ const fn size(size: ExecTerminalSize) -> TerminalSize {
 pub(super) async fn copy(
     api: &Api,
     mut requests: Streaming<CopyRequest>,
-    until: Instant,
+    context: &Context,
 ) -> Result<Replies<CopyReply>, Status> {
-    let Some(copy_request::Content::Start(start)) = first(&mut requests, until).await?.content else {
+    let Some(copy_request::Content::Start(start)) = first(&mut requests, context.deadline).await?.content else {
         return Err(ApiError::invalid("start", "must be the first message").into());
     };
     if start.path.is_empty() || start.path.contains('\0') {
         return Err(ApiError::invalid("start.path", "must be a path").into());
     }
     let what = What::Copy(CopyWish { path: start.path, to_container: start.to_container });
-    let tunnel =
-        find(api, [&start.namespace, &start.name], &start.container, until).await?.open(api, what, until).await?;
+    let tunnel = find(api, [&start.namespace, &start.name], &start.container, context)
+        .await?
+        .open(api, what, context.deadline)
+        .await?;
     let frame = |request: CopyRequest| match request.content? {
         copy_request::Content::Start(_) => None,
         copy_request::Content::Data(data) => Some(Frame::Data(data.into())),
@@ -92,14 +96,16 @@ fn copy_content(piece: Piece) -> Option<copy_reply::Content> {
 pub(super) async fn attach(
     api: &Api,
     mut requests: Streaming<AttachRequest>,
-    until: Instant,
+    context: &Context,
 ) -> Result<Replies<AttachReply>, Status> {
-    let Some(attach_request::Content::Start(start)) = first(&mut requests, until).await?.content else {
+    let Some(attach_request::Content::Start(start)) = first(&mut requests, context.deadline).await?.content else {
         return Err(ApiError::invalid("start", "must be the first message").into());
     };
     let what = What::Attach(AttachWish { stdin: start.stdin, size: start.size.map(size) });
-    let tunnel =
-        find(api, [&start.namespace, &start.name], &start.container, until).await?.open(api, what, until).await?;
+    let tunnel = find(api, [&start.namespace, &start.name], &start.container, context)
+        .await?
+        .open(api, what, context.deadline)
+        .await?;
     let frame = |request: AttachRequest| match request.content? {
         attach_request::Content::Start(_) => None,
         attach_request::Content::Stdin(data) => Some(Frame::Data(data.into())),

@@ -1,7 +1,7 @@
 //! The status of the cluster, and changes in bulk.
 
 use super::{Api, VERSION, commit};
-use crate::access::caller_name;
+use crate::access::{caller, caller_name};
 use crate::forward::deadline;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{
@@ -46,7 +46,7 @@ impl cluster_server::Cluster for Cluster {
     }
 
     async fn commit(&self, request: Request<Streaming<CommitRequest>>) -> Result<Response<Self::CommitStream>, Status> {
-        let caller = caller_name(&request);
+        let caller = caller(&request);
         Ok(Response::new(commit::run(self.0.clone(), caller, request.into_inner())))
     }
 
@@ -54,7 +54,7 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<Streaming<CommitManyRequest>>,
     ) -> Result<Response<Self::CommitManyStream>, Status> {
-        let caller = caller_name(&request);
+        let caller = caller(&request);
         Ok(Response::new(commit::run_many(self.0.clone(), caller, request.into_inner())))
     }
 

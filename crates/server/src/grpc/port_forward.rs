@@ -2,6 +2,7 @@
 
 use super::Api;
 use super::stream::{Replies, carry, find, first};
+use crate::registry::Context;
 use crate::tunnels::Piece;
 use api::ApiError;
 use api::internal::PortWish;
@@ -10,23 +11,23 @@ use api::internal::tunnel_request::What;
 use api::v1::port_forward_reply::Content as Reply;
 use api::v1::port_forward_request::Content;
 use api::v1::{PortForwardReply, PortForwardRequest};
-use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
 /// Opens one connection to a port of a pod.
 pub(super) async fn port_forward(
     api: &Api,
     mut requests: Streaming<PortForwardRequest>,
-    until: Instant,
+    context: &Context,
 ) -> Result<Replies<PortForwardReply>, Status> {
-    let Some(Content::Start(start)) = first(&mut requests, until).await?.content else {
+    let Some(Content::Start(start)) = first(&mut requests, context.deadline).await?.content else {
         return Err(ApiError::invalid("start", "must be the first message").into());
     };
     if !(1..=u32::from(u16::MAX)).contains(&start.port) {
         return Err(ApiError::invalid("start.port", "must be between 1 and 65535").into());
     }
     let what = What::Port(PortWish { port: start.port });
-    let tunnel = find(api, [&start.namespace, &start.name], "", until).await?.open(api, what, until).await?;
+    let tunnel =
+        find(api, [&start.namespace, &start.name], "", context).await?.open(api, what, context.deadline).await?;
     let frame = |request: PortForwardRequest| match request.content? {
         Content::Start(_) => None,
         Content::Data(data) => Some(Frame::Data(data.into())),

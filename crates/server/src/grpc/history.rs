@@ -1,22 +1,20 @@
 //! Watches, events, and the explanations of `why`.
 
-use super::selector::parse_selector;
-use super::watch::{Watcher, compacted};
-use super::{Api, key_of};
-use crate::access;
+use super::{Api, context};
 use crate::forward::deadline;
-use crate::watchers::Filter;
-use ::access::Right;
+use crate::registry::{WatchFilter, WatchOptions, key_of, parse_selector};
 use api::ApiError;
 use api::convert::{problem_to_wire, why_to_wire};
+use api::kinds::Kinds;
 use api::v1::{ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server};
 use api::watched::SELECTOR_BYTES_MAX;
-use control_core::watch::Poll;
 use domain::id::{Key, NodeName, Revision};
-use domain::{ObjectKind, Rejection, State};
+use domain::{ObjectKind, State};
 use std::collections::BTreeSet;
+use std::pin::Pin;
 use tokio::task::spawn_blocking;
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status};
 
 /// The kinds of objects that `why` explains.
@@ -28,45 +26,28 @@ const EXPLAINED: [ObjectKind; 4] =
 pub(super) struct History(pub(super) Api);
 
 impl history_server::History for History {
-    type WatchStream = ReceiverStream<Result<WatchReply, Status>>;
+    type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchReply, Status>> + Send>>;
 
     async fn watch(&self, request: Request<WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let (caller, until, request) = (access::caller(&request), deadline(&request), request.into_inner());
-        let filter = filter_of(&request)?;
-        if filter.with_objects && filter.kinds.contains(&ObjectKind::Secret) && !caller.may(Right::Admin) {
-            return Err(
-                ApiError::new(api::reason::ROLE, "a watch with the objects of secrets needs the role admin").into()
-            );
-        }
-        let core = self.0.forward.core().clone();
-        let (since, applied) =
-            (request.since_revision.map(Revision).filter(|_| !request.from_oldest), core.ring().revision());
-        // This server may be behind the one from which the client has its revision, or its objects.
-        let is_current = request.until_now || request.with_objects || since.is_some_and(|since| applied < since);
-        let now = if is_current { self.0.read(false, until).await?.revision } else { applied };
-        let cursor = since.unwrap_or(now);
-        if now < cursor {
-            return Err(ApiError::from(Rejection::RevisionAhead { expected: cursor, actual: now }).into());
-        }
-        if !request.from_oldest
-            && let Poll::Compacted { floor } = core.ring().poll(cursor)
-        {
-            return Err(compacted(floor).into());
-        }
-        let (watchers, permit) = (self.0.watchers.clone(), self.0.watchers.permit()?);
-        let (watcher, replies) = Watcher::new(core, watchers, filter, cursor, request.until_now.then_some(now));
-        tokio::spawn(async move {
-            watcher.run(request.from_oldest).await;
-            drop(permit);
-        });
-        Ok(Response::new(replies))
+        let context = context(&request);
+        let request = request.into_inner();
+        let options = WatchOptions {
+            filter: filter_of(&request, self.0.registry.kinds())?,
+            since: request.since_revision.map(Revision),
+            from_oldest: request.from_oldest,
+            until_now: request.until_now,
+        };
+        let replies = ReceiverStream::new(self.0.registry.watch(&context, options).await?);
+        Ok(Response::new(Box::pin(replies.map(|reply| reply.map_err(Status::from)))))
     }
 
     async fn why(&self, request: Request<WhyRequest>) -> Result<Response<WhyReply>, Status> {
-        let (until, request) = (deadline(&request), request.into_inner());
+        let context = context(&request);
+        let request = request.into_inner();
         let kind = kind_of("kind", &request.kind, &EXPLAINED)?;
         let key = key_of(&request.namespace, &request.name)?;
-        let state = self.0.read(request.stale, until).await?;
+        let row = self.0.registry.kinds().get(kind.as_str()).expect("invariant: only built-in kinds are explained");
+        let state = self.0.registry.read(&context, row, request.stale).await?;
         let explanation = domain::explain(&state, kind, &key)
             .ok_or_else(|| ApiError::not_found(&kind.as_str().to_lowercase(), key.name.as_str()))?;
         let mut reply = why_to_wire(&explanation, state.revision);
@@ -93,7 +74,7 @@ impl history_server::History for History {
     }
 }
 
-fn filter_of(request: &WatchRequest) -> Result<Filter, ApiError> {
+fn filter_of(request: &WatchRequest, table: &Kinds) -> Result<WatchFilter, ApiError> {
     if ObjectKind::ALL.len() < request.kinds.len() {
         let rule = format!("may have {} entries, and has {}", ObjectKind::ALL.len(), request.kinds.len());
         return Err(ApiError::invalid("kinds", &rule));
@@ -106,11 +87,11 @@ fn filter_of(request: &WatchRequest) -> Result<Filter, ApiError> {
     if with_objects && !labels.is_empty() {
         return Err(ApiError::invalid("labelSelector", "cannot be combined with withObjects"));
     }
-    let accepted = if with_objects { &api::watched::kinds(api::kinds::Kinds::built_in()) } else { ObjectKind::ALL };
+    let accepted = if with_objects { &api::watched::kinds(table) } else { ObjectKind::ALL };
     let kinds: BTreeSet<_> =
         request.kinds.iter().map(|kind| kind_of("kinds", kind, accepted)).collect::<Result<_, _>>()?;
     let (namespace, name, caller) = (request.namespace.clone(), request.name.clone(), request.caller.clone());
-    Ok(Filter { kinds: kinds.into_iter().collect(), namespace, name, caller, labels, with_objects })
+    Ok(WatchFilter { kinds: kinds.into_iter().collect(), namespace, name, caller, labels, with_objects })
 }
 
 /// The kind that a field names, which must be one of `accepted`.

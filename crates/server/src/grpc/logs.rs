@@ -1,6 +1,7 @@
 //! Logs of containers: finds the node of the pod, and passes on the text that its agent sends. Nothing is stored here.
 
 use super::{Api, stream};
+use crate::registry::Context;
 use crate::tunnels::{FRAMES_MAX, Piece};
 use api::ApiError;
 use api::internal::tunnel_request::What;
@@ -12,7 +13,6 @@ use domain::id::Key;
 use domain::object::Pod;
 use domain::spec::RestartPolicy;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -20,17 +20,17 @@ use tonic::Status;
 pub(super) async fn logs(
     api: &Api,
     request: &LogsRequest,
-    until: Instant,
+    context: &Context,
 ) -> Result<ReceiverStream<Result<LogsReply, Status>>, Status> {
     let wish = wish(request)?;
-    let found = stream::find(api, [&request.namespace, &request.name], &request.container, until).await?;
+    let found = stream::find(api, [&request.namespace, &request.name], &request.container, context).await?;
     let restart = found.state.pods.get(&found.key).map(|pod| pod.template.restart).unwrap_or_default();
     let wish = LogsWish {
         ends_at_success: restart != RestartPolicy::Always,
         ends_at_failure: restart == RestartPolicy::Never,
         ..wish
     };
-    let mut tunnel = found.open(api, What::Logs(wish), until).await?;
+    let mut tunnel = found.open(api, What::Logs(wish), context.deadline).await?;
     let (replies, stream) = mpsc::channel(FRAMES_MAX);
     let explain = move |why: ApiError| match why.reason() {
         NOT_STARTED => waiting(&found.state, &found.key, &found.container),

@@ -1,10 +1,10 @@
 //! Tokens. The state knows their names, and which are used or revoked; this server signs the texts, with the authority that the state
 //! names.
 
-use super::change::{Change, Done};
-use super::{Api, name_of};
+use super::Api;
 use crate::access::{Guard, Proof, caller_name};
 use crate::forward::{Backoff, deadline};
+use crate::registry::{Committed, name_of};
 use ::access::{Authority, Fingerprint, Grant};
 use api::ApiError;
 use api::reason;
@@ -114,13 +114,13 @@ impl Tokens {
         request: &RotateAuthorityRequest,
         (caller, signer): (&Name, Option<Fingerprint>),
         until: Instant,
-    ) -> Result<Done, ApiError> {
+    ) -> Result<Committed, ApiError> {
         let state = self.api.read(false, until).await?;
         let former: Vec<Name> =
             state.access.authorities.iter().skip(1).map(|authority| authority.fingerprint.clone()).collect();
         if former.is_empty() {
             if state.requests.contains(&RequestId::new(&request.request_id)) {
-                return Ok(Done::seen(state));
+                return Ok(Committed::unchanged(state));
             }
             let text = "no authority is being replaced: `holdfast token rotate` begins that";
             return Err(ApiError::new(api::reason::NOT_ROTATING, text));
@@ -133,7 +133,7 @@ impl Tokens {
             let late = late_nodes(&state, &self.connections(until).await?);
             refuse_if_any(&late, "these agents do not have a token of the new authority yet, or are not connected")?;
         }
-        let mut done = Done::seen(state);
+        let mut done = Committed::unchanged(state);
         for (number, fingerprint) in former.into_iter().enumerate() {
             // Each change needs an id of its own.
             let id = match number {
@@ -141,8 +141,8 @@ impl Tokens {
                 0 => request.request_id.clone(),
                 _ => format!("{}.{number}", request.request_id),
             };
-            let change = Change::new(&id, None, Command::RemoveAuthority { fingerprint });
-            done = self.api.carry_out(change, caller.clone(), until).await?;
+            let command = Command::RemoveAuthority { fingerprint };
+            done = self.api.registry.submit(&id, command, caller.clone(), until).await?;
         }
         Ok(done)
     }
@@ -153,7 +153,7 @@ impl Tokens {
         request: &RotateAuthorityRequest,
         caller: &Name,
         until: Instant,
-    ) -> Result<Done, ApiError> {
+    ) -> Result<Committed, ApiError> {
         let state = self.api.read(false, until).await?;
         let is_repeated = state.requests.contains(&RequestId::new(&request.request_id));
         if 1 < state.access.authorities.len() && !is_repeated && !request.force {
@@ -163,8 +163,8 @@ impl Tokens {
         let authority =
             Authority::generate().map_err(|error| ApiError::internal(format!("making an authority: {error}")))?;
         let (fingerprint, pem) = (authority.fingerprint().to_string().into(), authority.to_pem().into());
-        let change = Change::new(&request.request_id, None, Command::AddAuthority { fingerprint, pem });
-        self.api.carry_out(change, caller.clone(), until).await
+        let command = Command::AddAuthority { fingerprint, pem };
+        self.api.registry.submit(&request.request_id, command, caller.clone(), until).await
     }
 }
 
@@ -274,7 +274,7 @@ impl tokens_server::Tokens for Tokens {
             self.wait_for_authority(until).await?;
         }
         let command = Command::CreateToken { token: key.clone(), role, expires_at_ms };
-        let done = self.api.carry_out(Change::new(&request.request_id, None, command), caller, until).await?;
+        let done = self.api.registry.submit(&request.request_id, command, caller, until).await?;
         let access = &done.state.access;
         // After a repeated request, another token may have this name already.
         let made = access.tokens.get(&key).filter(|token| token.number <= done.revision && token.role == role);
@@ -303,7 +303,7 @@ impl tokens_server::Tokens for Tokens {
     async fn revoke(&self, request: Request<RevokeTokenRequest>) -> Result<Response<RevokeTokenReply>, Status> {
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
         let command = Command::RevokeToken { token: name_of(&request.name)?.into() };
-        let done = self.api.carry_out(Change::new(&request.request_id, None, command), caller, until).await?;
+        let done = self.api.registry.submit(&request.request_id, command, caller, until).await?;
         Ok(Response::new(RevokeTokenReply { revision: done.revision.0 }))
     }
 
@@ -316,8 +316,8 @@ impl tokens_server::Tokens for Tokens {
             let names: Vec<String> = without.map(|connection| connection.name).collect();
             refuse_if_any(&names, "these are connected without a token")?;
         }
-        let change = Change::new(&request.request_id, None, Command::RequireTokens);
-        let done = self.api.carry_out(change, caller, until).await?;
+        let command = Command::RequireTokens;
+        let done = self.api.registry.submit(&request.request_id, command, caller, until).await?;
         Ok(Response::new(RequireTokensReply { revision: done.revision.0 }))
     }
 

@@ -1,8 +1,9 @@
 //! The common part of commands, copies and connections: requests go into a tunnel, and replies come out of it, each
 //! only as fast as they are read. Nothing is stored here.
 
-use super::{Api, key_of, logs};
+use super::{Api, logs};
 use crate::library_errors;
+use crate::registry::{Context, key_of};
 use crate::tunnels::{FRAMES_MAX, Piece, Tunnel};
 use api::ApiError;
 use api::internal::tunnel_frame::Frame;
@@ -51,11 +52,11 @@ pub(super) async fn find(
     api: &Api,
     [namespace, name]: [&str; 2],
     container: &str,
-    until: Instant,
+    context: &Context,
 ) -> Result<Found, ApiError> {
     let key = key_of(namespace, name)?;
-    let state = api.read(false, until).await?;
-    let pod = state.pods.get(&key).ok_or_else(|| ApiError::not_found("pod", key.name.as_str()))?;
+    let state = api.registry.get(context, &api::kinds::POD, &key, false).await?.state;
+    let pod = &state.pods[&key];
     let container = logs::container_of(&key, pod, container)?;
     let Some(binding) = &pod.binding else { return Err(logs::waiting(&state, &key, &container)) };
     let (node, pod) = (binding.node.to_string(), pod.meta.uid);

@@ -1,7 +1,6 @@
 //! Sends backups, and ends a roll call.
 
 use super::Api;
-use super::change::Change;
 use crate::access::{Guard, caller_name};
 use crate::backup;
 use crate::forward::deadline;
@@ -64,8 +63,12 @@ impl v1::backups_server::Backups for Backups {
     }
 
     async fn end_roll_call(&self, request: Request<EndRollCallRequest>) -> Result<Response<EndRollCallReply>, Status> {
-        let change = Change::new(&request.get_ref().request_id, None, Command::EndRollCall);
-        let done = self.api.carry_out(change, caller_name(&request), deadline(&request)).await?;
+        let command = Command::EndRollCall;
+        let done = self
+            .api
+            .registry
+            .submit(&request.get_ref().request_id, command, caller_name(&request), deadline(&request))
+            .await?;
         Ok(Response::new(EndRollCallReply { revision: done.revision.0, changed: done.changed }))
     }
 }

@@ -1,0 +1,59 @@
+//! The progress of the rollout of a set.
+
+use api::convert::{set_to_wire, why_to_wire};
+use api::v1::RolloutStatusReply;
+use domain::id::Key;
+use domain::object::{Pod, Set};
+use domain::spec::UpdateStrategy;
+use domain::{ObjectKind, State};
+
+/// The progress of the rollout of the current template.
+#[must_use]
+pub fn rollout_of(state: &State, key: &Key, set: &Set) -> RolloutStatusReply {
+    let first = match set.spec.update {
+        UpdateStrategy::RollingUpdate { partition, .. } => Some(partition),
+        // Under `OnDelete`, a pod keeps its template until it is replaced for another reason.
+        UpdateStrategy::OnDelete => None,
+    };
+    let is_serving = |pod: &Pod| pod.is_ready() && pod.is_available && pod.deletion.is_none();
+    let pods = || set.spec.kept().map(|ordinal| (ordinal, state.pods.get(&key.pod(ordinal))));
+    let target_count = pods().filter(|(ordinal, _)| first.is_some_and(|first| first <= *ordinal)).count();
+    let is_updated = |pod: &Pod| pod.revision == set.update_revision && is_serving(pod);
+    let updated_count = pods()
+        .filter(|(ordinal, _)| first.is_some_and(|first| first <= *ordinal))
+        .filter(|(_, pod)| pod.is_some_and(|pod| is_updated(pod)))
+        .count();
+    let done = updated_count == target_count && pods().all(|(_, pod)| pod.is_some_and(|pod| is_serving(pod)));
+    let explanation = domain::explain(state, ObjectKind::StatefulSet, key).unwrap_or_default();
+    let blocking = explanation.blocking.filter(|_| !done);
+    let blocked_by = blocking.map(|(kind, key)| format!("{}/{}", kind.as_str().to_lowercase(), key.name));
+    let revision = &set.update_revision;
+    let mut message = match first {
+        Some(_) => format!("{updated_count} of {target_count} pods have revision {revision} and are Ready"),
+        None => format!(
+            "the update strategy is OnDelete: a pod gets revision {revision} when it is deleted and created again"
+        ),
+    };
+    if !done {
+        message = format!("{message}; {}", explanation.sentence);
+    }
+    let why = if done { None } else { domain::why::obstacle(state, key, set) };
+    let progress = match (done, &why) {
+        (true, _) => api::rollout::DONE,
+        (false, None) => api::rollout::PROGRESSING,
+        (false, Some(_)) => api::rollout::STUCK,
+    };
+    RolloutStatusReply {
+        revision: state.revision.0,
+        state: progress.to_owned(),
+        why: why.map(|why| {
+            let api::v1::WhyReply { reason, sentence, blocked_by, since_ms, exits, .. } =
+                why_to_wire(&why, state.revision);
+            api::v1::RolloutObstacle { reason, sentence, blocked_by, since_ms, exits }
+        }),
+        done,
+        message,
+        blocked_by: blocked_by.unwrap_or_default(),
+        object: Some(set_to_wire(state, key, set)),
+    }
+}

@@ -1,0 +1,103 @@
+//! StatefulSets, their rollouts and their revisions.
+
+use super::objects::{changed, deleted};
+use super::{Api, requests, rollout_of};
+use crate::registry::Found;
+use api::convert::set_revisions_to_wire;
+use api::kinds::STATEFUL_SET;
+use api::v1;
+use tonic::{Request, Response, Status};
+
+#[derive(Clone, Debug)]
+pub(super) struct StatefulSets(pub(super) Api);
+
+impl v1::stateful_sets_server::StatefulSets for StatefulSets {
+    async fn apply(
+        &self,
+        request: Request<v1::ApplyStatefulSetRequest>,
+    ) -> Result<Response<v1::StatefulSetReply>, Status> {
+        let outcome = self.0.execute(request, requests::apply_set).await?;
+        let mut reply = changed::<v1::StatefulSetReply>(&outcome)?;
+        let state = &outcome.committed.state;
+        reply.get_mut().warnings = domain::why::missing_classes(state, &state.sets[&outcome.key].spec);
+        Ok(reply)
+    }
+
+    async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::StatefulSetReply>, Status> {
+        self.0.get(request).await
+    }
+
+    async fn list(&self, request: Request<v1::ListRequest>) -> Result<Response<v1::ListStatefulSetsReply>, Status> {
+        self.0.list(request).await
+    }
+
+    async fn scale(
+        &self,
+        request: Request<v1::ScaleStatefulSetRequest>,
+    ) -> Result<Response<v1::StatefulSetReply>, Status> {
+        changed(&self.0.execute(request, requests::scale).await?)
+    }
+
+    async fn set_image(&self, request: Request<v1::SetImageRequest>) -> Result<Response<v1::StatefulSetReply>, Status> {
+        changed(&self.0.execute(request, requests::set_image).await?)
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteStatefulSetRequest>,
+    ) -> Result<Response<v1::DeleteReply>, Status> {
+        Ok(deleted(&self.0.execute(request, requests::delete_set).await?))
+    }
+
+    async fn rollout_status(
+        &self,
+        request: Request<v1::GetRequest>,
+    ) -> Result<Response<v1::RolloutStatusReply>, Status> {
+        let Found { state, record } = self.0.find(&STATEFUL_SET, &request).await?;
+        Ok(Response::new(rollout_of(&state, &record.key, &state.sets[&record.key])))
+    }
+
+    async fn rollout_history(
+        &self,
+        request: Request<v1::GetRequest>,
+    ) -> Result<Response<v1::ListRevisionsReply>, Status> {
+        let Found { state, record } = self.0.find(&STATEFUL_SET, &request).await?;
+        let items = set_revisions_to_wire(&state, &record.key, &state.sets[&record.key]);
+        Ok(Response::new(v1::ListRevisionsReply { revision: state.revision.0, items, continue_token: String::new() }))
+    }
+
+    async fn rollout_undo(
+        &self,
+        request: Request<v1::RolloutUndoRequest>,
+    ) -> Result<Response<v1::StatefulSetReply>, Status> {
+        let outcome = self.0.execute(request, requests::undo).await?;
+        let mut reply = changed::<v1::StatefulSetReply>(&outcome)?;
+        if !outcome.committed.changed {
+            reply.get_mut().warnings.push("the set already has this template".to_owned());
+        }
+        Ok(reply)
+    }
+
+    async fn restart(&self, request: Request<v1::RolloutRequest>) -> Result<Response<v1::StatefulSetReply>, Status> {
+        changed(&self.0.execute(request, requests::restart).await?)
+    }
+
+    async fn pause(&self, request: Request<v1::RolloutRequest>) -> Result<Response<v1::StatefulSetReply>, Status> {
+        changed(&self.0.execute(request, requests::pause(true)).await?)
+    }
+
+    async fn resume(&self, request: Request<v1::RolloutRequest>) -> Result<Response<v1::StatefulSetReply>, Status> {
+        changed(&self.0.execute(request, requests::pause(false)).await?)
+    }
+
+    async fn get_revision(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::RevisionReply>, Status> {
+        self.0.get(request).await
+    }
+
+    async fn list_revisions(
+        &self,
+        request: Request<v1::ListRequest>,
+    ) -> Result<Response<v1::ListRevisionsReply>, Status> {
+        self.0.list(request).await
+    }
+}

@@ -1,0 +1,312 @@
+//! A change to an object: checked as far as possible without the state, then authorized, completed from the state, and executed.
+
+use super::authorize::authorize;
+use super::defaulting::Defaulting;
+use super::patch::Edit;
+use super::{Context, Registry, find};
+use crate::forward::Forward;
+use api::kinds::{ApiResource, Verb};
+use api::record::{Record, Store};
+use api::{ApiError, reason};
+use domain::event::USER;
+use domain::id::{Key, Name, RequestId, Revision};
+use domain::{Command, Draft, Request, State};
+use std::sync::Arc;
+use std::time::SystemTime;
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
+
+/// How often a change that depends on the state is attempted if other changes come first.
+const ATTEMPTS_MAX: usize = 16;
+const REQUEST_ID_BYTES_MAX: usize = 128;
+
+/// The options of every change.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WriteOptions<'a> {
+    /// A change that is repeated with the same id is executed once. Empty if the client gave none.
+    pub(crate) request_id: &'a str,
+    /// The change is refused if the object was changed after this revision.
+    pub(crate) expected_revision: Option<u64>,
+    /// The change is decided, and not committed.
+    pub(crate) dry_run: bool,
+}
+
+impl<'a> WriteOptions<'a> {
+    pub(crate) const fn new(request_id: &'a str, expected_revision: Option<u64>) -> Self {
+        Self { request_id, expected_revision, dry_run: false }
+    }
+}
+
+/// A well-formed change to one object. It is boxed to keep the future of a call small: thousands wait at the same time.
+#[derive(Clone, Debug)]
+pub(crate) struct Change(Box<Inner>);
+
+#[derive(Clone, Debug)]
+struct Inner {
+    verb: Verb,
+    kind: ApiResource,
+    key: Key,
+    id: Option<RequestId>,
+    expected: Option<Revision>,
+    is_dry_run: bool,
+    mutation: Mutation,
+}
+
+/// The content of a change.
+#[derive(Clone, Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly all are commands, which would each need another allocation")]
+pub(super) enum Mutation {
+    Command(Command, Defaulting),
+    Edit(Box<Edit>),
+}
+
+/// The result of a command.
+#[derive(Clone, Debug)]
+pub(crate) struct Committed {
+    /// The revision after the command.
+    pub(crate) revision: Revision,
+    /// A state that contains the command.
+    pub(crate) state: Arc<State>,
+    /// Whether the command had an effect.
+    pub(crate) changed: bool,
+}
+
+impl Committed {
+    /// The result of a request that had nothing left to do.
+    pub(crate) fn unchanged(state: Arc<State>) -> Self {
+        Self { revision: state.revision, state, changed: false }
+    }
+}
+
+/// The result of a change, and the object that it was for.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub(crate) committed: Committed,
+    pub(crate) key: Key,
+    pub(super) kind: ApiResource,
+}
+
+impl Outcome {
+    /// The object after the change. `None` if the change may have removed its last finalizer, and it is gone.
+    pub(crate) fn record(&self) -> Result<Option<Record>, ApiError> {
+        match self.kind.store {
+            Store::Pods | Store::Claims => Ok(self.kind.store.find(&self.committed.state, &self.key)),
+            _ => find(&self.committed.state, &self.kind, &self.key).map(Some),
+        }
+    }
+}
+
+impl Registry {
+    /// Executes a change, and waits until the state of this server contains it.
+    pub(crate) async fn execute(&self, context: &Context, Change(change): Change) -> Result<Outcome, ApiError> {
+        authorize(&context.caller, change.verb, &change.kind)?;
+        let committed = change.execute(&self.forward, context.caller.to_string().into(), context.deadline).await?;
+        Ok(Outcome { committed, key: change.key, kind: change.kind })
+    }
+
+    /// Executes changes in order, and returns a result for each. Those that are complete without the state go to the core
+    /// together. An error in place of a change is returned as its result.
+    pub(crate) async fn execute_all(
+        &self,
+        context: &Context,
+        changes: Vec<Result<Change, ApiError>>,
+    ) -> Vec<Result<Revision, ApiError>> {
+        let caller = Name::from(context.caller.to_string());
+        let mut results = Vec::with_capacity(changes.len());
+        let mut together = Vec::with_capacity(changes.len());
+        for change in changes {
+            let change = change
+                .and_then(|Change(change)| authorize(&context.caller, change.verb, &change.kind).map(|()| change));
+            let alone = match change.map(|change| change.into_request(&caller)) {
+                Ok(Ok(request)) => {
+                    together.push(request);
+                    continue;
+                }
+                Ok(Err(incomplete)) => Ok(incomplete),
+                Err(error) => Err(error),
+            };
+            results.extend(self.execute_together(std::mem::take(&mut together), context.deadline).await);
+            results.push(match alone {
+                Ok(change) => {
+                    let committed = change.execute(&self.forward, caller.clone(), context.deadline).await;
+                    committed.map(|committed| committed.revision)
+                }
+                Err(error) => Err(error),
+            });
+        }
+        results.extend(self.execute_together(together, context.deadline).await);
+        results
+    }
+
+    async fn execute_together(&self, requests: Vec<Request>, deadline: Instant) -> Vec<Result<Revision, ApiError>> {
+        if requests.is_empty() {
+            return Vec::new();
+        }
+        let results = self.forward.change_many(requests, deadline).await;
+        results.into_iter().map(|result| result.map(|reply| reply.revision)).collect()
+    }
+
+    /// Executes a command about the cluster itself: its servers, its tokens, a roll call. These have no row in the table of
+    /// kinds, so the adapter must have checked the right of the caller.
+    pub(crate) async fn submit(
+        &self,
+        request_id: &str,
+        command: Command,
+        caller: Name,
+        deadline: Instant,
+    ) -> Result<Committed, ApiError> {
+        let id = request_id_of(request_id, |checksum| add_command(checksum, &command, &Defaulting::None))?;
+        commit(&self.forward, Box::new(Request { actor: USER.into(), caller, id, expected: None, command }), deadline)
+            .await
+    }
+}
+
+impl Change {
+    pub(super) fn new(
+        verb: Verb,
+        kind: &ApiResource,
+        key: Key,
+        mutation: Mutation,
+        options: WriteOptions<'_>,
+    ) -> Result<Self, ApiError> {
+        let id = request_id_of(options.request_id, |checksum| match &mutation {
+            Mutation::Command(command, defaulting) => add_command(checksum, command, defaulting),
+            Mutation::Edit(edit) => {
+                checksum.update(format!("{} {key} ", kind.kind).as_bytes());
+                edit.add_to(checksum);
+            }
+        })?;
+        let expected = options.expected_revision.map(Revision);
+        Ok(Self(Box::new(Inner { verb, kind: kind.clone(), key, id, expected, is_dry_run: options.dry_run, mutation })))
+    }
+
+    /// The request that the change becomes in a state.
+    #[cfg(test)]
+    pub(super) fn completed(&self, state: &State) -> Request {
+        self.0.complete(state, Name::default()).unwrap()
+    }
+}
+
+impl Inner {
+    async fn execute(&self, forward: &Forward, caller: Name, deadline: Instant) -> Result<Committed, ApiError> {
+        let mut attempt_count = 0;
+        loop {
+            let request = match &self.mutation {
+                Mutation::Command(command, Defaulting::None) if !self.is_dry_run => {
+                    Box::new(self.request(caller.clone(), command.clone(), self.expected))
+                }
+                _ => {
+                    let state = forward.read(false, deadline).await?;
+                    // A repeated change cannot be completed if its object is gone.
+                    if let Some(revision) = self.executed_at(&state) {
+                        return Ok(Committed { revision, state, changed: true });
+                    }
+                    if self.is_dry_run {
+                        let change = self.clone();
+                        // Planning may take long, and this thread answers other calls meanwhile.
+                        let decided = spawn_blocking(move || change.dry_run(&state, caller)).await;
+                        return decided.map_err(|error| ApiError::internal(format!("a dry run failed: {error}")))?;
+                    }
+                    Box::new(self.complete(&state, caller.clone())?)
+                }
+            };
+            attempt_count += 1;
+            match commit(forward, request, deadline).await {
+                Err(error) if self.has_lost_race(&error) && attempt_count < ATTEMPTS_MAX => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// The request, if the change is complete without the state.
+    fn into_request(self: Box<Self>, caller: &Name) -> Result<Request, Box<Self>> {
+        match self.mutation {
+            Mutation::Command(command, Defaulting::None) if !self.is_dry_run => Ok(Request {
+                actor: USER.into(),
+                caller: caller.clone(),
+                id: self.id,
+                expected: self.expected,
+                command,
+            }),
+            _ => Err(self),
+        }
+    }
+
+    /// The revision that this very change has led to, if it is a repetition.
+    fn executed_at(&self, state: &State) -> Option<Revision> {
+        let id = self.id.as_ref()?;
+        state.requests.of_name(id).filter(|(_, earlier)| earlier.is_same_change(id)).map(|(revision, _)| revision)
+    }
+
+    /// Whether the change was refused only because the state has changed since it was read.
+    fn has_lost_race(&self, error: &ApiError) -> bool {
+        // The object may also have been deleted in between.
+        let is_conflict = [reason::REVISION_MOVED, reason::NOT_FOUND].contains(&error.reason());
+        !matches!(self.mutation, Mutation::Command(_, Defaulting::None)) && self.expected.is_none() && is_conflict
+    }
+
+    fn request(&self, caller: Name, command: Command, expected: Option<Revision>) -> Request {
+        Request { actor: USER.into(), caller, id: self.id.clone(), expected, command }
+    }
+
+    /// Completes the command from `state`. The request is refused if the object has changed when it is executed.
+    fn complete(&self, state: &State, caller: Name) -> Result<Request, ApiError> {
+        let (mut command, defaulting, expected) = match &self.mutation {
+            Mutation::Command(command, defaulting) => (command.clone(), defaulting.clone(), self.expected),
+            Mutation::Edit(edit) => {
+                let (command, defaulting, modified) =
+                    edit.command(find(state, &self.kind, &self.key)?.to_object(state))?;
+                (command, defaulting, self.expected.or(Some(modified)))
+            }
+        };
+        let read_at = defaulting.complete(&mut command, state, expected.is_some())?;
+        Ok(self.request(caller, command, expected.or(read_at)))
+    }
+
+    /// Decides the change on a copy of the state, with the same refusals, and commits nothing.
+    fn dry_run(&self, state: &State, caller: Name) -> Result<Committed, ApiError> {
+        let mut draft = Draft::new(state.clone());
+        let outcome = draft.submit(&self.complete(state, caller)?, state.at_ms.max(now_ms()))?;
+        let changed = !matches!(outcome, domain::Outcome::Unchanged(_));
+        Ok(Committed { revision: state.revision, state: Arc::new(draft.state().clone()), changed })
+    }
+}
+
+async fn commit(forward: &Forward, request: Box<Request>, deadline: Instant) -> Result<Committed, ApiError> {
+    let (reply, state) = forward.change(request, deadline).await?;
+    Ok(Committed { revision: reply.revision, state, changed: reply.changed })
+}
+
+/// The id of a client, with a checksum of the change. The checksum is stored, so every server of every version must compute the
+/// same one for a repeated change.
+fn request_id_of(id: &str, add_change: impl FnOnce(&mut crc32fast::Hasher)) -> Result<Option<RequestId>, ApiError> {
+    if id.len() > REQUEST_ID_BYTES_MAX || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
+        let rule = format!("must be at most {REQUEST_ID_BYTES_MAX} visible ASCII characters");
+        return Err(ApiError::invalid("requestId", &rule));
+    }
+    Ok((!id.is_empty()).then(|| {
+        let mut checksum = crc32fast::Hasher::new();
+        add_change(&mut checksum);
+        RequestId::of_change(id, checksum.finalize())
+    }))
+}
+
+/// Adds a command to a checksum, without the parts that a server generates for each attempt.
+fn add_command(checksum: &mut crc32fast::Hasher, command: &Command, defaulting: &Defaulting) {
+    match command {
+        Command::AddAuthority { .. } => checksum.update(b"authority"),
+        Command::CreateToken { token, role, .. } => {
+            checksum.update(format!("token {token} {}", role.word()).as_bytes())
+        }
+        _ => {
+            checksum.update(&codec::encode(command));
+            // The command has a default where the client gave nothing.
+            checksum.update(&[matches!(defaulting, Defaulting::Replicas | Defaulting::Finalizers).into()]);
+        }
+    }
+}
+
+pub(super) fn now_ms() -> u64 {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+}

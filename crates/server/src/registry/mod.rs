@@ -1,0 +1,114 @@
+//! Get, list, apply, delete, watch and authorize, for every kind in the table of kinds.
+//!
+//! The registry takes objects and commands, and returns records of the state. It knows no protocol: an adapter such as
+//! [`crate::grpc`] decodes the requests and encodes the responses.
+
+mod apply;
+mod authorize;
+mod change;
+mod defaulting;
+mod delete;
+#[cfg(test)]
+pub(crate) mod fixture;
+mod list;
+mod patch;
+#[cfg(test)]
+mod tests;
+mod watch;
+mod watchers;
+
+use crate::forward::Forward;
+use access::Caller;
+use api::ApiError;
+use api::kinds::{ApiResource, Kinds, Verb};
+use api::record::Record;
+use authorize::authorize;
+use domain::State;
+use domain::id::Key;
+use std::sync::Arc;
+use tokio::time::Instant;
+use watchers::Watchers;
+
+pub(crate) use apply::ApplyOptions;
+pub(crate) use change::{Change, Committed, Outcome, WriteOptions};
+pub(crate) use delete::DeleteOptions;
+pub(crate) use list::{ListOptions, Page, parse_selector};
+pub(crate) use watch::WatchOptions;
+pub(crate) use watchers::Filter as WatchFilter;
+
+/// The caller of a request, and the time at which it stops waiting.
+#[derive(Clone, Debug)]
+pub(crate) struct Context {
+    pub(crate) caller: Caller,
+    pub(crate) deadline: Instant,
+}
+
+/// The objects of the cluster, as one server reads and changes them: a shared handle.
+#[derive(Clone, Debug)]
+pub(crate) struct Registry {
+    kinds: Arc<Kinds>,
+    forward: Forward,
+    watchers: Watchers,
+}
+
+/// An object, and the state that it was found in.
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub(crate) state: Arc<State>,
+    pub(crate) record: Record,
+}
+
+impl Registry {
+    pub(crate) fn new(forward: Forward) -> Self {
+        let watchers = Watchers::new(forward.core().clone());
+        Self { kinds: Arc::new(Kinds::built_in().clone()), forward, watchers }
+    }
+
+    /// The kinds that this server has.
+    pub(crate) fn kinds(&self) -> &Kinds {
+        &self.kinds
+    }
+
+    /// Passes new events to the watches as long as the server runs.
+    pub(crate) async fn run(self) {
+        self.watchers.run().await;
+    }
+
+    /// One object. If `stale`, it is read from the state that this server has, without asking the leader.
+    pub(crate) async fn get(
+        &self,
+        context: &Context,
+        kind: &ApiResource,
+        key: &Key,
+        stale: bool,
+    ) -> Result<Found, ApiError> {
+        let state = self.read(context, kind, stale).await?;
+        let record = find(&state, kind, key)?;
+        Ok(Found { state, record })
+    }
+
+    /// The state, for a caller that may get objects of this kind.
+    pub(crate) async fn read(
+        &self,
+        context: &Context,
+        kind: &ApiResource,
+        stale: bool,
+    ) -> Result<Arc<State>, ApiError> {
+        authorize(&context.caller, Verb::Get, kind)?;
+        self.forward.read(stale, context.deadline).await
+    }
+}
+
+/// Refuses an empty name.
+pub(crate) fn name_of(name: &str) -> Result<&str, ApiError> {
+    if name.is_empty() { Err(ApiError::invalid("name", "must be given")) } else { Ok(name) }
+}
+
+/// The key that a request names. An empty namespace is the default one; kinds without namespaces ignore it.
+pub(crate) fn key_of(namespace: &str, name: &str) -> Result<Key, ApiError> {
+    Ok(Key::new(api::convert::namespace_of(namespace), name_of(name)?))
+}
+
+fn find(state: &State, kind: &ApiResource, key: &Key) -> Result<Record, ApiError> {
+    kind.store.find(state, key).ok_or_else(|| ApiError::not_found(&kind.singular(), key.name.as_str()))
+}
