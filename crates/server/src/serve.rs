@@ -1,24 +1,31 @@
 //! Starts the parts of a server, runs them, and stops them in order.
 
+use crate::access::own_tokens::OwnTokens;
 use crate::access::{Guard, own_authority};
-use crate::addresses::Addresses;
 use crate::agents::AgentService;
-use crate::connections::{ACCEPTED_MAX, Connections, OpenFiles};
-use crate::core::{Core, CoreMessage, INPUTS_MAX, Latest};
+use crate::agents::names;
+use crate::agents::tunnels::{TUNNELS_MAX, Tunnels};
+use crate::cluster::addresses::Addresses;
+use crate::cluster::bootstrap::group;
+use crate::cluster::bootstrap::member_id;
+use crate::cluster::bootstrap::member_id::Start;
+use crate::cluster::joining::JoiningService;
+use crate::cluster::membership;
+use crate::cluster::peers;
+use crate::cluster::peers::{Channels, KEEPALIVE, PeerService};
+use crate::engine::core::{Core, CoreMessage, INPUTS_MAX, Latest};
+use crate::engine::forward::Forward;
 use crate::engine::{Engine, Opened};
-use crate::envelope::Enveloped;
-use crate::forward::Forward;
-use crate::gathering::Gathering;
+use crate::grpc::envelope::Enveloped;
 use crate::grpc::{self, Api};
-use crate::http::Guarded;
-use crate::identity::Start;
-use crate::joining::JoiningService;
 use crate::monitor::{Counted, Monitor};
-use crate::own_tokens::OwnTokens;
-use crate::peers::{Channels, KEEPALIVE, PeerService};
-use crate::transport::Certificates;
-use crate::tunnels::{TUNNELS_MAX, Tunnels};
-use crate::{ServerConfig, ServerError, agents, founding, http, identity, membership, names, peers, transport};
+use crate::net::coalescing::Gathering;
+use crate::net::connections::{ACCEPTED_MAX, Connections, OpenFiles};
+use crate::net::http;
+use crate::net::http::Guarded;
+use crate::net::transport;
+use crate::net::transport::Certificates;
+use crate::{ServerConfig, ServerError, agents};
 use api::internal::agents_server::AgentsServer;
 use api::internal::joining_server::JoiningServer;
 use api::internal::peer_server::PeerServer;
@@ -45,7 +52,7 @@ pub async fn serve(config: ServerConfig, shutdown: impl Future<Output = ()>) -> 
     let mut shutdown = std::pin::pin!(shutdown);
     let (config, start) = tokio::select! {
         () = &mut shutdown => return Ok(()),
-        settled = identity::settle(config) => settled?,
+        settled = member_id::settle(config) => settled?,
     };
     let authority = own_authority(&config.access)?;
     let config = Arc::new(config);
@@ -101,7 +108,7 @@ async fn run_core(
 ) -> Result<(), ServerError> {
     let opened = match opened {
         Some(opened) => opened,
-        None => match founding::wait(&config, &channels, &mut messages).await? {
+        None => match group::wait(&config, &channels, &mut messages).await? {
             // A new group has no earlier batches.
             Some(first_term) => open(&config, first_term).await?.0,
             None => return Ok(()),

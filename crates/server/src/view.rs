@@ -2,13 +2,13 @@
 //! files and no socket, and refuses changes.
 
 use crate::access::Guard;
-use crate::addresses::Addresses;
-use crate::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
-use crate::forward::Forward;
+use crate::access::own_tokens::OwnTokens;
+use crate::agents::tunnels::Tunnels;
+use crate::cluster::addresses::Addresses;
+use crate::cluster::peers::Channels;
+use crate::engine::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
+use crate::engine::forward::Forward;
 use crate::grpc::{self, Api};
-use crate::own_tokens::OwnTokens;
-use crate::peers::Channels;
-use crate::tunnels::Tunnels;
 use crate::{ServerConfig, ServerError};
 use access::Caller;
 use control_core::watch::Ring;

@@ -1,8 +1,8 @@
 //! The decisions of the guard, for callers from everywhere.
 
 use super::*;
-use crate::core::Latest;
-use crate::transport::Encryption;
+use crate::engine::core::Latest;
+use crate::net::transport::Encryption;
 use ::access::{Grant, Role};
 use api::reason;
 use domain::{Event, State};

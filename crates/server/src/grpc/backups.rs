@@ -2,8 +2,8 @@
 
 use super::Api;
 use crate::access::{Guard, caller_name};
-use crate::backup;
-use crate::forward::deadline;
+use crate::engine::forward::deadline;
+use crate::storage::backup;
 use api::ApiError;
 use api::v1::{self, EndRollCallReply, EndRollCallRequest, SaveBackupReply, SaveBackupRequest};
 use domain::{Command, State};

@@ -2,7 +2,7 @@
 
 use super::{Api, VERSION, commit};
 use crate::access::{caller, caller_name};
-use crate::forward::deadline;
+use crate::engine::forward::deadline;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::{
     AddMemberReply, AddMemberRequest, CommitManyReply, CommitManyRequest, CommitReply, CommitRequest, ListMembersReply,

@@ -1,7 +1,7 @@
 //! Changes in bulk: several at a time, or many in one message; answered in the order in which they came.
 
 use super::{Api, COMMIT_BYTES_MAX, requests};
-use crate::library_errors;
+use crate::grpc::library_errors;
 use crate::registry::{Change, Context, Registry};
 use access::Caller;
 use api::ApiError;

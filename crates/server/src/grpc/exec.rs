@@ -3,8 +3,8 @@
 
 use super::Api;
 use super::stream::{Replies, carry, find, first};
+use crate::agents::tunnels::Piece;
 use crate::registry::Context;
-use crate::tunnels::Piece;
 use api::ApiError;
 use api::internal::tunnel_frame::Frame;
 use api::internal::tunnel_request::What;

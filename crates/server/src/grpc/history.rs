@@ -1,7 +1,7 @@
 //! Watches, events, and the explanations of `why`.
 
 use super::{Api, context};
-use crate::forward::deadline;
+use crate::engine::forward::deadline;
 use crate::registry::{WatchFilter, WatchOptions, key_of, parse_selector};
 use api::ApiError;
 use api::convert::{problem_to_wire, why_to_wire};

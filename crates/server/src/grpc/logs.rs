@@ -1,8 +1,8 @@
 //! Logs of containers: finds the node of the pod, and passes on the text that its agent sends. Nothing is stored here.
 
 use super::{Api, stream};
+use crate::agents::tunnels::{FRAMES_MAX, Piece};
 use crate::registry::Context;
-use crate::tunnels::{FRAMES_MAX, Piece};
 use api::ApiError;
 use api::internal::tunnel_request::What;
 use api::internal::{self, LogsWish};

@@ -2,8 +2,8 @@
 //! domain.
 
 use super::{Api, VERSION};
-use crate::core::{CoreAnswer, call_error};
-use crate::forward::Backoff;
+use crate::engine::core::{CoreAnswer, call_error};
+use crate::engine::forward::Backoff;
 use crate::registry::name_of;
 use api::ApiError;
 use api::v1::cluster_client::ClusterClient;

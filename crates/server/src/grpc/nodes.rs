@@ -2,7 +2,7 @@
 
 use super::objects::changed;
 use super::{Api, requests};
-use crate::core::Core;
+use crate::engine::core::Core;
 use api::v1;
 use control_core::watch::Poll;
 use domain::Event;

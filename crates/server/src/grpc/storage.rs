@@ -2,9 +2,9 @@
 
 use super::objects::{changed, deleted};
 use super::{Api, requests};
-use crate::forward::deadline;
+use crate::agents::tunnels::Piece;
+use crate::engine::forward::deadline;
 use crate::registry::Found;
-use crate::tunnels::Piece;
 use api::internal::tunnel_request::What;
 use api::internal::{TunnelRequest, Usage, UsageWish};
 use api::kinds::{CLAIM, CLASS, VOLUME};

@@ -2,9 +2,9 @@
 //! only as fast as they are read. Nothing is stored here.
 
 use super::{Api, logs};
-use crate::library_errors;
+use crate::agents::tunnels::{FRAMES_MAX, Piece, Tunnel};
+use crate::grpc::library_errors;
 use crate::registry::{Context, key_of};
-use crate::tunnels::{FRAMES_MAX, Piece, Tunnel};
 use api::ApiError;
 use api::internal::tunnel_frame::Frame;
 use api::internal::tunnel_request::What;

@@ -3,7 +3,7 @@
 
 use super::Api;
 use crate::access::{Guard, Proof, caller_name};
-use crate::forward::{Backoff, deadline};
+use crate::engine::forward::{Backoff, deadline};
 use crate::registry::{Committed, name_of};
 use ::access::{Authority, Fingerprint, Grant};
 use api::ApiError;

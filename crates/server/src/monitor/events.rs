@@ -3,7 +3,7 @@
 use super::members::Probe;
 use super::stamps::Stamps;
 use crate::ServerConfig;
-use crate::core::Core;
+use crate::engine::core::Core;
 use control_core::{Input, Output};
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::{NodeName, ServerId};

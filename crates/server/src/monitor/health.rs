@@ -1,7 +1,7 @@
 //! `/healthz` and `/readyz`. An error is the reason for a 503.
 
 use super::Monitor;
-use crate::core::CoreAnswer;
+use crate::engine::core::CoreAnswer;
 use monitoring::STALL_MAX;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 //! then. The answer has the other's clock, and a failure has a reason for the log.
 
 use super::{Monitor, Observed};
-use crate::peers::Channels;
+use crate::cluster::peers::Channels;
 use api::internal::FoundingRequest;
 use api::internal::peer_client::PeerClient;
 use control_core::Status;

@@ -3,6 +3,7 @@
 mod events;
 mod health;
 mod members;
+pub(crate) mod metrics;
 mod requests;
 mod review;
 mod scrape;
@@ -12,9 +13,9 @@ mod stamps;
 mod tests;
 
 use crate::ServerConfig;
-use crate::core::Core;
-use crate::data_dir::path_of;
-use crate::peers::Channels;
+use crate::cluster::peers::Channels;
+use crate::engine::core::Core;
+use crate::storage::data_dir::path_of;
 use monitoring::disk::Meter;
 use server_store::Part;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use super::authorize::authorize;
 use super::defaulting::Defaulting;
 use super::patch::Edit;
 use super::{Context, Registry, find};
-use crate::forward::Forward;
+use crate::engine::forward::Forward;
 use api::kinds::{ApiResource, Verb};
 use api::record::{Record, Store};
 use api::{ApiError, reason};

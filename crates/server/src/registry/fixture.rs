@@ -2,7 +2,7 @@
 
 use super::{Context, Registry};
 use crate::access::Guard;
-use crate::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
+use crate::engine::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
 use crate::grpc::Api;
 use access::{Caller, Grant, Role};
 use control_core::{CallError, Reply};

@@ -2,7 +2,7 @@
 
 use super::authorize::authorize;
 use super::{Context, Registry};
-use crate::long_work::make_room;
+use crate::engine::long_work::make_room;
 use api::ApiError;
 use api::kinds::{ApiResource, Scope, Verb};
 use api::record::{Position, Record};

@@ -17,7 +17,7 @@ mod tests;
 mod watch;
 mod watchers;
 
-use crate::forward::Forward;
+use crate::engine::forward::Forward;
 use access::Caller;
 use api::ApiError;
 use api::kinds::{ApiResource, Kinds, Verb};

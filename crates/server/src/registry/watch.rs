@@ -3,7 +3,7 @@
 use super::authorize::authorize;
 use super::watchers::{Filter, Place, Watchers};
 use super::{Context, Registry};
-use crate::core::Core;
+use crate::engine::core::Core;
 use api::ApiError;
 use api::convert::events_to_wire;
 use api::kinds::{EVENT, Verb};

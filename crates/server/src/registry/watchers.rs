@@ -4,7 +4,7 @@
 //! more than the events that they get. The task never waits for a watcher: one whose queue is full loses its place in
 //! the table, reads the batches that it has missed from the ring, and joins again.
 
-use crate::core::Core;
+use crate::engine::core::Core;
 use api::ApiError;
 use api::selector::Selector;
 use api::watched;
@@ -268,7 +268,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::Latest;
+    use crate::engine::core::Latest;
     use domain::{Batch, State};
 
     fn cordoned(node: &str) -> Event {

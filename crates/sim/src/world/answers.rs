@@ -1,5 +1,5 @@
 //! Requests of clients at the servers: they are given to the core or forwarded to the leader, and answered once the
-//! state of the server contains the change. This mirrors `server/src/forward.rs`, but here the clients repeat their
+//! state of the server contains the change. This mirrors `server/src/engine/forward.rs`, but here the clients repeat their
 //! requests.
 
 use super::client::ClientEvent;

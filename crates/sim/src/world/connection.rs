@@ -1,5 +1,5 @@
 //! Connections between agents and servers: in order, and whole as long as they last. Into a cut link nothing is lost; it
-//! waits, and arrives late or breaks with the connection. Mirrors `agent/src/session/mod.rs` and `server/src/agents.rs`.
+//! waits, and arrives late or breaks with the connection. Mirrors `agent/src/session/mod.rs` and `server/src/agents/mod.rs`.
 
 use super::agent::AgentEvent;
 use super::links::Place;

@@ -1,5 +1,5 @@
 //! The start of one of the first servers with an empty directory: it asks the others whether they have data, round after
-//! round, before it opens the directory. This mirrors `server/src/founding.rs`, but requests of clients get no answer
+//! round, before it opens the directory. This mirrors `server/src/cluster/bootstrap/group.rs`, but requests of clients get no answer
 //! meanwhile.
 
 use super::links::Place;

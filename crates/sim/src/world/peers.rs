@@ -1,5 +1,5 @@
 //! The traffic between servers: snapshots, and Raft's messages, which may be lost, duplicated or delayed. This mirrors
-//! `server/src/peers.rs`.
+//! `server/src/cluster/peers.rs`.
 
 use super::links::Place;
 use super::server::ServerEvent;

@@ -1,5 +1,5 @@
 //! A server: the real core, journal and snapshots, on disks in memory that may lose data or fail. The outputs of the
-//! core are executed one after another, as in `server/src/engine.rs`. A sync takes time, and blocks the server.
+//! core are executed one after another, as in `server/src/engine/mod.rs`. A sync takes time, and blocks the server.
 
 use super::answers::{Asked, Asker, Outcome};
 use super::clock::Clock;

@@ -1,6 +1,6 @@
 //! A stranger: a program with the token of one node or of one server, which sends everything that agents and servers send, in
 //! the name of others. The server hears each message in a step of its own, so all effects of the step are due to the message.
-//! Mirrors the checks of `server/src/agents.rs` and `server/src/peers.rs`.
+//! Mirrors the checks of `server/src/agents/mod.rs` and `server/src/cluster/peers.rs`.
 
 use super::server::ServerEvent;
 use super::{Event, World};

@@ -1,5 +1,5 @@
 //! Watchers: each follows one server from its own place, goes on elsewhere when that server is lost, and begins anew
-//! with a list when its place is not known any more. Mirrors `server/src/services/history.rs`.
+//! with a list when its place is not known any more. Mirrors `server/src/registry/watch.rs`.
 
 use super::links::Place;
 use super::{Event, World};

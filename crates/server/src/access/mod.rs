@@ -1,0 +1,400 @@
+//! The callers of this server, and their rights. The [`Guard`] is asked about each request before any service sees it.
+
+mod connected;
+mod ending;
+pub(crate) mod own_tokens;
+mod refusal;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+mod tests;
+
+use crate::engine::core::Core;
+use crate::engine::forward::Forward;
+use crate::net::connections::Origin;
+use crate::{AccessConfig, ServerConfig, ServerError};
+use ::access::rights::{is_stream, needed_for};
+use ::access::token::NoToken;
+use ::access::{Authority, Caller, Fingerprint, Right, Token, private_file, same_machine};
+use api::ApiError;
+use domain::access::{Access, Refusal, Role};
+use domain::id::{Name, ServerId};
+use domain::{Command, EventLevel};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
+use tonic::codegen::http::{HeaderMap, header::AUTHORIZATION};
+
+pub(crate) use connected::{Arrival, Connected, Proof};
+pub(crate) use ending::Ending;
+pub(crate) use refusal::{of_other_name, of_role};
+
+/// The events about authorities have this level.
+const AUTHORITIES_SINCE: EventLevel = EventLevel(1);
+/// How long one attempt to record the authority may take.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// The pause after a failed attempt.
+const PAUSE: Duration = Duration::from_millis(500);
+/// The file that says that the cluster was closed. It is in the data directory.
+const CLOSED: &str = "tokens-required";
+/// The start of the header with a token.
+const BEARER: &str = "Bearer ";
+
+/// Finds the caller of each request, and checks its right: a shared handle.
+#[derive(Clone, Debug)]
+pub(crate) struct Guard {
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    id: u64,
+    config: AccessConfig,
+    /// Exists once the cluster was closed, which is for ever.
+    closed: PathBuf,
+    core: Core,
+    /// The authority in the file of this server. It counts while the state has none.
+    own: Option<Authority>,
+    /// The authorities of the state that were used before.
+    read: Mutex<Vec<Authority>>,
+    connected: Connected,
+}
+
+/// A request that may be served.
+#[derive(Debug)]
+pub(crate) struct Admitted {
+    pub(crate) caller: Caller,
+    /// `None` if the caller may go on for ever.
+    pub(crate) basis: Option<Basis>,
+}
+
+/// The reason for the right of a caller. A stream ends with it.
+#[derive(Clone, Debug)]
+pub(crate) enum Basis {
+    /// The token counts.
+    Token(Token),
+    /// Callers need no token.
+    OpenServer,
+}
+
+/// The authority of this server, as its file has it. A closed server makes the file if it is missing, because it needs an
+/// authority before there is a state.
+pub(crate) fn own_authority(config: &AccessConfig) -> Result<Option<Authority>, ServerError> {
+    let Some(path) = config.authority.as_ref().filter(|path| config.requires_tokens || path.exists()) else {
+        return Ok(None);
+    };
+    let failed = |source| ServerError::Directory { path: path.clone(), source };
+    Authority::load_or_create(path).map(Some).map_err(failed)
+}
+
+/// The caller of a request, as the guard has found it.
+pub(crate) fn caller<T>(request: &tonic::Request<T>) -> Caller {
+    request.extensions().get().cloned().unwrap_or(Caller::Unknown { user: None })
+}
+
+/// The name of the caller of a request, for the events that follow from it.
+pub(crate) fn caller_name<T>(request: &tonic::Request<T>) -> Name {
+    request.extensions().get().map(Caller::to_string).unwrap_or_default().into()
+}
+
+impl Guard {
+    pub(crate) fn new(config: &ServerConfig, own: Option<Authority>, core: Core) -> Self {
+        let (id, closed) = (config.id, config.data_dir.join(CLOSED));
+        let mut config = config.access.clone();
+        config.requires_tokens |= closed.exists();
+        Self {
+            shared: Arc::new(Shared {
+                id,
+                config,
+                closed,
+                core,
+                own,
+                read: Mutex::default(),
+                connected: Connected::default(),
+            }),
+        }
+    }
+
+    /// Whether this server has to know the users of this machine that call it.
+    pub(crate) fn asks_for_users(&self) -> bool {
+        !self.shared.config.trusted_users.is_empty()
+    }
+
+    /// Whether callers need a token, unless they are trusted users of this machine.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.shared.config.requires_tokens || self.shared.core.access().is_required
+    }
+
+    /// The servers and agents that are connected to this server.
+    pub(crate) fn connected(&self) -> &Connected {
+        &self.shared.connected
+    }
+
+    /// The authorities whose tokens count, the newest first.
+    pub(crate) fn authorities(&self) -> Vec<Authority> {
+        let access = self.shared.core.access();
+        if access.authorities.is_empty() {
+            return self.shared.own.iter().cloned().collect();
+        }
+        access.authorities.iter().filter_map(|authority| self.read(authority)).collect()
+    }
+
+    /// The authority that signs new tokens and certificates. `None` if the cluster has none.
+    pub(crate) fn authority(&self) -> Option<Authority> {
+        let access = self.shared.core.access();
+        match access.authorities.first() {
+            Some(newest) => self.read(newest),
+            None => self.shared.own.clone(),
+        }
+    }
+
+    /// Finds the caller of a request, and refuses calls that it may not make.
+    pub(crate) fn admit(&self, path: &str, headers: &HeaderMap, origin: Option<&Origin>) -> Result<Admitted, ApiError> {
+        let Some(needed) = needed_for(path) else {
+            return Err(ApiError::new(api::reason::UNKNOWN_CALL, format!("this server has no call {path}")));
+        };
+        let unknown = Origin::default();
+        let origin = origin.unwrap_or(&unknown);
+        let (caller, token) = match self.find_caller(headers, origin) {
+            Ok(found) => found,
+            Err(_) if needed == Right::Anybody => (Caller::Unknown { user: origin.user }, None),
+            Err(refused) => return Err(refused),
+        };
+        if !caller.may(needed) {
+            return Err(refusal::of_path(&caller, path, needed));
+        }
+        let basis = match (&caller, token) {
+            (_, Some(token)) => Some(Basis::Token(token)),
+            (Caller::Anybody { .. }, None) if needed != Right::Anybody && is_stream(path) => Some(Basis::OpenServer),
+            (_, None) => None,
+        };
+        Ok(Admitted { caller, basis })
+    }
+
+    /// The caller, and its token if that is why it may call.
+    fn find_caller(&self, headers: &HeaderMap, origin: &Origin) -> Result<(Caller, Option<Token>), ApiError> {
+        let user = origin.user;
+        let is_plain = !origin.encryption.is_on() && !origin.is_loopback();
+        if is_plain && self.is_closed() {
+            return Err(refusal::of_plain_call(headers.contains_key(AUTHORIZATION)));
+        }
+        let mut refused = None;
+        // Servers send a token of each authority that they know.
+        for sent in headers.get_all(AUTHORIZATION) {
+            let token = sent.to_str().ok().and_then(|text| text.strip_prefix(BEARER)).ok_or(NoToken);
+            match token
+                .and_then(|text| text.trim().parse::<Token>())
+                .map(|token| (self.signer(token.fingerprint), token))
+            {
+                Ok((Some(signer), token)) => {
+                    self.check_signed(&token, &signer)?;
+                    return Ok((Caller::Holder(token.grant.clone()), Some(token)));
+                }
+                // Programs may send the token of another cluster, or a password for something else. Callers who need no token are
+                // served in any case.
+                Ok(_) => refused = Some(refusal::of_other_cluster()),
+                Err(NoToken) => refused = Some(refusal::of_no_token()),
+            }
+        }
+        let is_trusted = user.is_some_and(|user| self.trusts(user));
+        let caller = match user {
+            Some(user) if is_trusted => Caller::User { user },
+            _ if !self.is_closed() => Caller::Anybody { user },
+            _ => {
+                return Err(
+                    refused.unwrap_or_else(|| refusal::of_missing_token(&self.shared.config.trusted_users, user))
+                );
+            }
+        };
+        Ok((caller, None))
+    }
+
+    /// Whether programs of a user of this machine may do everything. Root could read the keys of the cluster anyway.
+    fn trusts(&self, user: u32) -> bool {
+        self.asks_for_users() && (user == 0 || self.shared.config.trusted_users.contains(&user))
+    }
+
+    /// Refuses a token that this cluster has not made, or that does not count any more.
+    fn check(&self, token: &Token) -> Result<(), ApiError> {
+        let signer = self.signer(token.fingerprint).ok_or_else(refusal::of_other_cluster)?;
+        self.check_signed(token, &signer)
+    }
+
+    /// The same for a token that names this authority.
+    fn check_signed(&self, token: &Token, signer: &Authority) -> Result<(), ApiError> {
+        if !token.is_signed_with(signer.token_key()) {
+            return Err(refusal::of_changed_token());
+        }
+        let grant = &token.grant;
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        if grant.expires_at_s != 0 && grant.expires_at_s <= now.as_secs() {
+            return Err(refusal::of_token(grant, Refusal::Expired, grant.expires_at_s.saturating_mul(1_000), now));
+        }
+        let access = self.shared.core.access();
+        let key = grant.role.key(&grant.name);
+        match access.refusal(key.as_str(), grant.number) {
+            // The call that uses it may be repeated. The decision about it compares the ids of the requests.
+            Some(Refusal::Used) | None => Ok(()),
+            Some(why) => {
+                let since_ms = access.tokens.get(&key).map_or(0, |record| record.revoked_at_ms);
+                Err(refusal::of_token(grant, why, since_ms, now))
+            }
+        }
+    }
+
+    /// The authority with this fingerprint, if its tokens count.
+    fn signer(&self, fingerprint: Fingerprint) -> Option<Authority> {
+        let access = self.shared.core.access();
+        if access.authorities.is_empty() {
+            return self.shared.own.clone().filter(|own| own.fingerprint() == fingerprint);
+        }
+        let name = fingerprint.to_string();
+        self.read(access.authorities.iter().find(|authority| authority.fingerprint.as_str() == name)?)
+    }
+
+    /// Reads an authority of the state, or remembers it.
+    fn read(&self, record: &domain::access::Authority) -> Option<Authority> {
+        let mut read = self.shared.read.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = read.iter().find(|known| known.to_pem() == record.pem.as_str()) {
+            return Some(known.clone());
+        }
+        match Authority::from_pem(record.pem.as_str()) {
+            Ok(authority) => {
+                let access = self.shared.core.access();
+                read.retain(|known| access.authorities.iter().any(|other| other.pem.as_str() == known.to_pem()));
+                read.push(authority.clone());
+                Some(authority)
+            }
+            Err(error) => {
+                let error = &error as &dyn std::error::Error;
+                tracing::error!(error, authority = record.fingerprint.as_str(), "an authority cannot be used");
+                None
+            }
+        }
+    }
+
+    /// Waits until a caller has lost its right. Returns the error for it.
+    async fn end_of(self, basis: Basis) -> ApiError {
+        let mut changes = self.shared.core.access_changes();
+        loop {
+            changes.mark_unchanged();
+            let expires_at_s = match &basis {
+                Basis::Token(token) => {
+                    if let Err(refused) = self.check(token) {
+                        return refused;
+                    }
+                    token.grant.expires_at_s
+                }
+                Basis::OpenServer if self.is_closed() => return refusal::of_missing_token(&[], None),
+                Basis::OpenServer => 0,
+            };
+            let ends_at = SystemTime::UNIX_EPOCH + Duration::from_secs(expires_at_s);
+            let left = ends_at.duration_since(SystemTime::now()).unwrap_or_default();
+            tokio::select! {
+                changed = changes.changed() => if changed.is_err() {
+                    return ApiError::stopping();
+                },
+                () = tokio::time::sleep(left), if expires_at_s != 0 => {}
+            }
+        }
+    }
+
+    /// Says in the log which programs may call this server without a token.
+    pub(crate) fn announce(&self) {
+        if !self.is_closed() {
+            tracing::warn!(
+                "every program that reaches this server may do everything in the cluster: `holdfast token require` lets only callers \
+                 with a token in"
+            );
+        } else if self.asks_for_users()
+            && let Err(error) = same_machine::check()
+        {
+            let error = &error as &dyn std::error::Error;
+            tracing::warn!(
+                error,
+                "programs of this machine need a token, too, because the kernel does not say whose they are: `holdfast token create \
+                 NAME` makes one"
+            );
+        }
+    }
+
+    /// Keeps the authority in the state, and in the file of this server, together with the news that the cluster was closed.
+    pub(crate) async fn keep_authority(self, forward: Forward) {
+        tokio::join!(self.clone().record_authority(forward), self.clone().note_closure(), self.keep_file());
+        std::future::pending::<()>().await;
+    }
+
+    /// Gives the state the authority of this server's file, or a new one, if this server leads and the state has none.
+    async fn record_authority(self, forward: Forward) {
+        let core = &self.shared.core;
+        let mut own = self.shared.own.clone();
+        let has_one = |access: &Arc<Access>| !access.authorities.is_empty();
+        let caller = Role::Server.key(&ServerId(self.shared.id).name());
+        let (mut access, mut topology, mut states) = (core.access_changes(), core.topology(), core.states());
+        // A channel that is closed ends with the process.
+        let recorded = async { drop(access.wait_for(has_one).await) };
+        let recording = async {
+            let _ = states.wait_for(|state| AUTHORITIES_SINCE <= state.event_level).await;
+            drop(states);
+            loop {
+                let _ = topology.wait_for(|topology| topology.leader == Some(self.shared.id)).await;
+                let own = match own.take().map_or_else(Authority::generate, Ok) {
+                    Ok(authority) => &*own.insert(authority),
+                    Err(error) => {
+                        let error = &error as &dyn std::error::Error;
+                        tracing::error!(error, "the cluster has no authority, because none can be made");
+                        return std::future::pending().await;
+                    }
+                };
+                let (fingerprint, pem) = (own.fingerprint().to_string().into(), own.to_pem().into());
+                let command = Command::AddAuthority { fingerprint, pem };
+                let (actor, caller) = (caller.clone(), caller.clone());
+                let request = domain::Request { actor, caller, id: None, expected: None, command };
+                if let Err(error) = forward.change(Box::new(request), Instant::now() + PATIENCE).await {
+                    tracing::warn!(reason = error.message(), "the cluster does not have its authority yet");
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = recorded => {}
+            () = recording => {}
+        }
+    }
+
+    /// Notes that the cluster was closed. When the server starts again, its state may lack the newest events at first, and it would be
+    /// open until it has them.
+    async fn note_closure(self) {
+        let mut changes = self.shared.core.access_changes();
+        let is_closed = changes.wait_for(|access| access.is_required).await.is_ok();
+        if is_closed
+            && !self.shared.config.requires_tokens
+            && let Err(error) = private_file::save(&self.shared.closed, "Callers of this server need a token.\n")
+        {
+            let error = &error as &dyn std::error::Error;
+            tracing::error!(error, "this server may be open for a moment when it starts again");
+        }
+    }
+
+    /// Writes the file anew whenever another authority signs.
+    async fn keep_file(self) {
+        let Some(path) = &self.shared.config.authority else { return };
+        let mut changes = self.shared.core.access_changes();
+        let mut written = self.shared.own.as_ref().map(|own| own.to_pem().to_owned()).unwrap_or_default();
+        loop {
+            changes.mark_unchanged();
+            if let Some(newest) = self.authority().filter(|newest| newest.to_pem() != written) {
+                match private_file::save(path, newest.to_pem()) {
+                    Ok(()) => newest.to_pem().clone_into(&mut written),
+                    Err(error) => {
+                        let error = &error as &dyn std::error::Error;
+                        tracing::error!(error, "the new authority could not be written to its file");
+                    }
+                }
+            }
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}

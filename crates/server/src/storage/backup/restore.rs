@@ -1,0 +1,67 @@
+//! Makes the directory of a server from a backup.
+
+use super::{BackupError, unusable};
+use crate::cluster::bootstrap::single::ADMIN_TOKEN;
+use crate::storage::data_dir::open_dir;
+use crate::storage::stopped::{create_in_term, now_ms};
+use access::{Authority, Grant, Role, authority, private_file};
+use domain::State;
+use domain::access::ADMINISTRATOR;
+use domain::id::ServerId;
+use server_store::OWNER_FILE;
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+/// The files are made in this directory first. It is inside the data directory, which may be a file system of its own.
+const ASIDE: &str = ".restoring";
+
+/// Makes a new or empty directory that of the only server of a cluster with the state of a backup. Returns the server.
+///
+/// # Errors
+/// If the directory has files or is in use, or the disk refuses it.
+pub fn restore(saved: State, data_dir: &Path) -> Result<ServerId, BackupError> {
+    let now_ms = now_ms();
+    let (server, state) = saved.restored(None, now_ms).map_err(unusable)?;
+    let signer = state.access.authorities.first();
+    let signer =
+        signer.map_or_else(Authority::generate, |known| Authority::from_pem(known.pem.as_str())).map_err(unusable)?;
+    // A number above the revocation makes a new token, and leaves the revoked one refused.
+    let number = if state.access.refusal(ADMINISTRATOR, 0).is_some() { state.revision.0 } else { 0 };
+    let grant = Grant { role: Role::Admin, name: ADMINISTRATOR.to_owned(), number, expires_at_s: 0 };
+    let token = grant.sign(&signer.fingerprint(), signer.token_key());
+
+    check_empty(data_dir)?;
+    let _lock = open_dir(data_dir)?;
+    check_empty(data_dir)?;
+    let aside = data_dir.join(ASIDE);
+    if aside.exists() {
+        fs::remove_dir_all(&aside)?;
+    }
+    // Servers from an earlier restore of this backup have the same numbers. Their terms are lower than this one.
+    create_in_term(&aside, server.0, state.cluster.as_str(), now_ms / 1_000, &state)?;
+    private_file::save(&aside.join(authority::FILE), signer.to_pem())?;
+    private_file::save(&aside.join(ADMIN_TOKEN), &format!("{token}\n"))?;
+    // A server refuses a directory with an owner and without a journal, so it never starts with a part of the files.
+    let mut names = visible_names(&aside)?;
+    names.sort_by_key(|name| (name != OWNER_FILE, name == "journal"));
+    for name in names {
+        fs::rename(aside.join(&name), data_dir.join(&name))?;
+        File::open(data_dir)?.sync_all()?;
+    }
+    fs::remove_dir_all(&aside)?;
+    Ok(server)
+}
+
+fn check_empty(data_dir: &Path) -> Result<(), BackupError> {
+    if data_dir.exists() && visible_names(data_dir)?.iter().any(|name| name != "lost+found") {
+        return Err(BackupError::NotEmpty(data_dir.to_owned()));
+    }
+    Ok(())
+}
+
+fn visible_names(directory: &Path) -> io::Result<Vec<String>> {
+    let names = fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    let names: Vec<String> = names.collect::<io::Result<_>>()?;
+    Ok(names.into_iter().filter(|name| !name.starts_with('.')).collect())
+}
