@@ -295,7 +295,7 @@ fn identity(list: &str, element: &Value) -> (&'static str, String) {
 fn merge_list(list: &mut Vec<Value>, changes: &[Value], name: &str) {
     let is_replaced = changes.iter().any(|change| directive(change) == Some("replace"));
     let is_keyed = changes.iter().filter(|c| directive(c) != Some("replace")).all(|c| merge_key(name, c).is_some());
-    // An addition takes nothing away.
+    // Finalizers are merged as a set, unless the patch replaces the list.
     if name == FINALIZERS && !is_replaced {
         let mut known: BTreeSet<String> = list.iter().map(Value::to_string).collect();
         list.extend(changes.iter().filter(|change| known.insert(change.to_string())).cloned());

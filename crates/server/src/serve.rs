@@ -19,7 +19,7 @@ use crate::engine::{Engine, Opened};
 use crate::grpc::envelope::Enveloped;
 use crate::grpc::{self, Api};
 use crate::monitor::{Counted, Monitor};
-use crate::net::coalescing::Gathering;
+use crate::net::coalescing::CoalescingWriter;
 use crate::net::connections::{ACCEPTED_MAX, Connections, OpenFiles};
 use crate::net::http;
 use crate::net::http::Guarded;
@@ -52,7 +52,7 @@ pub async fn serve(config: ServerConfig, shutdown: impl Future<Output = ()>) -> 
     let mut shutdown = std::pin::pin!(shutdown);
     let (config, start) = tokio::select! {
         () = &mut shutdown => return Ok(()),
-        settled = member_id::settle(config) => settled?,
+        resolved = member_id::resolve_identity(config) => resolved?,
     };
     let authority = own_authority(&config.access)?;
     let config = Arc::new(config);
@@ -184,7 +184,7 @@ async fn answer(
     let certificates = Certificates::new(transport::names_of(config), move || authorities.authorities());
     let accepting =
         Connections::new(files.connections, guard.asks_for_users(), certificates).accept(listener, accepted);
-    let incoming = ReceiverStream::new(incoming).map(|accepted| accepted.map(Gathering::new));
+    let incoming = ReceiverStream::new(incoming).map(|accepted| accepted.map(CoalescingWriter::new));
     let serving = Server::builder()
         .initial_stream_window_size(Some(peers::STREAM_WINDOW_BYTES))
         .initial_connection_window_size(Some(peers::CONNECTION_WINDOW_BYTES))

@@ -6,7 +6,7 @@ use crate::access::own_tokens::OwnTokens;
 use crate::agents::tunnels::Tunnels;
 use crate::cluster::addresses::Addresses;
 use crate::cluster::peers::Channels;
-use crate::engine::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
+use crate::engine::core::{Core, CoreMessage, CoreResponse, INPUTS_MAX, Latest};
 use crate::engine::forward::Forward;
 use crate::grpc::{self, Api};
 use crate::{ServerConfig, ServerError};
@@ -40,7 +40,7 @@ pub async fn show(
             // Every other message is dropped, and its call fails.
             if let CoreMessage::Read { reply, .. } = message {
                 // The caller may have given up.
-                let _ = reply.send(CoreAnswer::State(Arc::clone(&state)));
+                let _ = reply.send(CoreResponse::State(Arc::clone(&state)));
             }
         }
     };

@@ -36,7 +36,7 @@ pub(crate) const TUNNELS_MAX: usize = 1_024;
 /// How many frames may wait to be sent. A sender with more frames waits.
 pub(crate) const FRAMES_MAX: usize = 16;
 /// How many orders to open a tunnel may wait for an agent; another one is refused.
-const WISHES_MAX: usize = 64;
+const ORDERS_MAX: usize = 64;
 /// How long a tunnel may take to open. This is shorter than the timeout after which clients try another server.
 const OPEN_MS_MAX: u64 = 4_000;
 /// How long an agent may take to open a requested tunnel.
@@ -215,7 +215,7 @@ pub(crate) enum Piece {
 
 impl Tunnel {
     /// The sender of frames to the agent, which waits while the agent is busy. It does not keep the tunnel open.
-    pub(crate) fn mouth(&self) -> mpsc::WeakSender<TunnelFrame> {
+    pub(crate) fn sender(&self) -> mpsc::WeakSender<TunnelFrame> {
         self.outgoing.downgrade()
     }
 
@@ -269,7 +269,7 @@ impl Tunnels {
 
     /// Registers a connected agent. The receiver gets the orders to open and to end tunnels.
     pub(crate) fn open_line(&self, session: u64) -> mpsc::Receiver<TunnelOrder> {
-        let (orders, waiting) = mpsc::channel(WISHES_MAX);
+        let (orders, waiting) = mpsc::channel(ORDERS_MAX);
         self.lock().by_session.insert(session, Line { node: None, orders });
         waiting
     }
@@ -406,14 +406,14 @@ impl Tunnels {
 
     async fn open_here(&self, request: TunnelRequest, until: Instant) -> Result<(Ends, AgentTunnel), ApiError> {
         let until = until.min(Instant::now() + Duration::from_millis(ANSWER_MS_MAX));
-        let (wish, at_agent, answer) = self.wish(&request.node)?;
+        let (pending, at_agent, answer) = self.request(&request.node)?;
         let ends = match tokio::time::timeout_at(until, answer).await {
             Ok(Ok(ends)) => ends,
             // The line was closed meanwhile.
             Ok(Err(_)) => return Err(no_line(self.id, &request.node)),
             Err(_) => return Err(unreachable(&request.node, "its agent does not answer")),
         };
-        drop(wish);
+        drop(pending);
         let frame = TunnelFrame { frame: Some(Frame::Request(request.clone())) };
         // There is always room for the first frame. If the agent is gone, the receiving side notices it.
         let _ = ends.outgoing.try_send(frame);
@@ -421,7 +421,7 @@ impl Tunnels {
     }
 
     /// Requests a tunnel from the agent of a node, which must be connected to this server.
-    fn wish(&self, node: &str) -> Result<(Wish<'_>, AgentTunnel, oneshot::Receiver<Ends>), ApiError> {
+    fn request(&self, node: &str) -> Result<(PendingTunnel<'_>, AgentTunnel, oneshot::Receiver<Ends>), ApiError> {
         let mut lines = self.lock();
         let number = lines.next_number();
         let line = lines.by_node.get(&NodeName::new(node)).and_then(|session| {
@@ -431,7 +431,7 @@ impl Tunnels {
         let (session, orders) = line.ok_or_else(|| no_line(self.id, node))?;
         let (answer, answered) = oneshot::channel();
         lines.dials.insert(number, Dial { session, answer });
-        Ok((Wish { tunnels: self, number }, AgentTunnel { orders, number }, answered))
+        Ok((PendingTunnel { tunnels: self, number }, AgentTunnel { orders, number }, answered))
     }
 
     async fn open_at(&self, leader: u64, request: TunnelRequest, until: Instant) -> Result<Ends, ApiError> {
@@ -483,12 +483,12 @@ impl Tunnels {
 
 /// A requested tunnel. When it is dropped, the request is forgotten.
 #[derive(Debug)]
-struct Wish<'a> {
+struct PendingTunnel<'a> {
     tunnels: &'a Tunnels,
     number: u64,
 }
 
-impl Drop for Wish<'_> {
+impl Drop for PendingTunnel<'_> {
     fn drop(&mut self) {
         self.tunnels.lock().dials.remove(&self.number);
     }

@@ -73,14 +73,14 @@ pub(crate) struct Channels {
 struct PeerConnection {
     address: String,
     dialer: Arc<Dialer>,
-    door: Connector,
+    connector: Connector,
     channel: Channel,
 }
 
 impl PeerConnection {
     fn new(address: String, dialer: Arc<Dialer>) -> Result<Self, tonic::transport::Error> {
-        let door = dialer.to(endpoint(&address)?);
-        Ok(Self { address, dialer, channel: door.connect_lazy(), door })
+        let connector = dialer.to(endpoint(&address)?);
+        Ok(Self { address, dialer, channel: connector.connect_lazy(), connector })
     }
 
     fn uses(&self, address: &str, dialer: &Arc<Dialer>) -> bool {
@@ -104,7 +104,7 @@ impl Channels {
 
     /// A new connection, for a stream whose slow reader must not delay other calls.
     pub(crate) async fn connect(&self, id: u64) -> Option<Channel> {
-        self.find(id)?.door.connect().await.ok()
+        self.find(id)?.connector.connect().await.ok()
     }
 
     /// A request over one of these connections.
@@ -261,7 +261,7 @@ impl Link {
 
     /// Drops the connections to the peer after a failure. They may lead to another process, and a new one resolves the name again.
     fn disconnect(&mut self) {
-        self.connection.channel = self.connection.door.connect_lazy();
+        self.connection.channel = self.connection.connector.connect_lazy();
         self.channels.by_id.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.peer);
     }
 

@@ -23,13 +23,13 @@ pub(crate) enum CoreMessage {
     /// An input for the core.
     Input(Input),
     /// A call, and the receiver of its answer.
-    Call { request: Box<Request>, reply: oneshot::Sender<CoreAnswer> },
+    Call { request: Box<Request>, reply: oneshot::Sender<CoreResponse> },
     /// Many calls, and the receiver of all their answers.
-    Calls { requests: Vec<Request>, reply: oneshot::Sender<Vec<CoreAnswer>> },
+    Calls { requests: Vec<Request>, reply: oneshot::Sender<Vec<CoreResponse>> },
     /// A read, and the receiver of its answer.
-    Read { stale: bool, reply: oneshot::Sender<CoreAnswer> },
+    Read { stale: bool, reply: oneshot::Sender<CoreResponse> },
     /// A request that another server leads, and the receiver of its answer.
-    Transfer { to: Option<u64>, reply: oneshot::Sender<CoreAnswer> },
+    Transfer { to: Option<u64>, reply: oneshot::Sender<CoreResponse> },
     /// An agent connected; `frames` takes the messages for it.
     AgentOpened { session: u64, caller: AgentCaller, frames: mpsc::Sender<ToAgent> },
     /// The server cannot continue: its disk failed in the background, or it was removed.
@@ -40,7 +40,7 @@ pub(crate) enum CoreMessage {
 
 /// The result of a call or a read.
 #[derive(Debug)]
-pub(crate) enum CoreAnswer {
+pub(crate) enum CoreResponse {
     /// The call was executed.
     Done(Reply),
     /// The state that a read returned.
@@ -130,7 +130,7 @@ impl Core {
     }
 
     /// Executes a request on this server, without forwarding it to the leader.
-    pub(crate) async fn call(&self, request: Box<Request>) -> Result<CoreAnswer, Stopped> {
+    pub(crate) async fn call(&self, request: Box<Request>) -> Result<CoreResponse, Stopped> {
         let began_at = Instant::now();
         let (reply, answer) = oneshot::channel();
         self.reserve().await?.send(CoreMessage::Call { request, reply });
@@ -140,7 +140,7 @@ impl Core {
     }
 
     /// Executes many requests in order on this server, without forwarding them. Each has its own answer.
-    pub(crate) async fn calls(&self, requests: Vec<Request>) -> Result<Vec<CoreAnswer>, Stopped> {
+    pub(crate) async fn calls(&self, requests: Vec<Request>) -> Result<Vec<CoreResponse>, Stopped> {
         let began_at = Instant::now();
         let (reply, answers) = oneshot::channel();
         self.send_message(CoreMessage::Calls { requests, reply }).await?;
@@ -152,16 +152,16 @@ impl Core {
         Ok(answers)
     }
 
-    fn record_result(&self, answer: &CoreAnswer, took: Duration) {
+    fn record_result(&self, answer: &CoreResponse, took: Duration) {
         match answer {
-            CoreAnswer::Done(_) => self.metrics().note_commit(took),
-            CoreAnswer::Failed(CallError::Rejected(_)) => self.metrics().note_refusal(),
-            CoreAnswer::Failed(_) | CoreAnswer::State(_) | CoreAnswer::NotLeader { .. } => {}
+            CoreResponse::Done(_) => self.metrics().note_commit(took),
+            CoreResponse::Failed(CallError::Rejected(_)) => self.metrics().note_refusal(),
+            CoreResponse::Failed(_) | CoreResponse::State(_) | CoreResponse::NotLeader { .. } => {}
         }
     }
 
     /// Asks this server to transfer its leadership.
-    pub(crate) async fn transfer(&self, to: Option<u64>) -> Result<CoreAnswer, Stopped> {
+    pub(crate) async fn transfer(&self, to: Option<u64>) -> Result<CoreResponse, Stopped> {
         let (reply, answer) = oneshot::channel();
         self.send_message(CoreMessage::Transfer { to, reply }).await?;
         answer.await.map_err(|_| Stopped)
@@ -172,7 +172,7 @@ impl Core {
     }
 
     /// Reads the state once from this server, without forwarding the read.
-    pub(crate) async fn read(&self, stale: bool) -> Result<CoreAnswer, Stopped> {
+    pub(crate) async fn read(&self, stale: bool) -> Result<CoreResponse, Stopped> {
         let (reply, answer) = oneshot::channel();
         self.reserve().await?.send(CoreMessage::Read { stale, reply });
         answer.await.map_err(|_| Stopped)

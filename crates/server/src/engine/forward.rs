@@ -3,7 +3,7 @@
 
 use crate::cluster::peers::Channels;
 use crate::engine::admission::Admission;
-use crate::engine::core::{Core, CoreAnswer, Topology, call_error};
+use crate::engine::core::{Core, CoreResponse, Topology, call_error};
 use api::internal::ProposeRequest;
 use api::internal::peer_client::PeerClient;
 use api::{ApiError, reason};
@@ -143,10 +143,10 @@ impl Forward {
     }
 
     /// Converts an answer for the caller.
-    fn result_of(&self, answer: CoreAnswer) -> Result<Reply, ApiError> {
+    fn result_of(&self, answer: CoreResponse) -> Result<Reply, ApiError> {
         match answer {
-            CoreAnswer::Done(reply) => Ok(reply),
-            CoreAnswer::Failed(CallError::Rejected(rejection @ Rejection::RequestIdReused { revision, .. })) => {
+            CoreResponse::Done(reply) => Ok(reply),
+            CoreResponse::Failed(CallError::Rejected(rejection @ Rejection::RequestIdReused { revision, .. })) => {
                 // The state has only the checksum of the earlier change, and the events say what it was.
                 let batches = self.core.ring().between(Revision(revision.0.saturating_sub(1)), revision);
                 let event = batches.first().and_then(|applied| applied.batch.events.first());
@@ -154,15 +154,15 @@ impl Forward {
                 let text = format!("{rejection}{}", earlier.unwrap_or_default());
                 Err(ApiError::new(reason::REQUEST_ID_REUSED, text).with_detail("revision", revision))
             }
-            CoreAnswer::Failed(error) => Err(call_error(error)),
-            CoreAnswer::NotLeader { leader } => Err(ApiError::not_leader(leader)),
-            CoreAnswer::State(_) => Err(ApiError::internal("a call was answered like a read")),
+            CoreResponse::Failed(error) => Err(call_error(error)),
+            CoreResponse::NotLeader { leader } => Err(ApiError::not_leader(leader)),
+            CoreResponse::State(_) => Err(ApiError::internal("a call was answered like a read")),
         }
     }
 
     async fn propose_here(&self, request: &Request) -> Attempt<Reply> {
         let result = match self.core.call(Box::new(request.clone())).await {
-            Ok(CoreAnswer::NotLeader { leader }) => {
+            Ok(CoreResponse::NotLeader { leader }) => {
                 return Attempt::Retry { why: ApiError::not_leader(leader), leader };
             }
             Ok(answer) => self.result_of(answer),
@@ -223,10 +223,10 @@ impl Forward {
         let mut backoff = Backoff::new(until);
         loop {
             let leader = match self.core.read(stale).await? {
-                CoreAnswer::State(state) => return Ok(state),
-                CoreAnswer::Failed(error) => return Err(call_error(error)),
-                CoreAnswer::NotLeader { leader } => leader,
-                CoreAnswer::Done(_) => return Err(ApiError::internal("a read was answered like a call")),
+                CoreResponse::State(state) => return Ok(state),
+                CoreResponse::Failed(error) => return Err(call_error(error)),
+                CoreResponse::NotLeader { leader } => leader,
+                CoreResponse::Done(_) => return Err(ApiError::internal("a read was answered like a call")),
             };
             if !backoff.wait_for_leader(leader.is_some()).await {
                 return Err(no_quorum(leader));

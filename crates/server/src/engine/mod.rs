@@ -11,7 +11,7 @@ pub(crate) mod tickets;
 
 use crate::cluster::addresses::Addresses;
 use crate::cluster::peers::{Channels, Outboxes, PeerMessage};
-use crate::engine::core::{Core, CoreAnswer, CoreMessage, Latest};
+use crate::engine::core::{Core, CoreMessage, CoreResponse, Latest};
 use crate::engine::pace::Pace;
 use crate::engine::queues::{Queue, pods_compared, pods_of, queue_of};
 use crate::engine::tickets::Tickets;
@@ -61,7 +61,7 @@ pub(crate) struct Engine {
     pace: Pace,
     observer: Observer,
     /// Answers that are sent once the state with their changes is published.
-    answers: Vec<(u64, CoreAnswer)>,
+    answers: Vec<(u64, CoreResponse)>,
     /// The last published status.
     status: Arc<control_core::Status>,
     agents: BTreeMap<u64, mpsc::Sender<ToAgent>>,
@@ -319,15 +319,15 @@ impl Engine {
             Output::WriteSnapshot { index, term, state } => self.snapshots.write(index, term, state).await?,
             Output::Compacted { index } => self.log.drop_covered(index)?,
             Output::Replied { ticket, result } => {
-                self.answers.push((ticket, result.map_or_else(CoreAnswer::Failed, CoreAnswer::Done)));
+                self.answers.push((ticket, result.map_or_else(CoreResponse::Failed, CoreResponse::Done)));
             }
             Output::Applied { state } => {
                 self.core.publish_state(state);
                 self.publish_status();
                 self.send_answers();
             }
-            Output::NotLeader { ticket, leader } => self.tickets.answer(ticket, CoreAnswer::NotLeader { leader }),
-            Output::ReadReady { ticket, state } => self.tickets.answer(ticket, CoreAnswer::State(state)),
+            Output::NotLeader { ticket, leader } => self.tickets.answer(ticket, CoreResponse::NotLeader { leader }),
+            Output::ReadReady { ticket, state } => self.tickets.answer(ticket, CoreResponse::State(state)),
             Output::Published(applied) => self.core.ring().push(applied),
             Output::Restored { state } => {
                 tracing::info!(revision = state.revision.0, "the state was replaced by the leader's snapshot");

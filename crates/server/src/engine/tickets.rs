@@ -1,6 +1,6 @@
 //! The receivers of answers from the core. Each receives an answer, at the latest when [`Tickets`] is dropped.
 
-use crate::engine::core::CoreAnswer;
+use crate::engine::core::CoreResponse;
 use control_core::CallError;
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 #[derive(Debug, Default)]
 pub(crate) struct Tickets {
     last: u64,
-    single: BTreeMap<u64, oneshot::Sender<CoreAnswer>>,
+    single: BTreeMap<u64, oneshot::Sender<CoreResponse>>,
     /// Calls that arrived together, by the first of their consecutive tickets.
     groups: BTreeMap<u64, Group>,
 }
@@ -17,9 +17,9 @@ pub(crate) struct Tickets {
 /// Calls whose answers are sent together, once all are known.
 #[derive(Debug)]
 struct Group {
-    answers: Vec<Option<CoreAnswer>>,
+    answers: Vec<Option<CoreResponse>>,
     missing_count: usize,
-    reply: oneshot::Sender<Vec<CoreAnswer>>,
+    reply: oneshot::Sender<Vec<CoreResponse>>,
 }
 
 impl Tickets {
@@ -29,14 +29,14 @@ impl Tickets {
     }
 
     /// Issues a ticket for one answer.
-    pub(crate) fn issue(&mut self, reply: oneshot::Sender<CoreAnswer>) -> u64 {
+    pub(crate) fn issue(&mut self, reply: oneshot::Sender<CoreResponse>) -> u64 {
         self.last += 1;
         self.single.insert(self.last, reply);
         self.last
     }
 
     /// Issues consecutive tickets for many answers; returns the first.
-    pub(crate) fn issue_many(&mut self, count: usize, reply: oneshot::Sender<Vec<CoreAnswer>>) -> u64 {
+    pub(crate) fn issue_many(&mut self, count: usize, reply: oneshot::Sender<Vec<CoreResponse>>) -> u64 {
         let first = self.last + 1;
         if count == 0 {
             // There is nothing to answer. The caller may have stopped waiting.
@@ -50,7 +50,7 @@ impl Tickets {
     }
 
     /// Sends an answer. The caller may have stopped waiting.
-    pub(crate) fn answer(&mut self, ticket: u64, answer: CoreAnswer) {
+    pub(crate) fn answer(&mut self, ticket: u64, answer: CoreResponse) {
         if let Some(reply) = self.single.remove(&ticket) {
             let _ = reply.send(answer);
         } else if let Some((&first, group)) = self.groups.range_mut(..=ticket).next_back() {
@@ -66,7 +66,7 @@ impl Tickets {
 
 impl Group {
     /// Takes an answer, unless it is not for this group or is already known; returns whether it was the last one.
-    fn take(&mut self, place: usize, answer: CoreAnswer) -> bool {
+    fn take(&mut self, place: usize, answer: CoreResponse) -> bool {
         let Some(slot @ None) = self.answers.get_mut(place) else { return false };
         *slot = Some(answer);
         self.missing_count -= 1;
@@ -76,7 +76,7 @@ impl Group {
 
 impl Drop for Tickets {
     fn drop(&mut self) {
-        let unknown = || CoreAnswer::Failed(CallError::OutcomeUnknown);
+        let unknown = || CoreResponse::Failed(CallError::OutcomeUnknown);
         for reply in std::mem::take(&mut self.single).into_values() {
             let _ = reply.send(unknown());
         }
@@ -92,8 +92,8 @@ impl Drop for Tickets {
 mod tests {
     use super::*;
 
-    fn not_leader(leader: u64) -> CoreAnswer {
-        CoreAnswer::NotLeader { leader: Some(leader) }
+    fn not_leader(leader: u64) -> CoreResponse {
+        CoreResponse::NotLeader { leader: Some(leader) }
     }
 
     #[test]
@@ -120,7 +120,7 @@ mod tests {
         tickets.issue(single);
         tickets.issue_many(2, together);
         drop(tickets);
-        assert!(matches!(one.try_recv(), Ok(CoreAnswer::Failed(CallError::OutcomeUnknown))));
+        assert!(matches!(one.try_recv(), Ok(CoreResponse::Failed(CallError::OutcomeUnknown))));
         assert_eq!(all.try_recv().unwrap().len(), 2);
     }
 }

@@ -84,7 +84,7 @@ where
 {
     type Response = Response<Body>;
     type Error = S::Error;
-    type Future = Answer<S::Future>;
+    type Future = ResponseFuture<S::Future>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.routes.poll_ready(context)
@@ -92,7 +92,7 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         if !request.uri().path().starts_with(PUBLIC) {
-            return Answer { answer: Ok(self.routes.call(request)), is_public: false, id: None, late_at: None };
+            return ResponseFuture { answer: Ok(self.routes.call(request)), is_public: false, id: None, late_at: None };
         }
         let headers = request.headers();
         let timeout = headers.get("grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?));
@@ -101,20 +101,20 @@ where
             Some(refusal) => Err(refusal.into()),
             None => Ok(self.routes.call(request)),
         };
-        Answer { answer, is_public: true, id: self.cluster.id(), late_at }
+        ResponseFuture { answer, is_public: true, id: self.cluster.id(), late_at }
     }
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Debug)]
-pub(crate) struct Answer<F> {
+pub(crate) struct ResponseFuture<F> {
     answer: Result<F, Status>,
     is_public: bool,
     id: Option<HeaderValue>,
     late_at: Option<Instant>,
 }
 
-impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for Answer<F> {
+impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for ResponseFuture<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {

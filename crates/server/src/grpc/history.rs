@@ -110,17 +110,7 @@ fn since_revision(state: &State, kind: ObjectKind, key: &Key) -> u64 {
             let node = state.nodes.get(&NodeName::new(key.name.as_str()));
             node.and_then(|node| node.unreachable.as_ref()).map(|unreachable| unreachable.since)
         }
-        ObjectKind::Cluster
-        | ObjectKind::ConfigMap
-        | ObjectKind::PersistentVolume
-        | ObjectKind::PersistentVolumeClaim
-        | ObjectKind::PodDisruptionBudget
-        | ObjectKind::Secret
-        | ObjectKind::Server
-        | ObjectKind::Service
-        | ObjectKind::StatefulSet
-        | ObjectKind::StorageClass
-        | ObjectKind::Token => None,
+        _ => None,
     };
     since.unwrap_or_default().0
 }

@@ -2,7 +2,7 @@
 //! domain.
 
 use super::{Api, VERSION};
-use crate::engine::core::{CoreAnswer, call_error};
+use crate::engine::core::{CoreResponse, call_error};
 use crate::engine::forward::Backoff;
 use crate::registry::name_of;
 use api::ApiError;
@@ -108,13 +108,13 @@ impl Api {
         let mut backoff = Backoff::new(until);
         loop {
             let leader = match core.transfer(to).await? {
-                CoreAnswer::Done(_) => {
+                CoreResponse::Done(_) => {
                     let leader = core.status().leader.map(|id| ServerId(id).name()).unwrap_or_default();
                     return Ok(TransferLeaderReply { leader });
                 }
-                CoreAnswer::Failed(error) => return Err(call_error(error)),
-                CoreAnswer::NotLeader { leader } => leader,
-                CoreAnswer::State(_) => return Err(ApiError::internal("a handover was answered like a read")),
+                CoreResponse::Failed(error) => return Err(call_error(error)),
+                CoreResponse::NotLeader { leader } => leader,
+                CoreResponse::State(_) => return Err(ApiError::internal("a handover was answered like a read")),
             };
             let other = leader.filter(|leader| *leader != self.config.id).and_then(|leader| self.channels.get(leader));
             if let Some(channel) = other {

@@ -75,9 +75,9 @@ pub(super) fn carry<Q: Send + 'static, R: Send + 'static>(
 ) -> Replies<R> {
     let (replies, stream) = mpsc::channel(FRAMES_MAX);
     tokio::spawn(async move {
-        let mouth = tunnel.mouth();
+        let sender = tunnel.sender();
         let requests = async {
-            match pass_on_requests(requests, mouth, takes_data, frame).await {
+            match pass_on_requests(requests, sender, takes_data, frame).await {
                 // The end of the input is not that of the output.
                 Ok(()) => std::future::pending().await,
                 Err(why) => why,
@@ -97,7 +97,7 @@ pub(super) fn carry<Q: Send + 'static, R: Send + 'static>(
 
 async fn pass_on_requests<Q>(
     mut requests: Streaming<Q>,
-    mouth: mpsc::WeakSender<TunnelFrame>,
+    sender: mpsc::WeakSender<TunnelFrame>,
     takes_data: bool,
     frame: fn(Q) -> Option<Frame>,
 ) -> Result<(), ApiError> {
@@ -119,7 +119,7 @@ async fn pass_on_requests<Q>(
                 None => (Frame::DataEnd(true), true),
             },
         };
-        let Some(outgoing) = mouth.upgrade() else { return Ok(()) };
+        let Some(outgoing) = sender.upgrade() else { return Ok(()) };
         if outgoing.send(TunnelFrame { frame: Some(frame) }).await.is_err() || is_last {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! `/healthz` and `/readyz`. An error is the reason for a 503.
 
 use super::Monitor;
-use crate::engine::core::CoreAnswer;
+use crate::engine::core::CoreResponse;
 use monitoring::STALL_MAX;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,8 +32,8 @@ impl Monitor {
             read.await.ok()?.ok()
         };
         match tokio::time::timeout(READ_TIMEOUT, read).await {
-            Ok(Some(CoreAnswer::State(_))) => Ok(()),
-            Ok(Some(CoreAnswer::Failed(error))) => Err(error.to_string()),
+            Ok(Some(CoreResponse::State(_))) => Ok(()),
+            Ok(Some(CoreResponse::Failed(error))) => Err(error.to_string()),
             Ok(Some(_)) => Err("no majority confirms the leader".to_owned()),
             Ok(None) => Err("this server is stopping".to_owned()),
             Err(_) => Err(format!("a read took more than {READ_TIMEOUT:?}: this server is behind, blocked or cut off")),

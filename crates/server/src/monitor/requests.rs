@@ -87,7 +87,7 @@ where
 {
     type Response = Response<CountedBody>;
     type Error = S::Error;
-    type Future = CountedAnswer<S::Future>;
+    type Future = ResponseFuture<S::Future>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.routes.poll_ready(context)
@@ -96,19 +96,19 @@ where
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let tally = (request.method() == Method::POST).then(|| self.monitor.requests.begin(request.uri().path()));
         let wants_time = request.headers().contains_key(clock::HEADER);
-        CountedAnswer { answer: self.routes.call(request), tally, wants_time }
+        ResponseFuture { answer: self.routes.call(request), tally, wants_time }
     }
 }
 
 /// An answer that is not there yet.
 #[derive(Debug)]
-pub(crate) struct CountedAnswer<F> {
+pub(crate) struct ResponseFuture<F> {
     answer: F,
     tally: Option<Tally>,
     wants_time: bool,
 }
 
-impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for CountedAnswer<F> {
+impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for ResponseFuture<F> {
     type Output = Result<Response<CountedBody>, E>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {

@@ -14,19 +14,19 @@ use tonic::transport::server::Connected;
 
 /// A stream that yields once before it writes.
 #[derive(Debug)]
-pub(crate) struct Gathering<S> {
+pub(crate) struct CoalescingWriter<S> {
     stream: S,
     /// Whether it has yielded since the last flush.
     has_yielded: bool,
 }
 
-impl<S> Gathering<S> {
+impl<S> CoalescingWriter<S> {
     pub(crate) const fn new(stream: S) -> Self {
         Self { stream, has_yielded: false }
     }
 }
 
-impl<S: Connected> Connected for Gathering<S> {
+impl<S: Connected> Connected for CoalescingWriter<S> {
     type ConnectInfo = S::ConnectInfo;
 
     fn connect_info(&self) -> Self::ConnectInfo {
@@ -34,13 +34,13 @@ impl<S: Connected> Connected for Gathering<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Gathering<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CoalescingWriter<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(context, into)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Gathering<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingWriter<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if !self.has_yielded {
             self.has_yielded = true;
@@ -88,7 +88,7 @@ mod tests {
         let wakes = Arc::new(Wakes::default());
         let waker = Arc::clone(&wakes).into();
         let mut context = Context::from_waker(&waker);
-        let mut connection = Gathering::new(Vec::new());
+        let mut connection = CoalescingWriter::new(Vec::new());
         for round in 1..=2 {
             assert!(Pin::new(&mut connection).poll_write(&mut context, b"a").is_pending());
             assert_eq!(wakes.0.load(Ordering::Relaxed), round, "it is woken again at once");

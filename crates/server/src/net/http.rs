@@ -67,7 +67,7 @@ where
 {
     type Response = Response<Body>;
     type Error = S::Error;
-    type Future = Answer<S::Future>;
+    type Future = ResponseFuture<S::Future>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.routes.poll_ready(context)
@@ -76,15 +76,15 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let path = request.uri().path();
         if is_monitoring(path) {
-            return Answer::Served { answer: self.routes.call(request), ending: None };
+            return ResponseFuture::Served { answer: self.routes.call(request), ending: None };
         }
         if let Some(refusal) = refusal(request.method(), request.version(), request.headers()) {
-            return Answer::Refused(Some(refusal.into_response().map(Body::new)));
+            return ResponseFuture::Refused(Some(refusal.into_response().map(Body::new)));
         }
         let Admitted { caller, basis } =
             match self.guard.admit(path, request.headers(), request.extensions().get::<Origin>()) {
                 Ok(admitted) => admitted,
-                Err(refused) => return Answer::Refused(Some(tonic::Status::from(refused).into_http())),
+                Err(refused) => return ResponseFuture::Refused(Some(tonic::Status::from(refused).into_http())),
             };
         request.extensions_mut().insert(caller);
         if let Some(Basis::Token(token)) = &basis {
@@ -94,13 +94,13 @@ where
         if let Some((guard, basis)) = ending.as_deref().cloned() {
             request = request.map(|content| Ending::request(content, guard, basis));
         }
-        Answer::Served { answer: self.routes.call(request), ending }
+        ResponseFuture::Served { answer: self.routes.call(request), ending }
     }
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Debug)]
-pub(crate) enum Answer<F> {
+pub(crate) enum ResponseFuture<F> {
     /// `None` once it was returned.
     Refused(Option<Response<Body>>),
     Served {
@@ -110,7 +110,7 @@ pub(crate) enum Answer<F> {
     },
 }
 
-impl<F, E> Future for Answer<F>
+impl<F, E> Future for ResponseFuture<F>
 where
     F: Future<Output = Result<Response<Body>, E>> + Unpin,
 {

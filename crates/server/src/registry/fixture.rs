@@ -2,7 +2,7 @@
 
 use super::{Context, Registry};
 use crate::access::Guard;
-use crate::engine::core::{Core, CoreAnswer, CoreMessage, INPUTS_MAX, Latest};
+use crate::engine::core::{Core, CoreMessage, CoreResponse, INPUTS_MAX, Latest};
 use crate::grpc::Api;
 use access::{Caller, Grant, Role};
 use control_core::{CallError, Reply};
@@ -41,7 +41,7 @@ pub(crate) fn start() -> (Api, Guard) {
     tokio::spawn(async move {
         while let Some(message) = waiting.recv().await {
             match message {
-                CoreMessage::Read { reply, .. } => drop(reply.send(CoreAnswer::State(core.state()))),
+                CoreMessage::Read { reply, .. } => drop(reply.send(CoreResponse::State(core.state()))),
                 CoreMessage::Call { request, reply } => drop(reply.send(commit(&core, &request))),
                 CoreMessage::Calls { requests, reply } => {
                     drop(reply.send(requests.iter().map(|request| commit(&core, request)).collect()));
@@ -53,17 +53,17 @@ pub(crate) fn start() -> (Api, Guard) {
     (api, guard)
 }
 
-fn commit(core: &Core, request: &Request) -> CoreAnswer {
+fn commit(core: &Core, request: &Request) -> CoreResponse {
     let mut draft = Draft::new(State::clone(&core.state()));
     match draft.submit(request, 1) {
         Ok(Outcome::Committed(batch)) => {
             let state = Arc::new(draft.state().clone());
             core.ring().push(Arc::new(AppliedBatch::new(batch, &state, 0)));
             core.publish_state(Arc::clone(&state));
-            CoreAnswer::Done(Reply { revision: state.revision, changed: true })
+            CoreResponse::Done(Reply { revision: state.revision, changed: true })
         }
-        Ok(Outcome::Unchanged(revision)) => CoreAnswer::Done(Reply { revision, changed: false }),
-        Ok(Outcome::Repeat(revision)) => CoreAnswer::Done(Reply { revision, changed: true }),
-        Err(rejection) => CoreAnswer::Failed(CallError::Rejected(rejection)),
+        Ok(Outcome::Unchanged(revision)) => CoreResponse::Done(Reply { revision, changed: false }),
+        Ok(Outcome::Repeat(revision)) => CoreResponse::Done(Reply { revision, changed: true }),
+        Err(rejection) => CoreResponse::Failed(CallError::Rejected(rejection)),
     }
 }

@@ -65,7 +65,7 @@ pub fn has_number(data_dir: &Path) -> bool {
 }
 
 /// Finds out the number of this server, and completes its configuration.
-pub(crate) async fn settle(config: ServerConfig) -> Result<(ServerConfig, Start), ServerError> {
+pub(crate) async fn resolve_identity(config: ServerConfig) -> Result<(ServerConfig, Start), ServerError> {
     let (mut config, start) = find_number(config).await?;
     // An open cluster needs an authority, too, before it can require tokens.
     config.access.authority.get_or_insert_with(|| config.data_dir.join(authority::FILE));
@@ -76,11 +76,11 @@ pub(crate) async fn settle(config: ServerConfig) -> Result<(ServerConfig, Start)
 async fn find_number(mut config: ServerConfig) -> Result<(ServerConfig, Start), ServerError> {
     let owner = load(&config.data_dir, OWNER_FILE)?;
     if single::has_begun(&config.data_dir)? {
-        config = single::settle(config)?;
+        config = single::bootstrap(config)?;
     } else if load(&config.data_dir, JOINED)?.is_some() || (owner.is_none() && !config.join.is_empty()) {
         return Ok((settle_joined(config).await?, Start::AsMember));
     } else if owner.is_none() && config.is_unnamed() {
-        config = single::settle(config)?;
+        config = single::bootstrap(config)?;
     }
     if let Some(text) = owner {
         let owner = Owner::from_text(&text).ok_or_else(|| ServerError::Record(format!("{OWNER_FILE}: {text:?}")))?;
@@ -451,7 +451,7 @@ mod tests {
         let listen = ([127, 0, 0, 1], 7000).into();
         let config = ServerConfig::new(0, listen, directory.path().to_owned(), BTreeMap::new(), "");
         let config = ServerConfig { join: vec!["127.0.0.1:1".to_owned()], ..config };
-        let error = settle(config).await.unwrap_err();
+        let error = resolve_identity(config).await.unwrap_err();
         assert!(matches!(error, ServerError::NotEmpty { .. }), "{error}");
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn has_begun(data_dir: &Path) -> Result<bool, ServerError> {
 }
 
 /// Completes the configuration of such a server. An empty directory becomes that of a new cluster.
-pub(crate) fn settle(mut config: ServerConfig) -> Result<ServerConfig, ServerError> {
+pub(crate) fn bootstrap(mut config: ServerConfig) -> Result<ServerConfig, ServerError> {
     let data_dir = config.data_dir.clone();
     let cluster = match load(&data_dir, BEGUN)? {
         Some(cluster) => cluster,
@@ -95,7 +95,7 @@ mod tests {
     fn a_first_server_keeps_what_it_chose() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        let first = settle(unnamed(path)).unwrap();
+        let first = bootstrap(unnamed(path)).unwrap();
         assert_eq!((first.id, first.founders.as_slice(), first.cluster_id.len()), (1, [1].as_slice(), 32));
         assert!(first.access.requires_tokens);
         first.check().unwrap();
@@ -105,14 +105,14 @@ mod tests {
 
         // The administrator has taken it away.
         std::fs::remove_file(path.join(ADMIN_TOKEN)).unwrap();
-        assert_eq!(settle(unnamed(path)).unwrap().cluster_id, first.cluster_id);
+        assert_eq!(bootstrap(unnamed(path)).unwrap().cluster_id, first.cluster_id);
         assert!(!path.join(ADMIN_TOKEN).exists());
     }
 
     #[test]
     fn a_first_start_that_was_interrupted_is_repeated_at_any_point() {
         let whole = tempfile::tempdir().unwrap();
-        settle(unnamed(whole.path())).unwrap();
+        bootstrap(unnamed(whole.path())).unwrap();
         for written in
             [&[][..], &[authority::FILE], &[authority::FILE, ADMIN_TOKEN], &[authority::FILE, ADMIN_TOKEN, "begun.new"]]
         {
@@ -121,8 +121,8 @@ mod tests {
                 let from = whole.path().join(name.trim_end_matches(".new"));
                 std::fs::copy(from, directory.path().join(name)).unwrap();
             }
-            let config = settle(unnamed(directory.path())).unwrap();
-            assert_eq!(settle(unnamed(directory.path())).unwrap().cluster_id, config.cluster_id, "{written:?}");
+            let config = bootstrap(unnamed(directory.path())).unwrap();
+            assert_eq!(bootstrap(unnamed(directory.path())).unwrap().cluster_id, config.cluster_id, "{written:?}");
         }
     }
 }

@@ -2,18 +2,20 @@
 //! data and without a leader.
 
 use crate::ServerError;
-use crate::engine::core::{CoreAnswer, CoreMessage};
+use crate::engine::core::{CoreMessage, CoreResponse};
 use domain::State;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Answers until the server is stopped.
 pub(super) async fn answer(messages: &mut mpsc::Receiver<CoreMessage>) -> Result<(), ServerError> {
-    const NO_LEADER: CoreAnswer = CoreAnswer::NotLeader { leader: None };
+    const NO_LEADER: CoreResponse = CoreResponse::NotLeader { leader: None };
     while let Some(message) = messages.recv().await {
         // A caller that has gone needs no answer.
         match message {
-            CoreMessage::Read { stale: true, reply } => drop(reply.send(CoreAnswer::State(Arc::new(State::default())))),
+            CoreMessage::Read { stale: true, reply } => {
+                drop(reply.send(CoreResponse::State(Arc::new(State::default()))))
+            }
             CoreMessage::Read { stale: false, reply }
             | CoreMessage::Call { reply, .. }
             | CoreMessage::Transfer { reply, .. } => drop(reply.send(NO_LEADER)),
