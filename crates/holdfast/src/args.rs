@@ -1,48 +1,17 @@
-//! The verbs, and the flags that all of them take. The flags of a verb are in its file in `commands/`.
-
-use std::path::PathBuf;
+//! The whole command line. It lists the verbs in the order of the manual page and of the completion scripts.
 
 use clap::{Parser, Subcommand};
-use client::CLUSTER_VARIABLE;
 
 use crate::bench::Bench;
 use crate::commands::agent::Agent;
-use crate::commands::apply::Apply;
-use crate::commands::attach::Attach;
-use crate::commands::backup::Backup;
-use crate::commands::clusters::Clusters;
 use crate::commands::complete::Complete;
 use crate::commands::completion::Completion;
-use crate::commands::cordon::Cordon;
-use crate::commands::cp::Cp;
-use crate::commands::delete::Delete;
-use crate::commands::describe::Describe;
-use crate::commands::diff::Diff;
-use crate::commands::down::Down;
-use crate::commands::drain::Drain;
-use crate::commands::edit::Edit;
-use crate::commands::events::Events;
 use crate::commands::example::Example;
-use crate::commands::exec::Exec;
-use crate::commands::fault::Fault;
-use crate::commands::get::Get;
-use crate::commands::label::Label;
 use crate::commands::launcher::Launcher;
-use crate::commands::logs::Logs;
 use crate::commands::man::Man;
-use crate::commands::member::Member;
-use crate::commands::patch::Patch;
-use crate::commands::port_forward::PortForward;
-use crate::commands::recover::Recover;
-use crate::commands::rollout::Rollout;
-use crate::commands::scale::Scale;
 use crate::commands::server::Server;
-use crate::commands::set::Set;
-use crate::commands::status::Status;
-use crate::commands::token::Token;
-use crate::commands::up::Up;
-use crate::commands::wait::Wait;
-use crate::commands::why::Why;
+use crate::experiment::Experiment;
+use crate::globals::Globals;
 use crate::sim::Sim;
 
 const EXAMPLES: &str = "\
@@ -55,30 +24,12 @@ Examples:
 
 `holdfast help COMMAND` shows the arguments and options of a command.";
 
-/// The heading of the options that every verb takes.
-pub(crate) const GLOBAL: &str = "Global options";
-
 /// Run StatefulSets, and never start a second copy of a pod while the first may still run.
 #[derive(Debug, Parser)]
 #[command(name = "holdfast", version, after_help = EXAMPLES, infer_long_args = false)]
 pub(crate) struct Cli {
-    /// The cluster: its data directory, or its servers as HOST:PORT[,HOST:PORT…] [default: .holdfast, here or in the nearest
-    /// parent directory that has one].
-    #[arg(long, global = true, help_heading = GLOBAL, env = CLUSTER_VARIABLE, value_name = "CLUSTER")]
-    pub(crate) cluster: Option<String>,
-    /// The namespace of the objects.
-    #[arg(short, long, global = true, help_heading = GLOBAL, value_name = "NAME")]
-    pub(crate) namespace: Option<String>,
-    /// Repeat the change with this id, if its outcome is unknown; the servers carry it out once.
-    #[arg(long, global = true, help_heading = GLOBAL, value_name = "ID")]
-    pub(crate) request_id: Option<String>,
-    /// The file with your token, for clusters that ask for one; the variables HOLDFAST_TOKEN_FILE and HOLDFAST_TOKEN (the
-    /// token itself) do the same.
-    #[arg(long, global = true, help_heading = GLOBAL, value_name = "FILE")]
-    pub(crate) token_file: Option<PathBuf>,
-    /// Read a kept run, or a copy of a data directory, in place of a running cluster.
-    #[arg(long, global = true, help_heading = GLOBAL, value_name = "DIR")]
-    pub(crate) past: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) globals: Globals,
     #[command(subcommand)]
     pub(crate) verb: Verb,
 }
@@ -86,113 +37,10 @@ pub(crate) struct Cli {
 /// The verbs. `help.rs` has their groups.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Start a local cluster and keep it running until Ctrl-C.
-    ///
-    /// Until then it prints each fault, and each pod that is held. If the cluster runs already, `up -f FILE` applies FILE to it
-    /// and ends.
-    Up(Up),
-    /// Stop the local cluster.
-    Down(Down),
-    /// Continue a cluster that lost the data of most servers.
-    ///
-    /// A local cluster must be stopped. It continues from the server with the most complete data, and changes that only the lost
-    /// servers had are gone. Whenever a majority of the servers has its data, `up` alone is enough.
-    ///
-    /// With --data-dir, one stopped server of a cluster on several machines becomes the only one. Its agents and pods may run on.
-    Recover(Recover),
-    /// Save a backup of the cluster, or restore one.
-    #[command(subcommand)]
-    Backup(Backup),
-    /// List the local clusters that run.
-    Clusters(Clusters),
-    /// Show the servers, the nodes, the held pods and the faults.
-    Status(Status),
-    /// Create or change objects from manifests.
-    ///
-    /// All manifests are checked before the first is applied.
-    Apply(Apply),
-    /// Create new objects from manifests, or a config map or a secret.
-    Create(crate::commands::create::Create),
-    /// Print the objects of a kustomization, as `apply -k` reads them.
-    Kustomize(crate::commands::kustomize::Kustomize),
-    /// Run a bare pod, which belongs to no set and is never made anew.
-    Run(crate::commands::run::Run),
-    /// Load, list and remove the container images of this machine.
-    #[command(subcommand)]
-    Image(crate::commands::image::Image),
-    /// List objects.
-    Get(Get),
-    /// Show the details and the events of objects.
-    Describe(Describe),
-    /// Delete objects.
-    Delete(Delete),
-    /// Change the number of pods of StatefulSets.
-    Scale(Scale),
-    /// Change the images, variables or resources of a StatefulSet.
-    #[command(subcommand)]
-    Set(Set),
-    /// Follow, undo, restart or pause the rollout of a StatefulSet.
-    #[command(subcommand)]
-    Rollout(Rollout),
-    /// Change the labels of objects.
-    Label(Label),
-    /// Change the annotations of objects.
-    Annotate(Label),
-    /// Change fields of an object.
-    Patch(Patch),
-    /// Change an object in an editor.
-    Edit(Edit),
-    /// Show the changes that apply would make; exit code 1 if any.
-    Diff(Diff),
-    /// Print the logs of containers.
-    Logs(Logs),
-    /// Run a command in a container.
-    Exec(Exec),
-    /// Connect this terminal to the main process of a container.
-    ///
-    /// The container keeps running after you disconnect. The exit code is 0 when the container has ended, 1 if the servers
-    /// refused the connection, 3 if the connection broke, and 130 or 143 if Ctrl-C or SIGTERM ended this program. It is not
-    /// the exit code of the container: `describe pod` shows that one. With --tty, Ctrl-C goes to the container.
-    Attach(Attach),
-    /// Copy files and directories to and from containers.
-    Cp(Cp),
-    /// Forward local ports to a pod until Ctrl-C.
-    PortForward(PortForward),
-    /// Wait until objects meet a condition or are deleted.
-    Wait(Wait),
-    /// List all problems, or explain why an object waits.
-    ///
-    /// The exit code of the list is 1 if there are problems, and 0 if there are none.
-    Why(Why),
-    /// Show the event log of the cluster.
-    Events(Events),
-    /// Mark nodes as unschedulable.
-    Cordon(Cordon),
-    /// Mark nodes as schedulable.
-    Uncordon(Cordon),
-    /// Cordon a node and evict its pods.
-    ///
-    /// Disruption budgets limit how many pods are evicted at the same time.
-    Drain(Drain),
-    /// List, add and remove servers, and transfer the leadership.
-    #[command(subcommand)]
-    Member(Member),
-    /// Make, list and revoke tokens, and require them.
-    #[command(subcommand)]
-    Token(Token),
-    /// Inject faults into the local cluster, and end them.
-    #[command(subcommand)]
-    Fault(Fault),
-    /// Serve a live page of the cluster, with buttons for faults.
-    ///
-    /// It listens on a free port of 127.0.0.1 until Ctrl-C. Whoever has its address, which has a key, can inject faults.
-    Page(crate::commands::page::Page),
-    /// Show what has changed between two moments of the past.
-    Changes(crate::commands::changes::Changes),
-    /// Check a kept run, or the log of a local cluster, again.
-    Judge(crate::commands::judge::Judge),
-    /// Show when other schedulers would have started a second copy.
-    Compare(crate::commands::compare::Compare),
+    #[command(flatten)]
+    Cluster(crate::verb::Verb),
+    #[command(flatten)]
+    Experiment(Experiment),
     /// Measure the speed of a cluster and its use of resources.
     ///
     /// Every measurement starts a cluster of its own. `commit`, `schedule` and `watch` can also measure a running one: name it
@@ -231,6 +79,7 @@ mod tests {
     use clap::CommandFactory as _;
 
     use super::*;
+    use crate::scenario::command::StepCommand;
 
     #[test]
     fn flags_stand_before_between_and_after_words() {
@@ -247,5 +96,13 @@ mod tests {
             let parsed = Cli::try_parse_from(["holdfast"].into_iter().chain(line.split(' ')));
             assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
         }
+    }
+
+    #[test]
+    fn steps_of_scenarios_know_every_verb() {
+        let verbs = |command: clap::Command| -> Vec<String> {
+            command.get_subcommands().map(|verb| verb.get_name().to_owned()).collect()
+        };
+        assert_eq!(verbs(StepCommand::command()), verbs(Cli::command()));
     }
 }

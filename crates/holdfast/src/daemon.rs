@@ -15,6 +15,9 @@ use tracing_subscriber::EnvFilter;
 use crate::error::CliError;
 use crate::output::{duration, print};
 
+/// Users select these log lines by their target, so it does not follow the name of the crate.
+const LOG_TARGET: &str = "holdfast::daemon";
+
 /// The log filter if `RUST_LOG` is not set.
 const LOG_FILTER: &str = "info";
 
@@ -73,7 +76,7 @@ pub(crate) fn start_log(format: LogFormat, options: Option<&Path>) {
         LogFormat::Json => log.json().init(),
     }
     if let Some(file) = options {
-        tracing::info!(file = %file.display(), "options were read from a file");
+        tracing::info!(target: LOG_TARGET, file = %file.display(), "options were read from a file");
     }
 }
 
@@ -118,7 +121,7 @@ pub(crate) fn termination_signal() -> Result<impl Future<Output = ()>, CliError>
             _ = terminate.recv() => "SIGTERM",
             _ = interrupt.recv() => "SIGINT",
         };
-        tracing::info!(signal, "stopping");
+        tracing::info!(target: LOG_TARGET, signal, "stopping");
     })
 }
 
@@ -148,7 +151,7 @@ pub(crate) fn follow_imposed_faults() -> Result<(), CliError> {
                 DiskFault::Slow { sync_ms } => journal::DiskFault::Slow(std::time::Duration::from_millis(sync_ms)),
             }));
         }
-        Err(error) => tracing::warn!(%error, "reading the faults of this process"),
+        Err(error) => tracing::warn!(target: LOG_TARGET, %error, "reading the faults of this process"),
     };
     follow();
     tokio::spawn(async move {

@@ -21,7 +21,7 @@ use super::etcd::{self, Etcd};
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use super::schedule::{Wish, fill};
+use super::schedule::{Workload, fill};
 use crate::error::CliError;
 
 /// The time between two small changes.
@@ -86,12 +86,12 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
         };
         rows.push(match case {
             Case::Set => {
-                let wish = Wish { pods: args.set_pods, sets: 1, claims: 1, ordered: false };
+                let workload = Workload { pods: args.set_pods, sets: 1, claims: 1, ordered: false };
                 measure(
                     "pods of a set",
                     long,
                     small,
-                    Box::pin(async { fill(&cluster, &wish).await.map(|_| wish.pods) }),
+                    Box::pin(async { fill(&cluster, &workload).await.map(|_| workload.pods) }),
                 )
                 .await?
             }

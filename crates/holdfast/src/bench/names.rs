@@ -14,7 +14,7 @@ use super::cluster::Cluster;
 use super::local::Events;
 use super::machine::{Machine, Usage, wait_until_idle};
 use super::report::{Cell, Report, Rows};
-use super::schedule::{Wish, fill};
+use super::schedule::{Workload, fill};
 use crate::error::CliError;
 
 const PODS_OF_NODE: u32 = 100;
@@ -44,7 +44,7 @@ pub(super) async fn run(args: &Names) -> Result<Report, CliError> {
     let agent = cluster.start_idle_agent()?;
     nodes.until("NodeRegistered", "real").await?;
     drop(nodes);
-    fill(&cluster, &Wish { pods: args.pods, sets: 1, claims: 0, ordered: false }).await?;
+    fill(&cluster, &Workload { pods: args.pods, sets: 1, claims: 0, ordered: false }).await?;
     let mut rows = Rows::new("names", &["SERVICES", "PODS", "AGENT PEAK MIB", "AGENT MS/POD", "SERVERS MS/POD"]);
     let mut count = 0;
     for &services in &args.services {

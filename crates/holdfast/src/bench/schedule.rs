@@ -27,7 +27,7 @@ pub(crate) struct Schedule {
     #[command(flatten)]
     pub(super) common: Common,
     #[command(flatten)]
-    wish: Wish,
+    workload: Workload,
     /// Number of simulated nodes.
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     agents: u32,
@@ -38,7 +38,7 @@ pub(crate) struct Schedule {
 
 /// The sets and pods to schedule.
 #[derive(Debug, Args)]
-pub(super) struct Wish {
+pub(super) struct Workload {
     /// Total number of pods.
     #[arg(long, value_name = "COUNT", default_value_t = 1_000)]
     pub(super) pods: u32,
@@ -67,7 +67,7 @@ pub(super) async fn run(args: &Schedule, given: Option<&str>) -> Result<Report, 
     let cluster = Cluster::get(&args.common, given, args.agents).await?;
     let began_at = Instant::now();
     let cpu_before = cluster.servers_cpu();
-    let (applied, seen) = fill(&cluster, &args.wish).await?;
+    let (applied, seen) = fill(&cluster, &args.workload).await?;
     let cpu = cluster.servers_cpu().saturating_sub(cpu_before);
     let costs = cluster.costs(began_at);
     let calm = stay_calm(&cluster, args.calm).await?;
@@ -91,11 +91,11 @@ async fn stay_calm(cluster: &Cluster, seconds: u64) -> Result<Rows, CliError> {
 }
 
 /// Applies the sets, and watches until all pods are ready. Also returns how long the requests to apply them took.
-pub(super) async fn fill(cluster: &Cluster, wish: &Wish) -> Result<(Duration, Seen), CliError> {
+pub(super) async fn fill(cluster: &Cluster, workload: &Workload) -> Result<(Duration, Seen), CliError> {
     let client = cluster.client();
     let options = ApplyOptions::default();
     apply_all(client, &read_classes(STORAGE_CLASSES), &options, apply::Report::Nothing).await?;
-    let sets: String = (0..wish.sets).map(|number| set(wish, number)).collect();
+    let sets: String = (0..workload.sets).map(|number| set(workload, number)).collect();
     let parsed = manifest::parse("bench.yaml", &sets);
     let documents =
         parsed.map_err(|errors| CliError::refused(format!("invalid manifest of the measured set: {errors:?}")))?;
@@ -108,7 +108,7 @@ pub(super) async fn fill(cluster: &Cluster, wish: &Wish) -> Result<(Duration, Se
         }
         Ok::<_, CliError>(began_at.elapsed())
     };
-    tokio::try_join!(applying, watch(&mut events, wish.pods))
+    tokio::try_join!(applying, watch(&mut events, workload.pods))
 }
 
 fn results(args: &Schedule, began_at: Instant, applied: Duration, cpu: Duration, mut seen: Seen) -> Rows {
@@ -134,18 +134,18 @@ fn results(args: &Schedule, began_at: Instant, applied: Duration, cpu: Duration,
     let (first_tenth, last_tenth) = (at(last / 10), at(last) - at(last - last / 10));
     let ready_s = at(last);
     rows.push(vec![
-        Cell::count(args.wish.pods),
-        Cell::count(args.wish.sets),
+        Cell::count(args.workload.pods),
+        Cell::count(args.workload.sets),
         Cell::count(args.agents),
         Cell::Number(applied.as_secs_f64(), 3),
         Cell::Number(ready_s, 3),
-        Cell::Number(f64::from(args.wish.pods) / ready_s, 0),
+        Cell::Number(f64::from(args.workload.pods) / ready_s, 0),
         Cell::Number(seen.latencies.quantile_ms(0.5), 1),
         Cell::Number(seen.latencies.quantile_ms(0.99), 1),
         Cell::Number(seen.latencies.quantile_ms(1.0), 1),
         Cell::Number(first_tenth, 3),
         Cell::Number(last_tenth, 3),
-        Cell::Number(cpu.as_micros() as f64 / f64::from(args.wish.pods), 0),
+        Cell::Number(cpu.as_micros() as f64 / f64::from(args.workload.pods), 0),
     ]);
     rows
 }
@@ -181,19 +181,20 @@ async fn watch(events: &mut Watch, pods: u32) -> Result<Seen, CliError> {
 }
 
 /// One set, with its share of the pods.
-fn set(wish: &Wish, number: u32) -> String {
-    let replicas = wish.pods / wish.sets + u32::from(number < wish.pods % wish.sets);
-    let policy = if wish.ordered { "OrderedReady" } else { "Parallel" };
-    let mounts: String =
-        (0..wish.claims).map(|claim| format!("        - {{name: data{claim}, mountPath: /data{claim}}}\n")).collect();
+fn set(workload: &Workload, number: u32) -> String {
+    let replicas = workload.pods / workload.sets + u32::from(number < workload.pods % workload.sets);
+    let policy = if workload.ordered { "OrderedReady" } else { "Parallel" };
+    let mounts: String = (0..workload.claims)
+        .map(|claim| format!("        - {{name: data{claim}, mountPath: /data{claim}}}\n"))
+        .collect();
     let claim = |claim| {
         format!(
             "  - metadata: {{name: data{claim}}}\n    spec:\n      accessModes: [ReadWriteOncePod]\n      resources: \
              {{requests: {{storage: 64Mi}}}}\n"
         )
     };
-    let claims: String = (0..wish.claims).map(claim).collect();
-    let (mounts, claims) = if wish.claims == 0 {
+    let claims: String = (0..workload.claims).map(claim).collect();
+    let (mounts, claims) = if workload.claims == 0 {
         (String::new(), String::new())
     } else {
         (format!("        volumeMounts:\n{mounts}"), format!("  volumeClaimTemplates:\n{claims}"))

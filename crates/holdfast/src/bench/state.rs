@@ -14,7 +14,7 @@ use super::cluster::Cluster;
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use super::schedule::{Wish, fill};
+use super::schedule::{Workload, fill};
 use crate::error::CliError;
 use crate::output::print;
 
@@ -90,8 +90,8 @@ async fn filled(args: &State, pods: u32) -> Result<Filled, CliError> {
         return Ok(Filled { cluster, took, before });
     }
     let began_at = Instant::now();
-    let wish = Wish { pods, sets: pods.div_ceil(PODS_OF_SET), claims: args.claims, ordered: false };
-    fill(&cluster, &wish).await?;
+    let workload = Workload { pods, sets: pods.div_ceil(PODS_OF_SET), claims: args.claims, ordered: false };
+    fill(&cluster, &workload).await?;
     Ok(Filled { cluster, took: began_at.elapsed(), before })
 }
 

@@ -13,6 +13,9 @@ use crate::daemon::{DnsFlag, LogFormat, listen, start_log, termination_signal};
 use crate::error::CliError;
 use crate::output::duration;
 
+/// Users select these log lines by their target, so it does not follow the name of the crate.
+const LOG_TARGET: &str = "holdfast::commands::agent";
+
 /// How many pods a simulated node takes unless told otherwise.
 const SIMULATED_PODS_MAX: u32 = 1_000_000;
 /// The exit status after a panic, as Rust itself has it.
@@ -162,7 +165,7 @@ impl Agent {
             Ok(given) => given,
             // An agent that has joined needs no other token, and the file with the former one may be gone.
             Err(error) if has_own => {
-                tracing::debug!(%error, "the agent goes on with the token that it has");
+                tracing::debug!(target: LOG_TARGET, %error, "the agent goes on with the token that it has");
                 None
             }
             Err(error) => return Err(error.into()),
@@ -251,7 +254,7 @@ impl From<ServiceProxy> for agent::ServiceProxy {
 pub(crate) async fn run(args: &Agent) -> Result<(), CliError> {
     start_log(args.log_format, args.config.as_deref());
     end_on_panic();
-    tracing::info!(name = args.name(), cluster = args.cluster_id, "agent begins");
+    tracing::info!(target: LOG_TARGET, name = args.name(), cluster = args.cluster_id, "agent begins");
     let mut shutdown = std::pin::pin!(termination_signal()?);
     crate::daemon::catch_ignored_signals()?;
     crate::daemon::follow_imposed_faults()?;

@@ -9,8 +9,9 @@ use sim::recording::judge_except;
 use crate::error::CliError;
 use crate::output::print;
 use crate::past::kept;
+use crate::past::logs::read_logs;
 use crate::report::Outcome;
-use crate::scenario::check_history::read_logs;
+use crate::scenario::Scenario;
 use crate::scenario::expectation::Expectation;
 use crate::scenario::run::verdict;
 
@@ -34,7 +35,7 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
         print::line(verdict(&judged, Revision(0)));
         return Ok(());
     };
-    let scenario = run.source.parse("", &run.picked).map_err(|error| run.source.refusal(error))?;
+    let scenario = Scenario::parse(&run.source, "", &run.picked).map_err(|error| run.source.refusal(error))?;
     let began = run.trace().log.start.revision;
     let checked =
         judge_except(&run.logs, &Expectation::excused(&scenario.expectations)).map(|judged| verdict(&judged, began));

@@ -1,4 +1,4 @@
-//! A file for each verb, with its flags and the function that carries it out.
+//! A file for each verb, with its flags and the function that executes it.
 
 pub(crate) mod agent;
 pub(crate) mod apply;

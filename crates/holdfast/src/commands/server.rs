@@ -14,6 +14,9 @@ use crate::error::{CliError, Failure};
 use crate::manifests::class_commands;
 use crate::output::duration;
 
+/// Users select these log lines by their target, so it does not follow the name of the crate.
+const LOG_TARGET: &str = "holdfast::commands::server";
+
 /// The usage that clap makes is too wide for a terminal, and does not show the two ways to start a server.
 const USAGE: &str = "\
 holdfast server --listen HOST:PORT --data-dir DIR [OPTIONS]
@@ -193,7 +196,7 @@ impl Server {
 pub(crate) async fn run(args: &Server) -> Result<(), CliError> {
     start_log(args.log_format, args.config.as_deref());
     let config = args.config()?;
-    tracing::info!(name = args.name, cluster = args.cluster_id, "server begins");
+    tracing::info!(target: LOG_TARGET, name = args.name, cluster = args.cluster_id, "server begins");
     let shutdown = termination_signal()?;
     crate::daemon::follow_imposed_faults()?;
     let served = Box::pin(server::serve(config, shutdown)).await;

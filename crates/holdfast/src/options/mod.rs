@@ -11,10 +11,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use clap::{Arg, ArgAction, Command, CommandFactory as _};
+use clap::{Arg, ArgAction, Command};
 use local_cluster::process::OPTION_VARIABLES;
 
-use crate::args::Cli;
 use crate::daemon::LogFormat;
 use crate::error::CliError;
 
@@ -44,14 +43,20 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Reads the command line, the variables, and the file that one of them names.
-    pub(crate) fn gather(arguments: &[OsString], variables: impl IntoIterator<Item = (OsString, OsString)>) -> Self {
+    /// Reads the command line, the variables, and the file that one of them names. `program` describes the whole
+    /// command line.
+    pub(crate) fn gather(
+        program: fn() -> Command,
+        arguments: &[OsString],
+        variables: impl IntoIterator<Item = (OsString, OsString)>,
+    ) -> Self {
         let has = |word: &str| arguments.iter().any(|argument| argument == word);
         // Other verbs should not pay for a second description of the command line. Help must work with a broken file.
         if !OPTION_VARIABLES.iter().any(|(verb, _)| has(verb)) || has("--help") || has("-h") {
             return Self::default();
         }
-        let (program, mut options) = (Cli::command(), Self::default());
+        let program = program();
+        let mut options = Self::default();
         let mut words = arguments.iter().skip(1);
         let word = options.read_flags(&program, &program, &mut words);
         let found = OPTION_VARIABLES.into_iter().find(|(verb, _)| word.is_some_and(|word| word == verb));

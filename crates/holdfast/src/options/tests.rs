@@ -1,6 +1,25 @@
-use clap::Parser as _;
+use clap::{CommandFactory as _, Parser, Subcommand};
 
 use super::*;
+use crate::commands::agent::Agent;
+use crate::commands::server::Server;
+use crate::globals::Globals;
+
+/// The part of the command line that has options from other sources.
+#[derive(Debug, Parser)]
+#[command(name = "holdfast")]
+struct Cli {
+    #[command(flatten)]
+    globals: Globals,
+    #[command(subcommand)]
+    daemon: Daemon,
+}
+
+#[derive(Debug, Subcommand)]
+enum Daemon {
+    Server(Box<Server>),
+    Agent(Box<Agent>),
+}
 
 /// `FILE` stands for the path of a file with this text.
 fn gather(line: &str, variables: &[(&str, &str)], text: &str) -> Options {
@@ -9,7 +28,8 @@ fn gather(line: &str, variables: &[(&str, &str)], text: &str) -> Options {
     let path = file.path().to_str().unwrap();
     let word = |word: &str| OsString::from(word.replace("FILE", path));
     let arguments: Vec<OsString> = ["holdfast"].into_iter().chain(line.split(' ')).map(word).collect();
-    let mut options = Options::gather(&arguments, variables.iter().map(|(name, value)| (name.into(), word(value))));
+    let mut options =
+        Options::gather(Cli::command, &arguments, variables.iter().map(|(name, value)| (name.into(), word(value))));
     options.mistakes.iter_mut().for_each(|mistake| *mistake = mistake.replace(path, "FILE"));
     options
 }

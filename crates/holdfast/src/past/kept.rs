@@ -14,8 +14,8 @@ use domain::{EventLevel, State};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
 
+use super::source::Source;
 use super::trace::{Facts, Trace, longest};
-use crate::scenario::Source;
 
 /// The directory below which runs are kept, unless another one is named.
 const RUNS_DIR: &str = "holdfast-runs";

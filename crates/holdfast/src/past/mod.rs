@@ -1,7 +1,9 @@
 //! The past of a local cluster or of a kept run: read from files, and never changed.
 
 pub(crate) mod kept;
+pub(crate) mod logs;
 pub(crate) mod moment;
+pub(crate) mod source;
 pub(crate) mod spans;
 pub(crate) mod summary;
 pub(crate) mod trace;
@@ -28,6 +30,6 @@ pub(crate) fn directory(past: Option<&PathBuf>, address: &ClusterAddress) -> Res
 pub(crate) fn read(dir: &Path) -> Result<Trace, CliError> {
     tokio::task::block_in_place(|| match kept::read(dir)? {
         Some(run) => Ok(run.trace()),
-        None => Ok(Trace::of_cluster(dir, &crate::scenario::check_history::read_logs(dir, None)?)?),
+        None => Ok(Trace::of_cluster(dir, &logs::read_logs(dir, None)?)?),
     })
 }

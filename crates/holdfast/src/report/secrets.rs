@@ -10,10 +10,10 @@ use domain::Event;
 use domain::config::ConfigSpec;
 use local_cluster::shell_word;
 
-use crate::args::Verb;
 use crate::past::trace::Trace;
 use crate::scenario::{Scenario, Step};
 use crate::targets::Targets;
+use crate::verb::Verb;
 
 const HIDDEN: &str = "‹hidden›";
 const LITERAL: &str = "--from-literal";
@@ -86,7 +86,7 @@ impl Secrets {
 fn assigned(step: &Step, index: usize) -> Option<(&str, &str)> {
     let word = &step.words[index];
     let former = index.checked_sub(1).map_or("", |index| &step.words[index]);
-    let start = match &step.cli.verb {
+    let start = match step.command.cluster_verb()? {
         Verb::Create(_) if former == LITERAL => word.find('=').map_or(0, |at| at + 1),
         Verb::Create(_) if word.starts_with(LITERAL) => word.match_indices('=').take(2).last()?.0 + 1,
         Verb::Patch(args)

@@ -6,9 +6,10 @@ use std::path::Path;
 
 use clap::Args;
 
-use super::Source;
+use super::Scenario;
 use crate::error::CliError;
 use crate::output::print::{self, Table};
+use crate::past::source::Source;
 
 macro_rules! scenarios {
     ($($name:literal),* $(,)?) => {
@@ -64,10 +65,8 @@ pub(crate) fn run(args: &Scenarios) -> Result<(), CliError> {
     }
     let mut table = Table::new(["NAME", "ABOUT"]);
     for (name, text) in ALL {
-        let about = Source { text: (*text).to_owned(), ..Source::default() }
-            .parse("", &BTreeMap::new())
-            .map_err(CliError::refused)?
-            .about;
+        let source = Source { text: (*text).to_owned(), ..Source::default() };
+        let about = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::refused)?.about;
         table.row(vec![(*name).to_owned(), about.split_inclusive('.').next().unwrap_or_default().to_owned()]);
     }
     table.print();

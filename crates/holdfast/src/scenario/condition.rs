@@ -10,12 +10,13 @@ use domain::id::{Key, Name, NodeName, VolumeName};
 use domain::{ObjectKind, State};
 use tokio::time::Instant;
 
-use crate::args::{Cli, Verb};
+use super::command::StepCommand;
 use crate::commands::rollout::Rollout;
 use crate::commands::wait::WaitFor;
 use crate::error::CliError;
 use crate::output::print;
 use crate::targets::{Selection, Targets};
+use crate::verb::Verb;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RESOURCES: [Resource; 5] =
@@ -52,26 +53,26 @@ pub(crate) struct Objects {
 #[derive(Debug)]
 pub(crate) struct Asked {
     pub(crate) text: String,
-    pub(crate) cli: Cli,
+    pub(crate) command: StepCommand,
     pub(crate) awaited: Awaited,
 }
 
 impl Asked {
-    pub(crate) fn new(text: String, cli: Cli) -> Result<Self, String> {
-        let awaited = Awaited::of(&cli)?.ok_or("expected `wait --for=…` or `rollout status`")?;
-        Ok(Self { text, cli, awaited })
+    pub(crate) fn new(text: String, command: StepCommand) -> Result<Self, String> {
+        let awaited = Awaited::of(&command)?.ok_or("expected `wait --for=…` or `rollout status`")?;
+        Ok(Self { text, command, awaited })
     }
 
     /// Waits until the condition is true on a running cluster. Errors are no reason to give up, because objects may be missing
     /// and servers silent for a while.
     pub(crate) async fn wait(&self, client: &Client, until: Instant) -> Result<(), CliError> {
-        let namespace = self.cli.namespace.as_deref().unwrap_or("default");
+        let namespace = self.command.globals.namespace();
         let mut reason = String::new();
         let waiting = async {
             loop {
-                let done = match &self.cli.verb {
-                    Verb::Wait(args) => crate::commands::wait::run(client, args, namespace).await,
-                    Verb::Rollout(verb) => crate::commands::rollout::run(client, verb, namespace, None).await,
+                let done = match self.command.cluster_verb() {
+                    Some(Verb::Wait(args)) => crate::commands::wait::run(client, args, namespace).await,
+                    Some(Verb::Rollout(verb)) => crate::commands::rollout::run(client, verb, namespace, None).await,
                     _ => unreachable!("invariant: only these verbs are conditions"),
                 };
                 let Err(error) = done else { return };
@@ -86,10 +87,10 @@ impl Asked {
 
 impl Awaited {
     /// The condition that a command waits for, if it does nothing else.
-    pub(crate) fn of(cli: &Cli) -> Result<Option<Self>, String> {
-        let namespace = cli.namespace.as_deref().unwrap_or("default").to_owned();
-        Ok(match &cli.verb {
-            Verb::Wait(args) => {
+    pub(crate) fn of(command: &StepCommand) -> Result<Option<Self>, String> {
+        let namespace = command.globals.namespace().to_owned();
+        Ok(match command.cluster_verb() {
+            Some(Verb::Wait(args)) => {
                 let objects = Objects { words: args.targets.clone(), selection: args.selection.clone(), namespace };
                 objects.check()?;
                 let condition = match WaitFor::parse(&args.wanted).map_err(|error| error.to_string())? {
@@ -98,7 +99,7 @@ impl Awaited {
                 };
                 Some(Self { condition, timeout_ms: Some(args.timeout) })
             }
-            Verb::Rollout(Rollout::Status { target, watch: true, timeout }) => {
+            Some(Verb::Rollout(Rollout::Status { target, watch: true, timeout })) => {
                 let set = Targets::parse_set(target).map_err(|error| error.to_string())?;
                 Some(Self { condition: Condition::RolledOut(Key::new(&namespace, &set)), timeout_ms: *timeout })
             }

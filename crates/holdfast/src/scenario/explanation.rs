@@ -6,12 +6,13 @@ use api::v1;
 use api::v1::history_client::HistoryClient;
 use client::{Client, Resource, read};
 
+use super::command::StepCommand;
 use super::names::{self, ObjectName};
-use crate::args::{Cli, Verb};
 use crate::commands::why::show_why;
 use crate::error::CliError;
 use crate::output::print;
 use crate::targets;
+use crate::verb::Verb;
 
 /// How many objects of a failed step are explained.
 const EXPLAINED_MAX: usize = 5;
@@ -26,15 +27,15 @@ pub(super) struct Explained {
 }
 
 impl Explained {
-    pub(super) fn of(cli: &Cli) -> Self {
-        let selected = match &cli.verb {
-            Verb::Wait(args) if args.selection.is_given() => {
-                let namespace = cli.namespace.as_deref().unwrap_or("default").to_owned();
+    pub(super) fn of(command: &StepCommand) -> Self {
+        let selected = match command.cluster_verb() {
+            Some(Verb::Wait(args)) if args.selection.is_given() => {
+                let namespace = command.globals.namespace().to_owned();
                 Some((args.targets.clone(), args.selection.clone(), namespace))
             }
             _ => None,
         };
-        Self { objects: names::objects(cli), selected }
+        Self { objects: names::objects(command), selected }
     }
 
     /// Prints the reasons for the present state of the objects. Returns their sentences, as the end of an error.

@@ -12,13 +12,13 @@ use local_cluster::shell_word;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
 
+use super::command::StepCommand;
 use super::condition::Asked;
 use super::expectation::{Expectation, FileExpectation};
 use super::load::{FileLoad, LOADS_MAX, Load};
-use super::source::{FILE_BYTES_MAX, Source, Values};
-use crate::args::{Cli, Verb};
-use crate::commands::fault::Fault;
+use super::source::{FILE_BYTES_MAX, Values};
 use crate::output::duration;
+use crate::past::source::Source;
 use crate::selectors::{self, Selector, Sight, Sort};
 
 const SERVERS_DEFAULT: u64 = 3;
@@ -52,7 +52,7 @@ pub(crate) struct Scenario {
     /// The parameters that are resolved once, before the first step.
     pub(crate) picks: Vec<(String, Selector)>,
     pub(crate) loads: Vec<Load>,
-    /// In the order in which they are carried out.
+    /// In the order in which they are executed.
     pub(crate) steps: Vec<Step>,
     /// With those of the steady state.
     pub(crate) expectations: Vec<Expectation>,
@@ -79,7 +79,7 @@ pub(crate) struct Step {
     pub(crate) within_ms: u64,
     /// The words of the command line, without the name of the program.
     pub(crate) words: Vec<String>,
-    pub(crate) cli: Cli,
+    pub(crate) command: StepCommand,
     /// Whether the scenario continues if the command fails.
     pub(crate) may_fail: bool,
 }
@@ -212,12 +212,14 @@ impl Reader<'_> {
         shlex::split(&self.fill(text)).ok_or_else(|| format!("a quote or a backslash is left open in {text:?}"))
     }
 
-    fn command_line(&mut self, words: &[String]) -> Result<Cli, String> {
+    fn command_line(&mut self, words: &[String]) -> Result<StepCommand, String> {
         let words = selectors::join_words(words.to_vec());
         let all = ["holdfast", "--cluster", self.cluster].into_iter().chain(words.iter().map(String::as_str));
-        let cli =
-            self.command.try_get_matches_from_mut(all).and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
-        cli.map_err(|error| reason(&error))
+        let command = self
+            .command
+            .try_get_matches_from_mut(all)
+            .and_then(|mut matches| StepCommand::from_arg_matches_mut(&mut matches));
+        command.map_err(|error| reason(&error))
     }
 
     pub(super) fn condition(&mut self, text: &str) -> Result<Asked, String> {
@@ -226,26 +228,27 @@ impl Reader<'_> {
     }
 }
 
-impl Source {
+impl Scenario {
     /// Parses the scenario, and every command line in it. `cluster` is the value of their `--cluster`. Parameters that are not
     /// `picked` yet stand for the first server or node. An error quotes only the beginning of a long text.
-    pub(crate) fn parse(&self, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Scenario, String> {
-        self.parse_all(cluster, picked).map_err(|error| match error.char_indices().nth(ERROR_CHARS_MAX) {
+    pub(crate) fn parse(source: &Source, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        Self::parse_all(source, cluster, picked).map_err(|error| match error.char_indices().nth(ERROR_CHARS_MAX) {
             Some((end, _)) => format!("{}…", &error[..end]),
             None => error,
         })
     }
 
-    fn parse_all(&self, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Scenario, String> {
-        if FILE_BYTES_MAX < self.text.len() as u64 {
+    fn parse_all(source: &Source, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
+        if source.text.len() as u64 > FILE_BYTES_MAX {
             return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024));
         }
         let options = serde_saphyr::options! { with_snippet: false };
-        let file: File = serde_saphyr::from_str_with_options(&self.text, options).map_err(|error| error.to_string())?;
+        let file: File =
+            serde_saphyr::from_str_with_options(&source.text, options).map_err(|error| error.to_string())?;
         file.check_counts()?;
-        let mut values = Values::new(file.with, &self.with)?;
+        let mut values = Values::new(file.with, &source.with)?;
         let picks = read_picks(file.pick, picked, &mut values)?;
-        let mut reader = Reader { values, cluster, command: Cli::command() };
+        let mut reader = Reader { values, cluster, command: StepCommand::command() };
         let placed = |field: &str, index: usize, line: u64| format!("line {line}: {field}[{index}]");
         let mut loads: Vec<Load> = Vec::new();
         for (index, load) in file.load.into_iter().enumerate() {
@@ -268,7 +271,7 @@ impl Source {
             );
         }
         let size = file.cluster.as_ref().map_or((file.servers, file.nodes), |cluster| (cluster.servers, cluster.nodes));
-        Ok(Scenario {
+        Ok(Self {
             about: reader.fill(file.about.trim()),
             seed: file.seed,
             servers: size.0.unwrap_or(SERVERS_DEFAULT),
@@ -373,37 +376,14 @@ impl FileStep {
             Words::Text(text) => reader.words(&text).map_err(|error| format!("do: {error}"))?,
             Words::List(words) => words.iter().map(|word| reader.fill(word)).collect(),
         };
-        let cli = reader.command_line(&words).map_err(|error| format!("do: {error}"))?;
-        match &cli.verb {
-            Verb::Up(_)
-            | Verb::Down(_)
-            | Verb::Recover(_)
-            | Verb::Backup(crate::commands::backup::Backup::Restore { .. })
-            | Verb::Launcher(_)
-            | Verb::Server(_)
-            | Verb::Agent(_)
-            | Verb::Bench(_)
-            | Verb::Sim(_)
-            | Verb::Image(_)
-            | Verb::Page(_)
-            | Verb::Fault(Fault::Run(_) | Fault::Random(_)) => {
-                Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")))
-            }
-            Verb::Fault(Fault::Inject(fault)) if fault.timing().every.is_some() && fault.timing().times.is_none() => {
-                Err("do: in a scenario, --every needs --times".to_owned())
-            }
-            _ => Ok(Step {
-                place,
-                name: self.name,
-                at_ms,
-                after_ms,
-                when,
-                within_ms,
-                words,
-                cli,
-                may_fail: self.may_fail,
-            }),
+        let command = reader.command_line(&words).map_err(|error| format!("do: {error}"))?;
+        if !command.can_be_step() {
+            return Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")));
         }
+        if command.injection().is_some_and(|fault| fault.timing().every.is_some() && fault.timing().times.is_none()) {
+            return Err("do: in a scenario, --every needs --times".to_owned());
+        }
+        Ok(Step { place, name: self.name, at_ms, after_ms, when, within_ms, words, command, may_fail: self.may_fail })
     }
 }
 
@@ -433,7 +413,7 @@ pub(super) mod tests {
     use crate::commands::fault::injection::Injection;
 
     pub(crate) fn parse(text: &str, cluster: &str) -> Result<Scenario, String> {
-        Source { text: text.to_owned(), ..Source::default() }.parse(cluster, &BTreeMap::new())
+        Scenario::parse(&Source { text: text.to_owned(), ..Source::default() }, cluster, &BTreeMap::new())
     }
 
     #[test]
@@ -451,10 +431,8 @@ rest: 3s
         let times: Vec<_> =
             scenario.steps.iter().map(|step| (step.at_ms.unwrap(), step.may_fail, step.place.line)).collect();
         assert_eq!(times, [(0, false, 3), (1_500, true, 5)]);
-        let second = &scenario.steps[1].cli.verb;
-        assert!(
-            matches!(second, Verb::Fault(Fault::Inject(Injection::Partition(links))) if links.from == ["s1", "s2"])
-        );
+        let second = scenario.steps[1].command.injection();
+        assert!(matches!(second, Some(Injection::Partition(links)) if links.from == ["s1", "s2"]));
         assert_eq!((scenario.servers, scenario.nodes, scenario.rest_ms), (3, 3, 3_000));
     }
 
@@ -497,6 +475,19 @@ rest: 3s
             let error = parse(text, "data").unwrap_err();
             assert!(error.contains(word), "{error}");
             assert!(error.lines().count() == 1, "{error}");
+        }
+    }
+
+    #[test]
+    fn only_verbs_that_work_beside_a_running_cluster_are_steps() {
+        let step = |line: &str| parse(&format!("steps: [{{do: {line}}}]"), "data");
+        for line in ["judge", "compare", "fault list", "fault scenarios", "example web", "completion bash", "man pages"]
+        {
+            assert!(step(line).is_ok(), "{line}");
+        }
+        for line in ["up", "page", "sim", "bench commit --clients 2", "image list"] {
+            let error = step(line).unwrap_err();
+            assert!(error.contains("cannot be a step"), "{line}: {error}");
         }
     }
 

@@ -18,12 +18,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::beside;
 use super::expectation::RESERVED;
 use super::file::Reader;
-use super::{Source, beside};
 use crate::commands::fault::sight;
 use crate::error::CliError;
 use crate::output::duration;
+use crate::past::source::Source;
 use crate::past::trace::Change;
 use crate::selectors::{Selector, Sort};
 

@@ -2,10 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::{Scenario, Source};
+use super::Scenario;
 use crate::commands::example;
 use crate::error::CliError;
 use crate::manifests::{Manifest, Manifests, Sources};
+use crate::past::source::Source;
 
 const EXAMPLE: &str = "example:";
 

@@ -3,7 +3,7 @@
 
 pub(crate) mod beside;
 pub(crate) mod built_in;
-pub(crate) mod check_history;
+pub(crate) mod command;
 pub(crate) mod condition;
 pub(crate) mod evaluation;
 pub(crate) mod expectation;
@@ -25,4 +25,4 @@ pub(crate) use file::tests::parse;
 pub(crate) use file::{Place, Scenario, Step};
 pub(crate) use load::{Load, WARM_UP_MS};
 pub(crate) use names::Inventory;
-pub(crate) use source::{Parameters, Source};
+pub(crate) use source::{Parameters, open_source};

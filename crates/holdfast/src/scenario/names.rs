@@ -8,17 +8,17 @@ use api::manifest::Object;
 use client::Resource;
 use local_cluster::{Endpoint, ProcessName};
 
-use crate::args::{Cli, Verb};
 use crate::assignments;
-use crate::commands::fault::Fault;
 use crate::commands::member::Member;
 use crate::commands::rollout::Rollout;
 use crate::commands::set::Set;
 use crate::output::print;
 use crate::scenario::Scenario;
+use crate::scenario::command::StepCommand;
 use crate::scenario::expectation::Claim;
 use crate::selectors::Selector;
 use crate::targets::{PodTarget, Targets};
+use crate::verb::Verb;
 
 /// The namespace and the name of an object.
 pub(crate) type ObjectName = (String, String);
@@ -48,29 +48,29 @@ impl Inventory {
     pub(crate) fn check(mut self, scenario: &Scenario) -> Result<(), String> {
         for step in &scenario.steps {
             if !step.may_fail {
-                self.check_step(&step.cli).map_err(|reason| format!("{}: do: {reason}", step.place))?;
+                self.check_step(&step.command).map_err(|reason| format!("{}: do: {reason}", step.place))?;
             }
             for asked in step.when.iter().filter(|_| !step.may_fail) {
-                self.check_step(&asked.cli).map_err(|reason| format!("{}: when: {reason}", step.place))?;
+                self.check_step(&asked.command).map_err(|reason| format!("{}: when: {reason}", step.place))?;
             }
-            self.note_changes(&step.cli);
+            self.note_changes(&step.command);
         }
         // Something that does not exist would never meet a condition, and a mistake in its name would go unnoticed.
         for expectation in &scenario.expectations {
             if let Claim::State(asked) = &expectation.claim {
-                self.check_step(&asked.cli).map_err(|reason| format!("{}: {reason}", expectation.place))?;
+                self.check_step(&asked.command).map_err(|reason| format!("{}: {reason}", expectation.place))?;
             }
         }
         Ok(())
     }
 
-    fn check_step(&self, cli: &Cli) -> Result<(), String> {
-        for name in processes(&cli.verb)? {
+    fn check_step(&self, command: &StepCommand) -> Result<(), String> {
+        for name in processes(command)? {
             if !self.has_process(name) {
                 return Err(self.no_process(&name.to_string(), matches!(name, ProcessName::Server(_))));
             }
         }
-        for (resource, (namespace, name)) in objects(cli) {
+        for (resource, (namespace, name)) in objects(command) {
             let key = (namespace, name);
             match resource {
                 Resource::Node if !self.has_node(&key.1) => return Err(self.no_process(&key.1, false)),
@@ -124,12 +124,13 @@ impl Inventory {
     }
 
     /// Notes the servers and objects that a step may create.
-    fn note_changes(&mut self, cli: &Cli) {
-        match &cli.verb {
+    fn note_changes(&mut self, command: &StepCommand) {
+        let Some(verb) = command.cluster_verb() else { return };
+        match verb {
             Verb::Member(Member::Add { .. }) => self.has_new_servers = true,
             Verb::Scale(scale) => {
                 let replicas = u32::try_from(scale.replicas).unwrap_or(0);
-                for (_, set) in objects(cli) {
+                for (_, set) in objects(command) {
                     if let Some(range) = self.sets.get_mut(&set) {
                         range.end = range.end.max(range.start.saturating_add(replicas));
                     }
@@ -137,7 +138,7 @@ impl Inventory {
             }
             Verb::Apply(apply) => {
                 let is_stdin = apply.sources.files.iter().any(|file| file.as_os_str() == "-");
-                let manifests = (!is_stdin).then(|| apply.sources.read(cli.namespace.as_deref()));
+                let manifests = (!is_stdin).then(|| apply.sources.read(command.globals.namespace.as_deref()));
                 match manifests {
                     Some(Ok(manifests)) => manifests.objects.iter().for_each(|given| self.note_object(given.object())),
                     // An earlier step may write the file. If none does, this step reports the error.
@@ -179,12 +180,13 @@ pub(crate) fn set_of((namespace, pod): &ObjectName) -> Option<(ObjectName, u32)>
 }
 
 /// The servers and nodes that a command works on as processes.
-fn processes(verb: &Verb) -> Result<Vec<ProcessName>, String> {
+fn processes(command: &StepCommand) -> Result<Vec<ProcessName>, String> {
+    if let Some(fault) = command.injection() {
+        let selectors = fault.selectors("default").map_err(|error| error.to_string())?;
+        return Ok(selectors.iter().flat_map(Selector::names).filter_map(|name| name.process()).collect());
+    }
+    let Some(verb) = command.cluster_verb() else { return Ok(Vec::new()) };
     Ok(match verb {
-        Verb::Fault(Fault::Inject(fault)) => {
-            let selectors = fault.selectors("default").map_err(|error| error.to_string())?;
-            selectors.iter().flat_map(Selector::names).filter_map(|name| name.process()).collect()
-        }
         Verb::Member(Member::Remove { names }) => {
             names.iter().filter_map(|name| name.parse::<ProcessName>().ok()).collect()
         }
@@ -194,8 +196,17 @@ fn processes(verb: &Verb) -> Result<Vec<ProcessName>, String> {
 }
 
 /// The objects that a command names, and that must exist for it.
-pub(crate) fn objects(cli: &Cli) -> Vec<(Resource, ObjectName)> {
-    let namespace = cli.namespace.as_deref().unwrap_or("default");
+pub(crate) fn objects(command: &StepCommand) -> Vec<(Resource, ObjectName)> {
+    let namespace = command.globals.namespace();
+    if let Some(fault) = command.injection() {
+        let pod = |selector| match selector {
+            Selector::Named(Endpoint::Pod { namespace, name })
+            | Selector::NodeOf(Endpoint::Pod { namespace, name }) => Some((Resource::Pod, (namespace, name))),
+            _ => None,
+        };
+        return fault.selectors(namespace).into_iter().flatten().filter_map(pod).collect();
+    }
+    let Some(verb) = command.cluster_verb() else { return Vec::new() };
     let named = |(resource, name): (Resource, String)| (resource, (namespace.to_owned(), name));
     let node = |name: &String| named((Resource::Node, name.strip_prefix("node/").unwrap_or(name).to_owned()));
     let pod = |text: &str| match PodTarget::parse(text) {
@@ -203,16 +214,8 @@ pub(crate) fn objects(cli: &Cli) -> Vec<(Resource, ObjectName)> {
         Ok(PodTarget::Set(name)) => vec![named((Resource::StatefulSet, name))],
         Ok(PodTarget::Service(_)) | Err(_) => Vec::new(),
     };
-    let words: &[String] = match &cli.verb {
+    let words: &[String] = match verb {
         Verb::Cordon(args) | Verb::Uncordon(args) => return args.nodes.iter().map(node).collect(),
-        Verb::Fault(Fault::Inject(fault)) => {
-            let pod = |selector| match selector {
-                Selector::Named(Endpoint::Pod { namespace, name })
-                | Selector::NodeOf(Endpoint::Pod { namespace, name }) => Some((Resource::Pod, (namespace, name))),
-                _ => None,
-            };
-            return fault.selectors(namespace).into_iter().flatten().filter_map(pod).collect();
-        }
         Verb::Drain(args) => return vec![node(&args.node)],
         Verb::Exec(args) => return pod(&args.target.pod),
         Verb::Attach(args) => return pod(&args.target.pod),

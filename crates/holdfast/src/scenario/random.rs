@@ -11,11 +11,12 @@ use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};
 
 use super::run::{Options, Out, run_source};
-use super::{Source, writing};
+use super::writing;
 use crate::commands::fault::draw_seed;
 use crate::error::CliError;
 use crate::local::local_dir;
 use crate::output::{duration, print};
+use crate::past::source::Source;
 use crate::selectors::Sort;
 
 /// How long a fault lasts, and the pause after a round, in tenths of a second.

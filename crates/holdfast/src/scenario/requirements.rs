@@ -40,10 +40,11 @@ async fn take_inventory(client: &Client, status: &Status, scenario: &Scenario) -
     let mut inventory = Inventory { processes, ..Inventory::default() };
     let mut wanted = BTreeSet::new();
     let steps = scenario.steps.iter().filter(|step| !step.may_fail);
-    let steps = steps.flat_map(|step| step.when.iter().map(|asked| &asked.cli).chain([&step.cli]));
-    let expected = scenario.expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).map(|asked| &asked.cli);
-    for cli in steps.chain(expected) {
-        for (resource, name) in names::objects(cli) {
+    let steps = steps.flat_map(|step| step.when.iter().map(|asked| &asked.command).chain([&step.command]));
+    let expected =
+        scenario.expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).map(|asked| &asked.command);
+    for command in steps.chain(expected) {
+        for (resource, name) in names::objects(command) {
             if resource == Resource::Pod
                 && let Some((set, _)) = set_of(&name)
             {

@@ -15,13 +15,12 @@ use local_cluster::{Control, Layout};
 use sim::recording::{Judged, judge_except};
 use tokio::time::Instant;
 
-use super::check_history::{newest_state, read_logs};
 use super::expectation::{Expectation, Mode};
 use super::load::Clients;
 use super::own_cluster::OwnCluster;
 use super::requirements::check_requirements;
 use super::steps::{Before, Steps};
-use super::{Parameters, Scenario, Source, WARM_UP_MS, manifests};
+use super::{Parameters, Scenario, WARM_UP_MS, manifests, open_source};
 use crate::commands::apply::{Report, apply_all, wait_ready};
 use crate::commands::fault::{draw_seed, sight};
 use crate::commands::up::SETS_READY_MS_MAX;
@@ -30,6 +29,8 @@ use crate::local::local_dir;
 use crate::manifests::Manifest;
 use crate::output::{duration, print};
 use crate::past::kept;
+use crate::past::logs::{newest_state, read_logs};
+use crate::past::source::Source;
 use crate::past::trace::Trace;
 use crate::report::{self, Checked};
 use crate::terminal;
@@ -65,7 +66,7 @@ type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
 
 /// `is_named`: whether the user has named the cluster.
 pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) -> Result<(), CliError> {
-    let source = Source::open(&args.file, &args.parameters)?;
+    let source = open_source(&args.file, &args.parameters)?;
     run_source(address, &source, Options { times: args.times, seed: args.seed, out: &args.out, is_named }).await
 }
 
@@ -81,7 +82,7 @@ pub(super) async fn run_source(
     source: &Source,
     options: Options<'_>,
 ) -> Result<(), CliError> {
-    let scenario = source.parse("", &BTreeMap::new()).map_err(|error| source.refusal(error))?;
+    let scenario = Scenario::parse(&source, "", &BTreeMap::new()).map_err(|error| source.refusal(error))?;
     let (is_own, times) = (scenario.has_own_cluster && !options.is_named, options.times.unwrap_or(scenario.times));
     let mut applied = if is_own { manifests::of_sets(source, &scenario)? } else { Vec::new() };
     applied.extend(manifests::read(source, &scenario)?);
@@ -146,8 +147,10 @@ impl Experiment<'_> {
         }
         let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
         let (before, picked) = unless_interrupted(interrupt, self.prepare(&client, plan)).await?;
-        let parse =
-            || self.source.parse(&self.dir.display().to_string(), &picked).map_err(|error| self.source.refusal(error));
+        let parse = || {
+            Scenario::parse(&self.source, &self.dir.display().to_string(), &picked)
+                .map_err(|error| self.source.refusal(error))
+        };
         let scenario = parse()?;
         let known = tokio::task::block_in_place(|| newest_state(&self.dir))?;
         let (prepared_ms, mut clients) = (duration::now_ms(), Clients::default());

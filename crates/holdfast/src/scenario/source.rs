@@ -1,14 +1,14 @@
-//! The text of a scenario, and its parameters.
+//! Reads the text of a scenario, and fills in its parameters.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::Args;
-use serde::{Deserialize, Serialize};
 
 use super::built_in;
 use crate::error::CliError;
+use crate::past::source::Source;
 
 /// A longer file is refused.
 pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -28,51 +28,19 @@ fn parse_pair(text: &str) -> Result<(String, String), String> {
         .ok_or_else(|| "expected NAME=VALUE".to_owned())
 }
 
-/// A scenario before it is parsed.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Source {
-    /// The file as the user has named it, or the name of a built-in scenario.
-    pub(crate) path: PathBuf,
-    pub(crate) text: String,
-    /// The values of `--with`.
-    pub(crate) with: BTreeMap<String, String>,
-}
-
-impl Source {
-    /// Reads a file, or else the built-in scenario of this name.
-    pub(crate) fn open(path: &Path, parameters: &Parameters) -> Result<Self, CliError> {
-        let mut source =
-            Self { path: path.to_owned(), text: String::new(), with: parameters.with.iter().cloned().collect() };
-        match built_in::find(path).filter(|_| !path.is_file()) {
-            Some(text) => text.clone_into(&mut source.text),
-            None => {
-                let read = std::fs::File::open(path)
-                    .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut source.text));
-                read.map_err(|error| source.refusal(error).hint("holdfast fault scenarios"))?;
-            }
+/// Reads a file, or else the built-in scenario of this name.
+pub(crate) fn open_source(path: &Path, parameters: &Parameters) -> Result<Source, CliError> {
+    let mut source =
+        Source { path: path.to_owned(), text: String::new(), with: parameters.with.iter().cloned().collect() };
+    match built_in::find(path).filter(|_| !path.is_file()) {
+        Some(text) => text.clone_into(&mut source.text),
+        None => {
+            let read = std::fs::File::open(path)
+                .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut source.text));
+            read.map_err(|error| source.refusal(error).hint("holdfast fault scenarios"))?;
         }
-        Ok(source)
     }
-
-    /// The name of its runs.
-    pub(crate) fn name(&self) -> String {
-        self.path.file_stem().map_or_else(|| "scenario".to_owned(), |stem| stem.to_string_lossy().into_owned())
-    }
-
-    /// The directory in which its manifests and programs are.
-    pub(crate) fn dir(&self) -> &Path {
-        self.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
-    }
-
-    pub(crate) fn refusal(&self, reason: impl std::fmt::Display) -> CliError {
-        CliError::refused(format!("{}: {reason}", self.path.display()))
-    }
-
-    /// The flags that repeat its parameters.
-    pub(crate) fn flags(&self) -> String {
-        let word = |(name, value)| local_cluster::shell_word(Path::new(&format!("{name}={value}")));
-        self.with.iter().map(|pair| format!(" --with {}", word(pair))).collect()
-    }
+    Ok(source)
 }
 
 /// The values for `{NAME}` in the texts of a scenario.

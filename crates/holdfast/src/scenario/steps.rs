@@ -1,4 +1,4 @@
-//! Carries out the steps of a scenario on a local cluster, and ends their faults.
+//! Executes the steps of a scenario on a local cluster, and ends their faults.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,9 +12,8 @@ use tokio::time::Instant;
 
 use super::explanation::Explained;
 use super::{Place, Step};
-use crate::args::Verb;
 use crate::commands::fault::injection::Injection;
-use crate::commands::fault::{self, Injector, end_request};
+use crate::commands::fault::{Injector, end_request};
 use crate::error::CliError;
 use crate::output::{duration, print};
 use crate::past::trace::StepDone;
@@ -56,13 +55,13 @@ impl Steps {
         repetitions.join_all().await.into_iter().collect()
     }
 
-    /// Returns whether the step is to be carried out.
+    /// Returns whether the step is to be executed.
     async fn wait_for_conditions(&self, step: &Step, until: Instant) -> Result<bool, CliError> {
         for asked in &step.when {
             if let Err(error) = asked.wait(&self.client, until).await {
                 self.note(step.place, duration::now_ms(), Vec::new(), Some(&error));
                 return self
-                    .fail(step.place, step.may_fail, error, Some(Explained::of(&asked.cli)))
+                    .fail(step.place, step.may_fail, error, Some(Explained::of(&asked.command)))
                     .await
                     .map(|()| false);
             }
@@ -77,9 +76,9 @@ impl Steps {
         self.announce(
             &late.map_or(text.clone(), |at_ms| format!("{text} (planned for +{})", duration::format_ms(at_ms))),
         );
-        let explained = Explained::of(&step.cli);
-        let outcome = if let Verb::Fault(fault::Fault::Inject(injection)) = &step.cli.verb {
-            let namespace = step.cli.namespace.clone().unwrap_or_else(|| "default".to_owned());
+        let explained = Explained::of(&step.command);
+        let outcome = if let Some(injection) = step.command.injection() {
+            let namespace = step.command.globals.namespace().to_owned();
             let (steps, repeated, first, timing) =
                 (self.clone(), injection.clone(), Instant::now(), injection.timing());
             let outcome = self.inject(injection, &namespace, place, 0).await;
@@ -96,7 +95,7 @@ impl Steps {
             outcome
         } else {
             let at_ms = duration::now_ms();
-            let outcome = Box::pin(crate::run(step.cli)).await.and_then(|code| match code {
+            let outcome = Box::pin(step.command.run(&step.words)).await.and_then(|code| match code {
                 0 => Ok(()),
                 code => Err(CliError::refused(format!("the command ended with exit code {code}"))),
             });

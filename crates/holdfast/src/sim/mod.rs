@@ -15,6 +15,7 @@ mod stage;
 use crate::error::CliError;
 use crate::output::duration;
 use crate::output::print;
+use crate::past::source;
 use crate::scenario::{self, Parameters, writing};
 use clap::Args;
 use local_cluster::shell_word;
@@ -122,7 +123,7 @@ pub(crate) fn run(args: &Sim) -> Result<(), CliError> {
     let script = args
         .scenario
         .as_deref()
-        .map(|path| Script::load(scenario::Source::open(path, &args.parameters)?))
+        .map(|path| Script::load(scenario::open_source(path, &args.parameters)?))
         .transpose()?;
     let source = script.as_ref().map_or(Source::Random, Source::File);
     let wants_one = args.trace || args.shrink || args.out.is_some() || args.save.is_some();
@@ -221,7 +222,7 @@ fn save_seed(scenario: &Scenario, path: &Path, violation: Option<&sim::checker::
         print::note(format!("left out, because no command line has them: {}", print::some_names(left_out.keys())));
     }
     if let Some(violation) = violation {
-        let script = Script::load(scenario::Source { path: path.to_owned(), text, ..scenario::Source::default() })?;
+        let script = Script::load(source::Source { path: path.to_owned(), text, ..source::Source::default() })?;
         let again = script.play(scenario.setup.seed).judged(|_| {}).ended.violation;
         print::note(match again.is_some_and(|again| again.checker == violation.checker) {
             true => "the file breaks the same promise in the simulator",
@@ -242,7 +243,7 @@ fn shrunk_file(script: &Script, seed: u64, path: Option<&Path>) -> Result<Script
         Some(path) => writing::save(path, &text)?,
         None => text.lines().for_each(print::command),
     }
-    Script::load(scenario::Source { text, ..script.source.clone() })
+    Script::load(source::Source { text, ..script.source.clone() })
 }
 
 /// A shorter scenario that breaks the same promise.

@@ -124,7 +124,7 @@ impl Player {
             let waited =
                 step.when.iter().try_for_each(|asked| self.wait(&asked.awaited.condition, until_ms, None, true));
             let at_ms = self.stage.now_ms;
-            let outcome = waited.and_then(|()| self.carry_out(step, action, awaited.as_ref()));
+            let outcome = waited.and_then(|()| self.execute(step, action, awaited.as_ref()));
             self.conclude(step, at_ms, outcome)?;
         }
         while let Some(next_ms) =
@@ -222,7 +222,7 @@ impl Player {
     }
 
     /// Returns the resolved selectors.
-    fn carry_out(&mut self, step: &Step, action: &Action, awaited: Option<&Awaited>) -> Result<Vec<String>, Failed> {
+    fn execute(&mut self, step: &Step, action: &Action, awaited: Option<&Awaited>) -> Result<Vec<String>, Failed> {
         let now_ms = self.stage.now_ms;
         if matches!(action, Action::Operate(_) | Action::Drain { .. }) {
             self.changes.push(Change { at_ms: now_ms, place: step.place, may_fail: step.may_fail });

@@ -13,8 +13,9 @@ use sim::scenario::{Action, Direction, Process, Scenario};
 use super::played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use super::script::Script;
 use crate::error::CliError;
+use crate::past::source::Source;
 use crate::scenario::manifests::idle_set;
-use crate::scenario::{Source, writing};
+use crate::scenario::writing;
 
 /// The part of a failure that stays the same when steps are left out.
 pub(super) fn essence(violation: &Violation) -> (&'static str, String) {

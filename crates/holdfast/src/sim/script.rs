@@ -12,18 +12,21 @@ use client::Resource;
 use local_cluster::{AGENTS_MAX, FaultKind, ProcessName, SERVERS_MAX};
 use sim::scenario::Operation;
 
-use crate::args::{Cli, Verb};
 use crate::commands::delete::{Cascade, Delete};
 use crate::commands::fault::Fault;
 use crate::commands::fault::injection::Injection;
 use crate::commands::member::Member;
 use crate::commands::rollout::Rollout;
 use crate::error::CliError;
+use crate::experiment::{Experiment, FaultVerb};
 use crate::manifests::Manifest;
+use crate::past::source::Source;
+use crate::scenario::command::{StepCommand, StepVerb};
 use crate::scenario::condition::{Awaited, Condition, Objects};
-use crate::scenario::{self, Inventory, Scenario, Source};
+use crate::scenario::{self, Inventory, Scenario};
 use crate::selectors::Selector;
 use crate::targets::{Selection, Targets};
+use crate::verb::Verb;
 
 /// No time in a scenario may be longer.
 pub(super) const TIME_MS_MAX: u64 = 24 * 3_600_000;
@@ -95,7 +98,7 @@ impl Script {
 
 impl Plan {
     pub(super) fn new(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
-        let scenario = source.parse("simulated", picked)?;
+        let scenario = Scenario::parse(source, "simulated", picked)?;
         if let Some(load) = scenario.loads.iter().find(|load| load.program.is_some()) {
             return Err(format!("{}: run: the simulator has no programs", load.place));
         }
@@ -103,7 +106,7 @@ impl Plan {
             return Err("rest: the simulator runs for 24 hours at most".to_owned());
         }
         let actions = scenario.steps.iter().map(|step| {
-            let action = action(&step.cli).map_err(|reason| format!("{}: do: {reason}", step.place))?;
+            let action = action(&step.command).map_err(|reason| format!("{}: do: {reason}", step.place))?;
             if TIME_MS_MAX < step.at_ms.unwrap_or(0).max(step.after_ms) {
                 return Err(format!("{}: at: the simulator runs for 24 hours at most", step.place));
             }
@@ -146,16 +149,30 @@ fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, St
     Ok(operations)
 }
 
-fn action(cli: &Cli) -> Result<(Action, Option<Awaited>), String> {
-    if cli.namespace.as_deref().is_some_and(|namespace| namespace != "default") {
+fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
+    if command.globals.namespace.as_deref().is_some_and(|namespace| namespace != "default") {
         return Err("the simulator has only the namespace \"default\"".to_owned());
     }
-    if let Some(awaited) = Awaited::of(cli)? {
+    if let Some(awaited) = Awaited::of(command)? {
         return Ok((Action::Look, Some(awaited)));
     }
     let operate = |operations| Ok((Action::Operate(operations), None));
-    match &cli.verb {
-        Verb::Fault(Fault::Inject(fault)) => check_fault(fault).map(|()| (Action::Fault(fault.clone()), None)),
+    let unsupported = || {
+        Err("unsupported command: the simulator has no programs, files and manifests. It knows faults, wait, scale, \
+             rollout, cordon, uncordon, drain, delete, member add and remove, and commands that only read"
+            .to_owned())
+    };
+    let verb = match &command.verb {
+        StepVerb::Cluster(verb) => verb,
+        StepVerb::Experiment(Experiment::Fault(FaultVerb::Single(Fault::Inject(fault)))) => {
+            return check_fault(fault).map(|()| (Action::Fault(fault.clone()), None));
+        }
+        StepVerb::Experiment(Experiment::Fault(FaultVerb::Single(Fault::List(_))) | Experiment::Changes(_)) => {
+            return Ok((Action::Look, None));
+        }
+        _ => return unsupported(),
+    };
+    match verb {
         Verb::Scale(scale) => {
             let replicas = u32::try_from(scale.replicas).map_err(|_| "--replicas must not be negative".to_owned())?;
             let scaled = |set| match scale.force_unready {
@@ -182,19 +199,13 @@ fn action(cli: &Cli) -> Result<(Action, Option<Awaited>), String> {
             operate(names.iter().map(server).collect::<Result<_, _>>()?)
         }
         Verb::Get(_)
-        | Verb::Fault(Fault::List(_))
-        | Verb::Changes(_)
         | Verb::Describe(_)
         | Verb::Why(_)
         | Verb::Events(_)
         | Verb::Status(_)
         | Verb::Clusters(_)
         | Verb::Member(Member::List { .. }) => Ok((Action::Look, None)),
-        _ => Err(
-            "unsupported command: the simulator has no programs, files and manifests. It knows faults, wait, scale, \
-                  rollout, cordon, uncordon, drain, delete, member add and remove, and commands that only read"
-                .to_owned(),
-        ),
+        _ => unsupported(),
     }
 }
 

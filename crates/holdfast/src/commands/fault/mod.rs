@@ -1,4 +1,4 @@
-//! `fault`: injects faults into the local cluster, ends them, and runs scenarios.
+//! `fault`: injects faults into the local cluster, ends them, and lists them.
 
 pub(crate) mod injection;
 mod list;
@@ -19,41 +19,21 @@ use self::injection::Injection;
 use crate::error::CliError;
 use crate::local::local_dir;
 use crate::output::print;
-use crate::scenario::{built_in, random, run};
 
 /// How long the servers may take to say whether a pod exists.
 const POD_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-const SELECTORS: &str = "\
-Wherever a server or a node can be named, so can: leader, followers, servers,
-nodes, all, stopped, any server, any 2 nodes, node of pod/web-1.";
-
+/// The verbs of `fault` that inject, end and list single faults.
 #[derive(Debug, Subcommand)]
-#[command(after_help = SELECTORS)]
 pub(crate) enum Fault {
     #[command(flatten)]
     Inject(Injection),
     /// List the active faults.
     List(list::List),
-    /// Run a scenario, check its expectations, and write a report.
-    ///
-    /// Each step of the file is a command line: `- {at: 5s, do: fault partition n1 --for 10s}`. After the last step, faults
-    /// with --for last as long as they should, and then all others end, except for those from before the run. After a pause,
-    /// the checkers of the simulator check the logs of the servers. The exit code is 1 if anything was not as expected.
-    Run(run::Run),
-    /// Run random faults that follow from a seed.
-    Random(random::Random),
-    /// List the built-in scenarios, or print one.
-    Scenarios(built_in::Scenarios),
 }
 
-/// Carries out one of the verbs of `fault`. `is_named`: whether the user has named the cluster.
-pub(crate) async fn run(
-    address: &ClusterAddress,
-    fault: &Fault,
-    namespace: &str,
-    is_named: bool,
-) -> Result<(), CliError> {
+/// Executes one of these verbs.
+pub(crate) async fn run(address: &ClusterAddress, fault: &Fault, namespace: &str) -> Result<(), CliError> {
     match fault {
         Fault::Inject(injection) => {
             let injector = Injector { dir: local_dir(address)?, namespace, by: "" };
@@ -66,9 +46,6 @@ pub(crate) async fn run(
             Ok(())
         }
         Fault::List(args) => list::run(local_dir(address)?, args).await,
-        Fault::Run(args) => Box::pin(run::run(address, args, is_named)).await,
-        Fault::Random(args) => Box::pin(random::run(address, args, is_named)).await,
-        Fault::Scenarios(args) => built_in::run(args),
     }
 }
 
@@ -102,7 +79,7 @@ impl Injected {
 }
 
 impl Injector<'_> {
-    /// Carries out a command once.
+    /// Executes a command once.
     pub(crate) async fn inject(self, injection: &Injection, seed: u64) -> Result<Injected, CliError> {
         let selectors = injection.selectors(self.namespace)?;
         let client = Client::new(&ClusterAddress::Directory(self.dir.to_owned()));

@@ -7,6 +7,9 @@ use std::str::FromStr;
 use api::name::check_subdomain;
 use local_cluster::ProcessName;
 
+/// Users select these log lines by their target, so it does not follow the name of the crate.
+const LOG_TARGET: &str = "holdfast::commands::server::names";
+
 /// An address to listen on, whose host may be a name.
 #[derive(Clone, Debug)]
 pub(super) struct Listen(String);
@@ -32,7 +35,7 @@ impl Listen {
         let best = all.min_by_key(|address| (address.ip().is_loopback(), address.is_ipv6()));
         let address = best.ok_or_else(|| format!("resolving --listen {text}: the name has no address"))?;
         if address.ip().is_loopback() && self.with_host_name().is_some() && !text.starts_with("localhost:") {
-            tracing::warn!(name = text, %address, "other machines cannot reach the address of this name: check /etc/hosts");
+            tracing::warn!(target: LOG_TARGET, name = text, %address, "other machines cannot reach the address of this name: check /etc/hosts");
         }
         Ok(address)
     }
@@ -72,7 +75,7 @@ impl<'a> FirstServers<'a> {
 pub(super) fn recorded(name: &str) -> Option<String> {
     if let Err(error) = check_subdomain(name) {
         // Version 0.1.0 accepts any text.
-        tracing::warn!(%error, "the name of this server is invalid, and stands only in its log");
+        tracing::warn!(target: LOG_TARGET, %error, "the name of this server is invalid, and stands only in its log");
         return None;
     }
     number_in(name).is_none().then(|| name.to_owned())
