@@ -1,17 +1,17 @@
 //! The whole command line. It lists the verbs in the order of the manual page and of the completion scripts.
 
 use clap::{Parser, Subcommand};
+use cli::commands::agent::Agent;
+use cli::commands::example::Example;
+use cli::commands::launcher::Launcher;
+use cli::commands::server::Server;
+use cli::globals::Globals;
 
 use crate::bench::Bench;
-use crate::commands::agent::Agent;
 use crate::commands::complete::Complete;
 use crate::commands::completion::Completion;
-use crate::commands::example::Example;
-use crate::commands::launcher::Launcher;
 use crate::commands::man::Man;
-use crate::commands::server::Server;
 use crate::experiment::Experiment;
-use crate::globals::Globals;
 use crate::sim::Sim;
 
 const EXAMPLES: &str = "\
@@ -38,7 +38,7 @@ pub(crate) struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     #[command(flatten)]
-    Cluster(crate::verb::Verb),
+    Cluster(cli::verb::Verb),
     #[command(flatten)]
     Experiment(Experiment),
     /// Measure the speed of a cluster and its use of resources.

@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use cli::commands::changes::{self, Changes};
+use cli::commands::fault::{self, Fault};
+use cli::error::CliError;
+use cli::globals::Globals;
+use cli::local::hint_if_unreachable;
+use cli::past;
 use client::ClusterAddress;
 
-use crate::commands::changes::{self, Changes};
 use crate::commands::compare::{self, Compare};
-use crate::commands::fault::{self, Fault};
 use crate::commands::judge::{self, Judge};
 use crate::commands::page::{self, Page};
-use crate::error::CliError;
-use crate::globals::Globals;
-use crate::local::hint_if_unreachable;
-use crate::past;
 use crate::scenario::{built_in, random, run};
 
 const SELECTORS: &str = "\

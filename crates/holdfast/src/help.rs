@@ -2,9 +2,9 @@
 
 use clap::builder::Styles;
 use clap::{Command, CommandFactory as _, FromArgMatches as _};
+use cli::globals::GLOBAL;
 
 use crate::args::Cli;
-use crate::globals::GLOBAL;
 
 /// The groups, and the verbs of each.
 const GROUPS: [(&str, &[&str]); 6] = [

@@ -3,10 +3,8 @@
 //!
 //! * `args.rs` lists the verbs, and `help.rs` groups them; `commands/` has a file for each, with its flags and the function
 //!   that executes it.
-//! * The crate `client` finds and calls the servers.
-//! * `output/` has the tables and the other forms of output.
-//! * `bench/`, `scenario/` and `sim/` measure clusters, break them, and simulate them. `past/` reads what they leave behind,
-//!   and `report/` shows it.
+//! * The crate `cli` has the verbs for objects and clusters, and all output.
+//! * `bench/`, `scenario/` and `sim/` measure clusters, break them, and simulate them. `report/` shows a run.
 
 use std::ffi::OsString;
 use std::pin::Pin;
@@ -14,49 +12,29 @@ use std::process::ExitCode;
 
 use agent::workload::run_workload;
 use clap::CommandFactory as _;
+use cli::daemon::LogFormat;
+use cli::error::CliError;
+use cli::globals::Globals;
+use cli::local::hint_if_unreachable;
+use cli::options::Options;
+use cli::output::print;
 use container_runtime::open_files::allow_many;
 
 use crate::args::{Cli, Verb};
-use crate::daemon::LogFormat;
-use crate::error::CliError;
-use crate::globals::Globals;
-use crate::local::hint_if_unreachable;
-use crate::options::Options;
-use crate::output::print;
 
 mod args;
-mod assignments;
 mod bench;
 mod commands;
-mod conflicts;
-mod daemon;
-mod deletion;
-mod error;
 mod experiment;
-mod globals;
 mod help;
-mod kinds;
 mod kubectl_hints;
-mod kustomize;
-mod local;
-mod manifests;
-mod missing_images;
-mod options;
-mod output;
-mod past;
 #[cfg(test)]
 mod released;
 mod report;
-mod request_id;
 mod scenario;
-mod selectors;
 mod sim;
-mod stored_object;
-mod targets;
-mod terminal;
-mod verb;
 
-pub use crate::past::logs::check_history;
+pub use cli::past::logs::check_history;
 
 /// A build with deliberate bugs needs the feature `mutants`, and does nothing but simulate.
 const _: () = assert!(mutants::IS_ENABLED == cfg!(feature = "mutants"), "deliberate bugs are in a normal build");
@@ -71,7 +49,7 @@ pub fn main() -> ExitCode {
     // These hidden verbs must run before any thread exists, and parse their arguments themselves.
     let child: Option<fn(Vec<OsString>) -> ExitCode> = match arguments.next().as_ref().and_then(|verb| verb.to_str()) {
         Some("workload") => Some(run_workload),
-        Some("network-daemon") => Some(crate::commands::network_daemon::run),
+        Some("network-daemon") => Some(cli::commands::network_daemon::run),
         Some(crate::scenario::beside::VERB) => Some(crate::scenario::beside::run),
         Some("bench-peer") => Some(crate::bench::peer::run),
         Some(verb) => container_runtime::hidden_verb(verb),
@@ -94,8 +72,8 @@ pub fn main() -> ExitCode {
     {
         return format.fail(&error);
     }
-    if let Verb::Cluster(crate::verb::Verb::Image(verb)) = &cli.verb {
-        return crate::commands::image::run(verb).map_or_else(|error| format.fail(&error), |()| ExitCode::SUCCESS);
+    if let Verb::Cluster(cli::verb::Verb::Image(verb)) = &cli.verb {
+        return cli::commands::image::run(verb).map_or_else(|error| format.fail(&error), |()| ExitCode::SUCCESS);
     }
     let last_line = match cli.verb {
         Verb::Server(_) => Some("the server has stopped"),
@@ -137,7 +115,7 @@ fn parse(mut arguments: Vec<OsString>, options: Options) -> Result<Cli, ExitCode
     let format = options.log_format();
     arguments.extend(options.added_arguments().map_err(|error| format.fail(&error))?);
     if let Ok(words) = arguments.iter().cloned().map(OsString::into_string).collect() {
-        arguments = crate::selectors::join_words(words).into_iter().map(Into::into).collect();
+        arguments = cli::selectors::join_words(words).into_iter().map(Into::into).collect();
     }
     help::parse(arguments).map_err(|error| {
         let text = error.to_string();
@@ -180,7 +158,7 @@ fn workers_of(verb: &Verb) -> usize {
 async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
     globals.use_token_file();
     match verb {
-        Verb::Cluster(verb) => Box::pin(crate::verb::run(verb, &globals)).await,
+        Verb::Cluster(verb) => Box::pin(cli::verb::run(verb, &globals)).await,
         Verb::Experiment(verb) => Box::pin(crate::experiment::run(&verb, &globals)).await.map(|()| 0),
         other => run_standalone(other, &globals).await.map(|()| 0),
     }
@@ -193,7 +171,7 @@ async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
         Verb::Bench(verb) => Box::pin(crate::bench::run(&verb, globals.cluster.as_deref())).await,
         Verb::Sim(args) => tokio::task::block_in_place(|| crate::sim::run(&args)),
         Verb::Example(args) => {
-            crate::commands::example::run(&args);
+            cli::commands::example::run(&args);
             Ok(())
         }
         Verb::Completion(args) => {
@@ -201,9 +179,9 @@ async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
             Ok(())
         }
         Verb::Man(args) => commands::man::run(&args),
-        Verb::Server(args) => crate::commands::server::run(&args).await,
-        Verb::Agent(args) => crate::commands::agent::run(&args).await,
-        Verb::Launcher(args) => Box::pin(crate::commands::launcher::run(args)).await,
+        Verb::Server(args) => cli::commands::server::run(&args).await,
+        Verb::Agent(args) => cli::commands::agent::run(&args).await,
+        Verb::Launcher(args) => Box::pin(cli::commands::launcher::run(args)).await,
         Verb::Complete(args) => commands::complete::run(&args).await,
         Verb::Cluster(_) | Verb::Experiment(_) => unreachable!("invariant: `run` executes these"),
     };

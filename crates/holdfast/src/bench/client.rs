@@ -9,13 +9,13 @@ use api::v1::cluster_client::ClusterClient;
 use api::v1::commit_request::Mutation;
 use api::v1::services_client::ServicesClient;
 use clap::ValueEnum;
+use cli::error::CliError;
 use client::{Channel, new_request_id};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::load::Latencies;
-use crate::error::CliError;
 
 /// The maximum number of unanswered changes in a stream.
 pub(super) const WINDOW_MAX: usize = 256;

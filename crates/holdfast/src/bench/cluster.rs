@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use access::token::NoToken;
 use access::{Authority, Dialer, Grant, Role, private_file};
 use api::v1;
+use cli::error::CliError;
 use client::{Channel, Client, ClusterAddress, objects};
 use control_core::testing::TestCluster;
 use domain::id::Name;
@@ -23,7 +24,6 @@ use tonic::transport::Endpoint;
 use super::Common;
 use super::machine::{Usage, wait_until_idle};
 use super::report::{Cell, Rows};
-use crate::error::CliError;
 
 /// How long the processes may take to become ready.
 const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -105,7 +105,7 @@ impl Drop for Own {
             let _ = child.start_kill();
         }
         if let Err(error) = std::fs::remove_dir_all(&self.root) {
-            crate::output::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
+            cli::output::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
         }
     }
 }

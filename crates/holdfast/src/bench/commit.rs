@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use cli::error::CliError;
 use client::new_request_id;
 use tokio::task::JoinSet;
 
@@ -15,7 +16,6 @@ use super::etcd::Etcd;
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 const COLUMNS: [&str; 7] = ["MODE", "CLIENTS", "PER SECOND", "P50 MS", "P99 MS", "MAX MS", "SERVERS US/CHANGE"];
 const COMPARED_COLUMNS: [&str; 7] = ["MODE", "CLIENTS", "ETCD/S", "ETCD P99 MS", "HOLDFAST/S", "P99 MS", "TIMES ETCD"];

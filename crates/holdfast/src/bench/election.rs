@@ -1,6 +1,7 @@
 //! Measures simulated elections. `bench failover` measures real ones.
 
 use clap::Args;
+use cli::error::CliError;
 use sim::elections::{self, Failure};
 use std::time::Duration;
 
@@ -8,7 +9,6 @@ use super::Common;
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 /// The flags of `bench election`.
 #[derive(Debug, Args)]

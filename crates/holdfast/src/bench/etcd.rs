@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use cli::error::CliError;
 use local_cluster::HeldPort;
 use tokio::process::{Child, Command};
 use tonic::Status;
@@ -14,7 +15,6 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 
 use super::client::{Client, Done, Mode};
-use crate::error::CliError;
 
 const PROGRAM: &str = "etcd";
 const READY_WITHIN: Duration = Duration::from_secs(30);
@@ -74,7 +74,7 @@ impl Drop for Etcd {
             let _ = child.start_kill();
         }
         if let Err(error) = std::fs::remove_dir_all(&self.root) {
-            crate::output::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
+            cli::output::print::note(format!("warning: cannot remove {}: {error}", self.root.display()));
         }
     }
 }
@@ -86,7 +86,7 @@ impl Etcd {
             return Ok(None);
         }
         if Command::new(PROGRAM).arg("--version").stdout(Stdio::null()).status().await.is_err() {
-            crate::output::print::note("warning: etcd is not installed on this machine, so it is not measured");
+            cli::output::print::note("warning: etcd is not installed on this machine, so it is not measured");
             return Ok(None);
         }
         let root = scratch.join(format!("holdfast-etcd-{}", std::process::id()));

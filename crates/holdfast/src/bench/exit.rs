@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use api::v1;
 use clap::Args;
+use cli::error::CliError;
 use client::objects::{self, DeleteOptions};
 use client::{Client, Resource};
 use local_cluster::{Direction, ProcessName, Request};
@@ -14,7 +15,6 @@ use super::load::Latencies;
 use super::local::{Events, Local, idle_set};
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 const SET: &str = "held";
 const POD: &str = "held-0";

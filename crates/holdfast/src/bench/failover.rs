@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use api::v1;
 use clap::Args;
+use cli::error::CliError;
 use client::Client;
 use client::objects::{self, ApplyOptions};
 use local_cluster::{Direction, ProcessName, Request};
@@ -18,7 +19,6 @@ use super::load::Latencies;
 use super::local::Local;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 /// The duration of the load before and after a kill.
 const STRETCH: Duration = Duration::from_millis(500);

@@ -5,13 +5,13 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use cli::error::CliError;
 use journal::{DirDisk, Journal, Options};
 
 use super::Common;
 use super::load::Latencies;
 use super::machine::{Machine, sync_times};
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 const SYNCS: usize = 1_000;
 const ROUND_TRIPS: usize = 10_000;

@@ -9,6 +9,7 @@ use api::v1;
 use api::v1::configs_client::ConfigsClient;
 use api::v1::services_client::ServicesClient;
 use clap::{Args, ValueEnum};
+use cli::error::CliError;
 use client::Channel;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -22,7 +23,6 @@ use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Workload, fill};
-use crate::error::CliError;
 
 /// The time between two small changes.
 const PERIOD: Duration = Duration::from_millis(2);

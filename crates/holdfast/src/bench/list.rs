@@ -4,6 +4,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use clap::Args;
+use cli::error::CliError;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
@@ -11,7 +12,6 @@ use super::Common;
 use super::cluster::Cluster;
 use super::machine::{Machine, Usage};
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 /// The memory of the command is read after so many lines: it cannot be read after its end.
 const LINES_PER_LOOK: u32 = 500;

@@ -6,6 +6,10 @@ use std::time::{Duration, Instant};
 
 use api::manifest;
 use api::v1;
+use cli::commands::agent::Runtime;
+use cli::commands::apply::{Report, apply_all};
+use cli::error::CliError;
+use cli::manifests::{STORAGE_CLASSES, read_classes};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Watch};
 use local_cluster::{Control, ProcessName, ProcessState, Request, Response, UpOptions};
@@ -13,10 +17,6 @@ use local_cluster::{Control, ProcessName, ProcessState, Request, Response, UpOpt
 use super::Common;
 use super::machine::Usage;
 use super::report::{Cell, Rows};
-use crate::commands::agent::Runtime;
-use crate::commands::apply::{Report, apply_all};
-use crate::error::CliError;
-use crate::manifests::{STORAGE_CLASSES, read_classes};
 
 /// How long the processes may take to become ready.
 const READY_MS_MAX: u64 = 60_000;
@@ -47,7 +47,7 @@ impl Drop for Local {
             runtime.map(|runtime| runtime.block_on(local_cluster::down(&data_dir, true)))
         });
         if !matches!(ending.join(), Ok(Ok(Ok(_)))) {
-            crate::output::print::note(format!("warning: cannot stop the cluster in {}", self.data_dir.display()));
+            cli::output::print::note(format!("warning: cannot stop the cluster in {}", self.data_dir.display()));
         }
     }
 }

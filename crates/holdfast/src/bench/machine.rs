@@ -5,10 +5,10 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use cli::error::CliError;
 use serde_json::{Value, json};
 
 use super::load::Latencies;
-use crate::error::CliError;
 
 /// The approximate size of the journal's record of a small change.
 const SYNCED_BYTES: usize = 512;

@@ -27,10 +27,9 @@ mod up;
 mod watch;
 
 use clap::{Args, Subcommand};
+use cli::error::CliError;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
-
-use crate::error::CliError;
 
 /// The benchmarks.
 #[derive(Debug, Subcommand)]
@@ -80,7 +79,7 @@ pub(crate) struct Common {
     server_arguments: Vec<std::ffi::OsString>,
     /// Network of real pods [default: auto].
     #[arg(long, value_enum)]
-    network: Option<crate::commands::up::Network>,
+    network: Option<cli::commands::up::Network>,
     /// Output format [default: tables].
     #[arg(short, long, value_enum)]
     output: Option<Form>,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::manifest::Object;
 use api::v1;
 use clap::Args;
+use cli::error::CliError;
 use client::Resource;
 use client::objects::{self, ApplyOptions, DeleteOptions};
 
@@ -15,7 +16,6 @@ use super::local::Events;
 use super::machine::{Machine, Usage, wait_until_idle};
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Workload, fill};
-use crate::error::CliError;
 
 const PODS_OF_NODE: u32 = 100;
 /// Servers send the changes of 20 ms together. With this pause, each pod has messages of its own.

@@ -6,10 +6,11 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use cli::daemon::LogFormat;
+use cli::error::CliError;
+use cli::output::print;
+
 use super::load::Latencies;
-use crate::daemon::LogFormat;
-use crate::error::CliError;
-use crate::output::print;
 
 /// The server sends this byte back, and drops all others.
 const PING: u8 = 1;

@@ -1,9 +1,9 @@
 //! The results of a benchmark, as tables or as JSON.
 
+use cli::output::print::{self, Table};
 use serde_json::{Map, Value, json};
 
 use super::machine::Machine;
-use crate::output::print::{self, Table};
 
 /// The results of a benchmark.
 #[derive(Debug)]

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use clap::Args;
+use cli::error::CliError;
 
 use super::Common;
 use super::load::Latencies;
 use super::local::{Local, idle_set};
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 const SET: &str = "rolled";
 

@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 use api::manifest;
 use api::v1;
 use clap::Args;
+use cli::commands::apply::{self, apply_all};
+use cli::error::CliError;
+use cli::manifests::{STORAGE_CLASSES, read_classes};
 use client::Watch;
 use client::objects::{self, ApplyOptions};
 
@@ -14,9 +17,6 @@ use super::cluster::Cluster;
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::commands::apply::{self, apply_all};
-use crate::error::CliError;
-use crate::manifests::{STORAGE_CLASSES, read_classes};
 
 /// The measurement fails if no event arrives for this time.
 const SILENCE_MAX: Duration = Duration::from_secs(60);

@@ -4,11 +4,11 @@
 use std::time::Instant;
 
 use clap::Args;
+use cli::error::CliError;
 
 use super::Common;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 /// The default number of seeds.
 const SEEDS_DEFAULT: u64 = 60;

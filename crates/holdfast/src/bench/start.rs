@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 use clap::Args;
+use cli::commands::agent::Runtime;
+use cli::error::CliError;
 use images::Store;
 
 use super::Common;
@@ -11,8 +13,6 @@ use super::load::Latencies;
 use super::local::{Events, Local, idle_set};
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::commands::agent::Runtime;
-use crate::error::CliError;
 
 const SET: &str = "started";
 const IDLE_IMAGE: &str = "pause";

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use api::v1::services_client::ServicesClient;
 use clap::Args;
+use cli::error::CliError;
+use cli::output::print;
 use client::Channel;
 use domain::id::Name;
 
@@ -15,8 +17,6 @@ use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Workload, fill};
-use crate::error::CliError;
-use crate::output::print;
 
 /// How many pods of one set are scheduled together.
 const PODS_OF_SET: u32 = 1_000;

@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use cli::error::CliError;
 
 use super::Common;
 use super::load::Latencies;
 use super::local::Local;
 use super::machine::{self, Machine};
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 /// The flags of `bench up`.
 #[derive(Debug, Args)]

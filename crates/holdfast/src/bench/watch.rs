@@ -8,6 +8,7 @@ use api::v1;
 use api::v1::history_client::HistoryClient;
 use api::v1::services_client::ServicesClient;
 use clap::Args;
+use cli::error::CliError;
 use client::{Channel, new_request_id};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -17,7 +18,6 @@ use super::cluster::Cluster;
 use super::load::Latencies;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
-use crate::error::CliError;
 
 /// How many watches share a connection.
 const STREAMS_MAX: usize = 500;

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use cli::error::CliError;
+use cli::manifests::read_text;
+use cli::output::print::{self, Table};
+use cli::output::{Output, duration};
+use cli::past;
 
-use crate::error::CliError;
-use crate::manifests::read_text;
-use crate::output::print::{self, Table};
-use crate::output::{Output, duration};
-use crate::past;
 use crate::report::others::{self, Rule};
 
 /// The lengths of silence that `--silence` shows between its two ends, in seconds.

@@ -9,12 +9,12 @@ use std::time::Duration;
 use api::v1;
 use api::v1::tokens_client::TokensClient;
 use clap::{Args, CommandFactory as _};
+use cli::error::CliError;
+use cli::kinds::parse_kinds;
+use cli::output::print;
 use client::{Client, ClusterAddress, Resource, objects, read};
 
 use crate::args::Cli;
-use crate::error::CliError;
-use crate::kinds::parse_kinds;
-use crate::output::print;
 
 /// How long the servers may take. Nothing can be typed while the shell waits.
 const ANSWER_MAX: Duration = Duration::from_millis(500);

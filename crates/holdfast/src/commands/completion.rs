@@ -3,9 +3,9 @@
 
 use clap::{Args, Command, CommandFactory as _};
 use clap_complete::Shell;
+use cli::output::print;
 
 use crate::args::Cli;
-use crate::output::print;
 
 /// The function that clap writes for bash and zsh begins with this line.
 const BEGINNING: &str = "_holdfast() {\n";

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use cli::error::CliError;
+use cli::output::print;
+use cli::past::kept;
+use cli::past::logs::read_logs;
 use domain::id::Revision;
 use sim::recording::judge_except;
 
-use crate::error::CliError;
-use crate::output::print;
-use crate::past::kept;
-use crate::past::logs::read_logs;
 use crate::report::Outcome;
 use crate::scenario::Scenario;
 use crate::scenario::expectation::Expectation;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory as _};
+use cli::error::CliError;
 
 use crate::args::Cli;
-use crate::error::CliError;
 
 /// The flags of `man`.
 #[derive(Debug, Args)]

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use cli::past::trace::seconds;
+
 use super::lanes::{Bar, Kind};
 use super::{Change, Outcome, Verdict, others};
-use crate::past::trace::seconds;
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
 const ROWS_MAX: usize = 300;

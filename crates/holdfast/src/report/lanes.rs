@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use cli::past::spans::{Span, short};
+use cli::past::trace::Trace;
 use domain::Event;
 use serde::Serialize;
 
 use super::relative;
-use crate::past::spans::{Span, short};
-use crate::past::trace::Trace;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Lane {

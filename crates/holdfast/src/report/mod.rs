@@ -8,6 +8,11 @@ mod story;
 
 use std::path::Path;
 
+use cli::error::CliError;
+use cli::output::print;
+use cli::past::kept::{self, Run};
+use cli::past::summary::{self, Compared};
+use cli::past::trace::Trace;
 use local_cluster::shell_word;
 use serde::Serialize;
 use sim::checker::Violation;
@@ -15,11 +20,6 @@ use sim::checker::Violation;
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
-use crate::error::CliError;
-use crate::output::print;
-use crate::past::kept::{self, Run};
-use crate::past::summary::{self, Compared};
-use crate::past::trace::Trace;
 use crate::scenario::Scenario;
 use crate::scenario::evaluation::{Finding, evaluate};
 
@@ -130,14 +130,14 @@ impl Outcome {
         };
         let (facts, steps) = (&trace.facts, steps(&trace, scenario, &secrets));
         let time = |at_ms| relative(&trace, at_ms);
-        let change = |change: &crate::past::trace::Change| Change {
+        let change = |change: &cli::past::trace::Change| Change {
             load: change.load.clone(),
             client: change.client,
             at_ms: time(change.at_ms),
             took_ms: change.took_ms,
             is_done: change.is_done,
         };
-        let hold = |hold: crate::past::spans::Hold| Hold {
+        let hold = |hold: cli::past::spans::Hold| Hold {
             pod: hold.pod,
             node: hold.node,
             since_ms: time(hold.span.start),
@@ -211,9 +211,9 @@ fn machine() -> String {
 }
 
 fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
-    let step = |done: &crate::past::trace::StepDone| {
+    let step = |done: &cli::past::trace::StepDone| {
         let step = scenario.steps.get(done.index)?;
-        let time = crate::past::trace::seconds;
+        let time = cli::past::trace::seconds;
         let mut planned: Vec<String> = step.at_ms.map(|at_ms| format!("at +{}", time(at_ms))).into_iter().collect();
         planned.extend((step.after_ms != 0).then(|| format!("{} after the step before", time(step.after_ms))));
         planned.extend(step.when.iter().map(|asked| format!("when: {}", secrets.hide(&asked.text))));

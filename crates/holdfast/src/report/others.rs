@@ -1,12 +1,12 @@
 //! Works out from the recorded silences of nodes when other schedulers would have started a second copy of a pod. It compares
 //! times, and nothing else.
 
+use cli::output::duration;
+use cli::past::spans::{Copy, Silence};
+use cli::past::trace::{Trace, seconds};
 use serde::{Deserialize, Serialize};
 
 use super::relative;
-use crate::output::duration;
-use crate::past::spans::{Copy, Silence};
-use crate::past::trace::{Trace, seconds};
 
 const BUILT_IN: [&str; 3] = [
     include_str!("../../../../cluster-config/policies/kubernetes.yaml"),

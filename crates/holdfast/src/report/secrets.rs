@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use base64::Engine as _;
+use cli::past::trace::Trace;
+use cli::targets::Targets;
+use cli::verb::Verb;
 use client::Resource;
 use domain::Event;
 use domain::config::ConfigSpec;
 use local_cluster::shell_word;
 
-use crate::past::trace::Trace;
 use crate::scenario::{Scenario, Step};
-use crate::targets::Targets;
-use crate::verb::Verb;
 
 const HIDDEN: &str = "‹hidden›";
 const LITERAL: &str = "--from-literal";

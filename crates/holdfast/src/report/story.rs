@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use cli::past::spans::short;
+use cli::past::trace::{Trace, seconds};
 use domain::Event;
 use domain::event::RemovalCause;
 use serde::Serialize;
 
 use super::{Step, relative};
-use crate::past::spans::short;
-use crate::past::trace::{Trace, seconds};
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]

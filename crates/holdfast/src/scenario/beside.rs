@@ -8,10 +8,9 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::thread;
 
+use cli::error::CliError;
+use cli::output::print;
 use pod_network::node::NodeNetwork;
-
-use crate::error::CliError;
-use crate::output::print;
 
 pub(crate) const VERB: &str = "load-beside";
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::Args;
+use cli::error::CliError;
+use cli::output::print::{self, Table};
+use cli::past::source::Source;
 
 use super::Scenario;
-use crate::error::CliError;
-use crate::output::print::{self, Table};
-use crate::past::source::Source;
 
 macro_rules! scenarios {
     ($($name:literal),* $(,)?) => {

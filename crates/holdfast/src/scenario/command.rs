@@ -5,19 +5,19 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use clap_complete::Shell;
+use cli::commands::agent::Agent;
+use cli::commands::backup::Backup;
+use cli::commands::example::{self, Example};
+use cli::commands::fault::Fault;
+use cli::commands::fault::injection::Injection;
+use cli::commands::launcher::Launcher;
+use cli::commands::server::Server;
+use cli::error::CliError;
+use cli::globals::Globals;
+use cli::verb::{self, Verb};
 
-use crate::commands::agent::Agent;
-use crate::commands::backup::Backup;
-use crate::commands::example::{self, Example};
-use crate::commands::fault::Fault;
-use crate::commands::fault::injection::Injection;
-use crate::commands::launcher::Launcher;
-use crate::commands::server::Server;
-use crate::error::CliError;
 use crate::experiment::{self, Experiment, FaultVerb, ScenarioVerb};
-use crate::globals::Globals;
 use crate::sim::Sim;
-use crate::verb::{self, Verb};
 
 /// The command line of a step or of a condition.
 #[derive(Debug, Parser)]

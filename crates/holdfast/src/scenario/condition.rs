@@ -5,18 +5,18 @@ use std::time::Duration;
 use api::convert::{claim_to_wire, node_to_wire, pod_to_wire, set_to_wire, volume_to_wire};
 use api::manifest::Object;
 use api::selector::Selector;
+use cli::commands::rollout::Rollout;
+use cli::commands::wait::WaitFor;
+use cli::error::CliError;
+use cli::output::print;
+use cli::targets::{Selection, Targets};
+use cli::verb::Verb;
 use client::{Client, Resource};
 use domain::id::{Key, Name, NodeName, VolumeName};
 use domain::{ObjectKind, State};
 use tokio::time::Instant;
 
 use super::command::StepCommand;
-use crate::commands::rollout::Rollout;
-use crate::commands::wait::WaitFor;
-use crate::error::CliError;
-use crate::output::print;
-use crate::targets::{Selection, Targets};
-use crate::verb::Verb;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RESOURCES: [Resource; 5] =
@@ -71,8 +71,8 @@ impl Asked {
         let waiting = async {
             loop {
                 let done = match self.command.cluster_verb() {
-                    Some(Verb::Wait(args)) => crate::commands::wait::run(client, args, namespace).await,
-                    Some(Verb::Rollout(verb)) => crate::commands::rollout::run(client, verb, namespace, None).await,
+                    Some(Verb::Wait(args)) => cli::commands::wait::run(client, args, namespace).await,
+                    Some(Verb::Rollout(verb)) => cli::commands::rollout::run(client, verb, namespace, None).await,
                     _ => unreachable!("invariant: only these verbs are conditions"),
                 };
                 let Err(error) = done else { return };

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use cli::past::spans::Span;
+use cli::past::trace::{Trace, seconds};
 use domain::State;
 use serde::Serialize;
 use sim::checker::Violation;
@@ -9,8 +11,6 @@ use sim::checker::Violation;
 use super::WARM_UP_MS;
 use super::condition::{Condition, Waiting};
 use super::expectation::{Claim, Expectation, Measure, Mode};
-use crate::past::spans::Span;
-use crate::past::trace::{Trace, seconds};
 
 /// The result of one expectation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -221,10 +221,10 @@ impl Evaluator<'_> {
 
 #[cfg(test)]
 mod tests {
+    use cli::past::trace::{Change, Facts, Lead, Process, StepDone};
     use local_cluster::{Fault, FaultKind, ProcessName};
 
     use super::*;
-    use crate::past::trace::{Change, Facts, Lead, Process, StepDone};
 
     /// A run from 1 s to 11 s. Its step and its fault begin at +2s; two copies run from +4s to +6s.
     fn trace() -> Trace {

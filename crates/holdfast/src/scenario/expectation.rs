@@ -1,12 +1,12 @@
 //! The expectations of a scenario: what is claimed, and of which time. `evaluation.rs` decides them.
 
+use cli::output::duration;
+use cli::past::trace::seconds;
 use serde::Deserialize;
 
 use super::condition::Asked;
 use super::file::{Reader, Step};
 use super::load::Load;
-use crate::output::duration;
-use crate::past::trace::seconds;
 
 const TWO_AT_ONCE: &str = "two-at-once";
 /// The names that a load cannot have.

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use api::v1;
 use api::v1::history_client::HistoryClient;
+use cli::commands::why::show_why;
+use cli::error::CliError;
+use cli::output::print;
+use cli::targets;
+use cli::verb::Verb;
 use client::{Client, Resource, read};
 
 use super::command::StepCommand;
 use super::names::{self, ObjectName};
-use crate::commands::why::show_why;
-use crate::error::CliError;
-use crate::output::print;
-use crate::targets;
-use crate::verb::Verb;
 
 /// How many objects of a failed step are explained.
 const EXPLAINED_MAX: usize = 5;

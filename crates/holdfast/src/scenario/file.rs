@@ -8,6 +8,9 @@ use std::path::Path;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _};
+use cli::output::duration;
+use cli::past::source::Source;
+use cli::selectors::{self, Selector, Sight, Sort};
 use local_cluster::shell_word;
 use serde::Deserialize;
 use serde_saphyr::Spanned;
@@ -17,9 +20,6 @@ use super::condition::Asked;
 use super::expectation::{Expectation, FileExpectation};
 use super::load::{FileLoad, LOADS_MAX, Load};
 use super::source::{FILE_BYTES_MAX, Values};
-use crate::output::duration;
-use crate::past::source::Source;
-use crate::selectors::{self, Selector, Sight, Sort};
 
 const SERVERS_DEFAULT: u64 = 3;
 const NODES_DEFAULT: u64 = 3;
@@ -406,11 +406,11 @@ fn reason(error: &clap::Error) -> String {
 pub(super) mod tests {
     use std::time::{Duration, Instant};
 
+    use cli::commands::fault::injection::Injection;
     use proptest::prelude::*;
     use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
     use super::*;
-    use crate::commands::fault::injection::Injection;
 
     pub(crate) fn parse(text: &str, cluster: &str) -> Result<Scenario, String> {
         Scenario::parse(&Source { text: text.to_owned(), ..Source::default() }, cluster, &BTreeMap::new())

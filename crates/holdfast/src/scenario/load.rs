@@ -8,6 +8,12 @@ use std::time::Duration;
 
 use api::v1;
 use api::v1::tokens_client::TokensClient;
+use cli::commands::fault::sight;
+use cli::error::CliError;
+use cli::output::duration;
+use cli::past::source::Source;
+use cli::past::trace::Change;
+use cli::selectors::{Selector, Sort};
 use client::objects::{self, ApplyOptions, DeleteOptions};
 use client::{Client, ClusterAddress, Resource, change, new_request_id};
 use local_cluster::{ClusterFile, Control, Layout, ProcessName};
@@ -21,12 +27,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::beside;
 use super::expectation::RESERVED;
 use super::file::Reader;
-use crate::commands::fault::sight;
-use crate::error::CliError;
-use crate::output::duration;
-use crate::past::source::Source;
-use crate::past::trace::Change;
-use crate::selectors::{Selector, Sort};
 
 pub(super) const LOADS_MAX: usize = 16;
 const CLIENTS_MAX: u32 = 64;

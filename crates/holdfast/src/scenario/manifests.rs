@@ -1,12 +1,12 @@
 //! The objects that a scenario applies before its first step.
 
+use cli::commands::example;
+use cli::error::CliError;
+use cli::manifests::{Manifest, Manifests, Sources};
+use cli::past::source::Source;
 use serde_json::{Value, json};
 
 use super::Scenario;
-use crate::commands::example;
-use crate::error::CliError;
-use crate::manifests::{Manifest, Manifests, Sources};
-use crate::past::source::Source;
 
 const EXAMPLE: &str = "example:";
 

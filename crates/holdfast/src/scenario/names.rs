@@ -5,20 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use api::manifest::Object;
+use cli::assignments;
+use cli::commands::member::Member;
+use cli::commands::rollout::Rollout;
+use cli::commands::set::Set;
+use cli::output::print;
+use cli::selectors::Selector;
+use cli::targets::{PodTarget, Targets};
+use cli::verb::Verb;
 use client::Resource;
 use local_cluster::{Endpoint, ProcessName};
 
-use crate::assignments;
-use crate::commands::member::Member;
-use crate::commands::rollout::Rollout;
-use crate::commands::set::Set;
-use crate::output::print;
 use crate::scenario::Scenario;
 use crate::scenario::command::StepCommand;
 use crate::scenario::expectation::Claim;
-use crate::selectors::Selector;
-use crate::targets::{PodTarget, Targets};
-use crate::verb::Verb;
 
 /// The namespace and the name of an object.
 pub(crate) type ObjectName = (String, String);

@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use cli::commands::up;
+use cli::error::CliError;
+use cli::output::print;
 use client::{Client, ClusterAddress};
 use local_cluster::UpOptions;
 
 use super::Scenario;
-use crate::commands::up;
-use crate::error::CliError;
-use crate::output::print;
 
 #[derive(Debug)]
 pub(super) struct OwnCluster {

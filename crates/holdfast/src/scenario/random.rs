@@ -5,6 +5,12 @@ use std::path::PathBuf;
 
 use api::manifest::Object;
 use clap::{Args, ValueEnum};
+use cli::commands::fault::draw_seed;
+use cli::error::CliError;
+use cli::local::local_dir;
+use cli::output::{duration, print};
+use cli::past::source::Source;
+use cli::selectors::Sort;
 use client::{Client, ClusterAddress, Resource, objects};
 use local_cluster::{Control, ProcessName};
 use serde_json::{Value, json};
@@ -12,12 +18,6 @@ use sim::chance::{Chance, Stream};
 
 use super::run::{Options, Out, run_source};
 use super::writing;
-use crate::commands::fault::draw_seed;
-use crate::error::CliError;
-use crate::local::local_dir;
-use crate::output::{duration, print};
-use crate::past::source::Source;
-use crate::selectors::Sort;
 
 /// How long a fault lasts, and the pause after a round, in tenths of a second.
 const LASTS: std::ops::RangeInclusive<u64> = 5..=60;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use cli::error::CliError;
+use cli::manifests::Manifest;
 use client::{Client, Resource, objects};
 use local_cluster::{ProcessName, Status};
 
 use super::Scenario;
 use super::names::{self, Inventory, set_of};
-use crate::error::CliError;
-use crate::manifests::Manifest;
 
 /// Refuses a scenario that needs servers, nodes, sets or pods that the cluster does not have.
 pub(super) async fn check_requirements(

@@ -7,6 +7,18 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
+use cli::commands::apply::{Report, apply_all, wait_ready};
+use cli::commands::fault::{draw_seed, sight};
+use cli::commands::up::SETS_READY_MS_MAX;
+use cli::error::CliError;
+use cli::local::local_dir;
+use cli::manifests::Manifest;
+use cli::output::{duration, print};
+use cli::past::kept;
+use cli::past::logs::{newest_state, read_logs};
+use cli::past::source::Source;
+use cli::past::trace::Trace;
+use cli::terminal;
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
 use domain::id::Revision;
@@ -21,19 +33,7 @@ use super::own_cluster::OwnCluster;
 use super::requirements::check_requirements;
 use super::steps::{Before, Steps};
 use super::{Parameters, Scenario, WARM_UP_MS, manifests, open_source};
-use crate::commands::apply::{Report, apply_all, wait_ready};
-use crate::commands::fault::{draw_seed, sight};
-use crate::commands::up::SETS_READY_MS_MAX;
-use crate::error::CliError;
-use crate::local::local_dir;
-use crate::manifests::Manifest;
-use crate::output::{duration, print};
-use crate::past::kept;
-use crate::past::logs::{newest_state, read_logs};
-use crate::past::source::Source;
-use crate::past::trace::Trace;
 use crate::report::{self, Checked};
-use crate::terminal;
 
 /// How long a condition of the steady state or of the end is waited for, unless it has a timeout.
 pub(crate) const TIMEOUT_MS_DEFAULT: u64 = 30_000;
@@ -259,8 +259,7 @@ impl Experiment<'_> {
         checked: &Checked,
         failure: Option<CliError>,
     ) -> Result<(), CliError> {
-        let cluster =
-            if self.own.is_some() { String::new() } else { crate::local::cluster_flag(&self.dir, "--cluster") };
+        let cluster = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
         let outcome = report::Outcome::of(run, scenario, checked, &cluster);
         outcome.print_findings();
         let logs = self.layout().ok().map(|layout| layout.logs());

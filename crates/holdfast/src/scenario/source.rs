@@ -5,10 +5,10 @@ use std::io::Read as _;
 use std::path::Path;
 
 use clap::Args;
+use cli::error::CliError;
+use cli::past::source::Source;
 
 use super::built_in;
-use crate::error::CliError;
-use crate::past::source::Source;
 
 /// A longer file is refused.
 pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;

@@ -5,6 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use cli::commands::fault::injection::Injection;
+use cli::commands::fault::{Injector, end_request};
+use cli::error::CliError;
+use cli::output::{duration, print};
+use cli::past::trace::StepDone;
 use client::Client;
 use local_cluster::{Control, Fault};
 use tokio::task::JoinSet;
@@ -12,11 +17,6 @@ use tokio::time::Instant;
 
 use super::explanation::Explained;
 use super::{Place, Step};
-use crate::commands::fault::injection::Injection;
-use crate::commands::fault::{Injector, end_request};
-use crate::error::CliError;
-use crate::output::{duration, print};
-use crate::past::trace::StepDone;
 
 /// A step that begins so much later than planned says when it was planned.
 const LATE_MS: u64 = 1_000;

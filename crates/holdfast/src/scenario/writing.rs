@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
+use cli::error::CliError;
 use serde_json::{Map, Value};
-
-use crate::error::CliError;
 
 /// The order of the fields that scenarios have. Others follow by name.
 const ORDER: [&str; 30] = [

@@ -1,8 +1,9 @@
 //! Runs many seeds on many threads, each run on one. Prints progress, and nothing else.
 
+use cli::output::duration;
+use cli::output::print;
+
 use super::Source;
-use crate::output::duration;
-use crate::output::print;
 use sim::Judged;
 use sim::checker::Violation;
 use std::collections::{BTreeMap, BTreeSet};

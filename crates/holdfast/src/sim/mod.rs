@@ -12,10 +12,11 @@ mod saving;
 mod script;
 mod stage;
 
-use crate::error::CliError;
-use crate::output::duration;
-use crate::output::print;
-use crate::past::source;
+use cli::error::CliError;
+use cli::output::duration;
+use cli::output::print;
+use cli::past::source;
+
 use crate::scenario::{self, Parameters, writing};
 use clap::Args;
 use local_cluster::shell_word;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cli::output::duration;
+use cli::past::kept::Run;
 use domain::Command;
 use sim::Judged;
 use sim::checker::{self, Violation};
@@ -12,8 +14,6 @@ use sim::scenario::Scenario;
 use super::quietly;
 use super::recorder::Recorder;
 use super::script::Plan;
-use crate::output::duration;
-use crate::past::kept::Run;
 use crate::scenario::Place;
 use crate::scenario::evaluation::evaluate;
 use crate::scenario::expectation::Expectation;

@@ -7,6 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cli::commands::fault::injection::Injection;
+use cli::past::kept::Run;
+use cli::past::trace::{Facts, StepDone};
+use cli::selectors::{Selector, Sight};
+use cli::targets::Selection;
 use domain::State;
 use domain::id::Key;
 use domain::object::Pod;
@@ -19,15 +24,10 @@ use super::played::{CLIENT, Change, Played, STEP_FAILED, failed};
 use super::recorder::clients_of;
 use super::script::{Action, NAMESPACE, Plan, Script, TIME_MS_MAX};
 use super::stage::Stage;
-use crate::commands::fault::injection::Injection;
-use crate::past::kept::Run;
-use crate::past::trace::{Facts, StepDone};
 use crate::scenario::condition::{Awaited, Condition, Objects, Waiting};
 use crate::scenario::expectation::Mode;
 use crate::scenario::run::TIMEOUT_MS_DEFAULT;
 use crate::scenario::{Place, Step, WARM_UP_MS};
-use crate::selectors::{Selector, Sight};
-use crate::targets::Selection;
 
 /// The storage class must exist before the first set, because the volumes need it.
 const CLASS_AT_MS: u64 = 1_500;
@@ -254,7 +254,7 @@ impl Player {
     }
 
     fn inject(&mut self, injection: &Injection, place: Place, round: u32) -> Result<Vec<String>, Failed> {
-        let refused = |error: crate::error::CliError| Failed::Step(error.message);
+        let refused = |error: cli::error::CliError| Failed::Step(error.message);
         let seed = Step::seed(place.index, round, self.stage.scenario.setup.seed);
         let mut sight = self.look(&injection.selectors(NAMESPACE).map_err(refused)?, seed)?;
         self.stage.faults.by = format!("{}, line {}", self.name, place.line);

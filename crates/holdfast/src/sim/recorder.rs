@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cli::past::kept::Run;
+use cli::past::trace::{Change, Lead, Process, Trace};
 use domain::Batch;
 use domain::id::{NodeName, Revision};
 use sim::history::{Fact, Question, Response, What};
 use sim::recording::Recording;
 
 use super::played::CLIENT;
-use crate::past::kept::Run;
-use crate::past::trace::{Change, Lead, Process, Trace};
 use crate::scenario::{Load, WARM_UP_MS};
 
 #[derive(Debug)]

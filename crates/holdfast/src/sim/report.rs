@@ -1,9 +1,10 @@
 //! The results of many runs, as tables.
 
+use cli::output::duration;
+use cli::output::print::{self, Table};
+
 use super::Source;
 use super::hunt::Hunt;
-use crate::output::duration;
-use crate::output::print::{self, Table};
 
 pub(super) fn print(source: &Source<'_>, hunt: &Hunt) {
     let seconds = hunt.took.as_secs_f64();

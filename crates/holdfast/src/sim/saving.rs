@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use cli::error::CliError;
+use cli::past::source::Source;
 use domain::spec::{PodManagement, SetSpec};
 use domain::{Command, Request};
 use serde_json::{Map, Value, json};
@@ -12,8 +14,6 @@ use sim::scenario::{Action, Direction, Process, Scenario};
 
 use super::played::{NOT_AS_EXPECTED, Played, STEP_FAILED};
 use super::script::Script;
-use crate::error::CliError;
-use crate::past::source::Source;
 use crate::scenario::manifests::idle_set;
 use crate::scenario::writing;
 

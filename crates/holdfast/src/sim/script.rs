@@ -8,25 +8,25 @@ use std::sync::Arc;
 use api::convert::{REPLICAS_MAX, budget_from_wire, set_from_wire};
 use api::manifest::Object;
 use api::name::check_set_name;
+use cli::commands::delete::{Cascade, Delete};
+use cli::commands::fault::Fault;
+use cli::commands::fault::injection::Injection;
+use cli::commands::member::Member;
+use cli::commands::rollout::Rollout;
+use cli::error::CliError;
+use cli::manifests::Manifest;
+use cli::past::source::Source;
+use cli::selectors::Selector;
+use cli::targets::{Selection, Targets};
+use cli::verb::Verb;
 use client::Resource;
 use local_cluster::{AGENTS_MAX, FaultKind, ProcessName, SERVERS_MAX};
 use sim::scenario::Operation;
 
-use crate::commands::delete::{Cascade, Delete};
-use crate::commands::fault::Fault;
-use crate::commands::fault::injection::Injection;
-use crate::commands::member::Member;
-use crate::commands::rollout::Rollout;
-use crate::error::CliError;
 use crate::experiment::{Experiment, FaultVerb};
-use crate::manifests::Manifest;
-use crate::past::source::Source;
 use crate::scenario::command::{StepCommand, StepVerb};
 use crate::scenario::condition::{Awaited, Condition, Objects};
 use crate::scenario::{self, Inventory, Scenario};
-use crate::selectors::Selector;
-use crate::targets::{Selection, Targets};
-use crate::verb::Verb;
 
 /// No time in a scenario may be longer.
 pub(super) const TIME_MS_MAX: u64 = 24 * 3_600_000;
@@ -182,7 +182,7 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
             let Targets::Objects(objects) = Targets::parse(&scale.targets).map_err(|error| error.to_string())? else {
                 return Err("the simulator scales only sets that are named".to_owned());
             };
-            let sets = objects.into_iter().map(|object| crate::targets::name_of_set(object).map(scaled));
+            let sets = objects.into_iter().map(|object| cli::targets::name_of_set(object).map(scaled));
             operate(sets.collect::<Result<_, _>>().map_err(|error| error.to_string())?)
         }
         Verb::Rollout(verb) => rollout(verb),
@@ -349,7 +349,7 @@ pub(super) mod tests {
         ] {
             let error = Script::load(Source { text: text.to_owned(), ..Source::default() }).unwrap_err();
             assert!(error.message.ends_with(expected), "{error}");
-            assert_eq!(error.failure, crate::error::Failure::Usage);
+            assert_eq!(error.failure, cli::error::Failure::Usage);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The actions of a simulated scenario so far, and its faults, with the same rules as in a local cluster.
 
+use cli::commands::fault::end_request;
 use instruments::DiskFault;
 use local_cluster::{Endpoint, Fault, FaultKind, Faults, ProcessName, Request};
 use pod_network::faults::Harm;
@@ -7,7 +8,6 @@ use sim::scenario::{Action, Direction, Operation, Process, Scenario, Setup, Step
 
 use super::played::CLIENT;
 use super::script::check_sort;
-use crate::commands::fault::end_request;
 
 /// The default grace of an agent for its pods.
 const SHUTDOWN_GRACE_MS: u64 = agent::SHUTDOWN_GRACE_MS_DEFAULT;

@@ -4,14 +4,13 @@ use std::collections::VecDeque;
 
 use api::convert::{events_to_wire, node_to_wire, pod_to_wire, why_to_wire};
 use api::v1;
+use cli::commands::why::exit_line;
+use cli::output::columns;
+use cli::past::spans::short;
+use cli::past::trace::{Trace, is_of_config};
 use domain::{ObjectKind, State};
 use local_cluster::{Fault, ProcessName};
 use serde::Serialize;
-
-use crate::commands::why::exit_line;
-use crate::output::columns;
-use crate::past::spans::short;
-use crate::past::trace::{Trace, is_of_config};
 
 /// A frame has at most so many pods, those that are held first.
 pub(super) const PODS_MAX: usize = 500;

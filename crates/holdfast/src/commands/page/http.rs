@@ -9,6 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Parser;
+use cli::commands::fault::injection::Injection;
+use cli::commands::fault::{Injector, draw_seed};
+use cli::error::CliError;
+use cli::selectors::join_words;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
@@ -20,10 +24,6 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::film::Film;
-use crate::commands::fault::injection::Injection;
-use crate::commands::fault::{Injector, draw_seed};
-use crate::error::CliError;
-use crate::selectors::join_words;
 
 /// Further connections wait until another one is closed.
 const CONNECTIONS_MAX: usize = 64;

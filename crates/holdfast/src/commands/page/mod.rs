@@ -10,15 +10,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use cli::error::CliError;
+use cli::local::local_dir;
+use cli::output::print;
+use cli::past;
+use cli::terminal;
 use client::{Client, ClusterAddress, objects};
 use tokio::net::TcpListener;
 
 use self::film::Film;
 use self::http::Site;
-use crate::error::CliError;
-use crate::local::local_dir;
-use crate::output::print;
-use crate::{past, terminal};
 
 #[derive(Debug, Args)]
 pub(crate) struct Page {

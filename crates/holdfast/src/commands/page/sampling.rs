@@ -8,15 +8,15 @@ use std::time::Duration;
 use api::manifest::Object;
 use api::v1;
 use api::v1::history_client::HistoryClient;
+use cli::commands::fault::sight;
+use cli::error::CliError;
+use cli::output::duration;
 use client::{Client, Resource, objects, past_events, read, whole_history};
 use domain::ObjectKind;
 use local_cluster::{Control, ProcessName};
 
 use super::film::Film;
 use super::frame::{EXPLAINED_MAX, Frame, Shown};
-use crate::commands::fault::sight;
-use crate::error::CliError;
-use crate::output::duration;
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// After this time, the page says that its objects may be outdated.

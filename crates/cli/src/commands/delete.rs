@@ -1,0 +1,176 @@
+//! `delete`: deletes objects, and waits until they are gone if that is asked for.
+
+use std::time::Duration;
+
+use api::manifest::Object;
+use clap::{Args, ValueEnum};
+use client::objects::{self, DeleteOptions};
+use client::{Client, Resource};
+use tokio::time::Instant;
+
+use crate::commands::why;
+use crate::deletion::PendingDeletion;
+use crate::error::CliError;
+use crate::manifests::Sources;
+use crate::output::columns;
+use crate::output::duration;
+use crate::output::print;
+use crate::request_id::check_single_change;
+use crate::targets::{self, Selection};
+
+#[derive(Debug, Args)]
+#[command(mut_group("Sources", |sources| sources.conflicts_with_all(["targets", "all", "selector"])))]
+pub struct Delete {
+    /// The objects: KIND NAME… or KIND/NAME….
+    #[arg(required_unless_present_any = ["files", "kustomize"])]
+    pub targets: Vec<String>,
+    #[command(flatten)]
+    pub sources: Sources,
+    #[command(flatten)]
+    pub selection: Selection,
+    /// Seconds for each pod to stop [default: that of the pod].
+    #[arg(long, value_name = "SECONDS")]
+    pub grace_period: Option<i64>,
+    /// Stop pods at once; the same as --grace-period=1.
+    #[arg(long, conflicts_with_all = ["grace_period", "force"])]
+    pub now: bool,
+    /// Delete a pod without proof that its processes are dead: you assert that they are.
+    #[arg(long)]
+    pub force: bool,
+    /// Delete the pods of a deleted set (background), or keep them running (orphan).
+    #[arg(long, value_enum, default_value = "background")]
+    pub cascade: Cascade,
+    /// Wait until the objects are gone, instead of returning when the deletion is recorded.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_value_t = false, default_missing_value = "true",
+        hide_default_value = true, action = clap::ArgAction::Set)]
+    pub wait: bool,
+    /// Time after which --wait gives up.
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration::parse_ms)]
+    pub timeout: u64,
+    /// Treat objects that do not exist as deleted.
+    #[arg(long)]
+    pub ignore_not_found: bool,
+    /// Print only KIND/NAME of each object.
+    #[arg(short, long, value_enum)]
+    output: Option<OnlyName>,
+}
+
+/// The only output form besides a sentence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OnlyName {
+    Name,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Cascade {
+    Background,
+    Orphan,
+}
+
+/// Deletes objects.
+pub(crate) async fn run(
+    client: &Client,
+    args: &Delete,
+    namespace: Option<&str>,
+    request_id: Option<&String>,
+) -> Result<(), CliError> {
+    let objects = named_objects(client, args, namespace).await?;
+    check_single_change(request_id, objects.len())?;
+    // Selected objects may have been deleted by others since they were listed.
+    let ignores_missing = args.ignore_not_found || args.selection.is_given();
+    let grace_period = if args.now { Some(1) } else { args.grace_period };
+    let grace = match (grace_period, args.force) {
+        (Some(seconds), true) if 0 < seconds => {
+            return Err(CliError::usage("--force cannot be combined with a --grace-period above 0"));
+        }
+        (_, true) => Some(0),
+        // Only --force may skip the orderly stop.
+        (Some(0), false) => Some(1),
+        (seconds, false) => seconds,
+    };
+    let options = DeleteOptions {
+        grace_period_seconds: grace,
+        force: args.force,
+        orphan: args.cascade == Cascade::Orphan,
+        request_id: request_id.cloned(),
+    };
+    let (mut pending, mut missing) = (Vec::new(), Vec::new());
+    for (resource, namespace, name) in &objects {
+        warn_of_assertion(*resource, name, args.force);
+        // The uid must be read before the deletion: afterwards the name may belong to the pod's successor.
+        let wait_for = match args.wait {
+            true => Some(PendingDeletion::find(client, *resource, namespace, name.clone()).await?),
+            false => None,
+        };
+        let is_gone = match objects::delete(client, *resource, namespace, name, &options).await {
+            Err(error) if error.is_not_found() && ignores_missing => continue,
+            // The other objects are deleted all the same.
+            Err(error) if error.is_not_found() => {
+                missing.push(CliError::from(error));
+                continue;
+            }
+            result => result?,
+        };
+        let word = if is_gone { "deleted" } else { "deletion requested" };
+        match args.output {
+            Some(OnlyName::Name) => print::line(format!("{}/{name}", resource.qualified_name())),
+            None => print::line(format!("{} {name:?} {word}", resource.qualified_name())),
+        }
+        if !is_gone && *resource == Resource::Pod && is_held(client, namespace, name).await {
+            let target = format!("pod/{name}");
+            print::note(format!(
+                "{target} is held and is not deleted until its hold ends: {}",
+                why::command(namespace, &target)
+            ));
+        }
+        pending.extend(wait_for.filter(|_| !is_gone));
+    }
+    let deadline = Instant::now() + Duration::from_millis(args.timeout);
+    for pending in pending {
+        pending.wait_gone(client, Some(deadline)).await?;
+    }
+    let last = missing.pop();
+    missing.iter().for_each(print::error);
+    last.map_or(Ok(()), Err)
+}
+
+async fn named_objects(
+    client: &Client,
+    args: &Delete,
+    namespace: Option<&str>,
+) -> Result<Vec<(Resource, String, String)>, CliError> {
+    if !args.sources.is_empty() {
+        let given = args.sources.read(namespace)?;
+        given.print_skipped();
+        let objects = given.objects.iter().filter_map(|given| {
+            let object = given.object();
+            let resource = Resource::of_kind(object.kind().kind)?;
+            Some((resource, object.namespace().to_owned(), object.name().to_owned()))
+        });
+        return Ok(objects.collect());
+    }
+    let namespace = namespace.unwrap_or("default");
+    let objects = targets::find_objects_to_change(client, &args.targets, &args.selection, namespace).await?;
+    Ok(objects.into_iter().map(|(resource, name)| (resource, namespace.to_owned(), name)).collect())
+}
+
+/// Warns that the caller asserts something that the cluster cannot check.
+fn warn_of_assertion(resource: Resource, name: &str, is_forced: bool) {
+    match resource {
+        Resource::Pod if is_forced => print::note(format!(
+            "warning: you assert that every process of pod/{name} is dead. If one still runs, two copies may write to \
+             the same volume."
+        )),
+        Resource::Node => print::note(format!(
+            "warning: you assert that node/{name} is gone for good, and with it every process of its pods. If one still \
+             runs, two copies may write to the same volume."
+        )),
+        _ => {}
+    }
+}
+
+/// Whether a pod is held. If that cannot be read, the answer is no: the deletion has succeeded without it.
+async fn is_held(client: &Client, namespace: &str, name: &str) -> bool {
+    let found = objects::find(client, Resource::Pod, namespace, name).await;
+    matches!(found, Ok(Some(Object::Pod(pod))) if columns::is_held(&pod))
+}

@@ -1,0 +1,209 @@
+//! `events`: shows the event log.
+
+use std::path::PathBuf;
+
+use api::manifest;
+use api::v1;
+use clap::Args;
+use client::{ClusterAddress, Resource, Watch, whole_history};
+
+use crate::error::CliError;
+use crate::output::Output;
+use crate::output::columns::events_table;
+use crate::output::print;
+use crate::past;
+use crate::past::moment::{Moment, Range};
+use crate::past::view::{At, View};
+use crate::targets::Targets;
+
+#[derive(Debug, Args)]
+pub struct Events {
+    /// Also print new events, until Ctrl-C.
+    #[arg(short, long)]
+    watch: bool,
+    /// Print only the events after this revision.
+    #[arg(long, value_name = "REVISION")]
+    since: Option<u64>,
+    /// Print only the events of this object.
+    #[arg(long = "for", value_name = "KIND/NAME")]
+    about: Option<String>,
+    /// Print only the events that this caller asked for, such as token/anna, node/n1 or user/1000.
+    #[arg(long, value_name = "CALLER")]
+    by: Option<String>,
+    /// Print only the events between two moments, as --at takes them: +14s..+17s, 300..327.
+    #[arg(long, value_name = "FROM..TO", allow_hyphen_values = true, conflicts_with_all = ["since", "watch"])]
+    between: Option<Range>,
+    /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'.
+    #[arg(long = "type", value_name = "TYPES", value_delimiter = ',')]
+    types: Vec<String>,
+    /// Leave out the events of these kinds of objects, such as configmaps.
+    #[arg(long = "not", value_name = "KINDS", value_delimiter = ',', value_parser = parse_kind)]
+    left_out: Vec<Resource>,
+    /// Print the events of all namespaces.
+    #[arg(short = 'A', long)]
+    all_namespaces: bool,
+    /// Output format.
+    #[arg(short, long, value_enum)]
+    output: Option<Output>,
+}
+
+fn parse_kind(word: &str) -> Result<Resource, String> {
+    Resource::of_word(word).ok_or_else(|| "expected a kind, such as configmaps".to_owned())
+}
+
+/// Whether a text is the pattern, with any letters for each `*` in that.
+fn is_match(pattern: &str, text: &str) -> bool {
+    let (pattern, text) = (pattern.to_ascii_lowercase(), text.to_ascii_lowercase());
+    let mut pieces = pattern.split('*');
+    let rest = text.strip_prefix(pieces.next().unwrap_or_default());
+    let Some(last) = pieces.next_back() else { return rest == Some("") };
+    let rest = rest.and_then(|rest| pieces.try_fold(rest, |rest, piece| Some(rest.split_once(piece)?.1)));
+    rest.is_some_and(|rest| rest.ends_with(last))
+}
+
+impl Events {
+    /// The server to ask, the revision after which events are wanted, and the last one.
+    fn open(&self, address: &ClusterAddress, past: Option<&PathBuf>) -> Result<(View, Option<u64>, u64), CliError> {
+        let revision = |moment: Option<Moment>| {
+            moment.map(|moment| if let Moment::Revision(number) = moment { Ok(number) } else { Err(()) }).transpose()
+        };
+        let Some(range) = self.between else {
+            return Ok((View::open(address, past, At { at: None })?, self.since, u64::MAX));
+        };
+        if let (ClusterAddress::Servers(_), None, Ok(from), Ok(to)) =
+            (address, past, revision(range.from), revision(range.to))
+        {
+            return Ok((View::present(address), from, to.unwrap_or(u64::MAX)));
+        }
+        let trace = past::read(&past::directory(past, address)?)?;
+        let (from, to) = trace.find_range(range)?;
+        let since = revision(range.from).ok().flatten().unwrap_or_else(|| trace.state_after(from.count).revision.0);
+        Ok((View::of(&trace, to)?, Some(since), revision(range.to).ok().flatten().unwrap_or(u64::MAX)))
+    }
+
+    fn wants(&self, event: &v1::Event) -> bool {
+        // Servers of older versions ignore the caller in the request.
+        self.by.as_ref().is_none_or(|by| event.caller == *by)
+            && (self.types.is_empty() || self.types.iter().any(|pattern| is_match(pattern, &event.r#type)))
+            && self.left_out.iter().all(|resource| resource.kind() != event.kind)
+    }
+}
+
+/// Prints the event log.
+pub(crate) async fn run(
+    address: &ClusterAddress,
+    past: Option<&PathBuf>,
+    args: &Events,
+    namespace: Option<&str>,
+) -> Result<(), CliError> {
+    let (view, since, upto) = args.open(address, past)?;
+    let client = view.client_for(args.watch)?;
+    let mut request = whole_history();
+    request.from_oldest = since.is_none();
+    request.since_revision = since;
+    request.until_now = !args.watch;
+    if !args.all_namespaces {
+        request.namespace = namespace.unwrap_or_default().to_owned();
+    }
+    if let Some(token) = args.about.as_ref().and_then(|about| about.strip_prefix("token/")) {
+        // Other verbs do not know tokens as objects.
+        (request.kinds, request.name) = (vec!["Token".to_owned()], token.to_owned());
+        request.namespace.clear();
+    } else if let Some(about) = &args.about {
+        let (resource, name) = Targets::parse_one(std::slice::from_ref(about))?;
+        request.kinds = vec![resource.kind().to_owned()];
+        request.name = name;
+        if resource.is_namespaced() && !args.all_namespaces {
+            request.namespace = namespace.unwrap_or("default").to_owned();
+        }
+    }
+    if let Some(by) = &args.by {
+        check_caller(by)?;
+        request.caller.clone_from(by);
+    }
+    let mut watch = Watch::start(client, request).await?;
+    let mut is_first = true;
+    let mut widths = Vec::new();
+    let mut pending = Vec::new();
+    let mut is_beginning = since.is_none() && !view.is_past;
+    while let Some(reply) = watch.next().await? {
+        if std::mem::take(&mut is_beginning) && reply.revision != 0 {
+            print::note(format!("events up to revision {} are no longer available", reply.revision));
+        }
+        pending.extend(
+            reply.events.into_iter().filter(|event| !event.derived && event.revision <= upto && args.wants(event)),
+        );
+        if args.watch {
+            show_events(&pending, args.output, &mut widths, &mut is_first)?;
+            pending.clear();
+        }
+        if print::is_closed() {
+            return Ok(());
+        }
+    }
+    show_events(&pending, args.output, &mut widths, &mut is_first)
+}
+
+/// The kinds of callers that events name.
+const CALLERS: [&str; 4] = ["node", "server", "token", "user"];
+
+/// Refuses a text that no event has, because its result would always be empty.
+fn check_caller(by: &str) -> Result<(), CliError> {
+    match by.split_once('/') {
+        Some((kind, name)) if CALLERS.contains(&kind) && !name.is_empty() => Ok(()),
+        _ => Err(CliError::refused(format!(
+            "invalid caller {by:?}: expected KIND/NAME, where KIND is one of {}",
+            CALLERS.join(", ")
+        ))),
+    }
+}
+
+fn show_events(
+    events: &[v1::Event],
+    output: Option<Output>,
+    widths: &mut Vec<usize>,
+    is_first: &mut bool,
+) -> Result<(), CliError> {
+    if events.is_empty() {
+        return Ok(());
+    }
+    match output {
+        Some(Output::Json) => {
+            for event in events {
+                print::line(serde_json::to_string(event)?);
+            }
+        }
+        Some(Output::Yaml) => {
+            for event in events {
+                print::data(format!("---\n{}", manifest::to_yaml(event)?).as_bytes());
+            }
+        }
+        _ => {
+            let table = events_table(events, output == Some(Output::Wide));
+            *widths = table.widths(widths);
+            print::data(table.render(widths, *is_first).as_bytes());
+        }
+    }
+    *is_first = false;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_star_stands_for_any_letters() {
+        for (pattern, expected) in [
+            ("PodHeld", true),
+            ("pod*", true),
+            ("*Held", true),
+            ("P*d*d", true),
+            ("*", true),
+            ("Pod", false),
+            ("PodH*Held", false),
+        ] {
+            assert_eq!(is_match(pattern, "PodHeld"), expected, "{pattern}");
+        }
+    }
+}

@@ -1,0 +1,412 @@
+//! The verbs of `fault` that begin and end faults, and the requests to the launcher that they stand for.
+
+use clap::{Args, Subcommand, ValueEnum};
+use instruments::DiskFault;
+use local_cluster::{Direction, Endpoint, FaultKind, ProcessName, Request};
+
+use crate::error::CliError;
+use crate::output::{duration, parse_size};
+use crate::selectors::Selector;
+
+/// A clock is wrong by a year at most.
+const CLOCK_MS_MAX: u64 = 366 * 86_400_000;
+/// The range of the interval of `--every`.
+const EVERY_MS: std::ops::RangeInclusive<u64> = 10..=86_400_000;
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum Injection {
+    /// Cut the links of a server, a node or a pod: fault partition n1.
+    Partition(Links),
+    /// Cut these servers and nodes off from all others, but not from each other: fault split s3,n1,n2.
+    Split {
+        /// The servers and nodes of one side.
+        #[arg(value_name = "NAMES")]
+        side: String,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Delay the links of a server, a node or a pod: fault delay n1 200ms. It replaces an earlier delay of the same links.
+    Delay {
+        #[command(flatten)]
+        links: Links,
+        /// Time by which everything arrives later.
+        #[arg(value_name = "TIME", value_parser = duration::parse_ms)]
+        by: u64,
+        /// Make each delay shorter or longer by up to this time. Packets of pods then overtake each other.
+        #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
+        jitter: Option<u64>,
+    },
+    /// Lose packets of a server, a node or a pod: fault loss pod/web-0 10%. It replaces an earlier loss of the same links.
+    Loss {
+        #[command(flatten)]
+        links: Links,
+        /// Share of the packets that are lost, from 0.1% to 99.9%.
+        #[arg(value_name = "PERCENT", value_parser = parse_permille)]
+        permille: u32,
+    },
+    /// Make the links of a server, a node or a pod narrow: fault bandwidth s2 64Ki.
+    Bandwidth {
+        #[command(flatten)]
+        links: Links,
+        /// Bytes that pass in a second, in each direction.
+        #[arg(value_name = "SIZE", value_parser = parse_positive_size)]
+        bytes_per_s: u64,
+    },
+    /// Break all connections of a server or an agent; new ones work at once.
+    Reset {
+        /// A server (s1) or a node (n1).
+        target: String,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// Make the disk of a server or an agent full, slow or failing: fault disk s2 slow 50ms.
+    ///
+    /// The disk is that of the log of a server, or of the ledger of an agent; volumes are not affected. A process that ends
+    /// because of it is started again when the fault ends.
+    Disk {
+        #[command(flatten)]
+        process: Process,
+        /// The fault.
+        #[arg(value_enum)]
+        state: DiskState,
+        /// Time by which each sync of a slow disk takes longer.
+        #[arg(value_name = "TIME", value_parser = duration::parse_ms, required_if_eq("state", "slow"))]
+        sync_ms: Option<u64>,
+    },
+    /// Set the wall clock of a server or an agent wrong: fault clock s2 +1h.
+    Clock {
+        #[command(flatten)]
+        process: Process,
+        /// Time by which it is ahead (+1h) or behind (-30s).
+        #[arg(value_name = "OFFSET", allow_hyphen_values = true, value_parser = parse_offset)]
+        ahead_ms: i64,
+    },
+    /// Let a server, an agent or a pod run only a part of the time: fault cpu s1 10%.
+    Cpu {
+        /// A server (s1), the agent of a node (n1), or a pod (pod/web-0).
+        target: String,
+        /// Share of each 100 ms in which it runs, from 1% to 99%.
+        #[arg(value_name = "PERCENT", value_parser = parse_percent)]
+        percent: u32,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Lower the memory limit of a pod's containers: fault memory pod/web-0 8Mi.
+    Memory {
+        /// A pod, such as pod/web-0.
+        target: String,
+        /// The limit of each container; one that needs more is killed.
+        #[arg(value_name = "SIZE", value_parser = parse_positive_size)]
+        bytes: u64,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Kill the containers of a pod; its agent starts them again.
+    Crash {
+        /// A pod, such as pod/web-0.
+        target: String,
+        /// Kill only this container.
+        #[arg(short, long, value_name = "NAME")]
+        container: Option<String>,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// End all faults except for kills, shutdowns and pauses, or any single fault.
+    Heal {
+        /// A server (s1), a node (n1), a pod (pod/web-0), or the ID of a fault in `fault list` [default: all].
+        target: Option<String>,
+    },
+    /// Kill a server or the agent of a node; the pods keep running.
+    Kill(Process),
+    /// Shut a node down: its pods stop and start on other nodes.
+    ///
+    /// The pods have the grace period of the agent to stop. Then the agent ends. `fault restart NODE --new-boot` starts the
+    /// node again.
+    Shutdown(Process),
+    /// Restart a server or the agent of a node.
+    Restart {
+        /// A server (s1) or a node (n1).
+        target: String,
+        /// Simulate a reboot of the node: also kill its pods. They can start on other nodes even if the node is partitioned.
+        #[arg(long)]
+        new_boot: bool,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// Pause a server or the agent of a node.
+    Pause(Process),
+    /// Resume a paused server or agent.
+    Resume {
+        /// A server (s1) or a node (n1).
+        target: String,
+    },
+    /// End all faults except for kills and shutdowns.
+    Clear,
+}
+
+/// The links that a fault affects.
+#[derive(Clone, Debug, Args)]
+pub struct Links {
+    /// A server (s1), a node with its pods (n1), or a pod (pod/web-0, pod/NAMESPACE/web-0).
+    target: String,
+    /// Only the links to these servers, nodes and pods.
+    #[arg(long, value_delimiter = ',', value_name = "NAMES")]
+    pub from: Vec<String>,
+    /// Only one direction: the traffic to the target (in) or from it (out).
+    #[arg(long, value_name = "DIRECTION", value_enum)]
+    one_way: Option<OneWay>,
+    #[command(flatten)]
+    timing: Timing,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct Process {
+    /// A server (s1) or a node (n1).
+    target: String,
+    #[command(flatten)]
+    timing: Timing,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub struct Timing {
+    /// End the fault after this time.
+    #[arg(long = "for", value_name = "TIME", value_parser = duration::parse_ms)]
+    for_ms: Option<u64>,
+    #[command(flatten)]
+    repetition: Repetition,
+}
+
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct Repetition {
+    /// Repeat the command at this interval, until Ctrl-C.
+    #[arg(long, value_name = "TIME", value_parser = parse_every)]
+    pub every: Option<u64>,
+    /// With --every: stop after this many times.
+    #[arg(long, value_name = "COUNT", requires = "every", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub times: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum OneWay {
+    In,
+    Out,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum DiskState {
+    Full,
+    Slow,
+    Fail,
+}
+
+/// Finds what a selector stands for.
+pub type Resolve<'a> = dyn FnMut(&Selector) -> Result<Vec<Endpoint>, CliError> + 'a;
+
+/// Resolves the words of one command.
+struct Names<'a, 'r> {
+    namespace: &'a str,
+    resolve: &'a mut Resolve<'r>,
+}
+
+impl Names<'_, '_> {
+    /// The selectors in a text, which has commas between them.
+    fn any(&mut self, text: &str) -> Result<Vec<Endpoint>, CliError> {
+        let mut found = Vec::new();
+        for part in text.split(',') {
+            for name in (self.resolve)(&Selector::parse(part, self.namespace)?)? {
+                if !found.contains(&name) {
+                    found.push(name);
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    fn processes(&mut self, text: &str) -> Result<Vec<ProcessName>, CliError> {
+        let wrong = |name: &Endpoint| CliError::usage(format!("invalid name \"{name}\": expected a server or a node"));
+        self.any(text)?.iter().map(|name| name.process().ok_or_else(|| wrong(name))).collect()
+    }
+
+    fn pods(&mut self, text: &str) -> Result<Vec<Endpoint>, CliError> {
+        for part in text.split(',') {
+            if !matches!(Selector::parse(part, self.namespace), Ok(Selector::Named(Endpoint::Pod { .. }))) {
+                return Err(CliError::usage(format!("invalid name {part:?}: expected a pod, such as pod/web-0")));
+            }
+        }
+        self.any(text)
+    }
+
+    fn links(
+        &mut self,
+        links: &Links,
+        kind: impl Fn(Endpoint, Vec<Endpoint>, Direction) -> FaultKind,
+    ) -> Result<Vec<FaultKind>, CliError> {
+        let targets = self.any(&links.target)?;
+        let from = if links.from.is_empty() { Vec::new() } else { self.any(&links.from.join(","))? };
+        let direction = match links.one_way {
+            None => Direction::Both,
+            Some(OneWay::In) => Direction::In,
+            Some(OneWay::Out) => Direction::Out,
+        };
+        // A selector such as `servers` may include the target.
+        let others =
+            |target: &Endpoint| from.iter().filter(|other| from.len() == 1 || *other != target).cloned().collect();
+        Ok(targets.iter().map(|target| kind(target.clone(), others(target), direction)).collect())
+    }
+
+    fn each(&mut self, text: &str, kind: impl Fn(ProcessName) -> FaultKind) -> Result<Vec<FaultKind>, CliError> {
+        Ok(self.processes(text)?.into_iter().map(kind).collect())
+    }
+}
+
+impl Injection {
+    fn for_and_repetition(&self) -> (Option<u64>, Repetition) {
+        match self {
+            Self::Partition(Links { timing, .. })
+            | Self::Delay { links: Links { timing, .. }, .. }
+            | Self::Loss { links: Links { timing, .. }, .. }
+            | Self::Bandwidth { links: Links { timing, .. }, .. }
+            | Self::Split { timing, .. }
+            | Self::Cpu { timing, .. }
+            | Self::Memory { timing, .. }
+            | Self::Disk { process: Process { timing, .. }, .. }
+            | Self::Clock { process: Process { timing, .. }, .. }
+            | Self::Kill(Process { timing, .. })
+            | Self::Shutdown(Process { timing, .. })
+            | Self::Pause(Process { timing, .. }) => (timing.for_ms, timing.repetition),
+            Self::Reset { repetition, .. } | Self::Crash { repetition, .. } | Self::Restart { repetition, .. } => {
+                (None, *repetition)
+            }
+            Self::Heal { .. } | Self::Resume { .. } | Self::Clear => (None, Repetition::default()),
+        }
+    }
+
+    /// How often the command is carried out.
+    pub fn timing(&self) -> Repetition {
+        self.for_and_repetition().1
+    }
+
+    /// All selectors of the command.
+    pub fn selectors(&self, namespace: &str) -> Result<Vec<Selector>, CliError> {
+        let mut selectors = Vec::new();
+        self.requests(namespace, &mut |selector| {
+            selectors.push(selector.clone());
+            Ok(selector.names())
+        })?;
+        Ok(selectors)
+    }
+
+    /// The requests to the launcher that the command stands for.
+    pub fn requests(&self, namespace: &str, resolve: &mut Resolve<'_>) -> Result<Vec<Request>, CliError> {
+        let mut names = Names { namespace, resolve };
+        Ok(match self {
+            Self::Heal { target: None } => vec![Request::Heal { target: None }],
+            Self::Heal { target: Some(target) } => match target.parse() {
+                Ok(id) => vec![Request::End { id }],
+                Err(_) if target == "all" => vec![Request::Heal { target: None }],
+                Err(_) => names.any(target)?.into_iter().map(|name| Request::Heal { target: Some(name) }).collect(),
+            },
+            Self::Resume { target } => {
+                names.processes(target)?.into_iter().map(|target| Request::Resume { target }).collect()
+            }
+            Self::Clear => vec![Request::Clear],
+            _ => self
+                .faults(&mut names)?
+                .into_iter()
+                .map(|kind| Request::begin(kind, self.for_and_repetition().0))
+                .collect(),
+        })
+    }
+
+    fn faults(&self, names: &mut Names<'_, '_>) -> Result<Vec<FaultKind>, CliError> {
+        match *self {
+            Self::Partition(ref links) => {
+                names.links(links, |target, from, direction| FaultKind::Partition { target, from, direction })
+            }
+            Self::Delay { by, jitter: Some(jitter), .. } if by < jitter => {
+                Err(CliError::usage("--jitter must not be longer than the delay"))
+            }
+            Self::Delay { ref links, by, jitter } => names.links(links, |target, from, direction| FaultKind::Delay {
+                target,
+                from,
+                direction,
+                delay_ms: by,
+                jitter_ms: jitter.unwrap_or(0),
+            }),
+            Self::Loss { ref links, permille } => {
+                names.links(links, |target, from, direction| FaultKind::Loss { target, from, direction, permille })
+            }
+            Self::Bandwidth { ref links, bytes_per_s } => names
+                .links(links, |target, from, direction| FaultKind::Bandwidth { target, from, direction, bytes_per_s }),
+            Self::Split { ref side, .. } => {
+                let (mut side, all) = (names.processes(side)?, names.processes("all")?);
+                side.sort_unstable();
+                let others: Vec<ProcessName> = all.iter().copied().filter(|name| !side.contains(name)).collect();
+                if others.is_empty() && !all.is_empty() {
+                    return Err(CliError::refused("no server and no node is left for the other side"));
+                }
+                Ok(vec![FaultKind::Split { side, others }])
+            }
+            Self::Disk { ref process, state, sync_ms } => {
+                let fault = match (state, sync_ms) {
+                    (DiskState::Slow, sync_ms) => DiskFault::Slow { sync_ms: sync_ms.unwrap_or(0) },
+                    (DiskState::Full, None) => DiskFault::Full,
+                    (DiskState::Fail, None) => DiskFault::Failing,
+                    (_, Some(_)) => return Err(CliError::usage("only a slow disk takes a time; --for ends a fault")),
+                };
+                names.each(&process.target, |target| FaultKind::Disk { target, fault })
+            }
+            Self::Clock { ref process, ahead_ms } => {
+                names.each(&process.target, |target| FaultKind::Clock { target, ahead_ms })
+            }
+            Self::Cpu { ref target, percent, .. } => {
+                Ok(names.any(target)?.into_iter().map(|target| FaultKind::Cpu { target, percent }).collect())
+            }
+            Self::Memory { ref target, bytes, .. } => {
+                Ok(names.pods(target)?.into_iter().map(|target| FaultKind::Memory { target, bytes }).collect())
+            }
+            Self::Crash { ref target, ref container, .. } => Ok(names
+                .pods(target)?
+                .into_iter()
+                .map(|target| FaultKind::Crash { target, container: container.clone() })
+                .collect()),
+            Self::Reset { ref target, .. } => names.each(target, |target| FaultKind::Reset { target }),
+            Self::Kill(ref process) => names.each(&process.target, |target| FaultKind::Kill { target }),
+            Self::Shutdown(ref process) => names.each(&process.target, |target| FaultKind::Shutdown { target }),
+            Self::Pause(ref process) => names.each(&process.target, |target| FaultKind::Pause { target }),
+            Self::Restart { ref target, new_boot, .. } => {
+                names.each(target, |target| FaultKind::Restart { target, new_boot })
+            }
+            Self::Heal { .. } | Self::Resume { .. } | Self::Clear => Ok(Vec::new()),
+        }
+    }
+}
+
+fn parse_permille(text: &str) -> Result<u32, String> {
+    let percent = text.strip_suffix('%').and_then(|number| number.parse::<f64>().ok());
+    let percent = percent.filter(|percent| (0.1..=99.9).contains(percent));
+    let expected = || "expected 0.1% to 99.9%; `fault partition` loses all packets".to_owned();
+    percent.map(|percent| (percent * 10.0).round() as u32).ok_or_else(expected)
+}
+
+fn parse_percent(text: &str) -> Result<u32, String> {
+    let percent =
+        text.strip_suffix('%').and_then(|number| number.parse().ok()).filter(|percent| (1..=99).contains(percent));
+    percent.ok_or_else(|| "expected 1% to 99%; `fault pause` stops a process altogether".to_owned())
+}
+
+fn parse_positive_size(text: &str) -> Result<u64, String> {
+    parse_size(text).and_then(|bytes| if bytes == 0 { Err("expected more than 0".to_owned()) } else { Ok(bytes) })
+}
+
+fn parse_every(text: &str) -> Result<u64, String> {
+    Some(duration::parse_ms(text)?)
+        .filter(|every_ms| EVERY_MS.contains(every_ms))
+        .ok_or_else(|| "expected 10ms to 24h".to_owned())
+}
+
+fn parse_offset(text: &str) -> Result<i64, String> {
+    let (sign, time) = text.strip_prefix('-').map_or((1, text.strip_prefix('+').unwrap_or(text)), |time| (-1, time));
+    let ms = Some(duration::parse_ms(time)?).filter(|ms| *ms <= CLOCK_MS_MAX).ok_or("expected a year at most")?;
+    Ok(sign * ms.cast_signed())
+}

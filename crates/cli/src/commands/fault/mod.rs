@@ -1,0 +1,145 @@
+//! `fault`: injects faults into the local cluster, ends them, and lists them.
+
+pub mod injection;
+mod list;
+mod restart;
+pub mod sight;
+
+use std::path::Path;
+use std::time::Duration;
+
+use api::v1;
+use api::v1::pods_client::PodsClient;
+use clap::Subcommand;
+use client::{Client, ClusterAddress, Error, read};
+use local_cluster::{Control, Endpoint, FaultKind, ProcessName, Request, Response};
+use tokio::time::Instant;
+
+use self::injection::Injection;
+use crate::error::CliError;
+use crate::local::local_dir;
+use crate::output::print;
+
+/// How long the servers may take to say whether a pod exists.
+const POD_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The verbs of `fault` that inject, end and list single faults.
+#[derive(Debug, Subcommand)]
+pub enum Fault {
+    #[command(flatten)]
+    Inject(Injection),
+    /// List the active faults.
+    List(list::List),
+}
+
+/// Executes one of these verbs.
+pub async fn run(address: &ClusterAddress, fault: &Fault, namespace: &str) -> Result<(), CliError> {
+    match fault {
+        Fault::Inject(injection) => {
+            let injector = Injector { dir: local_dir(address)?, namespace, by: "" };
+            let (timing, began) = (injection.timing(), Instant::now());
+            let times = timing.times.unwrap_or(if timing.every.is_some() { u32::MAX } else { 1 });
+            for round in 0..times {
+                tokio::time::sleep_until(began + Duration::from_millis(timing.every.unwrap_or(0)) * round).await;
+                injector.inject(injection, draw_seed()?).await?.print();
+            }
+            Ok(())
+        }
+        Fault::List(args) => list::run(local_dir(address)?, args).await,
+    }
+}
+
+/// A seed that is short enough to be typed again.
+pub fn draw_seed() -> Result<u64, CliError> {
+    Ok(client::new_request_id()?.bytes().fold(0, |seed, byte| (seed * 31 + u64::from(byte)) % 1_000_000))
+}
+
+/// Injects faults into one local cluster.
+#[derive(Clone, Copy, Debug)]
+pub struct Injector<'a> {
+    pub dir: &'a Path,
+    pub namespace: &'a str,
+    /// Who asks; empty for the user.
+    pub by: &'a str,
+}
+
+/// The result of an injection.
+#[derive(Debug, Default)]
+pub struct Injected {
+    /// Each selector with its result.
+    pub resolved: Vec<String>,
+    pub messages: Vec<String>,
+}
+
+impl Injected {
+    pub fn print(&self) {
+        self.resolved.iter().for_each(print::note);
+        self.messages.iter().for_each(print::line);
+    }
+}
+
+impl Injector<'_> {
+    /// Executes a command once.
+    pub async fn inject(self, injection: &Injection, seed: u64) -> Result<Injected, CliError> {
+        let selectors = injection.selectors(self.namespace)?;
+        let client = Client::new(&ClusterAddress::Directory(self.dir.to_owned()));
+        let mut control = Control::connect(self.dir).await?.by(self.by);
+        let mut sight = sight::look(&client, &control.status().await?, &selectors, seed).await?;
+        let requests = injection.requests(self.namespace, &mut |selector| sight.resolve(selector))?;
+        let mut injected = Injected { resolved: sight.resolved, messages: Vec::new() };
+        for request in requests {
+            let done = send(&client, &mut control, request).await;
+            let done = done
+                .map_err(|error| CliError { details: [error.details, injected.messages.clone()].concat(), ..error });
+            injected.messages.push(done?);
+        }
+        Ok(injected)
+    }
+}
+
+async fn send(client: &Client, control: &mut Control, mut request: Request) -> Result<String, CliError> {
+    check_pods(client, &request).await?;
+    if let Request::End { id } = request
+        && let Some(fault) = control.status().await?.faults.iter().find(|fault| fault.id == id)
+    {
+        request = end_request(fault);
+    }
+    if let Request::Restart { target: target @ ProcessName::Node(_), new_boot: true } = request
+        && control.status().await?.faults.iter().any(|fault| fault.kind.cuts_from_servers(target))
+    {
+        return restart::restart_partitioned(client, control, &request, target).await;
+    }
+    match control.ask(&request).await? {
+        Response::Done { message } => {
+            if let Request::Restart { target, .. } = request {
+                restart::check_still_running(control, target).await?;
+            }
+            Ok(message)
+        }
+        other => Err(CliError::refused(format!("unexpected reply from the launcher: {other:?}"))),
+    }
+}
+
+/// Refuses the name of a pod that does not exist. If no server answers, which may be part of the experiment, any name is taken.
+async fn check_pods(client: &Client, request: &Request) -> Result<(), Error> {
+    for endpoint in request.endpoints() {
+        let Endpoint::Pod { namespace, name } = endpoint else { continue };
+        let request = v1::GetRequest { namespace, name, ..v1::GetRequest::default() };
+        let found = tokio::time::timeout(POD_CHECK_TIMEOUT, async { read!(client, PodsClient.get(request)) }).await;
+        if let Ok(Err(error)) = found
+            && error.is_not_found()
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+/// The request that ends a fault. A process that does not run is started; a node that was shut down boots.
+pub fn end_request(fault: &local_cluster::Fault) -> Request {
+    match fault.kind {
+        FaultKind::Kill { target } => Request::Restart { target, new_boot: false },
+        FaultKind::Shutdown { target } => Request::Restart { target, new_boot: true },
+        _ => Request::End { id: fault.id },
+    }
+}

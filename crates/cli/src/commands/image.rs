@@ -1,0 +1,83 @@
+//! `image`: loads, lists and removes the images of this user on this machine. It needs no cluster.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use container_runtime::ids::SubordinateIds;
+use images::{Owners, Store};
+
+use crate::error::CliError;
+use crate::output::print::{self, Table};
+
+/// How many digits of an id are shown.
+const ID_DIGITS: usize = 12;
+
+#[derive(Debug, Subcommand)]
+pub enum Image {
+    /// Load the images of an archive: docker save redis:7 | holdfast image load -.
+    Load {
+        /// The output of `docker save` or `skopeo copy`, or an OCI layout: an archive, a directory, or - for standard input.
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        /// A further name for the image; needed if the archive has none.
+        #[arg(short, long, value_name = "NAME:TAG")]
+        tag: Option<String>,
+    },
+    /// List the images.
+    #[command(visible_alias = "list")]
+    Ls,
+    /// Remove images. Running containers keep their files.
+    #[command(visible_alias = "remove")]
+    Rm {
+        /// Their names.
+        #[arg(value_name = "NAME", required = true)]
+        names: Vec<String>,
+    },
+}
+
+/// The process must have one thread.
+pub fn run(verb: &Image) -> Result<(), CliError> {
+    let store = Store::of_user();
+    match verb {
+        Image::Load { file, tag } => {
+            let (owners, lack) = owners()?;
+            lack.iter()
+                .for_each(|lack| print::note(format!("warning: all files of the image belong to its root: {lack}")));
+            let refused = |error| CliError::refused(format!("cannot load {}: {error}", file.display()));
+            let names = store.load(file, tag.as_deref(), owners).map_err(refused)?;
+            names.iter().for_each(|name| print::line(format!("image/{name} loaded")));
+        }
+        Image::Ls => {
+            let images = store
+                .list()
+                .map_err(|error| CliError::refused(format!("cannot read {}: {error}", store.dir().display())))?;
+            let mut table = Table::new(["NAME", "ID", "LAYERS", "SIZE"]);
+            for (name, image) in &images {
+                let (id, size) =
+                    (image.id.chars().take(ID_DIGITS).collect(), format!("{}Mi", image.size_bytes.div_ceil(1 << 20)));
+                table.row(vec![name.clone(), id, image.layers.len().to_string(), size]);
+            }
+            if images.is_empty() {
+                print::note(format!("No images found in {}.", store.dir().display()))
+            } else {
+                table.print()
+            }
+        }
+        Image::Rm { names } => {
+            owners()?;
+            store.remove(names).map_err(|error| CliError::refused(error.to_string()))?;
+            names.iter().for_each(|name| print::line(format!("image/{} removed", images::canonical_name(name))));
+        }
+    }
+    Ok(())
+}
+
+/// Takes the power over the files of all users of containers. Returns their owners, and the reason if there is only one.
+fn owners() -> Result<(Owners, Option<String>), CliError> {
+    if rustix::process::geteuid().is_root() {
+        return Ok((Owners::Unchanged, None));
+    }
+    let lack = pod_network::users::create()
+        .map_err(|error| CliError::refused(format!("images need a user namespace: {error}")))?;
+    Ok((SubordinateIds::of_self().map_or(Owners::OneUser, Owners::Subordinate), lack))
+}

@@ -1,0 +1,20 @@
+//! `kustomize`: prints the objects of a kustomization. It needs no cluster.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::error::CliError;
+use crate::output::print;
+
+#[derive(Debug, Args)]
+pub struct Kustomize {
+    /// Directory with a kustomization.yaml.
+    #[arg(value_name = "DIR", default_value = ".")]
+    dir: PathBuf,
+}
+
+pub(crate) fn run(args: &Kustomize) -> Result<(), CliError> {
+    print::lines(&crate::kustomize::build(&args.dir)?);
+    Ok(())
+}

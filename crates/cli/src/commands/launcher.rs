@@ -1,0 +1,58 @@
+//! `launcher`: the hidden verb of the process that `up --detach` leaves running.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+use local_cluster::UpOptions;
+
+use crate::commands::up::{Network, print_progress, wait_until_ready};
+use crate::error::CliError;
+use crate::output::print;
+
+#[derive(Debug, Args)]
+pub struct Launcher {
+    #[arg(long)]
+    data_dir: PathBuf,
+    #[arg(long)]
+    servers: Option<u64>,
+    #[arg(long)]
+    agents: Option<u64>,
+    #[arg(long)]
+    images: Option<PathBuf>,
+    #[arg(long, value_enum)]
+    network: Option<Network>,
+    #[arg(long)]
+    history: Option<u64>,
+    #[arg(long = "server-argument", allow_hyphen_values = true)]
+    server_arguments: Vec<OsString>,
+    #[arg(long = "agent-argument", allow_hyphen_values = true)]
+    agent_arguments: Vec<OsString>,
+}
+
+/// The launcher of a detached cluster.
+pub async fn run(args: Launcher) -> Result<(), CliError> {
+    let options = UpOptions {
+        data_dir: args.data_dir,
+        servers: args.servers,
+        agents: args.agents,
+        images: args.images,
+        network: args.network.map(Into::into),
+        executable: None,
+        server_arguments: args.server_arguments,
+        agent_arguments: args.agent_arguments,
+        // The command that started this launcher has done it.
+        new_cluster: false,
+        history_bytes: args.history,
+    };
+    let mut running = local_cluster::up(options, print_progress).await?;
+    if let Err(error) = wait_until_ready(&mut running).await {
+        running.down(false).await?;
+        return Err(error);
+    }
+    // In a client of its own, the launcher does not get the signals of the terminal in which `up` was typed. The call
+    // fails only for the leader of a process group, which is not in the group of `up` any more.
+    let _ = rustix::process::setsid();
+    running.supervise(|notice| print::note(notice.to_string())).await?;
+    Ok(())
+}

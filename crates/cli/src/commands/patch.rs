@@ -1,0 +1,66 @@
+//! `patch`: changes fields of an object by a patch in JSON or YAML.
+
+use std::path::PathBuf;
+
+use api::patch::{PatchKind, patch as apply_patch};
+use clap::{Args, ValueEnum};
+use client::Client;
+use serde_json::Value;
+
+use crate::error::{CliError, Failure};
+use crate::manifests::{read_text, read_value};
+use crate::output::print;
+use crate::stored_object::StoredObject;
+use crate::targets::Targets;
+
+#[derive(Debug, Args)]
+pub struct Patch {
+    /// The object: KIND NAME or KIND/NAME.
+    #[arg(required = true, num_args = 1..=2)]
+    pub target: Vec<String>,
+    /// The patch in JSON or YAML.
+    #[arg(short, long, required_unless_present = "patch_file", default_value = "", hide_default_value = true)]
+    patch: String,
+    /// File with the patch.
+    #[arg(long, value_name = "FILE", conflicts_with = "patch")]
+    patch_file: Option<PathBuf>,
+    /// Type of the patch: a strategic merge, a merge (RFC 7386) or a list of JSON operations (RFC 6902).
+    #[arg(long = "type", value_name = "TYPE", value_enum, default_value = "strategic")]
+    kind: PatchType,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum PatchType {
+    Strategic,
+    Merge,
+    Json,
+}
+
+/// Changes fields of an object.
+pub(crate) async fn run(
+    client: &Client,
+    args: &Patch,
+    namespace: &str,
+    request_id: Option<&String>,
+) -> Result<(), CliError> {
+    let (resource, name) = Targets::parse_one(&args.target)?;
+    let (source, text) = match &args.patch_file {
+        None => ("--patch".to_owned(), args.patch.clone()),
+        Some(file) => read_text(file)?,
+    };
+    let change = read_value(&source, &text).map_err(|error| {
+        let message = format!("invalid patch: {}", error.message);
+        CliError { failure: Failure::Usage, message, ..error }
+    })?;
+    let kind = match args.kind {
+        PatchType::Strategic => PatchKind::Strategic,
+        PatchType::Merge => PatchKind::Merge,
+        PatchType::Json => PatchKind::Operations,
+    };
+    let stored = StoredObject { client, resource, namespace, name: &name, request_id };
+    let apply =
+        |object: &mut Value| apply_patch(object, &change, kind).map_err(|error| CliError::refused(error.to_string()));
+    let word = if stored.modify(apply).await? { "patched" } else { "patched (no change)" };
+    print::line(format!("{} {word}", stored.output_name()));
+    Ok(())
+}

@@ -1,0 +1,326 @@
+//! `up`: starts a local cluster, with the manifests that it is given, or applies them to the one that runs already.
+
+mod live_report;
+mod next_steps;
+mod pod_runtime;
+mod replacement;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use api::cluster_file;
+use api::manifest::Object;
+use clap::{Args, ValueEnum};
+use client::objects::{self, ApplyOptions};
+use client::{Client, ClusterAddress, Resource};
+use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
+use local_cluster::{ClusterFile, NetworkChoice, Request, Response, Running, Status, UpOptions, shell_word};
+
+use crate::commands::agent::Runtime;
+use crate::commands::apply::{Report, apply_all, wait_ready};
+use crate::commands::up::replacement::replace_lost_servers;
+use crate::error::CliError;
+use crate::local::local_dir;
+use crate::manifests::{Manifest, STORAGE_CLASSES, Sources, read_classes};
+use crate::output::print;
+use crate::terminal;
+
+/// The line of `storage-classes.yaml` that names the class for volumes of a CSI driver.
+const CSI_CLASS: &str = "name: csi-fs-sc";
+/// The feature of nodes that can mount disk images as volumes.
+const IMAGES_FEATURE: &str = "volumes-loop";
+/// How long a cluster may take to start.
+pub const READY_MS_MAX: u64 = 60_000;
+/// How long the sets of `up -f` may take to become ready.
+pub const SETS_READY_MS_MAX: u64 = 120_000;
+/// How long one call to a starting cluster may take.
+const PROBE_MS_MAX: u64 = 500;
+
+#[derive(Debug, Args)]
+pub struct Up {
+    /// Number of servers [default: 3].
+    #[arg(long, value_name = "COUNT")]
+    servers: Option<u64>,
+    /// Number of agents; each is a node [default: 3].
+    #[arg(long, value_name = "COUNT")]
+    agents: Option<u64>,
+    /// Directory for the data of the cluster [default: that of --cluster, or .holdfast].
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Image catalogue [default: built in].
+    #[arg(long, value_name = "FILE")]
+    images: Option<PathBuf>,
+    /// Run a stand-in for every image that is neither loaded nor in the catalogue.
+    #[arg(long)]
+    stand_in: bool,
+    /// How the agents run containers [default: auto].
+    #[arg(long, value_enum)]
+    runtime: Option<Runtime>,
+    /// Network of the pods [default: as at the last start, or auto].
+    #[arg(long, value_enum)]
+    network: Option<Network>,
+    /// Room for the past of the cluster, which `--at` reads; the servers share it [default: 1Gi].
+    #[arg(long, value_name = "SIZE", value_parser = crate::output::parse_size)]
+    history: Option<u64>,
+    /// Pass another argument to every server; can be repeated.
+    #[arg(long = "server-argument", value_name = "ARG", allow_hyphen_values = true)]
+    server_arguments: Vec<OsString>,
+    /// Pass another argument to every agent; can be repeated.
+    #[arg(long = "agent-argument", value_name = "ARG", allow_hyphen_values = true)]
+    agent_arguments: Vec<OsString>,
+    /// Begin a new cluster with the objects of a copied data directory, or an empty one after all servers have lost their data.
+    #[arg(long)]
+    new_cluster: bool,
+    /// Return when the cluster is ready, and leave it running.
+    #[arg(long)]
+    detach: bool,
+    /// Manifest or directory of manifests to apply when the cluster is ready; can be repeated.
+    #[arg(short, long = "filename", value_name = "FILE", value_delimiter = ',')]
+    files: Vec<PathBuf>,
+}
+
+impl Up {
+    /// The given flags that only the start of a cluster can follow.
+    fn flags_of_start(&self) -> Vec<&'static str> {
+        let flags = [
+            ("--servers", self.servers.is_some()),
+            ("--agents", self.agents.is_some()),
+            ("--images", self.images.is_some()),
+            ("--stand-in", self.stand_in),
+            ("--runtime", self.runtime.is_some()),
+            ("--network", self.network.is_some()),
+            ("--history", self.history.is_some()),
+            ("--server-argument", !self.server_arguments.is_empty()),
+            ("--agent-argument", !self.agent_arguments.is_empty()),
+            ("--new-cluster", self.new_cluster),
+        ];
+        flags.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| flag).collect()
+    }
+}
+
+/// The network of the nodes of a local cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Network {
+    /// As `pods` if the machine allows it, otherwise as `host`.
+    Auto,
+    /// Each pod has its own localhost and all ports, and faults apply to its traffic. Needs no root.
+    Pods,
+    /// All nodes share the host's network. Pods have loopback addresses. If two programs listen on the same port of all
+    /// addresses, the second fails.
+    Host,
+    /// Each node has its own network namespace with addresses for its pods. Needs root.
+    Netns,
+}
+
+impl From<Network> for NetworkChoice {
+    fn from(network: Network) -> Self {
+        match network {
+            Network::Auto => Self::Auto,
+            Network::Pods => Self::Pods,
+            Network::Host => Self::Host,
+            Network::Netns => Self::Netns,
+        }
+    }
+}
+
+/// Starts a cluster, and applies the given manifests when it is ready.
+pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&str>) -> Result<(), CliError> {
+    let data_dir = data_dir(args.data_dir.as_ref(), address)?;
+    // Errors in the manifests are reported before anything is started.
+    let manifests = Sources { files: args.files.clone(), ..Sources::default() }.read(namespace)?;
+    manifests.print_warnings();
+    manifests.print_skipped();
+    let given = manifests.objects;
+    // With --new-cluster, the directory may be a copy, which no other command accepts.
+    if !args.files.is_empty() && !args.new_cluster && local_cluster::is_running(data_dir)? {
+        return apply_to_running(args, data_dir, &given).await;
+    }
+    let runtime = args.runtime.map(|runtime| runtime.agent_argument().into());
+    let options = UpOptions {
+        data_dir: data_dir.to_owned(),
+        servers: args.servers,
+        agents: args.agents,
+        images: args.images.clone(),
+        network: args.network.map(Into::into),
+        executable: None,
+        server_arguments: args.server_arguments.clone(),
+        agent_arguments: runtime
+            .into_iter()
+            .chain(args.stand_in.then(|| "--stand-in".into()))
+            .chain(args.agent_arguments.iter().cloned())
+            .collect(),
+        new_cluster: args.new_cluster,
+        history_bytes: args.history,
+    };
+    if args.detach {
+        let status = local_cluster::up_detached(options, print_progress, READY_MS_MAX).await?;
+        warn_of_ended_processes(&status);
+        replace_lost_servers(data_dir, &status).await;
+        status.network_note.iter().for_each(print::note);
+        let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
+        set_up(&client, data_dir, &given).await?;
+        next_steps::print_down(data_dir);
+        return Ok(());
+    }
+    let mut running = local_cluster::up(options, print_progress).await?;
+    if let Err(error) = wait_until_ready(&mut running).await {
+        print::note("stopping the cluster");
+        running.down(false).await?;
+        return Err(error);
+    }
+    let client = connect_to(running.cluster())?;
+    let setting_up = async {
+        if let Response::Status(status) = running.ask(Request::Status).await? {
+            warn_of_ended_processes(&status);
+            replace_lost_servers(data_dir, &status).await;
+            status.network_note.iter().for_each(print::note);
+        }
+        set_up(&client, data_dir, &given).await
+    };
+    tokio::select! {
+        done = setting_up => match done {
+            Ok(()) => print::line("Ctrl-C stops the cluster and keeps its data."),
+            // The cluster runs on, so that the user can find the reason.
+            Err(error) => print::error(&error),
+        },
+        // The launcher gets the same signal, and ends the cluster.
+        _ = terminal::wait_for_signal() => {}
+    }
+    live_report::supervise(running).await?;
+    // `down --purge` in another terminal removes it.
+    let is_kept = data_dir.join(cluster_file::NAME).exists();
+    print::note(format!("the cluster is stopped; its data is {}", if is_kept { "kept" } else { "removed" }));
+    Ok(())
+}
+
+/// Applies manifests to the cluster that runs already. It belongs to the command that started it, so this one ends at once.
+async fn apply_to_running(args: &Up, data_dir: &Path, given: &[Manifest]) -> Result<(), CliError> {
+    let already = format!("a cluster is already running in {}", data_dir.display());
+    let flags = args.flags_of_start();
+    if !flags.is_empty() {
+        let error = CliError::refused(format!("{already}: {} would need a restart", flags.join(", ")));
+        let down = format!("holdfast down --data-dir {}", shell_word(data_dir));
+        return Err(error.hint(format!("leave these flags out, or first stop the cluster: {down}")));
+    }
+    print::note(format!("{already}; applying the manifests to it"));
+    let status = local_cluster::status_when_ready(data_dir, READY_MS_MAX).await?;
+    warn_of_ended_processes(&status);
+    let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
+    let sets = apply_manifests(&client, data_dir, given).await?;
+    let (_, nodes) = objects::list(&client, Resource::Node, "", "").await?;
+    next_steps::print(&client, data_dir, &sets, &nodes).await?;
+    next_steps::print_down(data_dir);
+    Ok(())
+}
+
+/// Prepares a cluster that has just started: describes how its pods run, creates the storage classes that are missing, and
+/// applies the manifests.
+async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<(), CliError> {
+    let nodes = create_classes(client).await?;
+    describe_runtime(&nodes).iter().for_each(print::note);
+    let sets = apply_manifests(client, data_dir, given).await?;
+    next_steps::print(client, data_dir, &sets, &nodes).await
+}
+
+/// Creates the built-in storage classes that are missing. Returns the nodes.
+pub async fn create_classes(client: &Client) -> Result<Vec<Object>, CliError> {
+    let (_, nodes) = objects::list(client, Resource::Node, "", "").await?;
+    let mut missing = Vec::new();
+    for class in read_classes(&storage_classes(&nodes)) {
+        // A class that exists may have been changed, and stays as it is.
+        if objects::find(client, Resource::Class, "", class.object().name()).await?.is_none() {
+            missing.push(class);
+        }
+    }
+    apply_all(client, &missing, &ApplyOptions::default(), Report::Nothing).await?;
+    Ok(nodes)
+}
+
+/// The data directory: that of the flag, or that of `--cluster`.
+pub(super) fn data_dir<'a>(given: Option<&'a PathBuf>, address: &'a ClusterAddress) -> Result<&'a Path, CliError> {
+    given.map_or_else(|| local_dir(address), |given| Ok(given))
+}
+
+/// Warns of processes that have ended: a cluster can be ready without one of its servers.
+fn warn_of_ended_processes(status: &Status) {
+    for process in status.ended() {
+        let how = process.ending();
+        print::note(format!(
+            "warning: {} exited unexpectedly ({how}); its log is {}",
+            process.name,
+            process.log.display()
+        ));
+    }
+}
+
+pub(super) fn print_progress(text: &str) {
+    print::note(text);
+}
+
+fn connect_to(file: &ClusterFile) -> Result<Client, CliError> {
+    Ok(Client::of_servers(file.servers.values().map(ToString::to_string).collect())?)
+}
+
+pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliError> {
+    let client = connect_to(running.cluster())?;
+    let agents = running.cluster().nodes.len();
+    print::note("waiting until the cluster is ready");
+    // The nodes of a restarted cluster count as ready before their agents have connected, and the state of their pods
+    // is old.
+    let is_ready = async || match objects::status(&client, false, PROBE_MS_MAX).await {
+        Ok(status) => !status.leader.is_empty() && agents <= status.nodes_connected as usize,
+        Err(_) => false,
+    };
+    running.wait_ready(is_ready, READY_MS_MAX).await.map_err(CliError::from)
+}
+
+/// Applies the manifests, and waits until their sets are ready. Returns the namespaces and names of these sets.
+async fn apply_manifests(
+    client: &Client,
+    data_dir: &Path,
+    given: &[Manifest],
+) -> Result<Vec<(String, String)>, CliError> {
+    let sets = apply_all(client, given, &ApplyOptions::default(), Report::Changes).await?;
+    crate::missing_images::warn(&ClusterAddress::Directory(data_dir.to_owned()), given).await;
+    if !sets.is_empty() {
+        let (_, all) = objects::list(client, Resource::StatefulSet, "", "").await?;
+        let is_given = |set: &Object| sets.iter().any(|(space, name)| space == set.namespace() && name == set.name());
+        let older: Vec<&str> = all.iter().filter(|set| !is_given(set)).map(Object::name).collect();
+        if !older.is_empty() {
+            let older = print::some_names(older);
+            print::note(format!("older sets keep running beside it: {older} (holdfast delete sts NAME ends one)"));
+        }
+    }
+    for (namespace, name) in &sets {
+        wait_ready(client, namespace, name, SETS_READY_MS_MAX).await?;
+        print::note(format!("statefulset/{name} is ready"));
+    }
+    Ok(sets)
+}
+
+/// The built-in classes. The volumes of the class for a CSI driver are file systems of their own if every node can
+/// mount disk images.
+fn storage_classes(nodes: &[Object]) -> String {
+    let has_images = |node| {
+        features(node).is_some_and(|features| features.get(IMAGES_FEATURE).is_some_and(|said| said.starts_with("on")))
+    };
+    if nodes.is_empty() || !nodes.iter().all(has_images) {
+        return STORAGE_CLASSES.to_owned();
+    }
+    let (before, after) = STORAGE_CLASSES.split_once(CSI_CLASS).expect("invariant: the built-in classes name it");
+    format!("{before}{CSI_CLASS}{}", after.replacen(DRIVER_DIR, DRIVER_LOOP, 1))
+}
+
+/// Describes how pods run. All nodes are on this machine, so one is enough to tell.
+fn describe_runtime(nodes: &[Object]) -> Vec<String> {
+    let unknown = BTreeMap::new();
+    let describe = |node: &Object| pod_runtime::sentences(node.name(), features(node).unwrap_or(&unknown));
+    nodes.first().map(describe).unwrap_or_default()
+}
+
+/// The features that a node has reported.
+fn features(node: &Object) -> Option<&BTreeMap<String, String>> {
+    let Object::Node(node) = node else { return None };
+    Some(&node.status.as_ref()?.node_info.as_ref()?.features)
+}

@@ -1,0 +1,205 @@
+//! `wait`: waits until objects meet a condition, or are deleted.
+
+use std::time::Duration;
+
+use api::v1;
+use api::v1::history_client::HistoryClient;
+use clap::Args;
+use client::{Client, Resource, objects, read};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use crate::commands::why;
+use crate::deletion::PendingDeletion;
+use crate::error::CliError;
+use crate::output::duration;
+use crate::output::jsonpath::{Path, outside_of_brackets, split_braces};
+use crate::output::print;
+use crate::targets::{self, Selection};
+
+/// The pause between two reads of an object.
+const READ_PAUSE_MS: u64 = 100;
+
+#[derive(Debug, Args)]
+pub struct Wait {
+    /// The objects: KIND NAME… or KIND/NAME…, or KIND with --selector or --all.
+    #[arg(required = true)]
+    pub targets: Vec<String>,
+    #[command(flatten)]
+    pub selection: Selection,
+    /// condition=NAME[=VALUE], delete, or jsonpath='{.path}'[=VALUE].
+    #[arg(long = "for", value_name = "CONDITION")]
+    pub wanted: String,
+    /// Time after which the command gives up.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration::parse_ms)]
+    pub timeout: u64,
+}
+
+/// The value of `--for`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WaitFor {
+    Condition { name: String, value: String },
+    Deletion,
+    Field { path: Path, value: Option<String> },
+}
+
+impl WaitFor {
+    pub fn parse(text: &str) -> Result<Self, CliError> {
+        let wrong = || {
+            CliError::usage(format!("invalid --for={text}: expected condition=NAME, delete or jsonpath=PATH"))
+                .hint("examples: --for=condition=Ready, --for=delete, --for=jsonpath='{.status.phase}'=Running")
+        };
+        if text == "delete" {
+            return Ok(Self::Deletion);
+        }
+        if let Some(rest) = text.strip_prefix("condition=") {
+            let (name, value) = rest.split_once('=').unwrap_or((rest, "True"));
+            return Ok(Self::Condition { name: name.to_owned(), value: value.to_owned() });
+        }
+        let rest = text.strip_prefix("jsonpath=").ok_or_else(wrong)?;
+        let (path, value) = match split_braces(rest).map_err(CliError::usage)? {
+            Some((path, "")) => (path, None),
+            Some((path, value)) => (path, Some(value.strip_prefix('=').ok_or_else(wrong)?)),
+            None => match rest.split_once(outside_of_brackets('=')) {
+                Some((path, value)) => (path, Some(value)),
+                None => (rest, None),
+            },
+        };
+        let value = value.map(|value| value.trim_matches(['\'', '"']).to_owned());
+        Ok(Self::Field { path: Path::parse(path).map_err(CliError::usage)?, value })
+    }
+
+    pub fn is_met(&self, object: &Value) -> bool {
+        match self {
+            Self::Deletion => false,
+            Self::Condition { name, value } => {
+                let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
+                let text = |condition: &Value, field: &str| condition[field].as_str().unwrap_or_default().to_owned();
+                let found = conditions.into_iter().flatten().find(|c| text(c, "type").eq_ignore_ascii_case(name));
+                // A condition that an object does not have is false.
+                found.map_or_else(|| "False".to_owned(), |c| text(c, "status")).eq_ignore_ascii_case(value)
+            }
+            Self::Field { path, value } => {
+                let texts = path.texts(object);
+                match value {
+                    Some(value) => texts.contains(value),
+                    None => texts.iter().any(|text| !text.is_empty()),
+                }
+            }
+        }
+    }
+}
+
+/// Waits until every object meets the condition.
+pub async fn run(client: &Client, args: &Wait, namespace: &str) -> Result<(), CliError> {
+    let wanted = WaitFor::parse(&args.wanted)?;
+    let objects = targets::find_objects(client, &args.targets, &args.selection, namespace).await?;
+    if objects.is_empty() && wanted != WaitFor::Deletion {
+        return Err(CliError::refused("no matching objects found").hint("holdfast get KIND --show-labels"));
+    }
+    let deadline = Instant::now() + Duration::from_millis(args.timeout);
+    if wanted == WaitFor::Deletion {
+        let mut pending = Vec::new();
+        for (resource, name) in objects {
+            pending.push(PendingDeletion::find(client, resource, namespace, name).await?);
+        }
+        for pending in pending {
+            pending.wait_gone(client, Some(deadline)).await?;
+            print::line(format!("{}/{} deleted", pending.resource.qualified_name(), pending.name));
+        }
+        return Ok(());
+    }
+    let mut is_any_met = false;
+    for (resource, name) in objects {
+        let target = format!("{}/{name}", resource.word());
+        if wait_until_met(client, args, &wanted, deadline, (resource, namespace, &name)).await? {
+            print::line(format!("{}/{name} condition met", resource.qualified_name()));
+            is_any_met = true;
+        } else {
+            print::note(format!("{target} was deleted meanwhile"));
+        }
+    }
+    if is_any_met { Ok(()) } else { Err(CliError::refused("all matching objects were deleted meanwhile")) }
+}
+
+/// Waits until one object meets the condition. Returns false if the object was selected, not named, and is gone for good:
+/// for example a pod that was scaled away.
+async fn wait_until_met(
+    client: &Client,
+    args: &Wait,
+    wanted: &WaitFor,
+    deadline: Instant,
+    (resource, namespace, name): (Resource, &str, &str),
+) -> Result<bool, CliError> {
+    // Selected objects have existed.
+    let is_selected = args.selection.is_given();
+    let mut has_existed = is_selected;
+    loop {
+        match objects::find(client, resource, namespace, name).await? {
+            Some(object) if wanted.is_met(&serde_json::to_value(&object)?) => return Ok(true),
+            Some(_) => has_existed = true,
+            None if !has_existed => {
+                return Err(client::Error::NotFound { resource, name: name.to_owned() }.into());
+            }
+            None if is_selected && !is_owed(client, resource, namespace, name).await? => return Ok(false),
+            None if resource == Resource::Pod && !is_owed(client, resource, namespace, name).await? => {
+                return Err(CliError::refused(format!("pod/{name} was deleted meanwhile, and no set wants it")));
+            }
+            // It may be created again: a pod that is replaced, for example.
+            None => {}
+        }
+        if deadline <= Instant::now() {
+            let target = format!("{}/{name}", resource.word());
+            let error = CliError::refused(format!("timed out: {target} does not meet --for={}", args.wanted));
+            return Err(error.hint(why::command(namespace, &target)));
+        }
+        tokio::time::sleep(Duration::from_millis(READ_PAUSE_MS)).await;
+    }
+}
+
+/// Whether an object that does not exist will be created again: a pod that its set still wants. The servers explain only
+/// those.
+async fn is_owed(client: &Client, resource: Resource, namespace: &str, name: &str) -> Result<bool, CliError> {
+    if resource != Resource::Pod {
+        return Ok(false);
+    }
+    let (kind, namespace, name) = (resource.kind().to_owned(), namespace.to_owned(), name.to_owned());
+    match read!(client, HistoryClient.why(v1::WhyRequest { kind, namespace, name, stale: false })) {
+        Ok(_) => Ok(true),
+        Err(error) if error.is_not_found() => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_is_waited_for_is_understood() {
+        let object = json!({"status": {"phase": "Running", "readyReplicas": 3,
+            "conditions": [{"type": "Ready", "status": "True"}], "list": [{"a": "b"}]}});
+        let met = [
+            "condition=Ready",
+            "condition=held=false",
+            "jsonpath={.status.phase}=Running",
+            "jsonpath='{.status.phase}'",
+            "jsonpath={.status.readyReplicas}=3",
+            "jsonpath={.status.list[0].a}=b",
+            "jsonpath=.status.list[?(@.a==\"b\")].a=b",
+            "jsonpath={.status.list[?(@.a!=\"}\")].a}=\"b\"",
+        ];
+        for text in met {
+            let wanted = WaitFor::parse(&text.replace('\'', "")).unwrap();
+            assert!(wanted.is_met(&object), "{text}");
+        }
+        for text in ["condition=Held", "delete", "jsonpath={.status.phase}=Pending", "jsonpath={.nothing}"] {
+            assert!(!WaitFor::parse(text).unwrap().is_met(&object), "{text}");
+        }
+        for text in ["ready", "jsonpath={.status.phase", "jsonpath=.status.phase}", "jsonpath={.status.phase}Running"] {
+            assert!(WaitFor::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The verbs for objects and clusters, and for servers and agents. A verb sends its requests and prints the result. All
+//! decisions about objects are made by the servers, which the crate `client` finds and calls.
+//!
+//! * `verb.rs` lists the verbs for objects and clusters, and `globals.rs` has the options that all verbs take.
+//! * `commands/` has a file for each verb, with its flags and the function that executes it.
+//! * `output/` has the tables and the other forms of output.
+//! * `past/` reads the files that local clusters and runs of scenarios leave behind.
+
+pub mod assignments;
+pub mod commands;
+mod conflicts;
+pub mod daemon;
+mod deletion;
+pub mod error;
+pub mod globals;
+pub mod kinds;
+mod kustomize;
+pub mod local;
+pub mod manifests;
+mod missing_images;
+pub mod options;
+pub mod output;
+pub mod past;
+mod request_id;
+pub mod selectors;
+mod stored_object;
+pub mod targets;
+pub mod terminal;
+pub mod verb;

@@ -1,0 +1,266 @@
+//! Reads manifests: from files, directories, kustomizations and standard input, and the built-in storage classes. Patches are read by the
+//! same rules.
+
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::path::{Path, PathBuf};
+
+use api::manifest::{self, Document, ManifestError, Object};
+use clap::Args;
+use serde_json::Value;
+
+use crate::error::CliError;
+use crate::kustomize;
+use crate::output::print;
+
+/// The storage classes of a new cluster.
+pub const STORAGE_CLASSES: &str = include_str!("../../../cluster-config/storage-classes.yaml");
+
+/// The largest file that is read. It takes about ten times its size in memory.
+const FILE_BYTES_MAX: u64 = 256 << 20;
+
+/// One document of a file.
+#[derive(Debug)]
+pub struct Manifest {
+    /// The name of the file.
+    pub(crate) file: String,
+    document: Document,
+}
+
+impl Manifest {
+    /// The object that the document describes.
+    pub fn object(&self) -> &Object {
+        &self.document.object
+    }
+
+    /// A sentence about a field, after its file, line and column.
+    pub(crate) fn located(&self, path: &str, sentence: &str) -> String {
+        let place = self.document.place(path);
+        format!("{}:{}:{}: {sentence}", self.file, place.line, place.column)
+    }
+
+    /// The mistakes in its values that can be found without a cluster.
+    pub(crate) fn findings(&self) -> Vec<String> {
+        let findings = api::convert::findings(self.object());
+        findings.iter().map(|finding| self.located(&finding.path, &finding.to_string())).collect()
+    }
+}
+
+/// The flags that name manifests.
+#[derive(Clone, Debug, Default, Args)]
+pub struct Sources {
+    /// Manifest, directory of manifests, or - for standard input; can be repeated.
+    #[arg(short, long = "filename", value_name = "FILE", value_delimiter = ',')]
+    pub files: Vec<PathBuf>,
+    /// Read the directories below those of -f, too.
+    #[arg(short = 'R', long, requires = "files")]
+    pub recursive: bool,
+    /// Directory with a kustomization.yaml.
+    #[arg(short, long, value_name = "DIR", conflicts_with = "files")]
+    pub kustomize: Option<PathBuf>,
+}
+
+/// The content of all files.
+#[derive(Debug, Default)]
+pub struct Manifests {
+    pub objects: Vec<Manifest>,
+    /// A line for each object of a kind that Holdfast lacks.
+    skipped: Vec<String>,
+    /// A line for each field and object without effect.
+    warnings: Vec<String>,
+}
+
+impl Sources {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.kustomize.is_none()
+    }
+
+    /// Reads all documents of all files. The error has the mistakes of all of them.
+    pub fn read(&self, namespace: Option<&str>) -> Result<Manifests, CliError> {
+        let built =
+            self.kustomize.iter().map(|dir| Ok((format!("<kustomize {}>", dir.display()), kustomize::build(dir)?)));
+        Manifests::of(
+            list_files(&self.files, self.recursive)?.iter().map(|file| read_text(file)).chain(built),
+            namespace,
+        )
+    }
+}
+
+impl Manifests {
+    /// Reads texts, each with its name for messages.
+    pub fn of(
+        texts: impl Iterator<Item = Result<(String, String), CliError>>,
+        namespace: Option<&str>,
+    ) -> Result<Self, CliError> {
+        let (mut all, mut mistakes, mut hint) = (Self::default(), Vec::new(), None);
+        for text in texts {
+            let (name, text) = text?;
+            let content = manifest::read(&name, &text);
+            mistakes.extend(content.mistakes.iter().map(ToString::to_string));
+            hint = hint.or_else(|| content.mistakes.into_iter().find_map(|mistake| mistake.hint));
+            all.skipped.extend(content.skipped.iter().map(ToString::to_string));
+            all.warnings.extend(content.warnings.iter().map(ToString::to_string));
+            all.objects.extend(content.documents.into_iter().map(|document| Manifest { file: name.clone(), document }));
+        }
+        if !mistakes.is_empty() {
+            mistakes.extend(all.objects.iter().flat_map(Manifest::findings));
+            let check = "correct the manifest, then check it with: holdfast apply --dry-run -f FILE".to_owned();
+            return Err(nothing_changed(mistakes).hint(hint.unwrap_or(check)));
+        }
+        for endpoints in all.objects.extract_if(.., |given| matches!(given.object(), Object::Endpoints(_))) {
+            let name = endpoints.object().name();
+            all.skipped.push(
+                endpoints
+                    .located("", &format!("Endpoints {name:?} is skipped: only the selector of a service finds pods")),
+            );
+        }
+        if let Some(namespace) = namespace {
+            all.objects.iter_mut().for_each(|given| set_namespace(&mut given.document.object, namespace));
+        }
+        Ok(all)
+    }
+
+    pub fn print_warnings(&self) {
+        self.warnings.iter().for_each(|line| print::note(format!("warning: {line}")));
+    }
+
+    /// Names the skipped objects, for verbs that have done their work without them.
+    pub fn print_skipped(&self) {
+        self.skipped.iter().for_each(|line| print::note(format!("warning: {line}")));
+    }
+
+    /// The error that names the skipped objects, if there are any.
+    pub(crate) fn check_skipped(self) -> Result<(), CliError> {
+        let count = match self.skipped.len() {
+            0 => return Ok(()),
+            1 => "1 object was".to_owned(),
+            count => format!("{count} objects were"),
+        };
+        Err(CliError { details: self.skipped, ..CliError::refused(format!("{count} skipped")) })
+    }
+}
+
+/// The error for manifests with these mistakes.
+pub(crate) fn nothing_changed(mistakes: Vec<String>) -> CliError {
+    refusal("nothing was changed: ", mistakes)
+}
+
+/// Reads a patch or an edited object in YAML or JSON. The name stands for the text in messages.
+pub(crate) fn read_value(name: &str, text: &str) -> Result<Value, CliError> {
+    let told = |errors: Vec<ManifestError>| refusal("", errors.iter().map(ToString::to_string).collect());
+    manifest::parse_value(name, text).map_err(told)
+}
+
+/// An error with the number of the mistakes, and a line for each.
+fn refusal(beginning: &str, mistakes: Vec<String>) -> CliError {
+    let word = if mistakes.len() == 1 { "mistake" } else { "mistakes" };
+    let error = CliError::refused(format!("{beginning}{} {word} found", mistakes.len()));
+    CliError { details: mistakes, ..error }
+}
+
+/// Parses storage classes: [`STORAGE_CLASSES`], or a changed copy of it.
+pub fn read_classes(text: &str) -> Vec<Manifest> {
+    let file = "storage-classes.yaml";
+    let documents = manifest::parse(file, text).expect("invariant: what is built in is well-formed");
+    documents.into_iter().map(|document| Manifest { file: file.to_owned(), document }).collect()
+}
+
+/// The commands that make the built-in storage classes.
+pub(crate) fn class_commands() -> Vec<domain::Command> {
+    let command = |given: &Manifest| {
+        let manifest::Object::StorageClass(object) = given.object() else { return None };
+        let (class, labels, annotations, spec) = api::convert::class_from_wire(object).ok()?;
+        Some(domain::Command::ApplyClass { class, spec, labels, annotations })
+    };
+    let commands: Option<_> = read_classes(STORAGE_CLASSES).iter().map(command).collect();
+    commands.expect("invariant: the built-in classes are valid")
+}
+
+/// Adds the file, line and column to a server's error, which begins with the path of a field.
+pub(crate) fn with_location(given: &Manifest, error: CliError) -> CliError {
+    let path = error.message.split([':', ' ']).next().unwrap_or_default();
+    CliError { message: given.located(path, &error.message), ..error }
+}
+
+/// The given files, with each directory replaced by the manifests in it, sorted by name.
+fn list_files(files: &[PathBuf], is_recursive: bool) -> Result<Vec<PathBuf>, CliError> {
+    let mut found = Vec::new();
+    for file in files {
+        let before = found.len();
+        if file.is_dir() {
+            list_directory(file, is_recursive, &mut found)?
+        } else {
+            found.push(file.clone())
+        }
+        if found.len() == before {
+            let error = CliError::refused(format!("no .yaml, .yml or .json files found in {}", file.display()));
+            return Err(if is_recursive { error } else { error.hint("-R reads the directories below it, too") });
+        }
+    }
+    Ok(found)
+}
+
+/// Links to directories are not followed, so that no circle is.
+fn list_directory(dir: &Path, is_recursive: bool, found: &mut Vec<PathBuf>) -> Result<(), CliError> {
+    let failed = |error| CliError::refused(format!("cannot read {}: {error}", dir.display()));
+    let mut entries = std::fs::read_dir(dir).map_err(failed)?.collect::<Result<Vec<_>, _>>().map_err(failed)?;
+    entries.sort_by_key(std::fs::DirEntry::file_name);
+    for entry in entries {
+        let (path, is_dir) = (entry.path(), entry.file_type().map_err(failed)?.is_dir());
+        if is_dir && is_recursive {
+            list_directory(&path, true, found)?;
+        } else if !is_dir
+            && path.extension().is_some_and(|extension| ["yaml", "yml", "json"].iter().any(|known| extension == *known))
+        {
+            found.push(path);
+        }
+    }
+    Ok(())
+}
+
+/// Reads a file, or standard input for `-`. Returns its name for messages, and its text.
+pub fn read_text(file: &Path) -> Result<(String, String), CliError> {
+    let name = file.display().to_string();
+    let failed = |error| CliError::refused(format!("cannot read {name}: {error}"));
+    if name.starts_with("http://") || name.starts_with("https://") {
+        return Err(CliError::refused(format!("cannot read {name}: expected a file, not a URL"))
+            .hint(format!("curl -fsSL {name} | holdfast apply -f -")));
+    }
+    let bytes = if name == "-" { read_bytes(std::io::stdin()) } else { read_file(file) };
+    let name = if name == "-" { "<stdin>".to_owned() } else { name.clone() };
+    let text = manifest::decode(bytes.map_err(failed)?);
+    let text = text.map_err(|error| CliError::refused(format!("cannot read {name}: {error}")))?;
+    Ok((name, text))
+}
+
+/// Reads a file that is not larger than a manifest may be.
+pub(crate) fn read_file(path: &Path) -> std::io::Result<Vec<u8>> {
+    File::open(path).and_then(read_bytes)
+}
+
+fn read_bytes(source: impl Read) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if FILE_BYTES_MAX < bytes.len() as u64 {
+        let limit = format!("it is larger than {} MiB: split it into several files", FILE_BYTES_MAX >> 20);
+        return Err(std::io::Error::new(ErrorKind::FileTooLarge, limit));
+    }
+    Ok(bytes)
+}
+
+fn set_namespace(object: &mut Object, namespace: &str) {
+    let metadata = match object {
+        Object::StatefulSet(object) => &mut object.metadata,
+        Object::PersistentVolumeClaim(object) => &mut object.metadata,
+        Object::Pod(object) => &mut object.metadata,
+        Object::Service(object) => &mut object.metadata,
+        Object::PodDisruptionBudget(object) => &mut object.metadata,
+        Object::ConfigMap(object) => &mut object.metadata,
+        Object::Secret(object) => &mut object.metadata,
+        _ => return,
+    };
+    let metadata = metadata.get_or_insert_default();
+    if metadata.namespace.is_empty() {
+        metadata.namespace = namespace.to_owned();
+    }
+}

@@ -1,0 +1,154 @@
+//! Lengths of time on the command line and in tables, in kubectl's form: `3m12s`.
+
+use std::sync::{Once, OnceLock};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use crate::output::print;
+
+/// A time may be this far in the future and still count as now.
+const AHEAD_MS_MAX: u64 = 5_000;
+
+/// Milliseconds since 1970.
+pub fn now_ms() -> u64 {
+    unix_ms(SystemTime::now())
+}
+
+static SHOWN_MS: OnceLock<u64> = OnceLock::new();
+
+/// The time up to which ages count: the present, or the moment of the past that this process shows.
+pub(crate) fn shown_ms() -> u64 {
+    SHOWN_MS.get().copied().unwrap_or_else(now_ms)
+}
+
+/// From now on, ages count up to this stamp of the cluster.
+pub(crate) fn show_past(at_ms: u64) {
+    SHOWN_MS.get_or_init(|| at_ms);
+}
+
+/// A time in milliseconds since 1970.
+pub(crate) fn unix_ms(time: SystemTime) -> u64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The time since a timestamp of an object.
+pub(crate) fn age(timestamp: &str) -> String {
+    match api::time::parse_ms(timestamp) {
+        Ok(at_ms) => age_at(at_ms, shown_ms()),
+        Err(_) => "<unknown>".to_owned(),
+    }
+}
+
+/// The age of a stamp of the cluster. One in the future is `<invalid>`, as in kubectl, and a warning says why.
+pub(crate) fn age_at(at_ms: u64, now_ms: u64) -> String {
+    static WARNING: Once = Once::new();
+    if at_ms <= now_ms + AHEAD_MS_MAX {
+        return format_ms(now_ms.saturating_sub(at_ms));
+    }
+    let ahead = format_ms(at_ms - now_ms);
+    WARNING.call_once(|| print::note(format!("warning: the cluster's time is {ahead} ahead of this machine's clock")));
+    "<invalid>".to_owned()
+}
+
+/// A length of time in two units at most, as kubectl writes it: 3m12s.
+pub fn format_ms(ms: u64) -> String {
+    let pair = |big: u64, big_unit, small: u64, small_unit| match small {
+        0 => format!("{big}{big_unit}"),
+        _ => format!("{big}{big_unit}{small}{small_unit}"),
+    };
+    let seconds = ms / 1_000;
+    let (minutes, hours) = (seconds / 60, seconds / 3_600);
+    let (days, years) = (hours / 24, hours / 24 / 365);
+    match seconds {
+        0..120 => format!("{seconds}s"),
+        120..600 => pair(minutes, "m", seconds % 60, "s"),
+        600..10_800 => format!("{minutes}m"),
+        10_800..28_800 => pair(hours, "h", minutes % 60, "m"),
+        28_800..172_800 => format!("{hours}h"),
+        172_800..691_200 => pair(days, "d", hours % 24, "h"),
+        _ if years < 2 => format!("{days}d"),
+        _ if years < 8 => pair(years, "y", days % 365, "d"),
+        _ => format!("{years}y"),
+    }
+}
+
+/// The units of lengths of time, in milliseconds.
+const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+/// The same with those of long times.
+const LONG_UNITS: [(&str, u64); 4] = [("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+
+/// Reads a length of time: 500ms, 60s, 2m, 1h, 1m30s, or plain seconds.
+pub fn parse_ms(text: &str) -> Result<u64, String> {
+    parse(text, &UNITS, "500ms, 60s, 2m or 1h")
+}
+
+/// The same, and seconds with a fraction, as reports write them: 2.5s.
+pub fn parse_fraction_ms(text: &str) -> Result<u64, String> {
+    let seconds =
+        text.strip_suffix('s').filter(|number| number.contains('.')).and_then(|number| number.parse::<f64>().ok());
+    seconds
+        .filter(|seconds| (0.0..1e9).contains(seconds))
+        .map_or_else(|| parse_ms(text), |seconds| Ok((seconds * 1_000.0).round() as u64))
+}
+
+/// Reads a long time: 60s, 12h, 90d, or plain seconds.
+pub(crate) fn parse_long_ms(text: &str) -> Result<u64, String> {
+    parse(text, &LONG_UNITS, "30m, 12h or 90d")
+}
+
+fn parse(text: &str, units: &[(&str, u64)], examples: &str) -> Result<u64, String> {
+    let wrong = || format!("invalid duration {text:?}: expected a value such as {examples}");
+    if let Ok(seconds) = text.parse::<u64>() {
+        return seconds.checked_mul(1_000).ok_or_else(wrong);
+    }
+    let (mut rest, mut total) = (text, 0u64);
+    while !rest.is_empty() {
+        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
+        let count: u64 = rest[..digits].parse().map_err(|_| wrong())?;
+        rest = &rest[digits..];
+        let unit = &rest[..rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len())];
+        rest = &rest[unit.len()..];
+        let (_, unit_ms) = units.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
+        total = count.checked_mul(*unit_ms).and_then(|ms| total.checked_add(ms)).ok_or_else(wrong)?;
+    }
+    if text.is_empty() { Err(wrong()) } else { Ok(total) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_in_the_future_has_no_age() {
+        assert_eq!([1_000, 4_000, 3_603_000].map(|at_ms| age_at(at_ms, 3_000)), ["2s", "0s", "<invalid>"]);
+    }
+
+    #[test]
+    fn durations_are_written_as_kubectl_writes_them() {
+        let table = [
+            (0, "0s"),
+            (119_999, "119s"),
+            (192_000, "3m12s"),
+            (180_000, "3m"),
+            (3_600_000, "60m"),
+            (11_000_000, "3h3m"),
+            (90_000_000, "25h"),
+            (180_000_000, "2d2h"),
+            (864_000_000, "10d"),
+        ];
+        for (ms, text) in table {
+            assert_eq!(format_ms(ms), text);
+        }
+    }
+
+    #[test]
+    fn durations_are_read() {
+        let good = [("5", 5_000), ("500ms", 500), ("60s", 60_000), ("1m30s", 90_000), ("1h", 3_600_000)];
+        for (text, ms) in good {
+            assert_eq!(parse_ms(text), Ok(ms), "{text}");
+        }
+        for text in ["", "s", "5x", "-1s", "1.5s", "m5"] {
+            assert!(parse_ms(text).is_err(), "{text}");
+        }
+    }
+}

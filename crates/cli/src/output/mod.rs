@@ -1,0 +1,25 @@
+//! Everything that the command line prints: where it goes, and which form it has.
+
+pub mod columns;
+pub mod duration;
+pub(crate) mod filter;
+pub(crate) mod jsonpath;
+pub(crate) mod namespace;
+pub mod print;
+pub(crate) mod template;
+
+use clap::ValueEnum;
+
+/// The forms that most verbs can print.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Output {
+    Wide,
+    Json,
+    Yaml,
+    Name,
+}
+
+/// Reads a number of bytes, as manifests write it: 512Mi, 1G.
+pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
+    api::quantity::parse_bytes(text).map_err(|error| error.to_string())
+}

@@ -1,0 +1,276 @@
+//! Writes to the terminal: data to stdout, everything else to stderr. Nothing else in this crate writes there.
+//!
+//! Names, messages and annotations come from users, pods and images. They must not control the terminal, nor look like a
+//! line of this program. So every function that takes text writes each line with its control characters [visible]. Only
+//! [`data`] and [`error_data`] pass bytes on as they are: for programs that read them, and for the output of containers.
+
+use std::io::{self, Write as _};
+use std::os::fd::AsFd;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::Errno;
+use tokio::sync::oneshot;
+
+use crate::error::CliError;
+
+/// The gap between two columns.
+const GAP: usize = 3;
+/// How many names a sentence lists.
+const NAMES_MAX: usize = 5;
+/// The text of an empty cell.
+pub const NONE: &str = "<none>";
+
+static IS_CLOSED: AtomicBool = AtomicBool::new(false);
+static FAILURE: OnceLock<String> = OnceLock::new();
+
+tokio::task_local! {
+    static IS_SILENT: ();
+}
+
+/// Carries out a command for its outcome alone, and drops what it writes to standard output.
+pub async fn silently<T>(command: impl Future<Output = T>) -> T {
+    IS_SILENT.scope((), command).await
+}
+
+/// Writes data, as it is.
+pub fn data(bytes: &[u8]) {
+    if IS_SILENT.try_with(|()| ()).is_ok() {
+        return;
+    }
+    let mut stdout = io::stdout().lock();
+    // A closed pipe is not an error: the reader wants no more. Endless verbs stop when `is_closed` says so.
+    if let Err(error) = stdout.write_all(bytes).and_then(|()| stdout.flush()) {
+        IS_CLOSED.store(true, Ordering::Relaxed);
+        if error.kind() != io::ErrorKind::BrokenPipe {
+            FAILURE.get_or_init(|| error.to_string());
+        }
+    }
+}
+
+/// Why the output is incomplete, if writing failed for another reason than a closed pipe.
+pub fn failure() -> Option<&'static str> {
+    FAILURE.get().map(String::as_str)
+}
+
+/// Writes exactly one line.
+pub fn line(text: impl AsRef<str>) {
+    data(format!("{}\n", visible(text.as_ref())).as_bytes());
+}
+
+/// Writes a text of several lines, such as a document in YAML.
+pub fn lines(text: &str) {
+    let lines = text.lines().map(|line| visible(line) + "\n");
+    data(lines.collect::<String>().as_bytes());
+}
+
+/// Writes a sentence; on a terminal, folded between words into lines that fit.
+pub fn sentence(text: &str) {
+    data((fold(&visible(text), columns(io::stdout())) + "\n").as_bytes());
+}
+
+/// The width of a terminal. Other outputs have no limit.
+fn columns(output: impl AsFd) -> usize {
+    let size = rustix::termios::tcgetwinsize(output).map_or(0, |size| usize::from(size.ws_col));
+    if size == 0 { usize::MAX } else { size }
+}
+
+/// Lines of at most so many columns, if no word is longer; all but the first are indented further.
+fn fold(text: &str, columns: usize) -> String {
+    let text = text.trim_end();
+    let indent = text.len() - text.trim_start().len() + 2;
+    let (mut folded, mut column) = (String::new(), 0);
+    for (at, word) in text.split(' ').enumerate() {
+        let width = word.chars().count();
+        if at != 0 && columns < column + 1 + width {
+            folded.push_str(&format!("\n{:indent$}", ""));
+            column = indent;
+        } else if at != 0 {
+            folded.push(' ');
+            column += 1;
+        }
+        folded.push_str(word);
+        column += width;
+    }
+    folded
+}
+
+/// A text with its control characters written as in Rust: they could move the cursor, begin a line, or hide the text
+/// beside them. Tabs stay.
+fn visible(text: &str) -> String {
+    let mut visible = String::with_capacity(text.len());
+    for char in text.chars() {
+        if is_control(char) { visible.extend(char.escape_default()) } else { visible.push(char) }
+    }
+    visible
+}
+
+/// Whether a character changes how others are shown. Some terminals also interpret those of Unicode that end lines, or
+/// that change the direction of writing, and so the order in which words appear.
+fn is_control(char: char) -> bool {
+    const LINE_ENDS: [char; 2] = ['\u{2028}', '\u{2029}'];
+    const DIRECTIONS: [char; 3] = ['\u{61c}', '\u{200e}', '\u{200f}'];
+    char.is_control() && char != '\t'
+        || LINE_ENDS.contains(&char)
+        || DIRECTIONS.contains(&char)
+        || ('\u{202a}'..='\u{202e}').contains(&char)
+        || ('\u{2066}'..='\u{2069}').contains(&char)
+}
+
+/// The first of these names, and how many others there are.
+pub fn some_names<T: AsRef<str>>(names: impl IntoIterator<Item = T>) -> String {
+    let names: Vec<T> = names.into_iter().collect();
+    let (listed, others) = names.split_at(names.len().min(NAMES_MAX));
+    let listed = listed.iter().map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+    if others.is_empty() { listed } else { format!("{listed} and {} more", others.len()) }
+}
+
+/// A heading and its lines; nothing if there are none.
+pub fn section(heading: &str, lines: impl Iterator<Item = String>) {
+    let lines: Vec<String> = lines.collect();
+    if !lines.is_empty() {
+        line(heading);
+        lines.iter().for_each(|line| sentence(&format!("  {line}")));
+    }
+}
+
+/// Waits until standard output is a pipe that nothing reads any more. Writing shows that, too, but there may be nothing to
+/// write for a long time.
+pub(crate) async fn until_closed() {
+    let (closed, is_closed) = oneshot::channel();
+    std::thread::spawn(move || {
+        let stdout = io::stdout();
+        // Errors alone are reported if nothing is asked for.
+        let mut polled = [PollFd::new(&stdout, PollFlags::empty())];
+        while poll(&mut polled, None) == Err(Errno::INTR) {}
+        closed.send(())
+    });
+    // The thread always sends.
+    let _ = is_closed.await;
+}
+
+/// Whether standard output is closed.
+pub(crate) fn is_closed() -> bool {
+    IS_CLOSED.load(Ordering::Relaxed)
+}
+
+/// Writes a sentence to stderr, for progress and warnings; on a terminal, folded between words into lines that fit.
+pub fn note(text: impl AsRef<str>) {
+    let text = fold(&visible(text.as_ref()), columns(io::stderr()));
+    error_data((text + "\n").as_bytes());
+}
+
+/// Writes to stderr, as it is.
+pub fn error_data(bytes: &[u8]) {
+    // If stderr cannot be written to, there is no way to report that.
+    let _ = io::stderr().lock().write_all(bytes);
+}
+
+/// Writes an error with its details and its hint.
+pub fn error(error: &CliError) {
+    if !error.message.is_empty() {
+        note(format!("error: {}", error.message));
+    }
+    error.details.iter().for_each(|detail| note(format!("  {detail}")));
+    if let Some(hint) = &error.hint {
+        command(format!("hint: {hint}"));
+    }
+}
+
+/// Writes a line with a command to stderr. It stays in one piece, so that it can be copied.
+pub fn command(text: impl AsRef<str>) {
+    error_data((visible(text.as_ref()) + "\n").as_bytes());
+}
+
+/// A table: a header in capitals, columns as wide as they must be.
+#[derive(Clone, Debug, Default)]
+pub struct Table {
+    header: Vec<String>,
+    rows: Vec<Vec<String>>,
+}
+
+impl Table {
+    /// A table without rows.
+    pub fn new<S: Into<String>>(header: impl IntoIterator<Item = S>) -> Self {
+        Self { header: header.into_iter().map(|name| visible(&name.into())).collect(), rows: Vec::new() }
+    }
+
+    /// Adds a row; nothing shows as `<none>`.
+    pub fn row(&mut self, cells: Vec<String>) {
+        let or_none = |cell: String| if cell.is_empty() { NONE.to_owned() } else { visible(&cell) };
+        self.rows.push(cells.into_iter().map(or_none).collect());
+    }
+
+    /// How wide each column is, at least as wide as it was.
+    pub(crate) fn widths(&self, at_least: &[usize]) -> Vec<usize> {
+        let mut widths: Vec<usize> = at_least.to_vec();
+        for row in std::iter::once(&self.header).chain(&self.rows) {
+            widths.resize(widths.len().max(row.len()), 0);
+            for (width, cell) in widths.iter_mut().zip(row) {
+                *width = cell.chars().count().max(*width);
+            }
+        }
+        widths
+    }
+
+    /// The table as text.
+    pub(crate) fn render(&self, widths: &[usize], has_header: bool) -> String {
+        let mut text = String::new();
+        for row in has_header.then_some(&self.header).into_iter().chain(&self.rows) {
+            let start = text.len();
+            for (cell, &width) in row.iter().zip(widths) {
+                text.push_str(cell);
+                text.extend(std::iter::repeat_n(' ', width + GAP - cell.chars().count()));
+            }
+            text.truncate(start + text[start..].trim_end().len());
+            text.push('\n');
+        }
+        text
+    }
+
+    /// Writes the table, header and all.
+    pub fn print(&self) {
+        data(self.render(&self.widths(&[]), true).as_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sentences_are_folded_between_words_and_else_left_as_they_are() {
+        assert_eq!(fold("  one two   three", 80), "  one two   three");
+        assert_eq!(fold("  one two three four", 11), "  one two\n    three\n    four");
+        assert_eq!(fold("incomprehensible word", 5), "incomprehensible\n  word");
+    }
+
+    #[test]
+    fn control_characters_are_shown_and_not_obeyed() {
+        for (text, expected) in [
+            ("a\u{1b}[2Jb\nc é", "a\\u{1b}[2Jb\\nc é"),
+            ("a\rb\u{7f}\u{9b}2K\tc", "a\\rb\\u{7f}\\u{9b}2K\tc"),
+            ("safe\u{202e}txt.exe\u{2028}", "safe\\u{202e}txt.exe\\u{2028}"),
+        ] {
+            assert_eq!(visible(text), expected);
+        }
+        let mut table = Table::new(["NAME"]);
+        table.row(vec!["a\nb".into()]);
+        assert_eq!(table.render(&table.widths(&[]), true), "NAME\na\\nb\n");
+    }
+
+    #[test]
+    fn a_sentence_lists_some_names_and_counts_the_others() {
+        assert_eq!(some_names(["a", "b"]), "a, b");
+        assert_eq!(some_names(["a", "b", "c", "d", "e", "f", "g"]), "a, b, c, d, e and 2 more");
+    }
+
+    #[test]
+    fn a_table_is_as_wide_as_it_must_be() {
+        let mut table = Table::new(["NAME", "AGE"]);
+        table.row(vec!["web-0".into(), "3s".into()]);
+        table.row(vec!["a".into(), String::new()]);
+        assert_eq!(table.render(&table.widths(&[]), true), "NAME    AGE\nweb-0   3s\na       <none>\n");
+    }
+}

@@ -1,0 +1,127 @@
+//! The directory of a run. Its report can be given to anybody. `data/` has the log, and with it all secrets, so only its owner
+//! can read it.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use codec::EntryWriter;
+use domain::{EventLevel, State};
+use serde::{Deserialize, Serialize};
+use sim::recording::Recording;
+
+use super::source::Source;
+use super::trace::{Facts, Trace, longest};
+
+/// The directory below which runs are kept, unless another one is named.
+const RUNS_DIR: &str = "holdfast-runs";
+const DATA_DIR: &str = "data";
+const RUN_FILE: &str = "run.json";
+const FORMAT: u32 = 1;
+
+/// A run that is over.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Run {
+    pub source: Source,
+    /// The names that `pick` has found.
+    pub picked: BTreeMap<String, String>,
+    pub is_simulated: bool,
+    pub seed: u64,
+    pub facts: Facts,
+    /// Why the steps ended early.
+    pub failure: Option<String>,
+    /// The log of each server, for the time of the run.
+    #[serde(skip)]
+    pub logs: Vec<(u64, Recording)>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct RunFile<R> {
+    format: u32,
+    servers: Vec<u64>,
+    run: R,
+}
+
+impl Run {
+    pub fn trace(&self) -> Trace {
+        Trace { log: longest(&self.logs), facts: self.facts.clone() }
+    }
+
+    /// Writes the run to an empty directory. `logs` is the directory with the logs of its processes.
+    pub fn write(&self, dir: &Path, logs: Option<&Path>) -> io::Result<()> {
+        let data = dir.join(DATA_DIR);
+        DirBuilder::new().mode(0o700).create(&data)?;
+        for (server, log) in &self.logs {
+            let mut state = Vec::new();
+            codec::encode_in_pieces(&log.start, |piece| io::Write::write_all(&mut state, piece))?;
+            fs::write(data.join(format!("s{server}.state")), state)?;
+            let mut entry = EntryWriter::default();
+            log.batches.iter().for_each(|batch| entry.push(batch));
+            fs::write(data.join(format!("s{server}.batches")), entry.take().unwrap_or_default())?;
+        }
+        for entry in logs.map(fs::read_dir).transpose()?.into_iter().flatten() {
+            let entry = entry?;
+            if entry.file_type()?.is_file() {
+                fs::copy(entry.path(), data.join(entry.file_name()))?;
+            }
+        }
+        let file =
+            RunFile { format: FORMAT, servers: self.logs.iter().map(|(server, _)| *server).collect(), run: self };
+        fs::write(data.join(RUN_FILE), serde_json::to_vec(&file)?)
+    }
+}
+
+/// Reads the run in a directory, if it is one.
+pub fn read(dir: &Path) -> anyhow::Result<Option<Run>> {
+    let (data, path) = (dir.join(DATA_DIR), dir.join(DATA_DIR).join(RUN_FILE));
+    let failed = |path: &Path| format!("reading {}", path.display());
+    let bytes = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        bytes => bytes.with_context(|| failed(&path))?,
+    };
+    let RunFile { format, servers, run } =
+        serde_json::from_slice::<RunFile<serde_json::Value>>(&bytes).with_context(|| failed(&path))?;
+    anyhow::ensure!(
+        format == FORMAT,
+        "{} has format {format}: this version reads only format {FORMAT}",
+        path.display()
+    );
+    let mut run: Run = serde_json::from_value(run).with_context(|| failed(&path))?;
+    for server in servers {
+        let path = data.join(format!("s{server}.state"));
+        let read = || -> anyhow::Result<State> { Ok(codec::decode_state(&fs::read(&path)?, EventLevel::NEWEST)?) };
+        let start = read().with_context(|| failed(&path))?;
+        let path = path.with_extension("batches");
+        let bytes = fs::read(&path).with_context(|| failed(&path))?;
+        let batches = if bytes.is_empty() { Ok(Vec::new()) } else { codec::decode_entry(&bytes, EventLevel::NEWEST) };
+        let batches = batches.with_context(|| failed(&path))?.into_iter().map(Arc::new).collect();
+        run.logs.push((server, Recording::of(Arc::new(start), batches)));
+    }
+    let is_whole = longest(&run.logs).batches.len() == run.facts.commits.len();
+    anyhow::ensure!(is_whole, "the logs in {} do not have the batches that {RUN_FILE} counts", data.display());
+    Ok(Some(run))
+}
+
+/// Makes the directory for a run: `NAME-1`, or with the next free number.
+pub fn create_dir(below: Option<&Path>, name: &str) -> io::Result<PathBuf> {
+    let parent = below.unwrap_or(Path::new(RUNS_DIR));
+    if below.is_none() && !parent.exists() {
+        fs::create_dir_all(parent)?;
+        fs::write(parent.join(".gitignore"), "*\n")?;
+    }
+    fs::create_dir_all(parent)?;
+    let mut number = 0_u64;
+    loop {
+        number += 1;
+        let dir = parent.join(format!("{name}-{number}"));
+        match fs::create_dir(&dir) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            created => return created.map(|()| dir),
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! The text of a scenario, as a kept run stores it.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::CliError;
+
+/// A scenario before it is parsed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Source {
+    /// The file as the user has named it, or the name of a built-in scenario.
+    pub path: PathBuf,
+    pub text: String,
+    /// The values of `--with`.
+    pub with: BTreeMap<String, String>,
+}
+
+impl Source {
+    /// The name of its runs.
+    pub fn name(&self) -> String {
+        self.path.file_stem().map_or_else(|| "scenario".to_owned(), |stem| stem.to_string_lossy().into_owned())
+    }
+
+    /// The directory in which its manifests and programs are.
+    pub fn dir(&self) -> &Path {
+        self.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
+    pub fn refusal(&self, reason: impl std::fmt::Display) -> CliError {
+        CliError::refused(format!("{}: {reason}", self.path.display()))
+    }
+
+    /// The flags that repeat its parameters.
+    pub fn flags(&self) -> String {
+        let word = |(name, value)| local_cluster::shell_word(Path::new(&format!("{name}={value}")));
+        self.with.iter().map(|pair| format!(" --with {}", word(pair))).collect()
+    }
+}

@@ -1,0 +1,189 @@
+//! The periods of a trace that experiments are about: holds, silences of nodes, and two copies of a pod at the same time.
+
+use std::collections::BTreeMap;
+
+use domain::Event;
+use domain::event::RemovalCause;
+
+use super::trace::Trace;
+
+/// From one time up to another.
+pub type Span = std::ops::Range<u64>;
+
+/// A pod was held.
+#[derive(Clone, Debug)]
+pub struct Hold {
+    pub pod: String,
+    pub node: String,
+    pub span: Span,
+    /// What ended it; `None` if nothing did.
+    pub exit: Option<&'static str>,
+}
+
+/// The servers did not hear from a node, for longer than its lease.
+#[derive(Clone, Debug)]
+pub struct Silence {
+    pub node: String,
+    pub span: Span,
+}
+
+/// One incarnation of a pod had a process.
+#[derive(Clone, Debug)]
+pub struct Copy {
+    pub pod: String,
+    pub uid: u64,
+    pub node: String,
+    pub span: Span,
+}
+
+/// Two copies of a pod had processes.
+#[derive(Clone, Debug)]
+pub struct Overlap {
+    pub pod: String,
+    /// That of the older copy first.
+    pub nodes: [String; 2],
+    pub span: Span,
+}
+
+/// The name of a pod as people read it: with its namespace, unless that is the default.
+pub fn short(pod: &str) -> &str {
+    pod.strip_prefix("default/").unwrap_or(pod)
+}
+
+pub(crate) const fn exit_of(cause: &RemovalCause) -> &'static str {
+    match cause {
+        RemovalCause::ForceDeleted => "a person force-deleted it",
+        RemovalCause::NodeRemoved => "a person removed its node",
+        RemovalCause::NodeRestarted { .. } => "its node restarted",
+        RemovalCause::Stopped | RemovalCause::NeverPlaced => "it stopped",
+    }
+}
+
+impl Trace {
+    pub fn holds(&self) -> Vec<Hold> {
+        let (mut holds, mut open) = (Vec::new(), BTreeMap::new());
+        let hold = |pod: &dyn ToString, node: &dyn ToString, at_ms| Hold {
+            pod: short(&pod.to_string()).to_owned(),
+            node: node.to_string(),
+            span: at_ms..self.facts.ended_ms,
+            exit: None,
+        };
+        for (key, pod) in &self.log.start.pods {
+            if let Some(held) = &pod.hold {
+                open.insert(pod.meta.uid, holds.len());
+                holds.push(hold(key, &held.node, held.at_ms.min(self.facts.began_ms)));
+            }
+        }
+        for (at_ms, event) in self.events() {
+            let (uid, exit) = match event {
+                Event::PodHeld { pod, uid, node, .. } => {
+                    open.insert(*uid, holds.len());
+                    holds.push(hold(pod, node, at_ms));
+                    continue;
+                }
+                Event::PodResumed { uid, .. } => (uid, "its node came back"),
+                Event::PodRemoved { uid, cause, .. } | Event::PodEnded { uid, cause, .. } => (uid, exit_of(cause)),
+                _ => continue,
+            };
+            if let Some(index) = open.remove(uid) {
+                (holds[index].span.end, holds[index].exit) = (at_ms, Some(exit));
+            }
+        }
+        holds
+    }
+
+    pub fn silences(&self) -> Vec<Silence> {
+        let (mut silences, mut open) = (Vec::<Silence>::new(), BTreeMap::new());
+        for (at_ms, batch) in self.batches() {
+            for event in &batch.events {
+                match event {
+                    Event::NodeUnreachable { node, heard_at_ms } => {
+                        let mut since_ms = at_ms.saturating_sub(batch.at_ms.saturating_sub(*heard_at_ms));
+                        // A stamp may have jumped in between.
+                        since_ms =
+                            since_ms.max(self.facts.commits.first().map_or(0, |first| self.facts.began_ms.min(*first)));
+                        open.insert(node, silences.len());
+                        silences.push(Silence { node: node.to_string(), span: since_ms..self.facts.ended_ms });
+                    }
+                    Event::NodeReturned { node, .. } | Event::NodeRegistered { node, .. } => {
+                        open.remove(node).into_iter().for_each(|index| silences[index].span.end = at_ms);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        silences
+    }
+
+    /// The containers of one pod count as one copy as long as any of them runs.
+    pub fn copies(&self) -> Vec<Copy> {
+        let (mut copies, mut latest) = (Vec::<Copy>::new(), BTreeMap::<_, usize>::new());
+        for process in &self.facts.processes {
+            let span = process.since_ms..process.until_ms.unwrap_or(self.facts.ended_ms).min(self.facts.ended_ms);
+            let key = (&process.pod, process.uid, &process.node);
+            match latest.get(&key).map(|index| &mut copies[*index].span) {
+                Some(known) if span.start <= known.end => known.end = known.end.max(span.end),
+                _ => {
+                    latest.insert(key, copies.len());
+                    copies.push(Copy {
+                        pod: short(&process.pod).to_owned(),
+                        uid: process.uid,
+                        node: process.node.clone(),
+                        span,
+                    });
+                }
+            }
+        }
+        copies
+    }
+
+    pub fn overlaps(&self) -> Vec<Overlap> {
+        let (mut overlaps, mut running) = (Vec::new(), BTreeMap::<String, Vec<Copy>>::new());
+        for copy in self.copies() {
+            let others = running.entry(copy.pod.clone()).or_default();
+            others.retain(|other| copy.span.start < other.span.end);
+            overlaps.extend(others.iter().map(|other| Overlap {
+                pod: copy.pod.clone(),
+                nodes: [other.node.clone(), copy.node.clone()],
+                span: copy.span.start..copy.span.end.min(other.span.end),
+            }));
+            others.push(copy);
+        }
+        overlaps.retain(|overlap| !overlap.span.is_empty());
+        overlaps
+    }
+
+    /// Each event with its true time.
+    pub fn events(&self) -> impl Iterator<Item = (u64, &Event)> {
+        self.batches().flat_map(|(at_ms, batch)| batch.events.iter().map(move |event| (at_ms, event)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::past::trace::{Facts, Process};
+
+    #[test]
+    fn only_different_copies_of_one_pod_overlap() {
+        let process = |(pod, uid, node, since_ms, until_ms): (&str, u64, &str, u64, Option<u64>)| Process {
+            pod: format!("default/{pod}"),
+            uid,
+            node: node.into(),
+            container: String::new(),
+            since_ms,
+            until_ms,
+        };
+        let processes = [
+            ("web-0", 1, "n1", 0, Some(40)),
+            ("web-0", 1, "n1", 5, Some(50)),
+            ("web-1", 2, "n2", 10, Some(20)),
+            ("web-1", 3, "n1", 20, None),
+            ("web-0", 4, "n3", 30, None),
+        ];
+        let facts = Facts { ended_ms: 100, processes: processes.map(process).into(), ..Facts::default() };
+        let found: Vec<_> =
+            Trace { facts, ..Trace::default() }.overlaps().into_iter().map(|o| (o.pod, o.nodes, o.span)).collect();
+        assert_eq!(found, [("web-0".to_owned(), ["n1", "n3"].map(str::to_owned), 30..50)]);
+    }
+}

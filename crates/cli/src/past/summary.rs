@@ -1,0 +1,116 @@
+//! The objects of a state in a few words each, and the difference between two states. Neither has values of config maps or
+//! secrets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::convert::{node_to_wire, pod_to_wire};
+use domain::State;
+use domain::config::ConfigKind;
+use domain::id::Key;
+use serde::Serialize;
+
+use super::spans::short;
+use crate::output::columns;
+
+/// The fields of an object, each with its value.
+type Fields = Vec<(&'static str, String)>;
+
+/// An object at two moments.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Compared {
+    /// `KIND/NAME`.
+    pub object: String,
+    /// `None`: it did not exist.
+    pub before: Option<String>,
+    pub after: Option<String>,
+    /// The fields that differ.
+    pub changes: Vec<String>,
+}
+
+impl Compared {
+    pub fn is_same(&self) -> bool {
+        self.before == self.after && self.changes.is_empty()
+    }
+}
+
+/// Every object that one of the states has.
+pub fn compare(before: &State, after: &State) -> Vec<Compared> {
+    let (before, after) = (summarise(before), summarise(after));
+    let text = |(_, fields): &(u64, Fields)| {
+        let shown = fields.iter().filter(|(_, value)| !value.is_empty());
+        shown.map(|(name, value)| format!("{name} {value}").trim_start().to_owned()).collect::<Vec<_>>().join(", ")
+    };
+    let compared = |object: &String| {
+        let (old, new) = (before.get(object), after.get(object));
+        let mut changes = Vec::new();
+        if let (Some((old_revision, old)), Some((new_revision, new))) = (old, new) {
+            let or_none = |value: &String| if value.is_empty() { "none".to_owned() } else { value.clone() };
+            let differing = old.iter().zip(new).filter(|(old, new)| old != new);
+            let change = |((name, old), (_, new)): (&(&str, String), &(&str, String))| {
+                format!("{name} {} → {}", or_none(old), or_none(new)).trim_start().to_owned()
+            };
+            changes.extend(differing.map(change));
+            if changes.is_empty() && old_revision != new_revision {
+                changes.push(format!("changed last at revision {new_revision}"));
+            }
+        }
+        Compared { object: object.clone(), before: old.map(text), after: new.map(text), changes }
+    };
+    before.keys().chain(after.keys()).collect::<BTreeSet<_>>().into_iter().map(compared).collect()
+}
+
+/// Each object with the revision of its last change, and its fields.
+fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
+    let mut all = BTreeMap::new();
+    let mut add = |kind: &str, name: &str, meta: &domain::object::Meta, fields: Fields| {
+        all.insert(format!("{kind}/{name}"), (meta.modified.0, fields));
+    };
+    let name = |key: &Key| short(&key.to_string()).to_owned();
+    let or_empty = |value: Option<&dyn ToString>| value.map(ToString::to_string).unwrap_or_default();
+    for (key, node) in &state.nodes {
+        let status = columns::node_status(&node_to_wire(state, key, node));
+        add("node", key.as_str(), &node.meta, vec![("", status), ("incarnation", node.incarnation.to_string())]);
+    }
+    for (key, set) in &state.sets {
+        let fields = vec![("replicas", set.spec.replicas.to_string()), ("revision", set.update_revision.to_string())];
+        add("sts", &name(key), &set.meta, fields);
+    }
+    for (key, pod) in &state.pods {
+        let restarts: u32 = pod.status.containers.iter().map(|container| container.restart_count).sum();
+        let fields = vec![
+            ("", columns::pod_status(&pod_to_wire(state, key, pod))),
+            ("node", or_empty(pod.binding.as_ref().map(|binding| &binding.node as _))),
+            ("incarnation", pod.incarnation.to_string()),
+            ("restarts", restarts.to_string()),
+        ];
+        add("pod", &name(key), &pod.meta, fields);
+    }
+    for (key, claim) in &state.claims {
+        add(
+            "pvc",
+            &name(key),
+            &claim.meta,
+            vec![("volume", or_empty(claim.volume.as_ref().map(|volume| volume as _)))],
+        );
+    }
+    for (key, volume) in &state.volumes {
+        let places =
+            volume.attachments.iter().map(|(node, attachment)| format!("{node} under fence {}", attachment.fence));
+        let fields =
+            vec![("", format!("{:?}", volume.phase)), ("attached to", places.collect::<Vec<_>>().join(" and "))];
+        add("pv", key.as_str(), &volume.meta, fields);
+    }
+    for ((kind, key), config) in &state.configs {
+        let kind = if *kind == ConfigKind::Secret { "secret" } else { "cm" };
+        add(
+            kind,
+            &name(key),
+            &config.meta,
+            vec![("keys", (config.spec.data.len() + config.spec.binary_data.len()).to_string())],
+        );
+    }
+    state.services.iter().for_each(|(key, service)| add("svc", &name(key), &service.meta, Vec::new()));
+    state.budgets.iter().for_each(|(key, budget)| add("pdb", &name(key), &budget.meta, Vec::new()));
+    state.classes.iter().for_each(|(key, class)| add("sc", key.as_str(), &class.meta, Vec::new()));
+    all
+}

@@ -1,0 +1,288 @@
+//! Everything that is known of a period of a real or a simulated cluster: its log, and the facts that no log has. Expectations,
+//! reports and questions about the past read nothing else, so they are the same for both.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use domain::id::Revision;
+use domain::{Batch, Event, State};
+use instruments::{FACTS, Observation};
+use local_cluster::{ClusterFile, Fault, Identity, Layout};
+use serde::{Deserialize, Serialize};
+use sim::recording::Recording;
+
+/// A period. All its times are true times in milliseconds: since 1970, or since the beginning of a simulation.
+#[derive(Clone, Debug, Default)]
+pub struct Trace {
+    pub log: Recording,
+    pub facts: Facts,
+}
+
+/// The facts beside the log.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Facts {
+    /// When the first step was due. Times such as `+10s` count from here.
+    pub began_ms: u64,
+    pub ended_ms: u64,
+    /// When each batch of the log was committed.
+    pub commits: Vec<u64>,
+    /// `until_ms` is the true end of each.
+    pub faults: Vec<Fault>,
+    pub leads: Vec<Lead>,
+    pub processes: Vec<Process>,
+    pub changes: Vec<Change>,
+    pub steps: Vec<StepDone>,
+}
+
+/// A server has begun to lead.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Lead {
+    pub at_ms: u64,
+    pub server: u64,
+    pub term: u64,
+}
+
+/// The main process of a container, whatever the log says about it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Process {
+    /// `NAMESPACE/NAME`.
+    pub pod: String,
+    pub uid: u64,
+    pub node: String,
+    pub container: String,
+    pub since_ms: u64,
+    pub until_ms: Option<u64>,
+}
+
+/// One change by a client of a load, or one run of its program.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Change {
+    pub load: String,
+    pub client: u32,
+    pub at_ms: u64,
+    pub took_ms: u64,
+    pub is_done: bool,
+    /// The id of the request; empty for a program.
+    pub request: String,
+}
+
+/// A step that was carried out.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StepDone {
+    /// Its index in the scenario.
+    pub index: usize,
+    pub at_ms: u64,
+    pub took_ms: u64,
+    /// Its selectors, with their results.
+    pub resolved: Vec<String>,
+    pub error: Option<String>,
+}
+
+impl Trace {
+    /// All that the files of a local cluster have. `logs` are those of its servers.
+    pub fn of_cluster(dir: &Path, logs: &[(u64, Recording)]) -> anyhow::Result<Self> {
+        anyhow::ensure!(!logs.is_empty(), "{} is neither a run nor the data directory of a cluster", dir.display());
+        let (layout, log) = (Layout::open(dir)?, longest(logs));
+        let failed = || format!("reading {}", layout.records().display());
+        let observations: Vec<Observation> = instruments::read_all(&layout.records(), FACTS).with_context(failed)?;
+        let mut facts = Facts {
+            commits: commit_times(&log.batches, &observations),
+            faults: local_cluster::record::recorded_faults(&layout).with_context(failed)?,
+            processes: processes(&observations),
+            ..Facts::default()
+        };
+        facts.began_ms = facts.commits.first().copied().unwrap_or(log.start.at_ms);
+        for observation in observations {
+            match observation {
+                Observation::Led { at_ms, server, term } => facts.leads.push(Lead { at_ms, server, term }),
+                Observation::RunBegan { at_ms } => facts.began_ms = at_ms,
+                _ => {}
+            }
+        }
+        facts.leads.sort_by_key(|lead| lead.at_ms);
+        let ends = facts.faults.iter().map(|fault| fault.until_ms.unwrap_or(fault.since_ms));
+        let ends = ends.chain(facts.processes.iter().filter_map(|process| process.until_ms));
+        let last_ms = ends.chain(facts.commits.last().copied()).fold(facts.began_ms, u64::max);
+        // The file of a copy is refused.
+        let is_running =
+            ClusterFile::read(&layout).ok().flatten().and_then(|file| file.launcher).is_some_and(Identity::is_alive);
+        facts.ended_ms = if is_running { last_ms.max(instruments::true_ms()) } else { last_ms };
+        Ok(Self { log, facts })
+    }
+
+    /// Drops everything that was over before this time.
+    pub fn since(mut self, from_ms: u64) -> Self {
+        let Facts { commits, faults, leads, processes, .. } = &mut self.facts;
+        let count = commits.partition_point(|at_ms| *at_ms < from_ms);
+        commits.drain(..count);
+        self.log = self.log.after(self.log.batches[..count].last().map_or(Revision(0), |batch| batch.revision()));
+        faults.retain(|fault| fault.until_ms.is_none_or(|until_ms| from_ms <= until_ms));
+        processes.retain(|process| process.until_ms.is_none_or(|until_ms| from_ms <= until_ms));
+        leads.drain(..leads.partition_point(|lead| lead.at_ms < from_ms).saturating_sub(1));
+        self
+    }
+
+    /// Each batch with its true time.
+    pub fn batches(&self) -> impl Iterator<Item = (u64, &Arc<Batch>)> {
+        self.facts.commits.iter().copied().zip(&self.log.batches)
+    }
+
+    /// The state after so many batches.
+    pub(crate) fn state_after(&self, count: usize) -> State {
+        let mut state = State::clone(&self.log.start);
+        for batch in self.log.batches.iter().take(count) {
+            state.apply_batch(batch);
+        }
+        state
+    }
+
+    /// How many batches were committed by a time.
+    pub(crate) fn count_at(&self, at_ms: u64) -> usize {
+        self.facts.commits.partition_point(|commit_ms| *commit_ms <= at_ms)
+    }
+
+    pub fn state_at(&self, at_ms: u64) -> State {
+        self.state_after(self.count_at(at_ms))
+    }
+
+    /// Each state with the time of its beginning, which is 0 for the first. Changes of config maps and secrets alone begin no
+    /// new one, because a load makes thousands of them.
+    pub fn states(&self) -> Vec<(u64, State)> {
+        let mut state = State::clone(&self.log.start);
+        let mut states = vec![(0, state.clone())];
+        for (at_ms, batch) in self.batches() {
+            state.apply_batch(batch);
+            if !batch.events.iter().all(is_of_config) {
+                states.push((at_ms, state.clone()));
+            }
+        }
+        states
+    }
+
+    /// A time as people read it in a run: `+2.5s`.
+    pub fn time(&self, at_ms: u64) -> String {
+        let sign = if at_ms < self.facts.began_ms { '-' } else { '+' };
+        format!("{sign}{}", seconds(at_ms.abs_diff(self.facts.began_ms)))
+    }
+}
+
+pub const fn is_of_config(event: &Event) -> bool {
+    matches!(event, Event::ConfigApplied { .. } | Event::ConfigRemoved { .. })
+}
+
+/// A length of time to a tenth of a second: `2.5s`.
+pub fn seconds(ms: u64) -> String {
+    format!("{:.1}s", ms as f64 / 1_000.0)
+}
+
+/// The newest log, with the earlier batches that other servers have.
+pub(crate) fn longest(logs: &[(u64, Recording)]) -> Recording {
+    let mut logs: Vec<&Recording> = logs.iter().map(|(_, log)| log).collect();
+    logs.sort_by_key(|log| log.end.revision);
+    let mut longest = logs.pop().cloned().unwrap_or_default();
+    for other in logs.into_iter().rev() {
+        if let Some(last) = other.batches.iter().position(|batch| batch.revision() == longest.start.revision) {
+            longest.batches.splice(..0, other.batches[..=last].iter().cloned());
+            longest.start = Arc::clone(&other.start);
+        }
+    }
+    longest
+}
+
+/// The stamps of batches, corrected by the differences that the leaders have recorded.
+fn commit_times(batches: &[Arc<Batch>], observations: &[Observation]) -> Vec<u64> {
+    let correction = |observation: &Observation| match *observation {
+        Observation::Committed { at_ms, revision, stamp_ms } => Some((revision, at_ms.wrapping_sub(stamp_ms))),
+        _ => None,
+    };
+    let corrections: BTreeMap<u64, u64> = observations.iter().filter_map(correction).collect();
+    let corrected = |batch: &Arc<Batch>| {
+        let latest = corrections.range(..=batch.revision().0).next_back();
+        batch.at_ms.wrapping_add(latest.map_or(0, |(_, correction)| *correction))
+    };
+    let mut times: Vec<u64> = batches.iter().map(corrected).collect();
+    // No batch was committed after the next one.
+    for index in (1..times.len()).rev() {
+        times[index - 1] = times[index - 1].min(times[index]);
+    }
+    times
+}
+
+/// The processes of all nodes. Each ends with the first fact that says so.
+fn processes(observations: &[Observation]) -> Vec<Process> {
+    let (mut ends, mut deaths) = (BTreeMap::<&PathBuf, Vec<u64>>::new(), BTreeMap::<&String, Vec<u64>>::new());
+    for observation in observations {
+        match observation {
+            Observation::Ended { at_ms, dir } => ends.entry(dir).or_default().push(*at_ms),
+            Observation::NodeDied { at_ms, node } => deaths.entry(node).or_default().push(*at_ms),
+            _ => {}
+        }
+    }
+    let process = |observation: &Observation| {
+        let Observation::Started { at_ms, node, pod, uid, container, dir } = observation else { return None };
+        // A container may end before its agent has seen its start.
+        let ends = ends.get(dir).into_iter().flatten().map(|end_ms| end_ms.max(at_ms));
+        let until_ms =
+            ends.chain(deaths.get(node).into_iter().flatten().filter(|death_ms| at_ms <= *death_ms)).min().copied();
+        Some(Process {
+            pod: pod.clone(),
+            uid: *uid,
+            node: node.clone(),
+            container: container.clone(),
+            since_ms: *at_ms,
+            until_ms,
+        })
+    };
+    let mut processes: Vec<Process> = observations.iter().filter_map(process).collect();
+    processes.sort_by_key(|process| process.since_ms);
+    processes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_clock_does_not_move_the_batches() {
+        let batch = |(base, at_ms)| {
+            let events = vec![Event::NodeCordoned { node: "n1".into() }];
+            Arc::new(Batch { base: Revision(base), at_ms, events, ..Batch::default() })
+        };
+        let batches = [(0, 1_000), (1, 3_602_000), (2, 3_603_000), (3, 3_603_500)].map(batch);
+        let seen = [
+            Observation::Committed { at_ms: 2_000, revision: 2, stamp_ms: 3_602_000 },
+            Observation::Committed { at_ms: 4_000, revision: 4, stamp_ms: 3_603_500 },
+        ];
+        assert_eq!(commit_times(&batches, &seen), [1_000, 2_000, 3_000, 4_000]);
+    }
+
+    #[test]
+    fn a_process_ends_with_its_container_or_its_node() {
+        let started = |at_ms, node: &str, dir: &str| Observation::Started {
+            at_ms,
+            node: node.into(),
+            pod: "default/web-0".into(),
+            uid: 1,
+            container: "main".into(),
+            dir: dir.into(),
+        };
+        let seen = [
+            Observation::NodeDied { at_ms: 50, node: "n1".into() },
+            started(10, "n1", "a"),
+            started(20, "n2", "b"),
+            started(60, "n1", "c"),
+            // The next agent finds the container only later.
+            Observation::Ended { at_ms: 55, dir: "a".into() },
+            Observation::Ended { at_ms: 30, dir: "b".into() },
+        ];
+        let ends: Vec<_> = processes(&seen).iter().map(|process| process.until_ms).collect();
+        assert_eq!(ends, [Some(50), Some(30), None]);
+    }
+}

@@ -1,0 +1,249 @@
+//! Selectors: words that stand for servers, nodes or pods, such as `leader` or `node of pod/web-1`. They are resolved when
+//! their command is carried out, in the same way for real and simulated clusters.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use local_cluster::{Endpoint, ProcessName};
+use sim::chance::{Chance, Stream};
+
+use crate::error::CliError;
+
+const EXPECTED: &str = "expected a server (s1), a node (n1), a pod (pod/NAME), leader, followers, servers, nodes, all, \
+                        stopped, any server, any 2 nodes or node of pod/NAME";
+
+/// A name, or a description of some servers or nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Selector {
+    Named(Endpoint),
+    Leader,
+    /// The servers that run and do not lead.
+    Followers,
+    /// All of one sort, or of both.
+    Every(Option<Sort>),
+    /// Those that a fault has killed or shut down, or that have ended.
+    Stopped,
+    /// Some of those that run, drawn by chance.
+    Any {
+        count: usize,
+        sort: Sort,
+    },
+    NodeOf(Endpoint),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sort {
+    Server,
+    Node,
+}
+
+impl Sort {
+    fn of_word(word: &str) -> Option<Self> {
+        match word {
+            "server" | "servers" => Some(Self::Server),
+            "node" | "nodes" => Some(Self::Node),
+            _ => None,
+        }
+    }
+
+    pub const fn of(name: ProcessName) -> Self {
+        match name {
+            ProcessName::Server(_) => Self::Server,
+            ProcessName::Node(_) => Self::Node,
+        }
+    }
+}
+
+impl Selector {
+    pub fn parse(text: &str, namespace: &str) -> Result<Self, CliError> {
+        let pod = |word: &str| {
+            let (namespace, name) = match word.split('/').collect::<Vec<_>>()[..] {
+                ["pod" | "pods" | "po", name] => (namespace, name),
+                ["pod" | "pods" | "po", namespace, name] => (namespace, name),
+                _ => return None,
+            };
+            let is_whole = !namespace.is_empty() && !name.is_empty();
+            is_whole.then(|| Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() })
+        };
+        let any = |count: Option<usize>, sort| {
+            Some(Self::Any { count: count.filter(|count| 0 < *count)?, sort: Sort::of_word(sort)? })
+        };
+        let selector = match text.split_whitespace().collect::<Vec<_>>()[..] {
+            ["leader"] => Some(Self::Leader),
+            ["followers"] => Some(Self::Followers),
+            ["all"] => Some(Self::Every(None)),
+            [word @ ("servers" | "nodes")] => Some(Self::Every(Sort::of_word(word))),
+            ["stopped"] => Some(Self::Stopped),
+            ["any", sort] => any(Some(1), sort),
+            ["any", count, sort] => any(count.parse().ok(), sort),
+            ["node", "of", word] => pod(word).map(Self::NodeOf),
+            [word] => pod(word).or_else(|| word.parse().ok().map(Endpoint::Process)).map(Self::Named),
+            _ => None,
+        };
+        selector.ok_or_else(|| CliError::usage(format!("invalid name {text:?}: {EXPECTED}")).hint("holdfast status"))
+    }
+
+    /// Whether it can be resolved only if the leader is known.
+    pub const fn needs_leader(&self) -> bool {
+        matches!(self, Self::Leader | Self::Followers)
+    }
+
+    /// The name that it is, if it is one.
+    pub fn names(&self) -> Vec<Endpoint> {
+        if let Self::Named(name) = self { vec![name.clone()] } else { Vec::new() }
+    }
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let word = |sort: &Sort| if *sort == Sort::Server { "server" } else { "node" };
+        match self {
+            Self::Named(name) => name.fmt(f),
+            Self::Leader => f.write_str("leader"),
+            Self::Followers => f.write_str("followers"),
+            Self::Every(None) => f.write_str("all"),
+            Self::Every(Some(sort)) => write!(f, "{}s", word(sort)),
+            Self::Stopped => f.write_str("stopped"),
+            Self::Any { count: 1, sort } => write!(f, "any {}", word(sort)),
+            Self::Any { count, sort } => write!(f, "any {count} {}s", word(sort)),
+            Self::NodeOf(pod) => write!(f, "node of {pod}"),
+        }
+    }
+}
+
+/// Joins the words of each selector in a `fault` command, so that `any 2 nodes` needs no quotes.
+pub fn join_words(words: Vec<String>) -> Vec<String> {
+    let Some(verb) = words.iter().take_while(|word| *word != "--").position(|word| word == "fault") else {
+        return words;
+    };
+    let mut joined: Vec<String> = Vec::new();
+    for (index, word) in words.into_iter().enumerate() {
+        let last = joined.last().filter(|_| verb < index).and_then(|last| last.rsplit([',', '=']).next());
+        let goes_on = match last.unwrap_or_default().split(' ').collect::<Vec<_>>()[..] {
+            ["any"] | ["node", "of"] => true,
+            ["any", count] => count.parse::<usize>().is_ok(),
+            ["node"] => word == "of",
+            _ => false,
+        };
+        match joined.last_mut() {
+            Some(last) if goes_on && !word.starts_with('-') => *last = format!("{last} {word}"),
+            _ => joined.push(word),
+        }
+    }
+    joined
+}
+
+/// What selectors need to know of a cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Sight {
+    pub processes: BTreeSet<ProcessName>,
+    pub stopped: BTreeSet<ProcessName>,
+    pub leader: Option<ProcessName>,
+    /// The nodes of the pods that selectors name.
+    pub homes: BTreeMap<Endpoint, ProcessName>,
+    /// Decides `any`.
+    pub seed: u64,
+    /// Each selector that was resolved, with its result: `leader (s1)`.
+    pub resolved: Vec<String>,
+}
+
+impl Sight {
+    pub fn resolve(&mut self, selector: &Selector) -> Result<Vec<Endpoint>, CliError> {
+        let none = |reason: &str| CliError::refused(format!("{selector}: {reason}")).hint("holdfast status");
+        let of_sort = |sort: Option<Sort>| {
+            self.processes.iter().copied().filter(move |name| sort.is_none_or(|sort| Sort::of(*name) == sort))
+        };
+        let running = |sort| of_sort(Some(sort)).filter(|name| !self.stopped.contains(name));
+        let leader = || self.leader.ok_or_else(|| none("no server leads"));
+        let mut found: Vec<ProcessName> = match selector {
+            Selector::Named(name) => return Ok(vec![name.clone()]),
+            Selector::Leader => vec![leader()?],
+            Selector::Followers => {
+                leader().map(|leader| running(Sort::Server).filter(|name| *name != leader).collect())?
+            }
+            Selector::Every(sort) => of_sort(*sort).collect(),
+            Selector::Stopped => self.stopped.iter().copied().collect(),
+            Selector::NodeOf(pod) => vec![*self.homes.get(pod).ok_or_else(|| none("the pod has no node"))?],
+            Selector::Any { count, sort } => {
+                let mut left: Vec<ProcessName> = running(*sort).collect();
+                if left.len() < *count {
+                    return Err(none(&format!("only {} run", left.len())));
+                }
+                let mut chance = Chance::new(self.seed.wrapping_add(self.resolved.len() as u64), Stream::Processes);
+                (0..*count).map(|_| left.remove(chance.below(left.len() as u64) as usize)).collect()
+            }
+        };
+        if found.is_empty() {
+            return Err(none("there is none"));
+        }
+        found.sort_unstable();
+        let names: Vec<String> = found.iter().map(ToString::to_string).collect();
+        self.resolved.push(format!("{selector} ({})", names.join(", ")));
+        Ok(found.into_iter().map(Endpoint::Process).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sight(seed: u64) -> Sight {
+        let name = |name: &str| name.parse::<ProcessName>().unwrap();
+        let pod = Endpoint::Pod { namespace: "default".into(), name: "web-1".into() };
+        Sight {
+            processes: ["s1", "s2", "s3", "n1", "n2", "n3"].map(name).into(),
+            stopped: [name("s3"), name("n1")].into(),
+            leader: Some(name("s2")),
+            homes: [(pod, name("n3"))].into(),
+            seed,
+            resolved: Vec::new(),
+        }
+    }
+
+    fn resolve(text: &str, seed: u64) -> Result<String, String> {
+        let selector = Selector::parse(text, "default").map_err(|error| error.message)?;
+        assert_eq!(selector.to_string(), text);
+        let names = sight(seed).resolve(&selector).map_err(|error| error.message)?;
+        Ok(names.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
+    }
+
+    #[test]
+    fn selectors_stand_for_the_processes_that_they_describe() {
+        for (text, expected) in [
+            ("leader", "s2"),
+            ("followers", "s1"),
+            ("nodes", "n1 n2 n3"),
+            ("all", "s1 s2 s3 n1 n2 n3"),
+            ("stopped", "s3 n1"),
+            ("any 2 nodes", "n2 n3"),
+            ("node of pod/web-1", "n3"),
+            ("pod/shop/db-0", "pod/shop/db-0"),
+        ] {
+            assert_eq!(resolve(text, 1).as_deref(), Ok(expected));
+        }
+        let drawn: BTreeSet<String> = (0..20).map(|seed| resolve("any server", seed).unwrap()).collect();
+        assert_eq!(Vec::from_iter(drawn), ["s1", "s2"]);
+        for (text, expected) in [
+            ("any 3 nodes", "only 2 run"),
+            ("node of pod/db-0", "has no node"),
+            ("any 0 nodes", "invalid name"),
+            ("x9", "invalid name"),
+        ] {
+            assert!(resolve(text, 1).unwrap_err().contains(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_words_of_a_selector_need_no_quotes() {
+        for (line, expected) in [
+            ("fault kill any 2 nodes --for 1s", "fault|kill|any 2 nodes|--for|1s"),
+            ("fault delay any server 5ms --from=node of pod/a", "fault|delay|any server|5ms|--from=node of pod/a"),
+            ("fault split leader,node of pod/a,any node", "fault|split|leader,node of pod/a,any node"),
+            ("fault kill any --for 1s", "fault|kill|any|--for|1s"),
+            ("exec a -- fault any node", "exec|a|--|fault|any|node"),
+            ("get node of", "get|node|of"),
+        ] {
+            assert_eq!(join_words(line.split(' ').map(str::to_owned).collect()).join("|"), expected);
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! The objects that a command line names: by name, all of a kind, or those with certain labels; and the pods of a set
+//! or a service.
+
+use std::collections::BTreeMap;
+
+use api::selector::Selector;
+use api::v1;
+use api::v1::pods_client::PodsClient;
+use api::v1::services_client::ServicesClient;
+use api::v1::stateful_sets_client::StatefulSetsClient;
+use clap::Args;
+use client::{Client, Resource, objects, read};
+
+use crate::error::CliError;
+use crate::kinds::{parse_kind, parse_kinds};
+use crate::output::print;
+
+/// The kinds or objects that a command line names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Targets {
+    /// Every object of these kinds.
+    Kinds(Vec<Resource>),
+    /// These objects.
+    Objects(Vec<(Resource, String)>),
+}
+
+impl Targets {
+    /// Parses `KIND[,KIND…] [NAME…]` and `KIND/NAME…`.
+    pub fn parse(words: &[String]) -> Result<Self, CliError> {
+        let Some((first, rest)) = words.split_first() else {
+            return Err(CliError::usage("expected a kind, such as `pods`").hint("holdfast get --help"));
+        };
+        if words.iter().any(|word| word.contains('/')) {
+            let pair = |word: &String| match word.split_once('/') {
+                Some((kind, name)) if !name.is_empty() => Ok((parse_kind(kind)?, name.to_owned())),
+                _ => Err(CliError::usage(format!("invalid object {word:?}: expected KIND/NAME, like the others"))),
+            };
+            return Ok(Self::Objects(words.iter().map(pair).collect::<Result<_, _>>()?));
+        }
+        let kinds = parse_kinds(first)?;
+        if rest.is_empty() {
+            return Ok(Self::Kinds(kinds));
+        }
+        let objects = kinds.iter().flat_map(|kind| rest.iter().map(|name| (*kind, name.clone()))).collect();
+        Ok(Self::Objects(objects))
+    }
+
+    /// Parses words that must name exactly one object.
+    pub fn parse_one(words: &[String]) -> Result<(Resource, String), CliError> {
+        match Self::parse(words)? {
+            Self::Objects(objects) if objects.len() == 1 => Ok(objects[0].clone()),
+            _ => Err(CliError::usage("expected one object: KIND NAME or KIND/NAME")),
+        }
+    }
+
+    /// Parses words that must name one set.
+    pub fn parse_set(words: &[String]) -> Result<String, CliError> {
+        Self::parse_one(words).and_then(name_of_set)
+    }
+}
+
+/// The name of an object that must be a set.
+pub fn name_of_set((resource, name): (Resource, String)) -> Result<String, CliError> {
+    match resource {
+        Resource::StatefulSet => Ok(name),
+        other => Err(CliError::refused(format!("expected a statefulset, not a {}", other.word()))),
+    }
+}
+
+/// Selects objects of a kind where no names are given.
+#[derive(Clone, Debug, Default, Args)]
+pub struct Selection {
+    /// Select all objects of the kinds.
+    #[arg(long, conflicts_with = "selector")]
+    pub(crate) all: bool,
+    /// Select the objects of the kinds with these labels, such as app=web.
+    #[arg(short = 'l', long, value_name = "LABELS", default_value = "", hide_default_value = true,
+        value_parser = parse_selector)]
+    pub selector: String,
+}
+
+impl Selection {
+    /// Whether one of the flags is given.
+    pub fn is_given(&self) -> bool {
+        self.all || !self.selector.is_empty()
+    }
+}
+
+/// Refuses a selector without any label: otherwise a script with an empty variable would change every object.
+fn parse_selector(text: &str) -> Result<String, String> {
+    let selector = Selector::parse(text)?;
+    if selector.is_empty() && !text.is_empty() {
+        return Err("expected a label, such as app=web; --all selects every object".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
+/// The objects that the words name or the flags select.
+pub async fn find_objects(
+    client: &Client,
+    words: &[String],
+    selection: &Selection,
+    namespace: &str,
+) -> Result<Vec<(Resource, String)>, CliError> {
+    match Targets::parse(words)? {
+        Targets::Kinds(kinds) if selection.is_given() => {
+            let mut chosen = Vec::new();
+            for resource in kinds {
+                let mut pages = objects::Pages::new(client, resource, namespace, &selection.selector);
+                while let Some((_, found)) = pages.next().await? {
+                    chosen.extend(found.iter().map(|object| (resource, object.name().to_owned())));
+                }
+            }
+            Ok(chosen)
+        }
+        Targets::Kinds(_) => {
+            Err(CliError::usage("expected names (KIND NAME…), --all or -l KEY=VALUE").hint("holdfast get KIND"))
+        }
+        Targets::Objects(_) if selection.is_given() => {
+            Err(CliError::usage("names cannot be combined with --all or -l"))
+        }
+        Targets::Objects(objects) => Ok(objects),
+    }
+}
+
+/// The same for verbs that change objects. It prints a note if there are none.
+pub(crate) async fn find_objects_to_change(
+    client: &Client,
+    words: &[String],
+    selection: &Selection,
+    namespace: &str,
+) -> Result<Vec<(Resource, String)>, CliError> {
+    let objects = find_objects(client, words, selection, namespace).await?;
+    if objects.is_empty() {
+        print::note("No resources found");
+    }
+    Ok(objects)
+}
+
+/// The container that a verb works on.
+#[derive(Debug, Args)]
+pub struct ContainerTarget {
+    /// POD or pod/POD, or sts/NAME or svc/NAME for the first ready pod of a set or a service.
+    pub pod: String,
+    /// Name of the container [default: the first].
+    #[arg(short, long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    pub(crate) container: String,
+}
+
+/// One pod, or the pods of a set or a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PodTarget {
+    /// POD or pod/POD.
+    Pod(String),
+    /// sts/NAME.
+    Set(String),
+    /// svc/NAME.
+    Service(String),
+}
+
+impl PodTarget {
+    /// Parses POD, pod/POD, sts/NAME and svc/NAME.
+    pub fn parse(text: &str) -> Result<Self, CliError> {
+        if !text.contains('/') {
+            return Ok(Self::Pod(text.to_owned()));
+        }
+        match Targets::parse_one(&[text.to_owned()])? {
+            (Resource::Pod, name) => Ok(Self::Pod(name)),
+            (Resource::StatefulSet, name) => Ok(Self::Set(name)),
+            (Resource::Service, name) => Ok(Self::Service(name)),
+            (other, _) => {
+                Err(CliError::usage(format!("expected a pod, set or service, not {text}, which is a {}", other.word())))
+            }
+        }
+    }
+}
+
+/// One pod: of several, the first that is ready, or else the first.
+pub(crate) async fn find_pod(client: &Client, namespace: &str, target: &PodTarget) -> Result<v1::Pod, CliError> {
+    let mut pods = find_pods(client, namespace, target).await?;
+    let ready = pods.iter().position(is_ready).unwrap_or_default();
+    Ok(pods.swap_remove(ready))
+}
+
+/// The name of that pod.
+pub(crate) async fn find_pod_name(client: &Client, namespace: &str, text: &str) -> Result<String, CliError> {
+    let pod = find_pod(client, namespace, &PodTarget::parse(text)?).await?;
+    Ok(pod.metadata.unwrap_or_default().name)
+}
+
+/// All of these pods in their order, at least one.
+pub(crate) async fn find_pods(client: &Client, namespace: &str, target: &PodTarget) -> Result<Vec<v1::Pod>, CliError> {
+    let get = |name: &str| v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
+    let (what, labels) = match target {
+        PodTarget::Pod(name) => {
+            let reply = read!(client, PodsClient.get(get(name)))?;
+            return Ok(reply.object.into_iter().collect());
+        }
+        PodTarget::Set(name) => {
+            let object = read!(client, StatefulSetsClient.get(get(name)))?.object;
+            let selector = object.and_then(|set| set.spec).and_then(|spec| spec.selector).unwrap_or_default();
+            (format!("statefulset/{name}"), selector.match_labels)
+        }
+        PodTarget::Service(name) => {
+            let object = read!(client, ServicesClient.get(get(name)))?.object;
+            (format!("service/{name}"), object.and_then(|service| service.spec).unwrap_or_default().selector)
+        }
+    };
+    let pods = pods_with_labels(client, namespace, &selector_of(labels)).await?;
+    if pods.is_empty() {
+        let verb = if matches!(target, PodTarget::Service(_)) { "describe" } else { "why" };
+        return Err(CliError::refused(format!("{what} has no pods")).hint(format!("holdfast {verb} {what}")));
+    }
+    Ok(pods)
+}
+
+/// The pods with these labels.
+pub(crate) async fn pods_with_labels(
+    client: &Client,
+    namespace: &str,
+    selector: &str,
+) -> Result<Vec<v1::Pod>, CliError> {
+    Ok(client.list(namespace, selector).await?)
+}
+
+fn selector_of(labels: impl IntoIterator<Item = (String, String)>) -> String {
+    let sorted: BTreeMap<_, _> = labels.into_iter().collect();
+    sorted.into_iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
+}
+
+fn is_ready(pod: &v1::Pod) -> bool {
+    let conditions = pod.status.iter().flat_map(|status| &status.conditions);
+    conditions.into_iter().any(|condition| condition.r#type == "Ready" && condition.status == "True")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn words(text: &str) -> Vec<String> {
+        text.split(' ').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn kinds_and_names_are_understood() {
+        let pod = |name: &str| (Resource::Pod, name.to_owned());
+        assert_eq!(Targets::parse(&words("po a b")).unwrap(), Targets::Objects(vec![pod("a"), pod("b")]));
+        assert_eq!(
+            Targets::parse(&words("pod/a sts/b")).unwrap(),
+            Targets::Objects(vec![pod("a"), (Resource::StatefulSet, "b".into())])
+        );
+        let all = [Resource::Pod, Resource::Service, Resource::StatefulSet, Resource::Claim];
+        assert_eq!(Targets::parse(&words("all,pvc,pods")).unwrap(), Targets::Kinds(all.to_vec()));
+        assert!(Targets::parse(&words("pod/a b")).is_err());
+    }
+}
