@@ -6,13 +6,13 @@ use cli::commands::example::Example;
 use cli::commands::launcher::Launcher;
 use cli::commands::server::Server;
 use cli::globals::Globals;
+use lab::experiment::Experiment;
+use lab::sim::Sim;
 
 use crate::bench::Bench;
 use crate::commands::complete::Complete;
 use crate::commands::completion::Completion;
 use crate::commands::man::Man;
-use crate::experiment::Experiment;
-use crate::sim::Sim;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -77,9 +77,9 @@ pub(crate) enum Verb {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
+    use lab::scenario::command::StepCommand;
 
     use super::*;
-    use crate::scenario::command::StepCommand;
 
     #[test]
     fn flags_stand_before_between_and_after_words() {

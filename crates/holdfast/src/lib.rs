@@ -4,7 +4,8 @@
 //! * `args.rs` lists the verbs, and `help.rs` groups them; `commands/` has a file for each, with its flags and the function
 //!   that executes it.
 //! * The crate `cli` has the verbs for objects and clusters, and all output.
-//! * `bench/`, `scenario/` and `sim/` measure clusters, break them, and simulate them. `report/` shows a run.
+//! * The crate `lab` has scenarios, the front end of the simulator, and reports.
+//! * `bench/` measures clusters.
 
 use std::ffi::OsString;
 use std::pin::Pin;
@@ -25,14 +26,10 @@ use crate::args::{Cli, Verb};
 mod args;
 mod bench;
 mod commands;
-mod experiment;
 mod help;
 mod kubectl_hints;
 #[cfg(test)]
 mod released;
-mod report;
-mod scenario;
-mod sim;
 
 pub use cli::past::logs::check_history;
 
@@ -50,7 +47,7 @@ pub fn main() -> ExitCode {
     let child: Option<fn(Vec<OsString>) -> ExitCode> = match arguments.next().as_ref().and_then(|verb| verb.to_str()) {
         Some("workload") => Some(run_workload),
         Some("network-daemon") => Some(cli::commands::network_daemon::run),
-        Some(crate::scenario::beside::VERB) => Some(crate::scenario::beside::run),
+        Some(lab::scenario::beside::VERB) => Some(lab::scenario::beside::run),
         Some("bench-peer") => Some(crate::bench::peer::run),
         Some(verb) => container_runtime::hidden_verb(verb),
         None => None,
@@ -159,7 +156,7 @@ async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
     globals.use_token_file();
     match verb {
         Verb::Cluster(verb) => Box::pin(cli::verb::run(verb, &globals)).await,
-        Verb::Experiment(verb) => Box::pin(crate::experiment::run(&verb, &globals)).await.map(|()| 0),
+        Verb::Experiment(verb) => Box::pin(lab::experiment::run(&verb, &globals)).await.map(|()| 0),
         other => run_standalone(other, &globals).await.map(|()| 0),
     }
 }
@@ -169,7 +166,7 @@ async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
     let address = globals.exact_cluster()?;
     let done = match verb {
         Verb::Bench(verb) => Box::pin(crate::bench::run(&verb, globals.cluster.as_deref())).await,
-        Verb::Sim(args) => tokio::task::block_in_place(|| crate::sim::run(&args)),
+        Verb::Sim(args) => tokio::task::block_in_place(|| lab::sim::run(&args)),
         Verb::Example(args) => {
             cli::commands::example::run(&args);
             Ok(())

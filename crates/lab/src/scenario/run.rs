@@ -40,7 +40,7 @@ pub(crate) const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 
 /// The flags of `fault run`.
 #[derive(Debug, Args)]
-pub(crate) struct Run {
+pub struct Run {
     /// File with the scenario in YAML, or the name of a built-in one.
     file: PathBuf,
     #[command(flatten)]
@@ -82,7 +82,7 @@ pub(super) async fn run_source(
     source: &Source,
     options: Options<'_>,
 ) -> Result<(), CliError> {
-    let scenario = Scenario::parse(&source, "", &BTreeMap::new()).map_err(|error| source.refusal(error))?;
+    let scenario = Scenario::parse(source, "", &BTreeMap::new()).map_err(|error| source.refusal(error))?;
     let (is_own, times) = (scenario.has_own_cluster && !options.is_named, options.times.unwrap_or(scenario.times));
     let mut applied = if is_own { manifests::of_sets(source, &scenario)? } else { Vec::new() };
     applied.extend(manifests::read(source, &scenario)?);
@@ -148,7 +148,7 @@ impl Experiment<'_> {
         let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
         let (before, picked) = unless_interrupted(interrupt, self.prepare(&client, plan)).await?;
         let parse = || {
-            Scenario::parse(&self.source, &self.dir.display().to_string(), &picked)
+            Scenario::parse(self.source, &self.dir.display().to_string(), &picked)
                 .map_err(|error| self.source.refusal(error))
         };
         let scenario = parse()?;

@@ -47,7 +47,7 @@ pub(crate) const ALL: &[(&str, &str)] = scenarios![
 
 /// The flags of `fault scenarios`.
 #[derive(Debug, Args)]
-pub(crate) struct Scenarios {
+pub struct Scenarios {
     /// Print this scenario, to change it or to read it.
     name: Option<String>,
 }

@@ -16,7 +16,7 @@ use crate::scenario::expectation::Expectation;
 use crate::scenario::run::verdict;
 
 #[derive(Debug, Args)]
-pub(crate) struct Judge {
+pub struct Judge {
     /// A kept run, or the data directory of a local cluster or a copy of it [default: that of the cluster].
     #[arg(value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,

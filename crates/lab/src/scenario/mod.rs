@@ -1,9 +1,9 @@
 //! Scenarios: files with the steps of an experiment and with what is expected of it, and their runs on a local cluster. `sim/`
-//! runs the same files in the simulator, `past/` has what a run leaves behind, and `report/` shows it.
+//! runs the same files in the simulator, `cli::past` reads the files of a run, and `report/` shows it.
 
-pub(crate) mod beside;
+pub mod beside;
 pub(crate) mod built_in;
-pub(crate) mod command;
+pub mod command;
 pub(crate) mod condition;
 pub(crate) mod evaluation;
 pub(crate) mod expectation;

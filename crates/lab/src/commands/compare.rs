@@ -15,7 +15,7 @@ use crate::report::others::{self, Rule};
 const LENGTHS: [u64; 7] = [10, 30, 60, 300, 600, 3_600, 86_400];
 
 #[derive(Debug, Args)]
-pub(crate) struct Compare {
+pub struct Compare {
     /// A kept run, or the data directory of a local cluster [default: that of the cluster].
     #[arg(value_name = "RUN")]
     pub(crate) dir: Option<PathBuf>,

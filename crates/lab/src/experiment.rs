@@ -22,7 +22,7 @@ nodes, all, stopped, any server, any 2 nodes, node of pod/web-1.";
 
 /// The verbs for experiments.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Experiment {
+pub enum Experiment {
     /// Inject faults into the local cluster, and end them.
     #[command(subcommand)]
     Fault(FaultVerb),
@@ -41,7 +41,7 @@ pub(crate) enum Experiment {
 /// The verbs of `fault`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = SELECTORS)]
-pub(crate) enum FaultVerb {
+pub enum FaultVerb {
     #[command(flatten)]
     Single(Fault),
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub(crate) enum FaultVerb {
 
 /// The verbs of `fault` that run and list scenarios.
 #[derive(Debug, Subcommand)]
-pub(crate) enum ScenarioVerb {
+pub enum ScenarioVerb {
     /// Run a scenario, check its expectations, and write a report.
     ///
     /// Each step of the file is a command line: `- {at: 5s, do: fault partition n1 --for 10s}`. After the last step, faults
@@ -64,7 +64,7 @@ pub(crate) enum ScenarioVerb {
 }
 
 /// Executes a verb for experiments.
-pub(crate) async fn run(experiment: &Experiment, globals: &Globals) -> Result<(), CliError> {
+pub async fn run(experiment: &Experiment, globals: &Globals) -> Result<(), CliError> {
     let address = match experiment {
         Experiment::Fault(_) => globals.find_cluster()?,
         _ => globals.find_cluster_unless_past()?,

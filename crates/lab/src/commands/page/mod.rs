@@ -22,7 +22,7 @@ use self::film::Film;
 use self::http::Site;
 
 #[derive(Debug, Args)]
-pub(crate) struct Page {
+pub struct Page {
     /// Port on 127.0.0.1 [default: a free one].
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     port: u16,

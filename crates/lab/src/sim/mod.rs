@@ -40,7 +40,7 @@ thread_local! {
 
 /// The flags of `sim`.
 #[derive(Debug, Args)]
-pub(crate) struct Sim {
+pub struct Sim {
     /// Number of seeds to run; with --minutes, the maximum.
     #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
@@ -105,7 +105,7 @@ impl Source<'_> {
 }
 
 /// Runs the simulator. Fails if a promise was broken.
-pub(crate) fn run(args: &Sim) -> Result<(), CliError> {
+pub fn run(args: &Sim) -> Result<(), CliError> {
     let report = std::panic::take_hook();
     // A panic of a core is reported as a failure of the run, so its message is not printed here.
     std::panic::set_hook(Box::new(move |panic| {

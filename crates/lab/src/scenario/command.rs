@@ -22,7 +22,7 @@ use crate::sim::Sim;
 /// The command line of a step or of a condition.
 #[derive(Debug, Parser)]
 #[command(name = "holdfast", version)]
-pub(crate) struct StepCommand {
+pub struct StepCommand {
     #[command(flatten)]
     pub(crate) globals: Globals,
     #[command(subcommand)]

@@ -26,7 +26,7 @@ const FOR_MS_MAX: u64 = 3_600_000;
 
 /// The flags of `fault random`.
 #[derive(Debug, Args)]
-pub(crate) struct Random {
+pub struct Random {
     /// The same seed gives the same faults on a cluster with the same servers, nodes and sets [default: a random one].
     #[arg(long)]
     seed: Option<u64>,

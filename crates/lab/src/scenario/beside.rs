@@ -12,10 +12,10 @@ use cli::error::CliError;
 use cli::output::print;
 use pod_network::node::NodeNetwork;
 
-pub(crate) const VERB: &str = "load-beside";
+pub const VERB: &str = "load-beside";
 
 /// `load-beside NETWORK_DIR FIRST_POD_ADDRESS PROXY,… PROGRAM [ARGUMENT…]`. It must run before any thread exists.
-pub(crate) fn run(arguments: Vec<OsString>) -> ExitCode {
+pub fn run(arguments: Vec<OsString>) -> ExitCode {
     run_program(&arguments).unwrap_or_else(|error| {
         print::error(&CliError::refused(format!("running a program in the network of a node: {error}")));
         ExitCode::FAILURE

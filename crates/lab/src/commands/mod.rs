@@ -1,0 +1,5 @@
+//! A file for each verb, with its flags and the function that executes it.
+
+pub(crate) mod compare;
+pub(crate) mod judge;
+pub(crate) mod page;
