@@ -1,5 +1,6 @@
 //! The whole command line. It lists the verbs in the order of the manual page and of the completion scripts.
 
+use bench::Bench;
 use clap::{Parser, Subcommand};
 use cli::commands::agent::Agent;
 use cli::commands::example::Example;
@@ -9,7 +10,6 @@ use cli::globals::Globals;
 use lab::experiment::Experiment;
 use lab::sim::Sim;
 
-use crate::bench::Bench;
 use crate::commands::complete::Complete;
 use crate::commands::completion::Completion;
 use crate::commands::man::Man;

@@ -1,11 +1,10 @@
-//! The `holdfast` program: parses a command line, executes its verb, and prints the result. All decisions about objects
-//! are made by the servers.
+//! The `holdfast` program: parses a command line, and passes its verb to the crate that has it.
 //!
-//! * `args.rs` lists the verbs, and `help.rs` groups them; `commands/` has a file for each, with its flags and the function
-//!   that executes it.
-//! * The crate `cli` has the verbs for objects and clusters, and all output.
-//! * The crate `lab` has scenarios, the front end of the simulator, and reports.
-//! * `bench/` measures clusters.
+//! * `cli` has the verbs for objects, clusters, servers and agents.
+//! * `lab` has scenarios, the front end of the simulator, and reports.
+//! * `bench` has the benchmarks.
+//!
+//! Here, `args.rs` lists the verbs and `help.rs` groups them. `commands/` has the verbs that describe the command line itself.
 
 use std::ffi::OsString;
 use std::pin::Pin;
@@ -24,7 +23,6 @@ use container_runtime::open_files::allow_many;
 use crate::args::{Cli, Verb};
 
 mod args;
-mod bench;
 mod commands;
 mod help;
 mod kubectl_hints;
@@ -48,7 +46,7 @@ pub fn main() -> ExitCode {
         Some("workload") => Some(run_workload),
         Some("network-daemon") => Some(cli::commands::network_daemon::run),
         Some(lab::scenario::beside::VERB) => Some(lab::scenario::beside::run),
-        Some("bench-peer") => Some(crate::bench::peer::run),
+        Some("bench-peer") => Some(bench::peer::run),
         Some(verb) => container_runtime::hidden_verb(verb),
         None => None,
     };
@@ -165,7 +163,7 @@ async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
 async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
     let address = globals.exact_cluster()?;
     let done = match verb {
-        Verb::Bench(verb) => Box::pin(crate::bench::run(&verb, globals.cluster.as_deref())).await,
+        Verb::Bench(verb) => Box::pin(bench::run(&verb, globals.cluster.as_deref())).await,
         Verb::Sim(args) => tokio::task::block_in_place(|| lab::sim::run(&args)),
         Verb::Example(args) => {
             cli::commands::example::run(&args);

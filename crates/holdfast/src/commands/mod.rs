@@ -1,4 +1,4 @@
-//! A file for each verb, with its flags and the function that executes it.
+//! The verbs that describe the whole command line: completion and manual pages.
 
 pub(crate) mod complete;
 pub(crate) mod completion;

@@ -16,7 +16,7 @@ mod local;
 mod machine;
 mod names;
 mod network;
-pub(crate) mod peer;
+pub mod peer;
 mod report;
 mod rollout;
 mod schedule;
@@ -33,7 +33,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// The benchmarks.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Bench {
+pub enum Bench {
     /// Measure the limits of this machine: disk sync, loopback round trip, process start.
     Floor(floor::Floor),
     /// Measure the rate and latency of small changes from many clients.
@@ -91,7 +91,7 @@ enum Form {
 }
 
 /// Runs a benchmark, on the given cluster or on one of its own.
-pub(crate) async fn run(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
+pub async fn run(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
     let listen = |kind| signal(kind).map_err(|error| CliError::refused(format!("cannot listen for signals: {error}")));
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     // If a benchmark is cancelled, it ends the processes that it has started.

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(45);
 
 /// The flags of `bench names`.
 #[derive(Debug, Args)]
-pub(crate) struct Names {
+pub struct Names {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of pods, each of which every service selects.

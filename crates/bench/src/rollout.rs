@@ -15,7 +15,7 @@ const SET: &str = "rolled";
 
 /// The flags of `bench rollout`.
 #[derive(Debug, Args)]
-pub(crate) struct Rollout {
+pub struct Rollout {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of pods in the set.

@@ -26,7 +26,7 @@ const WARM_UP: Duration = Duration::from_millis(500);
 
 /// The flags of `bench commit`.
 #[derive(Debug, Args)]
-pub(crate) struct Commit {
+pub struct Commit {
     #[command(flatten)]
     pub(super) common: Common,
     /// Numbers of clients; each is measured separately.

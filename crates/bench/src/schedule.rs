@@ -23,7 +23,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// The flags of `bench schedule`.
 #[derive(Debug, Args)]
-pub(crate) struct Schedule {
+pub struct Schedule {
     #[command(flatten)]
     pub(super) common: Common,
     #[command(flatten)]

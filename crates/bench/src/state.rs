@@ -33,7 +33,7 @@ const SNAPSHOT_WITHIN: Duration = Duration::from_secs(120);
 
 /// The flags of `bench state`.
 #[derive(Debug, Args)]
-pub(crate) struct State {
+pub struct State {
     #[command(flatten)]
     pub(super) common: Common,
     /// Numbers of pods in the state; each is measured on its own cluster.

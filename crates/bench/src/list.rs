@@ -18,7 +18,7 @@ const LINES_PER_LOOK: u32 = 500;
 
 /// The flags of `bench list`.
 #[derive(Debug, Args)]
-pub(crate) struct List {
+pub struct List {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of pods in the state.

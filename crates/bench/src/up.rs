@@ -13,7 +13,7 @@ use super::report::{Cell, Report, Rows};
 
 /// The flags of `bench up`.
 #[derive(Debug, Args)]
-pub(crate) struct Up {
+pub struct Up {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of clusters to start, one after another.

@@ -17,7 +17,7 @@ const PING: u8 = 1;
 const BUFFER_BYTES: usize = 128 << 10;
 
 /// `listen ADDRESS` serves until it is killed. `measure ADDRESS MILLISECONDS` prints the result of [`measure`] as JSON.
-pub(crate) fn run(arguments: Vec<OsString>) -> ExitCode {
+pub fn run(arguments: Vec<OsString>) -> ExitCode {
     let words: Vec<&str> = arguments.iter().filter_map(|word| word.to_str()).collect();
     let done = match (&words[..], words.last().and_then(|last| last.parse().ok())) {
         (["listen", address], _) => TcpListener::bind(address).and_then(|listener| serve(&listener)),

@@ -22,7 +22,7 @@ const PROGRAM: &str = "true";
 
 /// The flags of `bench floor`.
 #[derive(Debug, Args)]
-pub(crate) struct Floor {
+pub struct Floor {
     #[command(flatten)]
     pub(super) common: Common,
 }

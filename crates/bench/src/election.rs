@@ -12,7 +12,7 @@ use super::report::{Cell, Report, Rows};
 
 /// The flags of `bench election`.
 #[derive(Debug, Args)]
-pub(crate) struct Election {
+pub struct Election {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of elections of each kind.

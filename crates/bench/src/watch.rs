@@ -30,7 +30,7 @@ const CHANGES_MAX: usize = 512;
 
 /// The flags of `bench watch`.
 #[derive(Debug, Args)]
-pub(crate) struct Watch {
+pub struct Watch {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of watchers. Each watches one object.

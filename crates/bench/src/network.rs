@@ -39,7 +39,7 @@ spec:
 
 /// The flags of `bench network`.
 #[derive(Debug, Args)]
-pub(crate) struct Network {
+pub struct Network {
     #[command(flatten)]
     pub(super) common: Common,
     /// Duration of each measurement.

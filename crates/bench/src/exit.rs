@@ -22,7 +22,7 @@ const NAMESPACE: &str = "default";
 
 /// The flags of `bench exit`.
 #[derive(Debug, Args)]
-pub(crate) struct Exit {
+pub struct Exit {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of measurements per exit.

@@ -25,7 +25,7 @@ const STRETCH: Duration = Duration::from_millis(500);
 
 /// The flags of `bench failover`.
 #[derive(Debug, Args)]
-pub(crate) struct Failover {
+pub struct Failover {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of times to kill the leader.

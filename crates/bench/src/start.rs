@@ -21,7 +21,7 @@ const WARM_UP_PODS: u32 = 3;
 
 /// The flags of `bench start`.
 #[derive(Debug, Args)]
-pub(crate) struct Start {
+pub struct Start {
     #[command(flatten)]
     pub(super) common: Common,
     /// Number of pods to start in each runtime.

@@ -36,7 +36,7 @@ const PODS_OF_NODE: u32 = 100;
 
 /// The flags of `bench large`.
 #[derive(Debug, Args)]
-pub(crate) struct Large {
+pub struct Large {
     #[command(flatten)]
     pub(super) common: Common,
     /// The kinds of large work; each is measured on its own cluster.

@@ -15,7 +15,7 @@ const SEEDS_DEFAULT: u64 = 60;
 
 /// The flags of `bench sim`.
 #[derive(Debug, Args)]
-pub(crate) struct Sim {
+pub struct Sim {
     /// Number of seeds to run, from 1.
     #[arg(long, value_name = "COUNT", default_value_t = SEEDS_DEFAULT)]
     seeds: u64,
