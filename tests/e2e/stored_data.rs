@@ -263,22 +263,33 @@ fn a_scenario_of_74d3860_passes_in_the_simulator() {
     assert!(said.code == Some(0) && said.stdout.contains("✓ The pod is held."), "{said:#?}");
 }
 
-#[test]
-fn images_of_74d3860_are_listed_and_removed() {
+/// A directory with the image store of 74d3860.
+fn with_released_images() -> Cluster {
     let place = Cluster::prepared(&[]);
-    let store = place.working_dir().join("images");
     // Not every user may create the devices that mark removed files.
-    unpack(&release("74d3860").join("images.tar.gz"), &store, &["--exclude=gone"]);
-    let names = || {
-        let table = place.ok(&["image", "ls"]);
-        table.lines().skip(1).filter_map(|line| line.split(' ').next().map(str::to_owned)).collect::<Vec<_>>()
-    };
-    let layers = || fs::read_dir(store.join("layers")).expect("the store has layers").count();
-    assert_eq!(names(), ["example.com/show:2", "show:1"]);
+    unpack(&release("74d3860").join("images.tar.gz"), &place.working_dir().join("images"), &["--exclude=gone"]);
+    place
+}
+
+fn image_names(place: &Cluster) -> Vec<String> {
+    let table = place.ok(&["image", "ls"]);
+    table.lines().skip(1).filter_map(|line| line.split(' ').next().map(str::to_owned)).collect()
+}
+
+#[test]
+fn images_of_74d3860_are_listed() {
+    assert_eq!(image_names(&with_released_images()), ["example.com/show:2", "show:1"]);
+}
+
+#[test]
+#[ignore = "needs root or user namespaces"]
+fn an_image_of_74d3860_is_removed_without_its_shared_layer() {
+    let place = with_released_images();
+    let layers = || fs::read_dir(place.working_dir().join("images/layers")).expect("the store has layers").count();
     assert_eq!(layers(), 3);
     place.ok(&["image", "rm", "docker.io/library/show:1"]);
-    assert_eq!(names(), ["example.com/show:2"]);
-    assert_eq!(layers(), 2, "the shared layer stays");
+    assert_eq!(image_names(&place), ["example.com/show:2"]);
+    assert_eq!(layers(), 2);
 }
 
 #[test]
