@@ -32,8 +32,9 @@ const IMAGE_FILE: &str = "image";
 const DATA_DIR: &str = "data";
 /// A smaller ext4 file system has no room for a journal.
 const CAPACITY_BYTES_MIN: u64 = 4 << 20;
-/// After an error the file system takes no writes, which could damage it further.
-const MOUNT_OPTIONS: &str = "errors=remount-ro,nodev";
+/// After an error the file system takes no writes, which could damage it further. Without `noinit_itable`, the kernel would
+/// zero the inode tables that `resize2fs` has added, some seconds after the mount, and give their space back to the disk.
+const MOUNT_OPTIONS: &str = "errors=remount-ro,nodev,noinit_itable";
 /// `mkfs.ext4` and, later, the kernel would give reserved space back to the disk.
 const KEEP_SPACE: &str = "nodiscard,lazy_itable_init=0,lazy_journal_init=0";
 const PROGRAMS: [&str; 5] = ["losetup", "mkfs.ext4", "e2fsck", "resize2fs", "mount"];

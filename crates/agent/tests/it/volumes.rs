@@ -356,6 +356,11 @@ fn an_image_has_all_of_its_space_and_gets_it_again_when_it_is_attached() {
     place.clean("n1", 1);
     node.attach(&place.wanted(2, 5)).unwrap();
     assert!(is_reserved(32 * MIB));
+    // The kernel takes none of it back later.
+    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
+    let mount =
+        mounts.lines().find(|line| line.contains(place.dir.path().to_str().unwrap()) && line.contains("/dev/loop"));
+    assert!(mount.unwrap().contains("noinit_itable"), "{mount:?}");
     place.clean("n1", 2);
     place.assert_detached("n1");
 }
