@@ -144,7 +144,10 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
             }
         }
     });
-    is_open && has_room && template.node_selector.iter().all(has_label) && !is_avoided && has_claims
+    let has_free_ports = template
+        .host_ports()
+        .all(|port| state.pods_on(name).all(|(_, other)| other.template.host_ports().all(|taken| taken != port)));
+    is_open && has_room && has_free_ports && template.node_selector.iter().all(has_label) && !is_avoided && has_claims
 }
 
 fn reaches(name: &NodeName, node: &Node, volume: &Volume) -> bool {
@@ -246,6 +249,20 @@ mod tests {
             story.waits(PATIENCE_MS);
             story.commits("user", vec![Event::BudgetRemoved { budget: key("none") }]);
         }
+    }
+
+    #[test]
+    fn a_host_port_that_is_taken_is_an_obstacle() {
+        let mut story = Story::judged_by(Waits::default());
+        story.has_nodes(&["n1"]);
+        let mut set = spec(2, PodManagement::Parallel);
+        set.claim_templates.clear();
+        let port = domain::spec::Port { port: 80, host_port: 8080, protocol: "TCP".into(), ..Default::default() };
+        Arc::make_mut(&mut set.template).containers[0].ports = vec![port];
+        story.applies("web", set);
+        assert!(story.state().pods[&key("web-1")].binding.is_none());
+        goes_on(&mut story);
+        story.holds();
     }
 
     #[test]
