@@ -2,7 +2,7 @@
 //! directory.
 
 use std::fs::{self, Permissions};
-use std::io::{self, BufRead as _, BufReader, Read};
+use std::io::{self, Read};
 use std::os::unix::fs::{PermissionsExt as _, lchown};
 use std::path::{Component, Path, PathBuf};
 
@@ -11,6 +11,7 @@ use ring::digest::{Context, SHA256};
 use rustix::fs::{CWD, FileType, Mode, XattrFlags};
 use tar::{Archive, Entry, EntryType};
 
+use crate::compression::decompressed;
 use crate::{doing, invalid};
 
 /// An entry with this prefix removes the file of lower layers that has the rest of its name.
@@ -27,16 +28,6 @@ pub enum Owners {
     Subordinate(SubordinateIds),
     /// All files belong to this user, who is root in a sandbox.
     OneUser,
-}
-
-/// Reads a stream that may be compressed with gzip or zstd.
-pub(crate) fn decompressed<'a>(input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
-    let mut input = BufReader::with_capacity(1 << 16, input);
-    Ok(match input.fill_buf()? {
-        [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(input)),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(ruzstd::decoding::StreamingDecoder::new(input).map_err(invalid)?),
-        _ => Box::new(input),
-    })
 }
 
 pub(crate) fn hex(digest: ring::digest::Digest) -> String {

@@ -4,6 +4,7 @@
 //! * `source` reads the formats of archives, and `layer` unpacks a layer.
 //! * [`Image`] has the settings with which a container of it starts.
 
+mod compression;
 mod image;
 mod layer;
 mod name;

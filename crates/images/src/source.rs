@@ -10,7 +10,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tar::{Archive, EntryType};
 
-use crate::layer::{decompressed, hex};
+use crate::compression::decompressed;
+use crate::layer::hex;
 use crate::{doing, invalid};
 
 /// The maximum size of an index, a manifest or a configuration.
