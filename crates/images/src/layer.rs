@@ -89,7 +89,7 @@ fn unpack_entry(entry: &mut Entry<'_, impl Read>, into: &Path, owners: Owners) -
     match kind {
         EntryType::Directory if fs::symlink_metadata(&at).is_ok_and(|found| found.is_dir()) => {}
         EntryType::Directory => container_runtime::files::remove_file(&at).and_then(|()| fs::create_dir(&at))?,
-        EntryType::Link => return entry.unpack_in(into).map(|_| None),
+        EntryType::Link => return hard_link(into, &entry.link_name()?.unwrap_or_default(), &at).map(|()| None),
         EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse | EntryType::Symlink => {
             entry.unpack_in(into)?;
         }
@@ -109,6 +109,20 @@ fn unpack_entry(entry: &mut Entry<'_, impl Read>, into: &Path, owners: Owners) -
         fs::set_permissions(&at, Permissions::from_mode(mode))?;
     }
     Ok((kind == EntryType::Directory).then_some((at, mode)))
+}
+
+/// Gives a file of the layer another name. The target starts at the root of the image, with or without a slash.
+fn hard_link(into: &Path, target: &Path, at: &Path) -> io::Result<()> {
+    let missing = || invalid(format_args!("it links to {}, which is no earlier file of its layer", target.display()));
+    let original = make_parents(into, target)?.join(target.file_name().ok_or_else(missing)?);
+    if !fs::symlink_metadata(&original).is_ok_and(|found| !found.is_dir()) {
+        return Err(missing());
+    }
+    if original == at {
+        return Ok(());
+    }
+    container_runtime::files::remove_file(at)?;
+    fs::hard_link(original, at)
 }
 
 /// Makes the directory of an entry, following no link.
@@ -152,6 +166,25 @@ mod tests {
         header.set_link_name(target).unwrap();
         header.set_cksum();
         archive.append(&header, io::empty()).unwrap();
+    }
+
+    #[test]
+    fn the_target_of_a_hard_link_starts_at_the_root_of_the_image() {
+        use std::os::unix::fs::MetadataExt as _;
+        let unpacked = |target: &str| {
+            let layer = tempfile::tempdir().unwrap();
+            let mut archive = tar::Builder::new(Vec::new());
+            append(&mut archive, "bin/tool", EntryType::Regular, Path::new("unused"));
+            append(&mut archive, "sbin/alias", EntryType::Link, Path::new(target));
+            unpack(&archive.into_inner().unwrap()[..], layer.path(), Owners::OneUser).map(|_| layer)
+        };
+        for target in ["bin/tool", "/bin/tool", "./bin/tool"] {
+            let layer = unpacked(target).unwrap();
+            let inode = |name| fs::metadata(layer.path().join(name)).unwrap().ino();
+            assert_eq!(inode("sbin/alias"), inode("bin/tool"), "{target}");
+        }
+        let error = unpacked("/bin/sh").unwrap_err().to_string();
+        assert!(error.contains("/bin/sh, which is no earlier file of its layer"), "{error}");
     }
 
     proptest! {
