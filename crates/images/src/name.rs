@@ -14,6 +14,14 @@ pub fn canonical_name(written: &str) -> String {
     digest.map_or_else(|| format!("{repository}:{tag}"), |digest| format!("{repository}@{digest}"))
 }
 
+/// The repository of a canonical name, and whether a tag follows it or a digest.
+pub(crate) fn repository(name: &str) -> (&str, bool) {
+    match name.split_once('@') {
+        Some((repository, _)) => (repository, false),
+        None => (name.rsplit_once(':').map_or(name, |(repository, _)| repository), true),
+    }
+}
+
 /// Whether a text can be the name of an image.
 pub(crate) fn is_name(text: &str) -> bool {
     (1..=512).contains(&text.len())

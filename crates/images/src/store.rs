@@ -19,7 +19,7 @@ use container_runtime::files;
 use rustix::process::Signal;
 
 use crate::layer::{self, Owners};
-use crate::name::{canonical_name, is_name};
+use crate::name::{canonical_name, is_name, repository};
 use crate::source::{Found, Source};
 use crate::{Image, doing, invalid};
 
@@ -80,10 +80,19 @@ impl Store {
         self.names()?.get(&canonical_name(name)).map_or(Ok(None), |id| files::read_json(&self.record(id)))
     }
 
-    /// All images with their tags.
+    /// All images with their tags. An image that has no tag in a repository is listed with its digests there.
     pub fn list(&self) -> io::Result<Vec<(String, Image)>> {
-        let tags = self.names()?.into_iter().filter(|(name, _)| !name.contains('@'));
-        tags.filter_map(|(name, id)| Some(files::read_json(&self.record(&id)).transpose()?.map(|image| (name, image))))
+        let names = self.names()?;
+        let tagged = tagged(&names);
+        let is_listed = |(name, id): &(&String, &String)| {
+            let (repository, is_tag) = repository(name);
+            is_tag || !tagged.contains(&(repository, id))
+        };
+        let listed = names.iter().filter(is_listed);
+        listed
+            .filter_map(|(name, id)| {
+                Some(files::read_json(&self.record(id)).transpose()?.map(|image| (name.clone(), image)))
+            })
             .collect()
     }
 
@@ -112,7 +121,7 @@ impl Store {
                 let id = self.add(&source, found, incoming, owners)?;
                 let pinned = tags
                     .iter()
-                    .flat_map(|tag| digests.iter().map(move |digest| canonical_name(&format!("{tag}@{digest}"))));
+                    .flat_map(|tag| digests.iter().map(move |digest| format!("{}@{digest}", repository(tag).0)));
                 names.extend(pinned.chain(tags.clone()).map(|name| (name, id.clone())));
                 loaded.extend(tags);
             }
@@ -122,14 +131,18 @@ impl Store {
         })
     }
 
-    /// Removes names, all or none, and the images and layers that nothing else uses. Layers of running containers stay until a later
-    /// change.
+    /// Removes names, all or none, and the images and layers that nothing else uses. The digests of an image go with its last tag
+    /// in their repository. Layers of running containers stay until a later change.
     pub fn remove(&self, removed: &[String]) -> io::Result<()> {
         self.change(|names, _| {
-            for name in removed {
-                let missing = || io::Error::new(io::ErrorKind::NotFound, format!("image {name:?} not found"));
-                names.remove(&canonical_name(name)).ok_or_else(missing)?;
+            let mut gone = Names::new();
+            for written in removed {
+                let missing = || io::Error::new(io::ErrorKind::NotFound, format!("image {written:?} not found"));
+                gone.extend([names.remove_entry(&canonical_name(written)).ok_or_else(missing)?]);
             }
+            let left = names.clone();
+            let untagged = &tagged(&gone) - &tagged(&left);
+            names.retain(|name, id| !untagged.contains(&(repository(name).0, id)));
             Ok(())
         })
     }
@@ -153,12 +166,8 @@ impl Store {
         self.sweep(&incoming)?;
         DirBuilder::new().mode(0o700).create(&incoming)?;
         let mut names = self.names()?;
-        let changed = change(&mut names, &incoming).and_then(|result| {
-            let tagged: BTreeSet<String> =
-                names.iter().filter(|(name, _)| !name.contains('@')).map(|(_, id)| id.clone()).collect();
-            names.retain(|_, id| tagged.contains(id));
-            files::write_json(&self.0.join("names.json"), &names).map(|()| result)
-        });
+        let changed = change(&mut names, &incoming)
+            .and_then(|result| files::write_json(&self.0.join("names.json"), &names).map(|()| result));
         let swept = self.sweep(&incoming);
         changed.and_then(|result| swept.map(|()| result))
     }
@@ -244,5 +253,65 @@ impl Store {
             File::open(layer.join(table))?.take(TABLE_BYTES_MAX).read_to_end(&mut bytes)?;
         }
         Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+}
+
+/// The repository and the image of each tag.
+fn tagged(names: &Names) -> BTreeSet<(&str, &str)> {
+    let of_tag = |(name, id): (_, _)| match repository(String::as_str(name)) {
+        (repository, true) => Some((repository, String::as_str(id))),
+        (_, false) => None,
+    };
+    names.iter().filter_map(of_tag).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::digest::{SHA256, digest};
+    use serde_json::json;
+
+    use super::*;
+
+    /// Writes an OCI layout of an image without a name and without files. Returns its digest.
+    fn layout(dir: &Path, version: &str) -> String {
+        fs::create_dir_all(dir.join("blobs/sha256")).unwrap();
+        let blob = |bytes: &[u8]| {
+            let digest = layer::hex(digest(&SHA256, bytes));
+            fs::write(dir.join("blobs/sha256").join(&digest), bytes).unwrap();
+            format!("sha256:{digest}")
+        };
+        let json = |value: serde_json::Value| blob(value.to_string().as_bytes());
+        let layer = blob(&[0; 1024]);
+        let architecture = std::env::consts::ARCH.replace("x86_64", "amd64").replace("aarch64", "arm64");
+        let config = json(json!({
+            "os": "linux", "architecture": architecture, "config": {"Cmd": [version]}, "rootfs": {"diff_ids": [layer]},
+        }));
+        let manifest = json(json!({"config": {"digest": config}, "layers": [{"digest": layer}]}));
+        fs::write(dir.join("index.json"), json!({"manifests": [{"digest": manifest}]}).to_string()).unwrap();
+        manifest
+    }
+
+    #[test]
+    fn a_digest_leads_to_its_image_until_it_or_the_last_tag_is_removed() {
+        let top = tempfile::tempdir().unwrap();
+        let store = Store::at(top.path().join("store"));
+        let [one, two] = ["one", "two"].map(|version| format!("app@{}", layout(&top.path().join(version), version)));
+        let load = |version, name| store.load(&top.path().join(version), Some(name), Owners::OneUser).unwrap();
+        let version = |name: &str| store.find(name).unwrap().map(|image| image.command.concat());
+        let listed = || store.list().unwrap().into_iter().map(|(name, _)| name).collect::<Vec<_>>();
+
+        load("one", &one);
+        assert_eq!((version(&one).as_deref(), listed()), (Some("one"), vec![one.clone()]));
+        load("one", "app:1");
+        assert_eq!(listed(), ["app:1"]);
+
+        load("two", "app:1");
+        assert_eq!([&one, &two, "app:1"].map(|name| version(name).unwrap()), ["one", "two", "two"]);
+        assert_eq!(listed(), ["app:1", &one]);
+
+        store.remove(&["app:1".to_owned()]).unwrap();
+        assert_eq!((version(&two), listed()), (None, vec![one.clone()]));
+        store.remove(&[one]).unwrap();
+        assert_eq!(fs::read_dir(store.dir().join("layers")).unwrap().count(), 0);
     }
 }
