@@ -162,11 +162,11 @@ const fn reason_of(rejection: &Rejection) -> &'static str {
     }
 }
 
-/// Cuts a text to a size on the wire, where each byte other than a plain character takes three bytes.
+/// Cuts a text to a size on the wire, where each byte that is percent-encoded takes three bytes.
 fn shortened(mut text: String, bytes_max: usize) -> String {
     let mut bytes = 0;
     let end = text.char_indices().find(|(_, char)| {
-        bytes += if (' '..='~').contains(char) { 1 } else { 3 * char.len_utf8() };
+        bytes += if char.is_ascii_graphic() && !"\"#%<>?`{}".contains(*char) { 1 } else { 3 * char.len_utf8() };
         bytes > bytes_max
     });
     if let Some((end, _)) = end {

@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn the_headers_of_an_error_fit_into_the_limit_of_clients() {
-        for name in ["x".repeat(7_000), "ü\n".repeat(7_000)] {
+        for name in ('\0'..='ü').map(|char| char.to_string().repeat(7_000)) {
             let response = Status::from(ApiError::not_found("statefulset", &name)).into_http::<()>();
             let bytes: usize = response.headers().iter().map(|(name, value)| name.as_str().len() + value.len()).sum();
             assert!(bytes < 8 << 10, "{bytes}");
