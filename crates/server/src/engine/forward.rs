@@ -95,7 +95,8 @@ impl Forward {
                 (Err(why), Some(given_up)) if is_retryable(&why) => Err(given_up.clone()),
                 (Err(why), None) if is_retryable(&why) => {
                     let result = self.propose(request, until).await;
-                    given_up = result.as_ref().err().filter(|why| is_retryable(why)).cloned();
+                    let is_undecided = |why: &&ApiError| is_retryable(why) || why.reason() == reason::INTERNAL;
+                    given_up = result.as_ref().err().filter(is_undecided).cloned();
                     result.map_err(|error| add_request_id(error, request))
                 }
                 (result, _) => result,
@@ -330,7 +331,7 @@ pub(crate) fn is_retryable(why: &ApiError) -> bool {
     match why.code() {
         Code::Unavailable | Code::Unknown | Code::Cancelled | Code::DeadlineExceeded => true,
         // The transport reports this code, without a reason, when a connection breaks during a call.
-        Code::Internal => ["", reason::INTERNAL].contains(&why.reason()),
+        Code::Internal => why.reason().is_empty(),
         _ => false,
     }
 }
