@@ -1,4 +1,4 @@
-//! The table of kinds: the names, the scope and the verbs of each kind of object, and where the state keeps its objects.
+//! The table of kinds: the names, the scope, the verbs and the readers of each kind of object, and where the state keeps its objects.
 
 use crate::record::Store;
 use domain::ObjectKind;
@@ -60,6 +60,15 @@ pub enum Scope {
     Cluster,
 }
 
+/// The callers who may read the objects of a kind. Only administrators may change them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readers {
+    /// The roles `view` and `admin`.
+    Viewers,
+    /// The role `admin`.
+    Admins,
+}
+
 /// One row of the table. Its texts may be owned, so that a row can be made at run time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiResource {
@@ -75,6 +84,8 @@ pub struct ApiResource {
     pub scope: Scope,
     /// The operations that the kind supports.
     pub verbs: &'static [Verb],
+    /// The callers who may read its objects.
+    pub readers: Readers,
     /// Where the state keeps its objects.
     pub store: Store,
 }
@@ -128,7 +139,7 @@ const REGISTERED: &[Verb] = &[Verb::Get, Verb::List, Verb::Watch, Verb::Patch, V
 
 macro_rules! built_in {
     ($($(#[$doc:meta])* $name:ident = $api_version:literal $kind:literal $plural:literal [$($short:literal),*],
-        $scope:ident, $verbs:expr, $store:expr;)*) => {
+        $scope:ident, $verbs:expr, $readers:ident, $store:expr;)*) => {
         $($(#[$doc])*
         pub static $name: ApiResource = ApiResource {
             api_version: Cow::Borrowed($api_version),
@@ -137,6 +148,7 @@ macro_rules! built_in {
             short_names: Cow::Borrowed(&[$(Cow::Borrowed($short)),*]),
             scope: Scope::$scope,
             verbs: $verbs,
+            readers: Readers::$readers,
             store: $store,
         };)*
 
@@ -146,33 +158,47 @@ macro_rules! built_in {
 
 built_in! {
     /// Sets of numbered pods.
-    STATEFUL_SET = "apps/v1" "StatefulSet" "statefulsets" ["sts"], Namespaced, Verb::ALL, Store::Sets;
+    STATEFUL_SET = "apps/v1" "StatefulSet" "statefulsets" ["sts"],
+        Namespaced, Verb::ALL, Viewers, Store::Sets;
     /// Pods.
-    POD = "v1" "Pod" "pods" ["po"], Namespaced, Verb::ALL, Store::Pods;
+    POD = "v1" "Pod" "pods" ["po"],
+        Namespaced, Verb::ALL, Viewers, Store::Pods;
     /// Claims of volumes.
-    CLAIM = "v1" "PersistentVolumeClaim" "persistentvolumeclaims" ["pvc"], Namespaced, Verb::ALL, Store::Claims;
+    CLAIM = "v1" "PersistentVolumeClaim" "persistentvolumeclaims" ["pvc"],
+        Namespaced, Verb::ALL, Viewers, Store::Claims;
     /// Volumes.
-    VOLUME = "v1" "PersistentVolume" "persistentvolumes" ["pv"], Cluster, Verb::ALL, Store::Volumes;
+    VOLUME = "v1" "PersistentVolume" "persistentvolumes" ["pv"],
+        Cluster, Verb::ALL, Viewers, Store::Volumes;
     /// Classes of volumes.
-    CLASS = "storage.k8s.io/v1" "StorageClass" "storageclasses" ["sc"], Cluster, Verb::ALL, Store::Classes;
+    CLASS = "storage.k8s.io/v1" "StorageClass" "storageclasses" ["sc"],
+        Cluster, Verb::ALL, Viewers, Store::Classes;
     /// Nodes.
-    NODE = "v1" "Node" "nodes" ["no"], Cluster, REGISTERED, Store::Nodes;
+    NODE = "v1" "Node" "nodes" ["no"],
+        Cluster, REGISTERED, Viewers, Store::Nodes;
     /// Names and addresses for pods.
-    SERVICE = "v1" "Service" "services" ["svc"], Namespaced, Verb::ALL, Store::Services;
+    SERVICE = "v1" "Service" "services" ["svc"],
+        Namespaced, Verb::ALL, Viewers, Store::Services;
     /// The pods behind services.
-    ENDPOINTS = "v1" "Endpoints" "endpoints" ["ep"], Namespaced, DERIVED, Store::Endpoints;
+    ENDPOINTS = "v1" "Endpoints" "endpoints" ["ep"],
+        Namespaced, DERIVED, Viewers, Store::Endpoints;
     /// Texts that pods read.
-    CONFIG_MAP = "v1" "ConfigMap" "configmaps" ["cm"], Namespaced, Verb::ALL, Store::Configs(ConfigKind::ConfigMap);
-    /// Bytes that pods read, and only administrators besides.
-    SECRET = "v1" "Secret" "secrets" [], Namespaced, Verb::ALL, Store::Configs(ConfigKind::Secret);
+    CONFIG_MAP = "v1" "ConfigMap" "configmaps" ["cm"],
+        Namespaced, Verb::ALL, Viewers, Store::Configs(ConfigKind::ConfigMap);
+    /// Bytes that pods read.
+    SECRET = "v1" "Secret" "secrets" [],
+        Namespaced, Verb::ALL, Admins, Store::Configs(ConfigKind::Secret);
     /// Limits on how many pods may be evicted.
-    BUDGET = "policy/v1" "PodDisruptionBudget" "poddisruptionbudgets" ["pdb"], Namespaced, Verb::ALL, Store::Budgets;
+    BUDGET = "policy/v1" "PodDisruptionBudget" "poddisruptionbudgets" ["pdb"],
+        Namespaced, Verb::ALL, Viewers, Store::Budgets;
     /// Volumes on nodes.
-    ATTACHMENT = "storage.k8s.io/v1" "VolumeAttachment" "volumeattachments" [], Cluster, DERIVED, Store::Attachments;
+    ATTACHMENT = "storage.k8s.io/v1" "VolumeAttachment" "volumeattachments" [],
+        Cluster, DERIVED, Viewers, Store::Attachments;
     /// Templates that sets have had.
-    REVISION = "apps/v1" "ControllerRevision" "controllerrevisions" [], Namespaced, DERIVED, Store::Revisions;
+    REVISION = "apps/v1" "ControllerRevision" "controllerrevisions" [],
+        Namespaced, DERIVED, Viewers, Store::Revisions;
     /// Entries of the event log.
-    EVENT = "v1" "Event" "events" ["ev"], Namespaced, &[Verb::Watch], Store::Log;
+    EVENT = "v1" "Event" "events" ["ev"],
+        Namespaced, &[Verb::Watch], Viewers, Store::Log;
 }
 
 /// A table of kinds. Code looks kinds up in a value of this type, so that a table can have more rows than the built-in ones.

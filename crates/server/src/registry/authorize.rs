@@ -2,7 +2,7 @@
 
 use crate::access::of_role;
 use access::{Caller, Right};
-use api::kinds::{ApiResource, SECRET, Verb};
+use api::kinds::{ApiResource, Readers, Verb};
 use api::{ApiError, reason};
 
 /// Refuses a verb that the kind does not support, or that the role of the caller does not allow.
@@ -10,7 +10,7 @@ pub(super) fn authorize(caller: &Caller, verb: Verb, kind: &ApiResource) -> Resu
     if !kind.supports(verb) {
         return Err(unsupported(verb, kind));
     }
-    let needed = if verb.is_read_only() && kind.store != SECRET.store { Right::View } else { Right::Admin };
+    let needed = if verb.is_read_only() && kind.readers == Readers::Viewers { Right::View } else { Right::Admin };
     if caller.may(needed) { Ok(()) } else { Err(of_role(caller, &format!("\"{verb} {}\"", kind.plural), needed)) }
 }
 
