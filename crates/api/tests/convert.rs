@@ -6,10 +6,10 @@
 mod samples;
 
 use api::convert::{
-    FieldError, LAST_APPLIED, attachments_to_wire, claim_from_wire, claim_onto, claim_to_wire, class_from_wire,
-    class_to_wire, config_map_from_wire, config_map_to_wire, drops_claim, endpoints_to_wire, events_to_wire, marks_of,
-    node_to_wire, pod_to_wire, secret_from_wire, secret_to_wire, sentence, service_from_wire, service_to_wire,
-    set_from_wire, set_onto, set_to_wire, volume_from_wire, volume_onto, volume_to_wire, why_to_wire,
+    FieldError, LAST_APPLIED, claim_from_wire, claim_onto, claim_to_wire, class_from_wire, class_to_wire,
+    config_map_from_wire, config_map_to_wire, drops_claim, endpoints_to_wire, events_to_wire, marks_of, node_to_wire,
+    pod_to_wire, secret_from_wire, secret_to_wire, sentence, service_from_wire, service_to_wire, set_from_wire,
+    set_onto, set_to_wire, volume_from_wire, volume_onto, volume_to_wire, why_to_wire,
 };
 use api::v1;
 use codec::Variants as _;
@@ -594,7 +594,10 @@ fn the_pods_behind_a_service_are_shown_with_their_ports() {
 
 #[test]
 fn attachments_show_their_fence() {
-    let attachments = attachments_to_wire(&samples::state());
+    let state = samples::state();
+    let records = api::record::Store::Attachments.range(&state, &Default::default());
+    let attachments: Vec<v1::VolumeAttachment> =
+        records.map(|record| api::manifest::Typed::of(record.to_object(&state)).unwrap()).collect();
     assert_eq!(attachments.len(), 1);
     assert_eq!(attachments[0].metadata.as_ref().unwrap().name, "pv-1.n1");
     let status = attachments[0].status.as_ref().unwrap();

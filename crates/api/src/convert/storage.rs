@@ -387,16 +387,6 @@ pub fn class_to_wire(state: &State, name: &ClassName, class: &Class) -> v1::Stor
     }
 }
 
-/// Writes all attachments, by volume and node.
-#[must_use]
-pub fn attachments_to_wire(state: &State) -> Vec<v1::VolumeAttachment> {
-    let of_volume = |(name, volume): (&VolumeName, &std::sync::Arc<Volume>)| -> Vec<v1::VolumeAttachment> {
-        let attachments = volume.attachments.iter();
-        attachments.map(|(node, attachment)| attachment_to_wire(state, name, volume, node, attachment)).collect()
-    };
-    state.volumes.iter().flat_map(of_volume).collect()
-}
-
 /// Writes one attachment.
 #[must_use]
 pub fn attachment_to_wire(

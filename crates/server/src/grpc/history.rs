@@ -104,13 +104,11 @@ fn kind_of(field: &str, name: &str, accepted: &[ObjectKind]) -> Result<ObjectKin
 
 /// The revision since which a pod is held or a node is unreachable; 0 for all other objects.
 fn since_revision(state: &State, kind: ObjectKind, key: &Key) -> u64 {
-    let since = match kind {
-        ObjectKind::Pod => state.pods.get(key).and_then(|pod| pod.hold.as_ref()).map(|hold| hold.since),
-        ObjectKind::Node => {
-            let node = state.nodes.get(&NodeName::new(key.name.as_str()));
-            node.and_then(|node| node.unreachable.as_ref()).map(|unreachable| unreachable.since)
-        }
-        _ => None,
+    let since = if kind == ObjectKind::Pod {
+        state.pods.get(key).and_then(|pod| pod.hold.as_ref()).map(|hold| hold.since)
+    } else {
+        let node = state.nodes.get(&NodeName::new(key.name.as_str())).filter(|_| kind == ObjectKind::Node);
+        node.and_then(|node| node.unreachable.as_ref()).map(|unreachable| unreachable.since)
     };
     since.unwrap_or_default().0
 }
