@@ -1,6 +1,6 @@
 //! Get, list, apply, delete, watch and authorize, for every kind in the table of kinds.
 //!
-//! The registry takes objects and commands, and returns records of the state. It knows no protocol: an adapter such as
+//! The registry takes objects and commands, and returns records of the state. It uses no gRPC library: an adapter such as
 //! [`crate::grpc`] decodes the requests and encodes the responses.
 
 mod apply;
