@@ -130,6 +130,7 @@ struct CopiedCluster<'a> {
 impl<'a> CopiedCluster<'a> {
     fn of(original: &'a Cluster) -> Self {
         let data_dir = original.working_dir().join("copy").display().to_string();
+        crate::overlays::open_work_directories(original);
         let copied = Command::new("cp").args(["-a", &original.data_dir(), &data_dir]).status().expect("there is cp");
         assert!(copied.success());
         Self { original, data_dir }

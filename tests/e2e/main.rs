@@ -37,6 +37,7 @@ mod needs;
 mod network;
 mod nodes;
 mod output;
+mod overlays;
 mod own_sets;
 mod placement;
 mod pod_networks;

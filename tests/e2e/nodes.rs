@@ -71,6 +71,7 @@ fn what_runs_on_a_node_that_forgot_it_ends_before_it_is_started_again() {
     let (uid, process) = life(&cluster, "web-1");
     let node = cluster.node_of("web-1");
     cluster.ok(&["fault", "kill", &node]);
+    crate::overlays::open_work_directories(&cluster);
     std::fs::remove_dir_all(cluster.path(&format!("{node}/pods"))).expect("the directory can be removed");
     assert!(procs::is_running(process));
     cluster.ok(&["fault", "restart", &node]);
