@@ -83,16 +83,31 @@ impl LoopDevice {
         self.file_system_facts().is_dir()
     }
 
-    /// Releases the device. While it is mounted, the kernel does this when the last mount is gone.
-    pub(super) fn detach(self) -> Result<(), String> {
-        let ended = programs::run("losetup", ["-d", &self.path()]);
-        // Another agent may have released it first.
-        if ended.code == Some(0) || !self.is_attached() { Ok(()) } else { Err(ended.said) }
+    /// Opens the device. The kernel gives a free number to the next file at once, also to that of another cluster, but not while
+    /// the device is open. So check the file after this call, and act before closing. `None` if it is being released.
+    pub(super) fn hold(self) -> io::Result<Option<File>> {
+        match File::open(self.path()) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NXIO) => Ok(None),
+            opened => opened.map(Some),
+        }
     }
 
-    /// Waits until the device is free; returns whether it is.
-    pub(super) fn wait_detached(self) -> bool {
-        wait_until(|| !self.is_attached())
+    /// Releases the device. While it is mounted or open, the kernel does this when the last user is gone.
+    pub(super) fn detach(self) -> Result<(), String> {
+        let ended = programs::run("losetup", ["-d", &self.path()]);
+        if ended.code == Some(0) { Ok(()) } else { Err(ended.said) }
+    }
+
+    /// The path of its file; `None` if it is free.
+    pub(super) fn file(self) -> Option<PathBuf> {
+        let file = fs::read_to_string(self.block_device().join("loop/backing_file")).ok()?;
+        let file = file.trim_end_matches('\n');
+        Some(file.strip_suffix(DELETED).unwrap_or(file).into())
+    }
+
+    /// Waits until the device does not have this file any more; returns whether that has happened.
+    pub(super) fn wait_detached(self, file: &Path) -> bool {
+        wait_until(|| self.file().as_deref() != Some(file))
     }
 
     /// The file system, which must be mounted somewhere.
@@ -109,10 +124,6 @@ impl LoopDevice {
         let synced = File::open(self.path()).and_then(|device| device.sync_all());
         synced.map_err(|error| format!("syncing {}: {error}", self.path()))?;
         if wait_until(|| self.is_idle()) { Ok(took_writes) } else { Err("it still has requests under way".to_owned()) }
-    }
-
-    fn is_attached(self) -> bool {
-        self.block_device().join("loop/backing_file").exists()
     }
 
     fn is_idle(self) -> bool {
@@ -132,20 +143,22 @@ impl LoopDevice {
 
 /// Unmounts and frees every loop device whose file is below `dir`, when no process uses it any more.
 pub(super) fn release_below(dir: &Path) -> io::Result<()> {
-    for (device, file) in attached()? {
-        if !file.starts_with(dir) {
-            continue;
-        }
-        for mount in device.mounts()?.into_iter().rev() {
-            unmount(&mount)?;
-        }
+    let below = attached()?.into_iter().filter(|(_, file)| file.starts_with(dir));
+    below.into_iter().try_for_each(|(device, file)| release(device, &file))
+}
+
+/// Unmounts and frees a device, unless it has another file by now.
+fn release(device: LoopDevice, file: &Path) -> io::Result<()> {
+    if let Some(_held) = device.hold()?
+        && device.file().as_deref() == Some(file)
+    {
+        device.mounts()?.iter().rev().try_for_each(|mount| unmount(mount))?;
         device.detach().map_err(io::Error::other)?;
-        if !device.wait_detached() {
-            let (device, file) = (device.path(), file.display());
-            return Err(io::Error::other(format!("{device}, which shows {file}, is still mounted somewhere")));
-        }
     }
-    Ok(())
+    if device.wait_detached(file) {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("{}, which shows {}, is still mounted somewhere", device.path(), file.display())))
 }
 
 /// Unmounts a path. It is no error if no file system is mounted there.
@@ -169,14 +182,8 @@ fn attached() -> io::Result<Vec<(LoopDevice, PathBuf)>> {
     for entry in fs::read_dir(BLOCK_DEVICES)? {
         let entry = entry?;
         let number = entry.file_name().to_str().and_then(|name| name.strip_prefix("loop")?.parse().ok());
-        // A device without a file has no such entry, and a device may be released at the same time.
-        if let Some(number) = number
-            && let Ok(file) = fs::read_to_string(entry.path().join("loop/backing_file"))
-        {
-            let file = file.trim_end_matches('\n');
-            let file = file.strip_suffix(DELETED).unwrap_or(file);
-            devices.push((LoopDevice(number), PathBuf::from(file)));
-        }
+        let device = number.map(LoopDevice);
+        devices.extend(device.and_then(|device| Some((device, device.file()?))));
     }
     devices.sort_unstable();
     Ok(devices)
@@ -210,5 +217,20 @@ mod tests {
     fn a_device_is_listed_with_the_identity_of_its_file() {
         assert_eq!(listed("/dev/loop3 10010669      254:0  "), Some((LoopDevice(3), (10_010_669, "254:0".to_owned()))));
         assert_eq!(listed("/dev/loop3"), None, "the kernel does not say which file it has");
+    }
+
+    #[test]
+    #[ignore = "needs root and loop devices"]
+    fn a_device_whose_number_was_given_to_another_file_is_left_alone() {
+        let dir = tempfile::tempdir().unwrap();
+        let [former, present] = ["former", "present"].map(|name| dir.path().canonicalize().unwrap().join(name));
+        File::create(&present).unwrap().set_len(1 << 20).unwrap();
+        let ended = programs::run("losetup", ["--find", "--show", present.to_str().unwrap()]);
+        let device = LoopDevice::named(&ended.stdout).expect(&ended.said);
+        let released = release(device, &former);
+        let kept = device.file();
+        release(device, &present).unwrap();
+        released.unwrap();
+        assert_eq!(kept, Some(present));
     }
 }

@@ -109,6 +109,10 @@ impl LoopDriver {
         let mut stopped = Vec::new();
         for device in self.devices(handle)? {
             let failed = |said| VolumeError::CannotRevoke { handle: handle.to_owned(), device: device.path(), said };
+            let held = device.hold().map_err(|error| failed(error.to_string()))?;
+            if held.is_none() || !self.devices(handle)?.contains(&device) {
+                continue;
+            }
             if !device.is_mounted() {
                 device.detach().map_err(failed)?;
             } else if device.revoke().map_err(failed)? {
@@ -271,13 +275,14 @@ impl VolumeDriver for LoopDriver {
                 let sync = || File::open(staging).and_then(|root| Ok(rustix::fs::syncfs(root)?));
                 sync().map_err(VolumeError::io(id, "syncing"))?;
             }
+            let file = device.file().unwrap_or_default();
             let in_use = || VolumeError::InUse { handle: id.to_owned(), by: device.users() };
             unmount(staging).map_err(|error| match error.kind() {
                 io::ErrorKind::ResourceBusy => in_use(),
                 _ => VolumeError::io(id, "unmounting")(error),
             })?;
             // A sandbox that is being created at this moment may hold the mount a little longer.
-            if !device.wait_detached() {
+            if !device.wait_detached(&file) {
                 return Err(in_use());
             }
         }
