@@ -3,6 +3,7 @@
 //! Such an agent may run in a user namespace that has the subordinate ids of its user. Root of a sandbox is then that user, and
 //! the ids from 1 on are the subordinate ones. A shim cannot map them, because it has no capabilities: the agent does it.
 
+use std::fmt;
 use std::fs;
 use std::io;
 
@@ -26,6 +27,13 @@ struct Map {
 impl Map {
     fn outside(self, id: u32) -> Option<u32> {
         (id <= self.count).then(|| id.checked_sub(1).map_or(self.own, |offset| self.first + offset))
+    }
+}
+
+impl fmt::Display for SubordinateIds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { users, groups } = self;
+        write!(f, "{} users from {}, {} groups from {}", users.count, users.first, groups.count, groups.first)
     }
 }
 

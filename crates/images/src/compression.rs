@@ -20,6 +20,8 @@ pub(crate) fn decompressed<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn 
         [0x28, 0xb5, 0x2f, 0xfd] | [0x50..=0x5f, 0x2a, 0x4d, 0x18] => {
             Box::new(ZstdFrames { input, decoder: FrameDecoder::new() })
         }
+        [b'B', b'Z', b'h', b'1'..=b'9'] => return Err(invalid("bzip2 is not supported: use gzip or zstd")),
+        [0xfd, b'7', b'z', b'X'] => return Err(invalid("xz is not supported: use gzip or zstd")),
         _ => Box::new(input),
     })
 }

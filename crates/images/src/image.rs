@@ -20,6 +20,9 @@ pub struct Image {
     pub user: Option<(u32, u32)>,
     /// The number of the signal that asks it to end; `None` is SIGTERM.
     pub stop_signal: Option<i32>,
+    /// The directories that its programs write to, even if its root is read-only.
+    #[serde(default)]
+    pub volumes: Vec<String>,
     /// The users of its `/etc/passwd`.
     pub accounts: Vec<Account>,
 }

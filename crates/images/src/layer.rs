@@ -1,158 +1,284 @@
-//! Unpacks a layer into a directory that an overlay can use. An archive can have any content: nothing is written outside of the
-//! directory.
+//! Unpacks a layer into a directory that an overlay can use. A layer is a change to those below it: it may leave out the directories
+//! of its files, reach them through lower links, and link to lower files. An archive can have any content: nothing is written
+//! outside of the directory.
 
-use std::fs::{self, Permissions};
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs;
 use std::io::{self, Read};
-use std::os::unix::fs::{PermissionsExt as _, lchown};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
 
-use container_runtime::ids::SubordinateIds;
+use container_runtime::files;
 use ring::digest::{Context, SHA256};
 use rustix::fs::{CWD, FileType, Mode, XattrFlags};
 use tar::{Archive, Entry, EntryType};
 
+use crate::attributes::{Attributes, Owners};
 use crate::compression::decompressed;
+use crate::left_out::LeftOut;
+use crate::stack::{OPAQUE_ATTRIBUTES, Stack, is_whiteout, look_at};
 use crate::{doing, invalid};
 
 /// An entry with this prefix removes the file of lower layers that has the rest of its name.
-const REMOVAL: &str = ".wh.";
+const REMOVAL: &[u8] = b".wh.";
 /// An entry with this name hides the content that its directory has in lower layers.
 const OPAQUE: &str = ".wh..wh..opq";
-
-/// The owners that the files of an image get on this machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Owners {
-    /// Those in the archive; for root.
-    Unchanged,
-    /// The ids that they have outside of a sandbox.
-    Subordinate(SubordinateIds),
-    /// All files belong to this user, who is root in a sandbox.
-    OneUser,
-}
+const BLOCK_BYTES: u64 = 512;
+/// How many blocks of zeros may be missing at the end of an archive. Writers fill it up to 20 blocks.
+const PADDING_BLOCKS_MAX: usize = 64;
 
 pub(crate) fn hex(digest: ring::digest::Digest) -> String {
     digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// The bytes of an archive without compression.
+pub(crate) struct Content {
+    digest: Context,
+    pub(crate) size_bytes: u64,
+}
+
+impl Content {
+    /// Whether it has this SHA-256. Some versions of skopeo leave out the zeros at its end when they write `zstd:chunked`.
+    pub(crate) fn has_digest(&self, expected: &str) -> bool {
+        let mut digest = self.digest.clone();
+        let mut missing = self.size_bytes.next_multiple_of(BLOCK_BYTES) - self.size_bytes;
+        for _ in 0..=PADDING_BLOCKS_MAX {
+            if hex(digest.clone().finish()) == expected {
+                return true;
+            }
+            digest.update(&[0; BLOCK_BYTES as usize][..missing as usize]);
+            missing = BLOCK_BYTES;
+        }
+        false
+    }
+}
+
 /// Counts and digests the bytes that are read.
-struct Digesting<R>(R, Context, u64);
+struct Digesting<R>(R, Content);
 
 impl<R: Read> Read for Digesting<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.0.read(buffer)?;
-        self.1.update(&buffer[..length]);
-        self.2 += length as u64;
+        self.1.digest.update(&buffer[..length]);
+        self.1.size_bytes += length as u64;
         Ok(length)
     }
 }
 
-/// Unpacks a layer into an empty directory. Returns the SHA-256 and the size of the archive without compression.
-pub(crate) fn unpack(input: impl Read, into: &Path, owners: Owners) -> io::Result<(String, u64)> {
-    let mut archive = Archive::new(Digesting(decompressed(input)?, Context::new(&SHA256), 0));
-    let mut directories = Vec::new();
+/// Unpacks a layer into an empty directory, above the layers `lower`, lowest first.
+pub(crate) fn unpack(
+    input: impl Read,
+    into: &Path,
+    lower: &[PathBuf],
+    owners: Owners,
+    left_out: &mut LeftOut,
+) -> io::Result<Content> {
+    let content = Content { digest: Context::new(&SHA256), size_bytes: 0 };
+    let mut archive = Archive::new(Digesting(decompressed(input)?, content));
+    let stack = Stack([lower, &[into.to_owned()]].concat());
+    let mut layer = Layer { dir: into, stack, owners, left_out, directories: BTreeMap::new(), last_parent: None };
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
-        let unpacked =
-            unpack_entry(&mut entry, into, owners).map_err(doing(format_args!("unpacking {}", path.display())));
-        directories.extend(unpacked?);
+        layer.apply(&mut entry, &path).map_err(doing(format_args!("unpacking {}", path.display())))?;
     }
-    // Last, because a mode may forbid writing. A later entry may have taken the place of a directory.
-    for (path, mode) in
-        directories.into_iter().rev().filter(|(path, _)| fs::canonicalize(path).is_ok_and(|real| real == *path))
-    {
-        fs::set_permissions(path, Permissions::from_mode(mode))?;
+    for (path, attributes) in layer.directories.iter().rev() {
+        let given = attributes.give(&into.join(path), path, layer.left_out);
+        given.map_err(doing(format_args!("unpacking {}", path.display())))?;
     }
     let mut rest = archive.into_inner();
     io::copy(&mut rest, &mut io::sink())?;
-    Ok((hex(rest.1.finish()), rest.2))
+    Ok(rest.1)
 }
 
-/// Returns a directory with the mode that it still has to get.
-fn unpack_entry(entry: &mut Entry<'_, impl Read>, into: &Path, owners: Owners) -> io::Result<Option<(PathBuf, u32)>> {
-    let path = entry.path()?.into_owned();
-    let Some(name) = path.file_name() else { return Ok(None) };
-    let dir = make_parents(into, &path)?;
-    match name.to_str().and_then(|name| name.strip_prefix(REMOVAL)) {
-        Some(_) if name == OPAQUE => return hide_lower_layers(&dir, owners).map(|()| None),
-        Some("" | "." | "..") => return Err(invalid("it removes no file")),
-        Some(removed) => {
-            return match rustix::fs::mknodat(CWD, dir.join(removed), FileType::CharacterDevice, Mode::empty(), 0) {
-                // This layer has the file anew.
-                Ok(()) | Err(rustix::io::Errno::EXIST) => Ok(None),
-                Err(errno) => Err(errno.into()),
-            };
-        }
-        None => {}
-    }
-    let (at, kind, mode) = (dir.join(name), entry.header().entry_type(), entry.header().mode()? & 0o7777);
-    match kind {
-        EntryType::Directory if fs::symlink_metadata(&at).is_ok_and(|found| found.is_dir()) => {}
-        EntryType::Directory => container_runtime::files::remove_file(&at).and_then(|()| fs::create_dir(&at))?,
-        EntryType::Link => return hard_link(into, &entry.link_name()?.unwrap_or_default(), &at).map(|()| None),
-        EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse | EntryType::Symlink => {
-            entry.unpack_in(into)?;
-        }
-        // A sandbox has its own devices.
-        _ => return Ok(None),
-    }
-    let id = |id: io::Result<u64>| id.ok().and_then(|id| u32::try_from(id).ok());
-    let (user, group) = (id(entry.header().uid()), id(entry.header().gid()));
-    match owners {
-        Owners::Unchanged => lchown(&at, user, group)?,
-        Owners::Subordinate(ids) => {
-            lchown(&at, user.and_then(|id| ids.user_outside(id)), group.and_then(|id| ids.group_outside(id)))?;
-        }
-        Owners::OneUser => {}
-    }
-    if kind != EntryType::Symlink && kind != EntryType::Directory {
-        fs::set_permissions(&at, Permissions::from_mode(mode))?;
-    }
-    Ok((kind == EntryType::Directory).then_some((at, mode)))
+/// A layer while it is unpacked. Its paths are relative, and have no link on the way.
+struct Layer<'a> {
+    dir: &'a Path,
+    /// With this layer on top.
+    stack: Stack,
+    owners: Owners,
+    left_out: &'a mut LeftOut,
+    /// All its directories. They get their attributes last, because new files change their time, and a mode may forbid writing.
+    directories: BTreeMap<PathBuf, Attributes>,
+    /// The directory of the last entry, as it was written and without links. Most entries have the same.
+    last_parent: Option<(PathBuf, PathBuf)>,
 }
 
-/// Gives a file of the layer another name. The target starts at the root of the image, with or without a slash.
-fn hard_link(into: &Path, target: &Path, at: &Path) -> io::Result<()> {
-    let missing = || invalid(format_args!("it links to {}, which is no earlier file of its layer", target.display()));
-    let original = make_parents(into, target)?.join(target.file_name().ok_or_else(missing)?);
-    if !fs::symlink_metadata(&original).is_ok_and(|found| !found.is_dir()) {
-        return Err(missing());
+impl Layer<'_> {
+    fn apply(&mut self, entry: &mut Entry<'_, impl Read>, written: &Path) -> io::Result<()> {
+        let kind = match entry.header().entry_type() {
+            EntryType::XGlobalHeader => return Ok(()),
+            // The oldest form of a directory.
+            EntryType::Regular if entry.path_bytes().ends_with(b"/") => EntryType::Directory,
+            kind => kind,
+        };
+        // As in containerd, the root keeps the attributes that the runtime gives it.
+        let Some((parent, name)) = self.locate(written)? else { return Ok(()) };
+        match name.as_bytes().strip_prefix(REMOVAL) {
+            Some(_) if name == OPAQUE => return self.hide_lower_content(&parent),
+            Some(b"" | b"." | b"..") => return Err(invalid("it removes no file")),
+            Some(removed) => return self.hide_lower(&parent.join(OsStr::from_bytes(removed))),
+            None => {}
+        }
+        let path = parent.join(name);
+        let attributes = Attributes::of_entry(entry, &path, self.owners, self.left_out)?;
+        self.make_dirs(&parent)?;
+        match kind {
+            EntryType::Directory => return self.put_dir(&path, attributes),
+            EntryType::Link => return self.link(&entry.link_name()?.unwrap_or_default(), &path),
+            _ => {}
+        }
+        self.clear(&path)?;
+        let at = self.dir.join(&path);
+        match kind {
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => drop(entry.unpack(&at)?),
+            EntryType::Symlink => symlink(entry.link_name()?.unwrap_or_default(), &at)?,
+            EntryType::Fifo => make_node(&at, FileType::Fifo)?,
+            EntryType::Char | EntryType::Block => {
+                self.left_out.note("devices", &path);
+                return self.hide_lower(&path);
+            }
+            _ => return Err(invalid(format_args!("its type {:?} is unknown", char::from(kind.as_byte())))),
+        }
+        if kind == EntryType::Symlink {
+            self.last_parent = None;
+        }
+        attributes.give(&at, &path, self.left_out)
     }
-    if original == at {
-        return Ok(());
+
+    /// The directory and the name of a file; `None` for the root.
+    fn locate<'p>(&mut self, written: &'p Path) -> io::Result<Option<(PathBuf, &'p OsStr)>> {
+        if written.components().any(|part| part == Component::ParentDir) {
+            return Err(invalid("it leads out of the layer"));
+        }
+        let Some((parent, name)) = written.parent().zip(written.file_name()) else { return Ok(None) };
+        let resolved = match self.last_parent.take() {
+            Some((last, resolved)) if last == parent => resolved,
+            Some(_) | None => self.stack.resolve(parent)?,
+        };
+        self.last_parent = Some((parent.to_owned(), resolved.clone()));
+        Ok(Some((resolved, name)))
     }
-    container_runtime::files::remove_file(at)?;
-    fs::hard_link(original, at)
+
+    /// Gives this layer a directory and those above it. They stay as the lower layers have them.
+    fn make_dirs(&mut self, path: &Path) -> io::Result<()> {
+        let Some(parent) = path.parent().filter(|_| !self.directories.contains_key(path)) else { return Ok(()) };
+        self.make_dirs(parent)?;
+        let attributes = match self.stack.find(path)? {
+            Some((at, metadata)) if metadata.is_dir() => Attributes::of_file(&at, &metadata)?,
+            Some(_) => return Err(invalid(format_args!("it is below /{}, which is no directory", path.display()))),
+            None => Attributes::of_unnamed_dir(),
+        };
+        self.put_dir(path, attributes)
+    }
+
+    fn put_dir(&mut self, path: &Path, attributes: Attributes) -> io::Result<()> {
+        if !self.directories.contains_key(path) {
+            let is_replacing = self.clear(path)?;
+            fs::create_dir(self.dir.join(path))?;
+            if is_replacing {
+                self.make_opaque(path)?;
+            }
+        }
+        self.directories.insert(path.to_owned(), attributes);
+        Ok(())
+    }
+
+    /// Removes the file that an earlier entry has put at a path. Returns whether there was one.
+    fn clear(&mut self, path: &Path) -> io::Result<bool> {
+        let at = self.dir.join(path);
+        let Some(found) = look_at(&at)? else { return Ok(false) };
+        if found.is_dir() {
+            self.directories.retain(|dir, _| !dir.starts_with(path));
+        }
+        self.last_parent = None;
+        files::remove_entry(&at).map(|()| true)
+    }
+
+    /// Gives a file of the image another name. A file of a lower layer is copied first.
+    fn link(&mut self, target: &Path, path: &Path) -> io::Result<()> {
+        let missing =
+            || invalid(format_args!("it links to {}, which is no earlier file of the image", target.display()));
+        let (parent, name) = self.locate(target)?.ok_or_else(missing)?;
+        let original = parent.join(name);
+        let (found, metadata) = self.stack.find(&original)?.filter(|(_, found)| !found.is_dir()).ok_or_else(missing)?;
+        let own = self.dir.join(&original);
+        if found != own {
+            self.make_dirs(&parent)?;
+            match FileType::from_raw_mode(std::os::unix::fs::MetadataExt::mode(&metadata)) {
+                FileType::RegularFile => {
+                    drop(io::copy(&mut fs::File::open(&found)?, &mut fs::File::create_new(&own)?)?)
+                }
+                FileType::Symlink => symlink(fs::read_link(&found)?, &own)?,
+                _ => make_node(&own, FileType::Fifo)?,
+            }
+            Attributes::of_file(&found, &metadata)?.give(&own, &original, self.left_out)?;
+        }
+        if original == path {
+            return Ok(());
+        }
+        self.clear(path)?;
+        self.last_parent = None;
+        fs::hard_link(own, self.dir.join(path))
+    }
+
+    /// Removes a file of the lower layers. One of this layer stays, even if its entry came first.
+    fn hide_lower(&mut self, path: &Path) -> io::Result<()> {
+        let at = self.dir.join(path);
+        match self.stack.find(path)? {
+            Some((found, metadata)) if found == at && metadata.is_dir() => self.make_opaque(path),
+            // An overlay would list a whiteout that hides nothing.
+            None => Ok(()),
+            Some((found, _)) if found == at => Ok(()),
+            Some(_) => {
+                self.last_parent = None;
+                self.make_dirs(path.parent().unwrap_or(path))?;
+                make_node(&at, FileType::CharacterDevice)
+            }
+        }
+    }
+
+    fn hide_lower_content(&mut self, dir: &Path) -> io::Result<()> {
+        if dir.as_os_str().is_empty() {
+            // An overlay ignores the mark on the root of a layer.
+            return self.stack.top_names()?.iter().try_for_each(|name| self.hide_lower(Path::new(name)));
+        }
+        self.make_dirs(dir)?;
+        self.make_opaque(dir)
+    }
+
+    fn make_opaque(&mut self, dir: &Path) -> io::Result<()> {
+        self.last_parent = None;
+        let [of_root, of_user] = OPAQUE_ATTRIBUTES;
+        let set = |name| rustix::fs::setxattr(self.dir.join(dir), name, b"y", XattrFlags::empty());
+        let is_trusted = self.owners == Owners::Unchanged && set(of_root).is_ok();
+        set(of_user).or_else(|errno| if is_trusted { Ok(()) } else { Err(errno) })?;
+        let below = self.directories.range(dir.to_owned()..).take_while(|(below, _)| below.starts_with(dir));
+        for (below, _) in below {
+            for entry in fs::read_dir(self.dir.join(below))? {
+                let entry = entry?;
+                if is_whiteout(&entry.metadata()?) {
+                    fs::remove_file(entry.path())?;
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
-/// Makes the directory of an entry, following no link.
-fn make_parents(into: &Path, path: &Path) -> io::Result<PathBuf> {
-    let mut dir = into.to_owned();
-    for part in path.parent().into_iter().flat_map(Path::components) {
-        match part {
-            Component::Normal(name) => dir.push(name),
-            Component::RootDir | Component::CurDir => continue,
-            Component::ParentDir | Component::Prefix(_) => return Err(invalid("it leads out of the layer")),
-        }
-        match fs::symlink_metadata(&dir) {
-            Ok(found) if found.is_dir() => {}
-            Ok(_) => return Err(invalid("it is below a link or a file")),
-            Err(_) => fs::create_dir(&dir).and_then(|()| fs::set_permissions(&dir, Permissions::from_mode(0o755)))?,
-        }
-    }
-    Ok(dir)
-}
-
-/// Overlays of root read the first attribute, and those in a user namespace the second.
-fn hide_lower_layers(dir: &Path, owners: Owners) -> io::Result<()> {
-    let set = |name| rustix::fs::setxattr(dir, name, b"y", XattrFlags::empty());
-    let is_trusted = owners == Owners::Unchanged && set("trusted.overlay.opaque").is_ok();
-    Ok(set("user.overlay.opaque").or_else(|errno| if is_trusted { Ok(()) } else { Err(errno) })?)
+/// Makes a named pipe, or the device that an overlay takes for a whiteout.
+fn make_node(at: &Path, kind: FileType) -> io::Result<()> {
+    Ok(rustix::fs::mknodat(CWD, at, kind, Mode::RUSR | Mode::WUSR, 0)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::MetadataExt as _;
+
     use proptest::prelude::*;
+    use tar::EntryType::{Directory, Link, Regular, Symlink};
 
     use super::*;
 
@@ -168,23 +294,75 @@ mod tests {
         archive.append(&header, io::empty()).unwrap();
     }
 
-    #[test]
-    fn the_target_of_a_hard_link_starts_at_the_root_of_the_image() {
-        use std::os::unix::fs::MetadataExt as _;
-        let unpacked = |target: &str| {
-            let layer = tempfile::tempdir().unwrap();
-            let mut archive = tar::Builder::new(Vec::new());
-            append(&mut archive, "bin/tool", EntryType::Regular, Path::new("unused"));
-            append(&mut archive, "sbin/alias", EntryType::Link, Path::new(target));
-            unpack(&archive.into_inner().unwrap()[..], layer.path(), Owners::OneUser).map(|_| layer)
-        };
-        for target in ["bin/tool", "/bin/tool", "./bin/tool"] {
-            let layer = unpacked(target).unwrap();
-            let inode = |name| fs::metadata(layer.path().join(name)).unwrap().ino();
-            assert_eq!(inode("sbin/alias"), inode("bin/tool"), "{target}");
+    fn archive(entries: &[(&str, EntryType, &str)]) -> Vec<u8> {
+        let mut archive = tar::Builder::new(Vec::new());
+        entries.iter().for_each(|(name, kind, target)| append(&mut archive, name, *kind, &Path::new(".").join(target)));
+        archive.into_inner().unwrap()
+    }
+
+    /// Unpacks layers into numbered directories.
+    fn stack_of(top: &Path, layers: &[&[(&str, EntryType, &str)]], left_out: &mut LeftOut) -> io::Result<Stack> {
+        let mut stack = Stack(Vec::new());
+        for (number, entries) in layers.iter().enumerate() {
+            let dir = top.join(number.to_string());
+            fs::create_dir(&dir)?;
+            unpack(&archive(entries)[..], &dir, &stack.0, Owners::OneUser, left_out)?;
+            stack.0.push(dir);
         }
-        let error = unpacked("/bin/sh").unwrap_err().to_string();
-        assert!(error.contains("/bin/sh, which is no earlier file of its layer"), "{error}");
+        Ok(stack)
+    }
+
+    fn metadata(stack: &Stack, path: &str) -> Option<fs::Metadata> {
+        stack.find(Path::new(path)).unwrap().map(|(_, metadata)| metadata)
+    }
+
+    #[test]
+    fn the_target_of_a_hard_link_starts_at_the_root_of_the_image_and_may_be_in_a_lower_layer() {
+        let file = ("bin/tool", Regular, "");
+        for target in ["bin/tool", "/bin/tool", "./bin/tool"] {
+            let link = ("sbin/alias", Link, target);
+            for layers in [&[&[file, link][..]][..], &[&[file], &[link]]] {
+                let top = tempfile::tempdir().unwrap();
+                let stack = stack_of(top.path(), layers, &mut LeftOut::default()).unwrap();
+                let [alias, tool] = ["sbin/alias", "bin/tool"].map(|path| metadata(&stack, path).unwrap());
+                assert_eq!((alias.ino(), alias.mode() & 0o777), (tool.ino(), 0o750), "{layers:?}");
+            }
+        }
+        let top = tempfile::tempdir().unwrap();
+        let error = stack_of(top.path(), &[&[("alias", Link, "/bin/sh")]], &mut LeftOut::default()).unwrap_err();
+        assert!(error.to_string().contains("/bin/sh, which is no earlier file of the image"), "{error}");
+    }
+
+    #[test]
+    fn directories_and_links_that_a_layer_does_not_name_stay_as_they_are() {
+        let top = tempfile::tempdir().unwrap();
+        let lower = [("usr/lib", Directory, ""), ("lib", Symlink, "/usr/lib")];
+        let stack = stack_of(top.path(), &[&lower, &[("lib/new/file", Regular, "")]], &mut LeftOut::default()).unwrap();
+        let mode = |path| metadata(&stack, path).unwrap().mode();
+        assert_eq!([mode("usr/lib"), mode("usr/lib/new"), mode("usr/lib/new/file")], [0o40_750, 0o40_755, 0o100_750]);
+        assert!(metadata(&stack, "lib").unwrap().is_symlink());
+    }
+
+    #[test]
+    fn devices_are_left_out_by_name() {
+        let (top, mut left_out) = (tempfile::tempdir().unwrap(), LeftOut::default());
+        let entries =
+            [("dev/null", EntryType::Char, ""), ("dev/sda", EntryType::Block, ""), ("pipe", EntryType::Fifo, "")];
+        let stack = stack_of(top.path(), &[&entries], &mut left_out).unwrap();
+        assert!(metadata(&stack, "dev/null").is_none() && metadata(&stack, "pipe").is_some());
+        assert_eq!(left_out.sentences().collect::<Vec<_>>(), [r#"devices are left out: "/dev/null" and 1 more"#]);
+    }
+
+    #[test]
+    fn only_zeros_may_be_missing_at_the_end_of_a_layer() {
+        let whole = [archive(&[("file", Regular, "")]), vec![0; 17 * 512]].concat();
+        let has_digest_of = |read: &[u8], expected: &[u8]| {
+            let dir = tempfile::tempdir().unwrap();
+            let content = unpack(read, dir.path(), &[], Owners::OneUser, &mut LeftOut::default()).unwrap();
+            content.has_digest(&hex(ring::digest::digest(&SHA256, expected)))
+        };
+        assert!(has_digest_of(&whole, &whole) && has_digest_of(&whole[..1_024], &whole));
+        assert!(!has_digest_of(&whole, &[&whole[..], &[1; 512]].concat()));
     }
 
     proptest! {
@@ -194,21 +372,22 @@ mod tests {
         fn no_archive_changes_anything_outside_of_its_layer(
             entries in prop::collection::vec((
                 "/?(a|b|\\.\\.|\\.wh\\.a|\\.wh\\.\\.\\.|kept)(/(a|kept|\\.\\.|\\.wh\\.kept|\\.wh\\.\\.wh\\.\\.opq)){0,2}",
-                prop::sample::select(vec![EntryType::Regular, EntryType::Directory, EntryType::Symlink, EntryType::Link]),
-                prop::sample::select(vec!["", "kept"]),
-            ), 1..6),
+                prop::sample::select(vec![Regular, Directory, Symlink, Link]),
+                0..2_usize,
+            ), 1..8),
+            split in 0..8_usize,
         ) {
             let top = tempfile::tempdir().unwrap();
-            let (layer, kept) = (top.path().canonicalize().unwrap().join("layer"), top.path().join("kept"));
-            fs::create_dir(&layer).unwrap();
+            let (layers, kept) = (top.path().join("layers"), top.path().join("kept"));
+            fs::create_dir(&layers).unwrap();
             fs::write(&kept, "kept").unwrap();
             let modes = || [top.path(), &kept].map(|path| fs::metadata(path).unwrap().permissions());
-            let (before, mut archive) = (modes(), tar::Builder::new(Vec::new()));
-            for (name, kind, target) in &entries {
-                append(&mut archive, name, *kind, &top.path().join(target));
-            }
+            let before = modes();
+            let targets = ["", "kept"].map(|name| top.path().join(name).display().to_string());
+            let entries: Vec<_> = entries.iter().map(|(name, kind, target)| (&name[..], *kind, &targets[*target][..])).collect();
+            let (lower, upper) = entries.split_at(split.min(entries.len()));
             // It may be refused.
-            let _ = unpack(&archive.into_inner().unwrap()[..], &layer, Owners::OneUser);
+            let _ = stack_of(&layers, &[lower, upper], &mut LeftOut::default());
             prop_assert_eq!(fs::read_dir(top.path()).unwrap().count(), 2);
             prop_assert_eq!((fs::read_to_string(&kept).unwrap(), modes()), ("kept".to_owned(), before));
         }

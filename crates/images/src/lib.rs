@@ -1,20 +1,24 @@
 //! The container images of a machine. They are loaded from archives, and never pulled.
 //!
 //! * [`Store`] has the images, and each of their layers once, as a directory for overlays.
-//! * `source` reads the formats of archives, and `layer` unpacks a layer.
+//! * `source` reads the formats of archives, and `layer` unpacks a layer as a change to the `stack` below it.
 //! * [`Image`] has the settings with which a container of it starts.
 
+mod attributes;
 mod compression;
 mod image;
 mod layer;
+mod left_out;
 mod name;
+mod signal;
 mod source;
+mod stack;
 mod store;
 
+pub use attributes::Owners;
 pub use image::{Account, Image};
-pub use layer::Owners;
 pub use name::canonical_name;
-pub use store::{STORE_VARIABLE, Store};
+pub use store::{Loaded, STORE_VARIABLE, Store};
 
 use std::fmt::Display;
 use std::io;

@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use tar::{Archive, EntryType};
 
 use crate::compression::decompressed;
@@ -53,12 +53,14 @@ pub(crate) struct Config {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Settings {
-    pub(crate) user: String,
+    pub(crate) user: Option<String>,
     pub(crate) env: Option<Vec<String>>,
     pub(crate) entrypoint: Option<Vec<String>>,
     pub(crate) cmd: Option<Vec<String>>,
-    pub(crate) working_dir: String,
-    pub(crate) stop_signal: String,
+    pub(crate) working_dir: Option<String>,
+    pub(crate) stop_signal: Option<String>,
+    pub(crate) volumes: Option<BTreeMap<String, IgnoredAny>>,
+    pub(crate) healthcheck: Option<IgnoredAny>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -160,6 +162,16 @@ impl Source {
         Ok((value, hex(digest(&SHA256, &bytes))))
     }
 
+    /// A blob as JSON, and its SHA-256, which must be that of its descriptor.
+    fn described<T: DeserializeOwned>(&self, descriptor: &Descriptor) -> io::Result<(T, String)> {
+        let name = self.blob(descriptor);
+        let (value, digest) = self.json(&name)?;
+        if descriptor.digest.strip_prefix("sha256:") != Some(&digest) {
+            return Err(invalid(format_args!("{name} is damaged, or has another kind of digest than SHA-256")));
+        }
+        Ok((value, digest))
+    }
+
     /// The file of a blob. `skopeo copy` puts those of a directory at its top.
     fn blob(&self, descriptor: &Descriptor) -> String {
         let name = format!("blobs/{}", descriptor.digest.replace(':', "/"));
@@ -192,7 +204,7 @@ impl Source {
             // The second one is often only a tag.
             let reference = annotation("org.opencontainers.image.ref.name").filter(|name| name.contains([':', '/']));
             let names = annotation("io.containerd.image.name").or(reference).into_iter().collect();
-            let (mut manifest, mut digests) = (self.json::<Manifest>(&self.blob(entry))?.0, vec![entry.digest.clone()]);
+            let (mut manifest, mut digests) = (self.described::<Manifest>(entry)?.0, vec![entry.digest.clone()]);
             while manifest.config.is_none() && digests.len() < DEPTH_MAX {
                 let inner = manifest
                     .manifests
@@ -200,7 +212,7 @@ impl Source {
                     .find(is_wanted)
                     .ok_or_else(|| invalid("it has no image for this machine"))?;
                 digests.push(inner.digest.clone());
-                manifest = self.json(&self.blob(inner))?.0;
+                manifest = self.described(inner)?.0;
             }
             Ok(Found { names, ..self.of_manifest(&manifest, digests)? })
         };
@@ -209,7 +221,7 @@ impl Source {
 
     fn of_manifest(&self, manifest: &Manifest, digests: Vec<String>) -> io::Result<Found> {
         let config = manifest.config.as_ref().ok_or_else(|| invalid("a manifest names no configuration"))?;
-        let (config, id) = self.json(&self.blob(config))?;
+        let (config, id) = self.described(config)?;
         Ok(Found {
             names: Vec::new(),
             digests,

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `names.json` | the id of the image of each name |
 //! | `images/ID.json` | an [`Image`] |
-//! | `layers/DIGEST` | the files of a layer; the shim of each container that uses it keeps it locked |
+//! | `layers/DIGEST` | the files of a layer, by a digest of it and of those below it; the shim of each container that uses it keeps it locked |
 //! | `incoming` | the unfinished work of a change |
 //!
 //! A change locks the directory, and writes `names.json` last. So readers need no lock, and a crash leaves only unused files.
@@ -16,12 +16,13 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use container_runtime::files;
-use rustix::process::Signal;
+use ring::digest::{SHA256, digest};
 
-use crate::layer::{self, Owners};
+use crate::left_out::LeftOut;
 use crate::name::{canonical_name, is_name, repository};
-use crate::source::{Found, Source};
-use crate::{Image, doing, invalid};
+use crate::source::{Found, Settings, Source};
+use crate::stack::Stack;
+use crate::{Image, Owners, doing, invalid, layer, signal};
 
 /// The variable that names another directory for the store.
 pub const STORE_VARIABLE: &str = "HOLDFAST_IMAGE_STORE";
@@ -31,17 +32,16 @@ const LAYERS_MAX: usize = 127;
 const LAYER_DIGITS: usize = 24;
 /// How much of `/etc/passwd` and `/etc/group` is read.
 const TABLE_BYTES_MAX: u64 = 1 << 20;
-const SIGNALS: [(&str, Signal); 7] = [
-    ("HUP", Signal::HUP),
-    ("INT", Signal::INT),
-    ("QUIT", Signal::QUIT),
-    ("KILL", Signal::KILL),
-    ("USR1", Signal::USR1),
-    ("USR2", Signal::USR2),
-    ("WINCH", Signal::WINCH),
-];
 
 type Names = BTreeMap<String, String>;
+
+/// The result of [`Store::load`].
+#[derive(Clone, Debug, Default)]
+pub struct Loaded {
+    pub names: Vec<String>,
+    /// A sentence for each kind of part that containers do not get.
+    pub warnings: Vec<String>,
+}
 
 /// A store, which need not exist yet.
 #[derive(Clone, Debug)]
@@ -97,15 +97,15 @@ impl Store {
     }
 
     /// Adds the images of an archive, of a directory, or of standard input for `-`: all or none. `tag` is a further name for the
-    /// only image. Returns their names.
-    pub fn load(&self, path: &Path, tag: Option<&str>, owners: Owners) -> io::Result<Vec<String>> {
+    /// only image.
+    pub fn load(&self, path: &Path, tag: Option<&str>, owners: Owners) -> io::Result<Loaded> {
         self.change(|names, incoming| {
             let source = match path {
                 _ if path == Path::new("-") => Source::spool(io::stdin(), incoming)?,
                 _ if path.is_dir() => Source::Directory(path.to_owned()),
                 _ => Source::spool(File::open(path)?, incoming)?,
             };
-            let (mut images, mut loaded) = (source.images()?, Vec::new());
+            let (mut images, mut loaded) = (source.images()?, Loaded::default());
             match (&mut images[..], tag) {
                 ([], _) => return Err(invalid("it has no image for this machine")),
                 ([only], Some(tag)) => only.names.push(tag.to_owned()),
@@ -118,12 +118,12 @@ impl Store {
                 }
                 let (tags, digests) =
                     (found.names.iter().map(|name| canonical_name(name)).collect::<Vec<_>>(), found.digests.clone());
-                let id = self.add(&source, found, incoming, owners)?;
+                let id = self.add(&source, found, incoming, owners, &mut loaded.warnings)?;
                 let pinned = tags
                     .iter()
                     .flat_map(|tag| digests.iter().map(move |digest| format!("{}@{digest}", repository(tag).0)));
                 names.extend(pinned.chain(tags.clone()).map(|name| (name, id.clone())));
-                loaded.extend(tags);
+                loaded.names.extend(tags);
             }
             // The layers are on the disk before a name leads to them.
             rustix::fs::syncfs(File::open(&self.0)?)?;
@@ -192,7 +192,14 @@ impl Store {
     }
 
     /// Stores an image without a name, and returns its id.
-    fn add(&self, source: &Source, found: Found, incoming: &Path, owners: Owners) -> io::Result<String> {
+    fn add(
+        &self,
+        source: &Source,
+        found: Found,
+        incoming: &Path,
+        owners: Owners,
+        warnings: &mut Vec<String>,
+    ) -> io::Result<String> {
         let Found { names, id, config, layers, .. } = found;
         let refused = |reason: String| invalid(format_args!("image {}: {reason}", names.join(", ")));
         if !config.is_native() {
@@ -202,58 +209,76 @@ impl Store {
             return Err(refused(format!("it must have 1 to {LAYERS_MAX} layers, each with a digest")));
         }
         let settings = config.config.unwrap_or_default();
-        let variable = |text: &String| text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let signal = SIGNALS.iter().find(|(name, _)| settings.stop_signal.trim_start_matches("SIG") == *name);
-        let mut image = Image {
-            id,
-            entrypoint: settings.entrypoint.unwrap_or_default(),
-            command: settings.cmd.unwrap_or_default(),
-            env: settings.env.iter().flatten().filter_map(variable).collect(),
-            working_dir: settings.working_dir,
-            stop_signal: signal.map(|(_, signal)| signal.as_raw()).or_else(|| settings.stop_signal.parse().ok()),
-            ..Image::default()
-        };
+        let mut image = Image { id, ..image_of(&settings).map_err(refused)? };
+        let mut left_out = LeftOut::default();
         for (file, expected) in layers.iter().zip(&config.rootfs.diff_ids) {
             let unpacked = incoming.join("layer");
             fs::create_dir(&unpacked)?;
-            let (digest, size_bytes) =
-                layer::unpack(source.open(file)?, &unpacked, owners).map_err(doing(format_args!("layer {file}")))?;
-            if expected.strip_prefix("sha256:") != Some(&digest) {
+            let content = layer::unpack(source.open(file)?, &unpacked, &self.layers(&image), owners, &mut left_out)
+                .map_err(doing(format_args!("layer {file}")))?;
+            if !expected.strip_prefix("sha256:").is_some_and(|expected| content.has_digest(expected)) {
                 return Err(refused(format!("layer {file} is damaged: its digest is not {expected}")));
             }
-            // The owners are part of the content.
-            let name = format!("{}{}", &digest[..LAYER_DIGITS], if owners == Owners::OneUser { "u" } else { "" });
+            let name = layer_name(image.layers.last().map_or("", String::as_str), expected, owners);
             let place = self.0.join("layers").join(&name);
             if place.exists() {
                 files::remove_entry(&unpacked)?
             } else {
                 fs::rename(&unpacked, place)?
             }
-            // An overlay takes a directory only once, and the higher place hides the lower one.
-            image.layers.retain(|lower| *lower != name);
             image.layers.push(name);
-            image.size_bytes += size_bytes;
+            image.size_bytes += content.size_bytes;
         }
-        let [passwd, group] = ["etc/passwd", "etc/group"].map(|table| self.read_table(&image, table));
-        image.set_users(&settings.user, &passwd?, &group?).map_err(refused)?;
+        let stack = Stack(self.layers(&image));
+        let [passwd, group] =
+            ["/etc/passwd", "/etc/group"].map(|table| read_table(&stack, table).map_err(doing(table)));
+        image.set_users(settings.user.as_deref().unwrap_or_default(), &passwd?, &group?).map_err(refused)?;
         files::write_json(&self.record(&image.id), &image)?;
+        let health =
+            settings.healthcheck.map(|_| "its health check is left out, as in Kubernetes: use a probe".to_owned());
+        warnings.extend(
+            left_out.sentences().chain(health).map(|sentence| format!("image {}: {sentence}", names.join(", "))),
+        );
         Ok(image.id)
     }
+}
 
-    /// A file of the highest layer that has it without a link; empty if there is none.
-    fn read_table(&self, image: &Image, table: &str) -> io::Result<String> {
-        let is_plain = |layer: &&PathBuf| {
-            let is = |path, kind: fn(&fs::Metadata) -> bool| {
-                fs::symlink_metadata(layer.join(path)).is_ok_and(|found| kind(&found))
-            };
-            is("etc", fs::Metadata::is_dir) && is(table, fs::Metadata::is_file)
-        };
-        let mut bytes = Vec::new();
-        if let Some(layer) = self.layers(image).iter().rev().find(is_plain) {
-            File::open(layer.join(table))?.take(TABLE_BYTES_MAX).read_to_end(&mut bytes)?;
-        }
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
+/// An image without layers and users.
+fn image_of(settings: &Settings) -> Result<Image, String> {
+    let variable = |text: &String| match text.split_once('=') {
+        Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
+        None => Err(format!("its variable {text:?} has no value")),
+    };
+    let stop_signal = |text: &str| signal::number(text).ok_or_else(|| format!("its stop signal {text:?} is unknown"));
+    Ok(Image {
+        // `ENTRYPOINT [""]` removes that of the base image.
+        entrypoint: settings.entrypoint.clone().filter(|words| *words != [""]).unwrap_or_default(),
+        command: settings.cmd.clone().unwrap_or_default(),
+        env: settings.env.iter().flatten().map(variable).collect::<Result<_, _>>()?,
+        working_dir: settings.working_dir.clone().unwrap_or_default(),
+        stop_signal: settings.stop_signal.as_deref().filter(|text| !text.is_empty()).map(stop_signal).transpose()?,
+        volumes: settings.volumes.iter().flat_map(BTreeMap::keys).cloned().collect(),
+        ..Image::default()
+    })
+}
+
+/// The name of a layer follows from everything that its files depend on: the layer below, its own archive, and the owners.
+fn layer_name(lower: &str, archive: &str, owners: Owners) -> String {
+    let owners = match owners {
+        Owners::Unchanged => "unchanged".to_owned(),
+        Owners::Subordinate(ids) => ids.to_string(),
+        Owners::OneUser => "one user".to_owned(),
+    };
+    layer::hex(digest(&SHA256, format!("{lower} {archive} {owners}").as_bytes()))[..LAYER_DIGITS].to_owned()
+}
+
+/// A file of an image; empty if there is none.
+fn read_table(stack: &Stack, table: &str) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    if let Some((at, _)) = stack.find(&stack.resolve(Path::new(table))?)?.filter(|(_, found)| found.is_file()) {
+        File::open(at)?.take(TABLE_BYTES_MAX).read_to_end(&mut bytes)?;
     }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The repository and the image of each tag.
@@ -267,7 +292,6 @@ fn tagged(names: &Names) -> BTreeSet<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use ring::digest::{SHA256, digest};
     use serde_json::json;
 
     use super::*;
@@ -289,6 +313,24 @@ mod tests {
         let manifest = json(json!({"config": {"digest": config}, "layers": [{"digest": layer}]}));
         fs::write(dir.join("index.json"), json!({"manifests": [{"digest": manifest}]}).to_string()).unwrap();
         manifest
+    }
+
+    #[test]
+    fn a_manifest_that_differs_from_its_digest_is_refused() {
+        let top = tempfile::tempdir().unwrap();
+        let manifest = top.path().join("blobs").join(layout(top.path(), "one").replace(':', "/"));
+        fs::write(&manifest, fs::read_to_string(&manifest).unwrap() + " ").unwrap();
+        let error = Store::at(top.path().join("store")).load(top.path(), Some("app:1"), Owners::OneUser).unwrap_err();
+        assert!(error.to_string().contains("is damaged"), "{error}");
+    }
+
+    #[test]
+    fn settings_may_be_null_and_must_be_valid() {
+        let image = |settings| image_of(&serde_json::from_value(settings).unwrap());
+        let empty = json!({"User": null, "WorkingDir": null, "StopSignal": "", "Volumes": null, "Entrypoint": [""]});
+        assert_eq!(image(empty), Ok(Image::default()));
+        assert_eq!(image(json!({"StopSignal": "SIGNONE"})), Err(r#"its stop signal "SIGNONE" is unknown"#.to_owned()));
+        assert_eq!(image(json!({"Env": ["A"]})), Err(r#"its variable "A" has no value"#.to_owned()));
     }
 
     #[test]

@@ -4,3 +4,4 @@
 pub mod allocator;
 pub mod ext4;
 pub mod namespaces;
+pub mod signals;

@@ -44,8 +44,9 @@ pub fn run(verb: &Image) -> Result<(), CliError> {
             lack.iter()
                 .for_each(|lack| print::note(format!("warning: all files of the image belong to its root: {lack}")));
             let refused = |error| CliError::refused(format!("cannot load {}: {error}", file.display()));
-            let names = store.load(file, tag.as_deref(), owners).map_err(refused)?;
-            names.iter().for_each(|name| print::line(format!("image/{name} loaded")));
+            let loaded = store.load(file, tag.as_deref(), owners).map_err(refused)?;
+            loaded.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+            loaded.names.iter().for_each(|name| print::line(format!("image/{name} loaded")));
         }
         Image::Ls => {
             let images = store
