@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use anyhow::Context as _;
 use api::manifest::Object;
 use clap::Args;
-use cli::commands::apply::wait_ready;
+use cli::commands::readiness::wait_ready;
 use cli::error::CliError;
 use cli::output::duration;
 use client::{Resource, objects};

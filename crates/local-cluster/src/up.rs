@@ -49,6 +49,8 @@ const ASKED_MAX: usize = 16;
 const READY_POLL_MS: u64 = 50;
 /// How much of the launcher's log is shown when it fails to start.
 const LOG_LINES_SHOWN: usize = 20;
+/// How much of the end of a log is searched for the error that has ended its process.
+const LAST_ERROR_BYTES_MAX: u64 = 16 << 10;
 
 /// The options of a cluster.
 #[derive(Clone, Debug, Default)]
@@ -204,7 +206,7 @@ impl Running {
                         ended_servers.insert(name);
                     }
                     Some(Notice::Exited { name, status, log }) => {
-                        return Err(Refused::new(format!("{name} exited before the cluster was ready ({status})"))
+                        return Err(Refused::new(format!("{name} exited before the cluster was ready ({status}){}", last_error(&log)))
                             .hint(format!("tail {}", log.display()))
                             .into());
                     }
@@ -367,6 +369,10 @@ pub async fn up_detached(options: UpOptions, mut progress: impl FnMut(&str), wit
         if let Some(status) = child.try_wait().context("waiting for the launcher")? {
             // Another launcher may have been faster. It writes to the same log.
             layout.try_lock()?.ok_or_else(|| runs_already(data_dir))?;
+            if status.code().is_none() {
+                // A signal has left it no time to stop its processes.
+                stop_starting(&layout, child).await?;
+            }
             return Err(Refused::new(format!("the launcher exited ({status}){}", last_lines(&log, said_before)))
                 .hint(format!("tail {}", log.display()))
                 .into());
@@ -375,9 +381,25 @@ pub async fn up_detached(options: UpOptions, mut progress: impl FnMut(&str), wit
             return Ok(status);
         }
         if deadline <= Instant::now() {
-            return Err(not_ready(data_dir, within_ms).into());
+            progress("stopping the cluster");
+            stop_starting(&layout, child).await?;
+            let text = format!("the cluster was not ready after {within_ms} ms, and is stopped");
+            return Err(Refused::new(text).hint(format!("its logs are in {}", layout.logs().display())).into());
         }
         tokio::time::sleep(Duration::from_millis(READY_POLL_MS)).await;
+    }
+}
+
+/// Ends a launcher that has not become ready, and everything that it has started.
+async fn stop_starting(layout: &Layout, mut launcher: tokio::process::Child) -> anyhow::Result<()> {
+    // It may hang, or be in the middle of stopping the cluster itself.
+    if launcher.id().is_some() {
+        launcher.kill().await.context("ending the launcher")?;
+    }
+    if layout.cluster_file().exists() {
+        stop::down(layout.root(), false).await.map(drop)
+    } else {
+        stop::end_network_daemon(layout)
     }
 }
 
@@ -429,7 +451,9 @@ pub async fn status_when_ready(data_dir: &Path, within_ms: u64) -> anyhow::Resul
             return Err(Refused::new(text).hint("repeat the command: it starts the cluster again").into());
         }
         if deadline <= Instant::now() {
-            return Err(not_ready(data_dir, within_ms).into());
+            let text =
+                format!("the cluster is not ready after {within_ms} ms; the command that has started it still waits");
+            return Err(Refused::new(text).hint(format!("holdfast down --data-dir {}", shell_word(data_dir))).into());
         }
         tokio::time::sleep(Duration::from_millis(READY_POLL_MS)).await;
     }
@@ -439,11 +463,6 @@ pub async fn status_when_ready(data_dir: &Path, within_ms: u64) -> anyhow::Resul
 async fn ready_status(data_dir: &Path) -> Option<Status> {
     let mut control = Control::connect(data_dir).await.ok()?;
     control.status().await.ok().filter(|status| status.is_ready)
-}
-
-fn not_ready(data_dir: &Path, within_ms: u64) -> Refused {
-    Refused::new(format!("the cluster is not ready after {within_ms} ms; its launcher keeps running"))
-        .hint(format!("holdfast down --data-dir {}", shell_word(data_dir)))
 }
 
 /// Describes the cluster to start: a new one, or the existing one, after ending the servers and agents that its last
@@ -582,6 +601,13 @@ fn runs_already(data_dir: &Path) -> Refused {
     let data_dir = shell_word(data_dir);
     Refused::new(text)
         .hint(format!("holdfast status --cluster {data_dir}; to stop it: holdfast down --data-dir {data_dir}"))
+}
+
+/// The error with which a process has ended its log, after a colon; empty if the log ends otherwise.
+fn last_error(log: &Path) -> String {
+    let end = last_lines(log, fs::metadata(log).map_or(0, |found| found.len().saturating_sub(LAST_ERROR_BYTES_MAX)));
+    let error = end.lines().next_back().and_then(|line| line.trim().strip_prefix("error: "));
+    error.map(|error| format!(": {error}")).unwrap_or_default()
 }
 
 /// The last lines of a log after its first `offset` bytes.

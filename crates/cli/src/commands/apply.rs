@@ -1,30 +1,20 @@
 //! `apply`: creates and changes objects as manifests say. All manifests are checked before the first is applied.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use api::convert::LAST_APPLIED;
 use api::manifest::{self, Object};
 use api::patch::three_way;
-use api::v1;
-use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
-use client::{Client, ClusterAddress, Resource, read};
+use client::{Client, ClusterAddress, Resource};
 use serde_json::Value;
-use tokio::time::Instant;
 
-use crate::commands::why;
+use crate::commands::readiness::Waiting;
 use crate::error::CliError;
 use crate::manifests::{Manifest, Sources, nothing_changed, with_location};
-use crate::output::columns;
 use crate::output::duration;
 use crate::output::print;
 use crate::stored_object::CONFLICTS_MAX;
 use crate::{conflicts, missing_images};
-
-/// The pause between two reads of a set that is becoming ready.
-const READ_PAUSE_MS: u64 = 100;
 
 #[derive(Debug, Args)]
 #[command(mut_arg("files", |files| files.required_unless_present("kustomize")))]
@@ -85,8 +75,9 @@ pub(crate) async fn run(
     let sets = apply_all(client, given, &options, report).await?;
     missing_images::warn(address, given).await;
     if args.wait && !is_dry {
-        for (namespace, name) in sets {
-            wait_ready(client, &namespace, &name, args.timeout).await?;
+        let mut waiting = Waiting::new(client, &sets);
+        for (namespace, name) in &sets {
+            waiting.until_ready(namespace, name, args.timeout).await?;
         }
     }
     manifests.check_skipped()
@@ -244,61 +235,4 @@ pub(crate) fn without_server_fields(object: &Object) -> Result<Value, CliError> 
         }
     }
     Ok(value)
-}
-
-/// The reasons why pods are not ready. One is printed when it has lasted for a while, because most are over in no time.
-#[derive(Debug, Default)]
-struct ReadinessProblems {
-    /// For each pod, its message and how often it was read.
-    seen: BTreeMap<String, (String, u32)>,
-}
-
-impl ReadinessProblems {
-    const READS_BEFORE_REPORT: u32 = 20;
-
-    fn observe(&mut self, pod: &str, message: &str) {
-        let (known, reads) = self.seen.entry(pod.to_owned()).or_default();
-        if known != message {
-            (*known, *reads) = (message.to_owned(), 0);
-        }
-        *reads = reads.saturating_add(1);
-        if *reads == Self::READS_BEFORE_REPORT && !message.is_empty() {
-            print::note(format!("pod/{pod} is not ready: {message}"));
-        }
-    }
-}
-
-/// Waits until a set is ready, and prints each pod that becomes ready.
-pub async fn wait_ready(client: &Client, namespace: &str, name: &str, within_ms: u64) -> Result<(), CliError> {
-    let began = Instant::now();
-    let deadline = began + Duration::from_millis(within_ms);
-    let mut shown: Vec<String> = Vec::new();
-    let mut problems = ReadinessProblems::default();
-    loop {
-        let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
-        let rollout = read!(client, StatefulSetsClient.rollout_status(request))?;
-        let uid = rollout.object.and_then(|set| set.metadata).unwrap_or_default().uid;
-        for object in objects::list(client, Resource::Pod, namespace, "").await?.1 {
-            let Object::Pod(pod) = &object else { continue };
-            let metadata = pod.metadata.clone().unwrap_or_default();
-            let is_ours = metadata.owner_references.iter().any(|owner| owner.uid == uid);
-            let is_ready = pod.status.as_ref().is_some_and(|status| columns::is_true(&status.conditions, "Ready"));
-            if is_ours && is_ready && !shown.contains(&metadata.uid) {
-                let node = pod.spec.as_ref().map_or("", |spec| &spec.node_name);
-                let seconds = began.elapsed().as_secs_f64();
-                print::note(format!("pod/{} is ready on {node} ({seconds:.1} s)", metadata.name));
-                shown.push(metadata.uid);
-            } else if is_ours && !is_ready {
-                problems.observe(&metadata.name, pod.status.as_ref().map_or("", |status| &status.message));
-            }
-        }
-        if rollout.done {
-            return Ok(());
-        }
-        if deadline <= Instant::now() {
-            let hint = why::command(namespace, &format!("statefulset/{name}"));
-            return Err(CliError::refused(format!("statefulset/{name} is not ready: {}", rollout.message)).hint(hint));
-        }
-        tokio::time::sleep(Duration::from_millis(READ_PAUSE_MS)).await;
-    }
 }

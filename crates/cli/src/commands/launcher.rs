@@ -47,6 +47,7 @@ pub async fn run(args: Launcher) -> Result<(), CliError> {
     };
     let mut running = local_cluster::up(options, print_progress).await?;
     if let Err(error) = wait_until_ready(&mut running).await {
+        print::note("stopping the cluster");
         running.down(false).await?;
         return Err(error);
     }

@@ -18,7 +18,8 @@ use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
 use local_cluster::{ClusterFile, NetworkChoice, Request, Response, Running, Status, UpOptions, shell_word};
 
 use crate::commands::agent::Runtime;
-use crate::commands::apply::{Report, apply_all, wait_ready};
+use crate::commands::apply::{Report, apply_all};
+use crate::commands::readiness::Waiting;
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
 use crate::local::local_dir;
@@ -159,7 +160,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         replace_lost_servers(data_dir, &status).await;
         status.network_note.iter().for_each(print::note);
         let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
-        set_up(&client, data_dir, &given).await?;
+        set_up(&client, data_dir, &given).await.inspect_err(|_| print_still_running(data_dir))?;
         next_steps::print_down(data_dir);
         return Ok(());
     }
@@ -192,6 +193,10 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     let is_kept = data_dir.join(cluster_file::NAME).exists();
     print::note(format!("the cluster is stopped; its data is {}", if is_kept { "kept" } else { "removed" }));
     Ok(())
+}
+
+fn print_still_running(data_dir: &Path) {
+    print::note(format!("the cluster keeps running; to stop it: holdfast down --data-dir {}", shell_word(data_dir)));
 }
 
 /// Applies manifests to the cluster that runs already. It belongs to the command that started it, so this one ends at once.
@@ -292,8 +297,9 @@ async fn apply_manifests(
             print::note(format!("older sets keep running beside it: {older} (holdfast delete sts NAME ends one)"));
         }
     }
+    let mut waiting = Waiting::new(client, &sets);
     for (namespace, name) in &sets {
-        wait_ready(client, namespace, name, SETS_READY_MS_MAX).await?;
+        waiting.until_ready(namespace, name, SETS_READY_MS_MAX).await?;
         print::note(format!("statefulset/{name} is ready"));
     }
     Ok(sets)

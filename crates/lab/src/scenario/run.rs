@@ -7,8 +7,9 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use cli::commands::apply::{Report, apply_all, wait_ready};
+use cli::commands::apply::{Report, apply_all};
 use cli::commands::fault::{draw_seed, sight};
+use cli::commands::readiness::wait_ready;
 use cli::commands::up::SETS_READY_MS_MAX;
 use cli::error::CliError;
 use cli::local::local_dir;

@@ -1,0 +1,112 @@
+//! Waits until sets are ready, and prints each pod that becomes ready, or why it does not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use api::manifest::Object;
+use api::v1;
+use api::v1::stateful_sets_client::StatefulSetsClient;
+use client::{Client, Resource, objects, read};
+use tokio::time::Instant;
+
+use super::why;
+use crate::error::CliError;
+use crate::output::{columns, print};
+
+const READ_PAUSE: Duration = Duration::from_millis(100);
+/// A reason is printed when it has lasted so long, because most are over in no time.
+const REPORT_AFTER: Duration = Duration::from_secs(1);
+
+/// Waits until one set is ready.
+pub async fn wait_ready(client: &Client, namespace: &str, name: &str, within_ms: u64) -> Result<(), CliError> {
+    Waiting::new(client, &[(namespace.to_owned(), name.to_owned())]).until_ready(namespace, name, within_ms).await
+}
+
+/// The wait for several sets. The problems of all are printed meanwhile, because one set may need a later one.
+pub(crate) struct Waiting<'a> {
+    client: &'a Client,
+    /// Their namespaces and names.
+    sets: &'a [(String, String)],
+    /// For each pod, by its uid, its problem and when that is due to be printed; `None` once it was.
+    problems: BTreeMap<String, (String, Option<Instant>)>,
+}
+
+impl<'a> Waiting<'a> {
+    pub(crate) const fn new(client: &'a Client, sets: &'a [(String, String)]) -> Self {
+        Self { client, sets, problems: BTreeMap::new() }
+    }
+
+    /// Waits for one of the sets.
+    pub(crate) async fn until_ready(&mut self, namespace: &str, name: &str, within_ms: u64) -> Result<(), CliError> {
+        let began = Instant::now();
+        let mut shown = BTreeSet::new();
+        loop {
+            let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
+            let rollout = read!(self.client, StatefulSetsClient.rollout_status(request))?;
+            let uid = rollout.object.and_then(|set| set.metadata).unwrap_or_default().uid;
+            for pod in self.pods().await? {
+                let (metadata, status) = (pod.metadata.unwrap_or_default(), pod.status.unwrap_or_default());
+                if !columns::is_true(&status.conditions, "Ready") {
+                    self.observe(&metadata, &problem(&status));
+                } else if metadata.owner_references.iter().any(|owner| owner.uid == uid) && shown.insert(metadata.uid) {
+                    let node = pod.spec.unwrap_or_default().node_name;
+                    print::note(format!(
+                        "pod/{} is ready on {node} ({:.1} s)",
+                        metadata.name,
+                        began.elapsed().as_secs_f64()
+                    ));
+                }
+            }
+            if rollout.done {
+                return Ok(());
+            }
+            if began.elapsed() >= Duration::from_millis(within_ms) {
+                let hint = why::command(namespace, &format!("statefulset/{name}"));
+                return Err(
+                    CliError::refused(format!("statefulset/{name} is not ready: {}", rollout.message)).hint(hint)
+                );
+            }
+            tokio::time::sleep(READ_PAUSE).await;
+        }
+    }
+
+    /// The pods of all the sets.
+    async fn pods(&self) -> Result<Vec<v1::Pod>, CliError> {
+        let mut pods = Vec::new();
+        for namespace in self.sets.iter().map(|(namespace, _)| namespace).collect::<BTreeSet<_>>() {
+            let is_awaited =
+                |owner: &v1::OwnerReference| self.sets.iter().any(|set| (&set.0, &set.1) == (namespace, &owner.name));
+            for object in objects::list(self.client, Resource::Pod, namespace, "").await?.1 {
+                if let Object::Pod(pod) = object
+                    && pod.metadata.iter().flat_map(|metadata| &metadata.owner_references).any(is_awaited)
+                {
+                    pods.push(*pod);
+                }
+            }
+        }
+        Ok(pods)
+    }
+
+    fn observe(&mut self, pod: &v1::ObjectMeta, problem: &str) {
+        let (known, due) = self.problems.entry(pod.uid.clone()).or_default();
+        if known != problem {
+            (*known, *due) = (problem.to_owned(), Some(Instant::now() + REPORT_AFTER));
+        }
+        if due.take_if(|due| Instant::now() >= *due).is_some() && !problem.is_empty() {
+            print::note(format!("pod/{} is {problem}", pod.name));
+        }
+    }
+}
+
+/// The words after "the pod is"; empty if no reason is known.
+fn problem(status: &v1::PodStatus) -> String {
+    let unmet = |kind: &str| {
+        let found = status.conditions.iter().find(|condition| condition.r#type == kind && condition.status == "False");
+        found.map(|condition| condition.message.as_str()).filter(|message| !message.is_empty())
+    };
+    match (unmet("PodScheduled"), Some(status.message.as_str()).filter(|message| !message.is_empty())) {
+        (Some(message), _) => format!("Pending: {message}"),
+        (None, Some(message)) => format!("not ready: {message}"),
+        (None, None) => String::new(),
+    }
+}
