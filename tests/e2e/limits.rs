@@ -52,8 +52,10 @@ pub(crate) fn groups_of(cluster: &Cluster, pod: &str) -> Vec<PathBuf> {
     let mut names = text.lines().filter_map(|line| line.rsplit('/').next());
     let Some(name) = names.find(|name| name.starts_with("holdfast-")) else { return Vec::new() };
     let entries = fs::read_dir(CGROUP_ROOT).expect("the machine has control groups");
-    let roots = entries.flatten().map(|entry| entry.path()).chain([CGROUP_ROOT.into()]);
-    roots.map(|root| root.join(name)).filter(|group| group.is_dir()).collect()
+    let second =
+        text.lines().find_map(|line| line.strip_prefix("0::/")).map(|path| PathBuf::from(CGROUP_ROOT).join(path));
+    let groups = entries.flatten().map(|entry| entry.path().join(name)).chain(second);
+    groups.filter(|group| group.ends_with(name) && group.is_dir()).collect()
 }
 
 fn assert_gone(groups: &[PathBuf]) {

@@ -101,6 +101,48 @@ fn a_foreground_cluster_applies_its_files_and_ends_with_ctrl_c() {
     cluster.wait_ready(&["sample-statefulset-2"]);
 }
 
+#[test]
+fn up_says_why_a_pod_waits_also_if_its_set_is_not_the_first() {
+    let cluster = Cluster::up_with(&SMALL);
+    let pending =
+        |name| set(name, 1, "      nodeSelector: {disk: ssd}\n      containers: [{name: main, image: pause}]\n");
+    cluster.file("sets.yaml", &["app", "db"].map(pending).join("---\n"));
+    let log = cluster.file("up.log", "");
+    let mut up = cluster.command(&["up", "--detach", "-f", "sets.yaml"]);
+    let mut child =
+        up.stdout(Stdio::null()).stderr(File::create(&log).expect("it can be written")).spawn().expect("it starts");
+    let is_explained = |pod| {
+        let said = std::fs::read_to_string(&log).expect("the log is there");
+        said.lines().any(|line| line.starts_with(&format!("pod/{pod} is Pending: ")) && line.contains("selector"))
+    };
+    cluster.wait("both pods are explained", || is_explained("app-0") && is_explained("db-0"));
+    cluster.ok(&["label", "node", "n1", "disk=ssd"]);
+    assert!(child.wait().expect("it ends").success());
+}
+
+#[test]
+fn a_cluster_that_is_not_ready_in_time_is_stopped() {
+    let cluster = Cluster::prepared(&[]);
+    let options = local_cluster::UpOptions {
+        data_dir: cluster.data_dir().into(),
+        servers: Some(1),
+        agents: Some(1),
+        executable: Some(crate::harness::PRESENT.into()),
+        ..local_cluster::UpOptions::default()
+    };
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime can be made");
+    // The agent waits for ever at its start, because it cannot record its abilities.
+    std::fs::create_dir_all(cluster.path("n1/abilities.aside")).expect("it can be made");
+    let wait_for_agent = |step: &str| {
+        if step.starts_with("waiting") {
+            cluster.wait("the agent has begun", || !cluster.log("n1").is_empty());
+        }
+    };
+    let error = runtime.block_on(local_cluster::up_detached(options, wait_for_agent, 0)).expect_err("it is not ready");
+    assert!(error.to_string().ends_with("and is stopped"), "{error:#}");
+    assert_eq!(running(&cluster), [] as [i32; 0]);
+}
+
 /// A pod that serves files over HTTP.
 const FILE_SERVER: &str = "      containers:
       - name: main

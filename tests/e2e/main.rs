@@ -2,6 +2,7 @@
 //!
 //! Tests start in the order of their names. Those of `applications` take longest, so that name is early in the alphabet.
 
+mod abilities;
 mod access;
 mod agent_restarts;
 mod applications;

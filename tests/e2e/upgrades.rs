@@ -15,6 +15,8 @@ use crate::sets::{unplaceable, writers};
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
+const NEWEST_LEVEL: u64 = domain::EventLevel::NEWEST.0 as u64;
+
 /// The program of the latest release.
 fn latest_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED")
@@ -114,7 +116,7 @@ fn upgrade_process_by_process(released: &Path, check_mixed: impl Fn(&Cluster)) {
         }
         cluster.wait_same_digest();
     }
-    cluster.wait("the event level is raised", || event_level(&cluster, "s1") == 1);
+    cluster.wait("the event level is raised", || event_level(&cluster, "s1") == NEWEST_LEVEL);
     assert_eq!(cluster.field("sts", "web", "/metadata/annotations/restarted"), Some("6".into()));
     PODS.iter().zip(&before).for_each(|(pod, before)| goes_on(&cluster, pod, before));
 
@@ -171,6 +173,27 @@ fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
 }
 
 #[test]
+#[ignore = "needs HOLDFAST_RELEASED"]
+fn kept_fields_that_have_an_effect_now_replace_no_pod() {
+    const POD: &str = "      dnsConfig: {options: [{name: ndots, value: '2'}]}
+      containers: [{name: main, image: pause, terminationMessagePath: /tmp/end, terminationMessagePolicy: FallbackToLogsOnError}]";
+    let mut cluster = Cluster::prepared(&SMALL);
+    cluster.use_program(&latest_release());
+    cluster.up_again();
+    let manifest = cluster.file("db.yaml", &crate::sets::set("db", 1, POD));
+    cluster.apply(&manifest);
+    cluster.wait_ready(&["db-0"]);
+    let before = life(&cluster, "db-0");
+
+    kill_launcher(&cluster);
+    cluster.use_program(Path::new(PRESENT));
+    cluster.up_again();
+    assert!(cluster.apply(&manifest).ends_with("unchanged\n"));
+    cluster.ok(&["rollout", "status", "sts/db"]);
+    assert_eq!(life(&cluster, "db-0"), before);
+}
+
+#[test]
 #[ignore = "needs HOLDFAST_RELEASED_2180A53"]
 fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
     let released = first_release();
@@ -181,7 +204,7 @@ fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
     cluster.up_again();
     cluster.use_program(Path::new(PRESENT));
     cluster.apply(&cluster.file("set.yaml", &unplaceable("set")));
-    cluster.wait("the event level is raised", || event_level(&cluster, "s3") == 1);
+    cluster.wait("the event level is raised", || event_level(&cluster, "s3") == NEWEST_LEVEL);
 
     // Agents can go back. Those of the first release have no token.
     let has_nodes = |count: u64| cluster.status()["nodesConnected"].as_u64() == Some(count);

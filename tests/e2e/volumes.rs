@@ -158,6 +158,31 @@ fn an_image_grows_with_its_claim_and_says_how_full_it_is() {
 }
 
 #[test]
+#[ignore = "needs root and loop devices"]
+fn a_full_image_grows_while_its_container_crashes() {
+    const POD: &str = "      containers:
+      - name: main
+        image: busybox
+        command: [sh, -c, 'head -c 24000000 /dev/zero > /data/fill && sync /data/fill && touch /data/done && exec sleep 1000']
+        readinessProbe: {exec: {command: [test, -e, /data/done]}, periodSeconds: 1}
+        securityContext: {runAsUser: 1000}
+        volumeMounts: [{name: data, mountPath: /data}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOncePod], storageClassName: loop, resources: {requests: {storage: 16Mi}}}";
+    let cluster = with_images(&crate::harness::SMALL);
+    cluster.apply(&cluster.file("db.yaml", &crate::sets::set("db", 1, POD)));
+    cluster.wait("the volume is full", || cluster.run(&["logs", "db-0"]).stdout.contains("No space left"));
+    let uid = cluster.uid("db-0");
+    cluster.ok(&["patch", "pvc", "data-db-0", "-p", r#"{"spec": {"resources": {"requests": {"storage": "64Mi"}}}}"#]);
+    cluster.wait_ready(&["db-0"]);
+    assert_eq!(cluster.uid("db-0"), uid);
+    cluster.wait("the claim has its size", || {
+        cluster.field("pvc", "data-db-0", "/status/capacity/storage") == Some("64Mi".into())
+    });
+}
+
+#[test]
 fn an_image_is_not_made_for_several_nodes() {
     let cluster = Cluster::up();
     let shared = writers(1).replace("web", "shared").replace("ReadWriteOncePod", "ReadWriteMany");

@@ -58,6 +58,7 @@ pub(crate) struct ContainerRun {
     pid: u32,
     runs: String,
     last_exit: Option<Exit>,
+    exit_message: Name,
     failure: Failure,
     /// The probe that caused `failure`; `None` if it has another cause.
     failed_probe: Option<ProbeKind>,
@@ -117,6 +118,7 @@ impl ContainerRun {
             pid: 0,
             runs: String::new(),
             last_exit: None,
+            exit_message: Name::default(),
             failure: Failure::default(),
             failed_probe: None,
             restart_message: None,
@@ -138,6 +140,7 @@ impl ContainerRun {
             attempt: live.attempt,
             runs: live.runs.clone(),
             last_exit: live.last_exit,
+            exit_message: live.exit_message.as_str().into(),
             ..Self::new(live.name.clone(), role, self.restart)
         };
         if let Some((kind, message)) = live.milestones.as_ref().and_then(|known| known.failed_probe.clone()) {
@@ -299,6 +302,7 @@ impl ContainerRun {
         self.attempt += 1;
         self.pid = 0;
         self.last_exit = Some(exit);
+        self.exit_message = message.into();
         self.is_unchecked = false;
         if self.role == Role::Init && code == 0 {
             self.failure = Failure::default();
@@ -313,6 +317,8 @@ impl ContainerRun {
             Failure { reason: Name::default(), message: self.restart_message.clone().unwrap_or_default() }
         } else {
             let why = self.restart_message.as_ref().map(|found| format!("{found}; ")).unwrap_or_default();
+            // The end of a termination message, which may be the end of a log, is nearest to the cause.
+            let message = message.trim().lines().next_back().unwrap_or_default();
             let colon = if message.is_empty() { "" } else { ": " };
             let ended = format!("container {} ended with exit code {code}{colon}{message}", self.name);
             let message = format!("{why}{ended}; it starts again {delay_ms} ms later");
@@ -610,6 +616,7 @@ impl ContainerRun {
             runs: self.runs.as_str().into(),
             last_exit: self.last_exit.map(|exit| exit.code),
             was_out_of_memory: self.last_exit.is_some_and(|exit| exit.is_out_of_memory),
+            exit_message: self.exit_message.clone(),
             reason: self.failure.reason.clone(),
             is_starting: has_process && !self.has_started(spec),
         }

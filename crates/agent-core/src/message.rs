@@ -45,6 +45,8 @@ pub struct LiveContainer {
     pub state: LiveContainerState,
     /// How the container ended the last time, in this attempt or the one before it.
     pub last_exit: Option<Exit>,
+    /// Its termination message from then, or the reason why it could not run.
+    pub exit_message: String,
     /// The recorded milestones of this attempt. `None` if an agent of a release that records none has started it.
     pub milestones: Option<Milestones>,
 }

@@ -261,6 +261,15 @@ pub enum AgentError {
     /// The container runtime cannot start.
     #[error("starting the runtime")]
     Runtime { source: io::Error },
+    /// The machine cannot do something any more that the node has had.
+    #[error(
+        "this node has had {ability}, and its machine does not allow that any more: {reason}. To run pods with less, delete {}",
+        path.display()
+    )]
+    AbilityLost { ability: String, reason: String, path: PathBuf },
+    /// The kernel refuses the rules for the addresses of services.
+    #[error("setting up the addresses of services")]
+    Services { source: io::Error },
     /// Sandboxes are required, and none can be created.
     #[error("this machine allows no sandbox: {}; run the agent with --runtime=process", refusals.join("; "))]
     NoSandbox { refusals: Vec<String> },

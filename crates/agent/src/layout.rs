@@ -31,6 +31,16 @@ pub fn probe_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("probe")
 }
 
+/// The file with the abilities that the node has had.
+pub fn abilities_file(data_dir: &Path) -> PathBuf {
+    data_dir.join("abilities.json")
+}
+
+/// The directory with a file for each loaded image that has run, below that of a local cluster or of another agent.
+pub fn used_images_dir(top: &Path) -> PathBuf {
+    top.join("used-images")
+}
+
 /// The directory in which the agent tests the volume drivers.
 pub fn volume_probe_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("volume-probe")

@@ -1,5 +1,6 @@
 //! The node shell: pods, volumes, names, tunnels; drives agent-core, and runs containers with container-runtime.
 
+mod abilities;
 pub mod config;
 pub mod layout;
 mod machine;
@@ -22,6 +23,6 @@ pub use network::ports;
 pub use network::service_proxy::ServiceProxy;
 pub use node::run;
 pub use pods::cleanup::{remains_of_node, remove_cgroups_of_node};
-pub use pods::{environment, image};
+pub use pods::{environment, image, used_images};
 pub use session::joining::{has_token, join};
 pub use simulated::run_simulated;

@@ -14,12 +14,9 @@ use std::time::Duration;
 use agent_core::{AgentCore, Config, Input, Ledger, Output};
 use agent_ledger::LedgerJournal;
 use api::name::INVALID_NODE_NAME;
-use container_runtime::cgroups::{CGROUP_ROOT, Machine};
 use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::marks::node_mark;
-use container_runtime::sandbox::SandboxKind;
-use container_runtime::sandbox_probe::{self, Probed};
 use domain::agent::{AssignedVolume, ToAgent};
 use domain::event::Registration;
 use domain::id::NodeName;
@@ -28,13 +25,15 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::config::{AgentConfig, AgentError, RuntimeChoice};
+use crate::abilities::{self, Abilities};
+use crate::config::{AgentConfig, AgentError};
 use crate::layout;
 use crate::machine;
 use crate::monitor::Monitor;
 use crate::network::names::{self, Known};
 use crate::network::pod_names::PodNames;
-use crate::network::service_proxy;
+use crate::network::service_proxy::{self, ServiceProxy};
+use crate::network::services;
 use crate::node_context::NodeContext;
 use crate::pods::{PodAction, Pods, Runtime};
 use crate::privacy;
@@ -43,7 +42,7 @@ use crate::session::lookout::Lookout;
 use crate::session::membership::{Membership, Saved};
 use crate::session::{self, Closing, Endings, Session, SessionConfig, SessionEvent};
 use crate::tunnel::Tunnels;
-use crate::volume::{self, Support, VolumeHandle};
+use crate::volume::VolumeHandle;
 
 /// If this many inputs are waiting, the tasks of the pods wait for the core.
 pub(crate) const INPUTS_MAX: usize = 1_024;
@@ -76,26 +75,26 @@ pub async fn run(
     let ledger = Ledger::clone(ledger_file.saved());
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
     let mut context = NodeContext::new(&config, data_dir, inputs)?;
-    let (probed, supports) = tokio::join!(find_sandbox(config.runtime, &context), find_volume_drivers(&context));
-    let (probed, supports) = (probed?, supports?);
-    context.sandbox = probed.kind;
-    context.volumes = context.volumes.with_drivers(&supports);
+    let mut leave = std::pin::pin!(leave);
+    let Abilities { sandbox, drivers, groups, mut features } = tokio::select! {
+        found = abilities::find(config.runtime, &context) => found?,
+        () = &mut leave => return Ok(()),
+    };
+    context.sandbox = sandbox.kind;
+    context.volumes = context.volumes.with_drivers(&drivers);
+    context.runtime = context.runtime.with_cgroups(groups);
     // If this fails, for example because the storage belongs to another user, pods can run all the same.
     if let Err(error) = privacy::restrict(&context) {
         tracing::warn!(%error, "other users may be able to read files of pods");
     }
     let (names_receiver, known) = names::names_channel();
-    let (dns_feature, _serving_names) = serve_names(&config, &mut context, known).await?;
-    let groups = Machine::probe(Path::new(CGROUP_ROOT));
-    let mut features = groups.features().to_vec();
-    context.runtime = context.runtime.with_cgroups(groups);
+    let (dns_feature, _serving_names) = serve_names(&config, &mut context, known)?;
     features.extend([
         ("feature/dns", dns_feature),
         ("feature/stand-in", if context.catalogue.has_stand_in() { "on" } else { "off: not wanted" }.to_owned()),
-        ("feature/memory-volumes", volume::memory::describe(&layout::memory_probe_dir(&context.data_dir))),
         ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
     ]);
-    let registration = identified(config.registration(&probed, &supports, &features)?, &ledger)?;
+    let registration = identified(config.registration(&sandbox, &drivers, &features)?, &ledger)?;
     let context = Arc::new(context);
     let tunnels = Tunnels::new(Some(Arc::clone(&context)));
     let mut pods = Pods::new(Arc::clone(&context));
@@ -133,20 +132,27 @@ fn identified(mut registration: Registration, ledger: &Ledger) -> Result<Registr
 }
 
 /// Starts the DNS server, the service proxy, and the updates of the pods' files with names. A node with a network for each pod
-/// runs the first two there, too. Returns a description of the DNS server, and the tasks.
-async fn serve_names(
+/// has another DNS server there, and lets the kernel lead to services. Returns a description of the DNS server, and the tasks.
+fn serve_names(
     config: &AgentConfig,
     context: &mut NodeContext,
     known: Known,
 ) -> Result<(String, JoinSet<()>), AgentError> {
-    let on_machine = dns::Listener::open(&config.dns).await?;
+    let on_machine = dns::Listener::open(&config.dns)?;
     let (mut tasks, mut in_node) = (JoinSet::new(), None);
-    if let Some(network) = config.network.clone() {
+    if let Some(network) = &config.network {
         let listen =
             if config.dns == dns::Listen::Off { dns::Listen::Off } else { dns::Listen::Auto(config.node.clone()) };
-        in_node = network.worker.run(async move { dns::Listener::open(&listen).await }).await?;
-        let proxy = service_proxy::run_for_pods(config.service_proxy, known.clone(), network.addresses);
-        tasks.spawn(async move { network.worker.run(proxy).await });
+        let runtime = tokio::runtime::Handle::current();
+        let open = || {
+            let _inside = runtime.enter();
+            Ok(dns::Listener::open(&listen))
+        };
+        in_node = network.namespace.within(open).map_err(|source| AgentError::Machine { source })??;
+        if config.service_proxy != ServiceProxy::Off {
+            let redirects = network.services().map_err(|source| AgentError::Services { source })?;
+            tasks.spawn(services::redirect(known.clone(), network.addresses, redirects));
+        }
     }
     let of_pods = in_node.as_ref().or(on_machine.as_ref());
     context.dns = of_pods.map(dns::Listener::address);
@@ -160,7 +166,12 @@ async fn serve_names(
         tasks.spawn(context.names.serve(listener, own));
     }
     tasks.spawn(Arc::clone(&context.names).keep_up());
-    tasks.spawn(service_proxy::run(config.service_proxy, known, config.machine_addresses()));
+    tasks.spawn(service_proxy::run(
+        config.service_proxy,
+        known,
+        config.machine_addresses(),
+        Arc::clone(&context.relay),
+    ));
     Ok((description, tasks))
 }
 
@@ -369,31 +380,6 @@ fn open_ledger(data_dir: &Path) -> Result<LedgerJournal<DirDisk>, AgentError> {
     let disk = DirDisk::open_private(&path).map_err(|source| AgentError::Directory { path: path.clone(), source })?;
     let opened = LedgerJournal::open(disk, Options { segment_bytes_max: LEDGER_SEGMENT_BYTES });
     opened.map_err(|source| AgentError::LedgerContent { path, source })
-}
-
-/// Finds the kind of sandbox that containers get. It is an error to find none only if the configuration requires one.
-async fn find_sandbox(choice: RuntimeChoice, context: &NodeContext) -> Result<Probed, AgentError> {
-    let probed = match choice {
-        RuntimeChoice::Process => Probed { kind: None, refusals: vec!["not wanted".to_owned()] },
-        RuntimeChoice::Auto | RuntimeChoice::Sandbox => {
-            sandbox_probe::probe(&context.runtime, &layout::probe_dir(&context.data_dir)).await
-        }
-    };
-    match probed {
-        Probed { kind: None, refusals } if choice == RuntimeChoice::Sandbox => Err(AgentError::NoSandbox { refusals }),
-        probed => {
-            let kind = probed.kind.map_or("none", SandboxKind::describe);
-            tracing::info!(sandbox = kind, refusals = ?probed.refusals, "runtime chosen");
-            Ok(probed)
-        }
-    }
-}
-
-/// Finds the volume drivers that work on this machine.
-async fn find_volume_drivers(context: &NodeContext) -> Result<Vec<Support>, AgentError> {
-    let (storage_root, data_dir) = (context.volumes.storage_root().to_owned(), context.data_dir.clone());
-    let finding = tokio::task::spawn_blocking(move || volume::find_drivers(&storage_root, &data_dir));
-    finding.await.map_err(|error| AgentError::Runtime { source: io::Error::other(error) })
 }
 
 /// Releases recorded volumes whose pods do not exist any more, and gives the others their assigned size, which a former

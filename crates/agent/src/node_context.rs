@@ -10,6 +10,7 @@ use container_runtime::runtime::ContainerRuntime;
 use container_runtime::sandbox::SandboxKind;
 use images::Store;
 use pod_network::node::NodeNetwork;
+use pod_network::relay::Relay;
 use tokio::sync::mpsc;
 
 use crate::config::{AgentConfig, AgentError};
@@ -36,6 +37,8 @@ pub(crate) struct NodeContext {
     pub(crate) images: Store,
     /// The addresses at which the machine has the host ports and node ports of this node.
     pub(crate) machine_addresses: Vec<Ipv4Addr>,
+    /// Serves these ports, and the addresses of services on the machine.
+    pub(crate) relay: Arc<Relay>,
     pub(crate) runtime: ContainerRuntime,
     /// `None` if containers run as plain processes.
     pub(crate) sandbox: Option<SandboxKind>,
@@ -90,6 +93,7 @@ impl NodeContext {
             catalogue: if config.has_stand_in { catalogue.with_stand_in() } else { catalogue },
             images,
             machine_addresses: config.machine_addresses(),
+            relay: Relay::new(None),
             network: config.network.clone(),
             runtime: started.map_err(runtime)?.with_mark(mark),
             sandbox: None,
@@ -104,7 +108,7 @@ impl NodeContext {
     /// Runs a future in the network from which the node reaches its pods.
     pub(crate) async fn near_pods<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> T {
         match &self.network {
-            Some(network) => network.worker.run(Box::pin(work)).await,
+            Some(network) => network.prober.run(Box::pin(work)).await,
             None => Box::pin(work).await,
         }
     }

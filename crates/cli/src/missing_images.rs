@@ -17,9 +17,11 @@ pub(crate) async fn warn(address: &ClusterAddress, given: &[Manifest]) {
     let (Some(catalogue), store) = (catalogue_of(address), Store::of_user()) else { return };
     let specs = given.iter().filter_map(|given| given.object().pod_spec());
     let containers = specs.flat_map(|(spec, _)| spec.init_containers.iter().chain(&spec.containers));
-    let missing = containers
-        .filter(|one| !catalogue.knows(&one.image) && store.find(&one.image).is_ok_and(|found| found.is_none()));
-    let missing: BTreeSet<(&str, bool)> = missing.map(|one| (one.image.as_str(), one.command.is_empty())).collect();
+    let has_run = |image: &str| local_dir(address).is_ok_and(|dir| agent::used_images::mark(dir, image).exists());
+    let missing = containers.filter(|one| has_run(&one.image) || !catalogue.knows(&one.image));
+    let missing = missing.filter(|one| store.find(&one.image).is_ok_and(|found| found.is_none()));
+    let missing: BTreeSet<(&str, bool)> =
+        missing.map(|one| (one.image.as_str(), one.command.is_empty() || has_run(&one.image))).collect();
     if missing.is_empty() || has_stand_in(&Client::new(address)).await {
         return;
     }

@@ -338,7 +338,7 @@ record! {
     PodStatus { 1: phase, 2: is_ready, 3: reason, 4: message, 5: started_at_ms, 6: containers, 7: init_containers }
     ContainerStatus {
         1: name, 2: is_running, 3: is_ready, 4: restart_count, 5: pid, 6: runs, 7: last_exit, 8: reason, 9: is_starting,
-        10: was_out_of_memory,
+        10: was_out_of_memory, 11: exit_message since 2,
     }
     Deletion { 1: at_ms, 2: grace_ms, 3: is_forced }
     Hold { 1: since, 2: at_ms, 3: node, 4: heard_at_ms }
@@ -395,8 +395,8 @@ record! {
     VolumeRemoval { 1: volume, 2: driver, 3: handle }
     NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }
     NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready }
-    NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports }
-    Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports }
+    NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining }
+    Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining }
 }
 
 shared! { Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

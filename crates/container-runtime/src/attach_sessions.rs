@@ -1,5 +1,8 @@
 //! Sessions of clients that are attached to a container: each receives new output of the container, and may send input.
-//! The container never waits for a client: one that reads too slowly is disconnected.
+//! The container does not wait for a client: one that reads too slowly is disconnected.
+//!
+//! A container with `stdinOnce` is there for its first client, as with `run -i`. That client gets all output from the first byte,
+//! and the container waits for it.
 //!
 //! The shim serves the sessions at a socket in the container's directory, and the agent connects to it for each client. Both
 //! send frames: a byte for the kind, the length of the content, the content.
@@ -17,6 +20,7 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use crate::container_dir::ATTACH_SOCKET;
 use crate::logs::Stream;
@@ -33,6 +37,14 @@ const SESSIONS_MAX: usize = 32;
 pub const FRAME_BYTES_MAX: usize = 256 * 1024;
 /// How long the last output may take to reach a client when the container has ended.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How much output is kept for the first client. With more, the container waits.
+const EARLY_BYTES_MAX: usize = 1 << 20;
+/// The memory that a piece of output takes besides its bytes.
+const PIECE_OVERHEAD_BYTES: usize = 64;
+/// How long the container waits for its first client to attach, and for it to read the last output.
+const FIRST_CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The container waits while its first client has less room than this. The rest is for the content of the pipes at its end.
+const SPARE_PIECES: usize = PIECES_MAX / 2;
 
 /// A message between the shim and an attached client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,52 +147,129 @@ pub(crate) struct ContainerInput {
     pub(crate) is_once: bool,
 }
 
+/// The first client of a container with `stdinOnce`.
+#[derive(Debug)]
+enum FirstClient {
+    /// It is expected until `deadline`, and this output is kept for it.
+    Expected {
+        early: Vec<Frame>,
+        early_bytes: usize,
+        deadline: Instant,
+    },
+    Attached(mpsc::Sender<Frame>),
+    /// The container waits for nobody.
+    None,
+}
+
 /// The shim's side: the sessions of all attached clients.
 #[derive(Debug)]
 pub(crate) struct AttachSessions {
     listener: Option<UnixListener>,
     outputs: Vec<mpsc::Sender<Frame>>,
     inputs: mpsc::Sender<Frame>,
+    first: FirstClient,
+    last_output_timeout: Duration,
     tasks: JoinSet<()>,
+    _input_task: JoinSet<()>,
 }
 
 impl AttachSessions {
     /// Must be called in the shim's runtime. If the socket cannot be created, the container runs, but clients cannot
     /// attach.
     pub(crate) fn new(dir: &Path, input: Option<ContainerInput>) -> Self {
-        let listener = File::open(dir).and_then(|dir| UnixListener::bind(socket(&dir)));
+        let listener = File::open(dir).and_then(|dir| UnixListener::bind(socket(&dir))).ok();
         let (inputs, of_clients) = mpsc::channel(INPUTS_MAX);
-        let mut tasks = JoinSet::new();
-        if let Some(input) = input {
-            tasks.spawn(pass_on_input(of_clients, input));
+        let first = if input.as_ref().is_some_and(|input| input.is_once) {
+            FirstClient::Expected { early: Vec::new(), early_bytes: 0, deadline: Instant::now() + FIRST_CLIENT_TIMEOUT }
+        } else {
+            FirstClient::None
+        };
+        Self {
+            listener,
+            outputs: Vec::new(),
+            inputs,
+            first,
+            last_output_timeout: LAST_OUTPUT_TIMEOUT,
+            tasks: JoinSet::new(),
+            _input_task: input.map(|input| pass_on_input(of_clients, input)).into_iter().collect(),
         }
-        Self { listener: listener.ok(), outputs: Vec::new(), inputs, tasks }
     }
 
-    /// Waits for a client, and begins its session. May be given up while it waits.
-    pub(crate) async fn accept(&mut self) {
-        let stream = match &self.listener {
-            Some(listener) => listener.accept().await,
-            None => std::future::pending().await,
+    /// Whether more output of the container may be read now.
+    pub(crate) fn has_room(&self) -> bool {
+        match &self.first {
+            FirstClient::Expected { early_bytes, deadline, .. } => {
+                *early_bytes < EARLY_BYTES_MAX || Instant::now() >= *deadline
+            }
+            FirstClient::Attached(output) => output.is_closed() || output.capacity() >= SPARE_PIECES,
+            FirstClient::None => true,
+        }
+    }
+
+    /// From now on there is always room, because the container has ended.
+    pub(crate) fn stop_waiting(&mut self) {
+        if let FirstClient::Attached(_) = std::mem::replace(&mut self.first, FirstClient::None) {
+            self.last_output_timeout = FIRST_CLIENT_TIMEOUT;
+        }
+        // A client that came now would miss the beginning. It finds all output in the log.
+        self.listener = None;
+    }
+
+    /// Waits for a client and begins its session, or for room if `is_full`. May be given up while it waits.
+    pub(crate) async fn advance(&mut self, is_full: bool) {
+        let room = async {
+            match &self.first {
+                FirstClient::Expected { deadline, .. } => tokio::time::sleep_until(*deadline).await,
+                FirstClient::Attached(output) => drop(output.reserve_many(SPARE_PIECES).await),
+                FirstClient::None => {}
+            }
         };
+        let client = async {
+            match &self.listener {
+                Some(listener) => listener.accept().await,
+                None => std::future::pending().await,
+            }
+        };
+        let accepted = tokio::select! {
+            () = room, if is_full => return,
+            accepted = client => accepted,
+        };
+        if let Ok((stream, _)) = accepted {
+            self.begin(stream);
+        }
+    }
+
+    fn begin(&mut self, stream: UnixStream) {
         self.outputs.retain(|output| !output.is_closed());
         while self.tasks.try_join_next().is_some() {}
-        let Ok((stream, _)) = stream else { return };
         if SESSIONS_MAX <= self.outputs.len() {
             return;
         }
-        let (reader, writer) = stream.into_split();
         let (output, to_write) = mpsc::channel(PIECES_MAX + 1);
+        let mut missed = Vec::new();
+        if let FirstClient::Expected { early, .. } = &mut self.first {
+            missed = std::mem::take(early);
+            self.first = FirstClient::Attached(output.clone());
+        }
         self.outputs.push(output);
-        self.tasks.spawn(serve(reader, writer, to_write, self.inputs.clone()));
+        self.tasks.spawn(serve(stream, missed, to_write, self.inputs.clone()));
     }
 
     /// Sends output of the container to all clients. A client that is too far behind gets an error instead.
     pub(crate) fn send(&mut self, stream: Stream, bytes: &[u8]) {
+        let frame = || Frame::Output(stream, Bytes::copy_from_slice(bytes));
+        match &mut self.first {
+            FirstClient::Expected { early, early_bytes, .. } if *early_bytes < EARLY_BYTES_MAX => {
+                early.push(frame());
+                *early_bytes += bytes.len() + PIECE_OVERHEAD_BYTES;
+            }
+            FirstClient::Expected { .. } => self.first = FirstClient::None,
+            FirstClient::Attached(_) | FirstClient::None => {}
+        }
         if self.outputs.is_empty() {
             return;
         }
-        let frame = Frame::Output(stream, Bytes::copy_from_slice(bytes));
+        let frame = frame();
         self.outputs.retain(|output| {
             // The last place is for this.
             if output.capacity() <= 1 {
@@ -193,21 +282,27 @@ impl AttachSessions {
 
     /// The container has ended. Waits, within a bound, until all clients have its last output.
     pub(crate) async fn finish(self) {
-        let Self { listener, outputs, inputs, mut tasks } = self;
-        drop((listener, outputs, inputs));
+        let Self { outputs, inputs, mut tasks, last_output_timeout, .. } = self;
+        drop((outputs, inputs));
         let served = async { while tasks.join_next().await.is_some() {} };
-        let _ = tokio::time::timeout(LAST_OUTPUT_TIMEOUT, served).await;
+        let _ = tokio::time::timeout(last_output_timeout, served).await;
     }
 }
 
-/// One session, until the client leaves or has received everything.
+/// One session, until the client leaves or has received everything. `early` is the output from before its beginning.
 async fn serve(
-    mut reader: OwnedReadHalf,
-    mut writer: OwnedWriteHalf,
+    stream: UnixStream,
+    early: Vec<Frame>,
     mut to_write: mpsc::Receiver<Frame>,
     inputs: mpsc::Sender<Frame>,
 ) {
+    let (mut reader, mut writer) = stream.into_split();
     let sending = async {
+        for frame in early {
+            if frame.write(&mut writer).await.is_err() {
+                return;
+            }
+        }
         while let Some(frame) = to_write.recv().await {
             if frame.write(&mut writer).await.is_err() {
                 return;

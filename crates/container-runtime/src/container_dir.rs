@@ -41,7 +41,7 @@ use jiff::Timestamp;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use crate::cgroups::Groups;
+use crate::cgroups::{Groups, Limits};
 use crate::files;
 use crate::privileges::Privileges;
 use crate::processes::Identity;
@@ -93,6 +93,8 @@ pub struct RunFile {
     pub privileges: Privileges,
     #[serde(default)]
     pub groups: Groups,
+    #[serde(default)]
+    pub limits: Limits,
     /// Whether the shim was started in another network than that of the agent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_network: bool,
@@ -196,6 +198,7 @@ mod tests {
                 stdio: StdioOptions { is_open: has_no_new, ..StdioOptions::default() },
                 privileges: Privileges { user, dropped_capabilities, has_no_new, ..Privileges::default() },
                 groups: Groups::default(),
+                limits: Limits::default(),
                 has_own_network: has_no_new,
                 has_subordinate_ids: user.is_some(),
             },

@@ -2,7 +2,7 @@
 //! Never builds one.
 
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
@@ -59,6 +59,12 @@ fn join_and_run(dir: &Path, terminal: Option<&str>, command: &[OsString]) -> io:
     if sandbox.kind.has_user_namespace {
         namespaces |= ThreadNameSpaceType::USER;
     }
+    // Only a sandbox with control groups has its own view of them.
+    let view_of_groups = |process: &str| fs::read_link(format!("/proc/{process}/ns/cgroup")).ok();
+    namespaces.set(
+        ThreadNameSpaceType::CONTROL_GROUP,
+        view_of_groups(&shim.container.pid.to_string()) != view_of_groups("self"),
+    );
     rustix::thread::move_into_thread_name_spaces(init.as_fd(), namespaces)?;
     // Only a child is in the PID namespace.
     let status = Command::new(OWN_PROGRAM)

@@ -13,7 +13,7 @@
 //! * the data of the shim: `output`, [`attach_sessions`], [`logs`];
 //! * the properties of a container: [`container_dir`], [`sandbox`], [`cgroups`], [`privileges`], [`ids`], [`network`];
 //! * tools that know no containers: [`processes`], [`marks`], [`mounts`], [`files`], [`streams`], [`terminal`], [`archive`],
-//!   [`hostname`], [`open_files`], [`errors`], `environment`, `mount_namespace`, `spawner`.
+//!   [`hostname`], [`open_files`], [`errors`], [`refusal`], `environment`, `mount_namespace`, `spawner`.
 
 pub mod archive;
 pub mod attach_sessions;
@@ -40,6 +40,7 @@ pub mod open_files;
 mod output;
 pub mod privileges;
 pub mod processes;
+pub mod refusal;
 pub mod runtime;
 pub mod sandbox;
 pub mod sandbox_probe;

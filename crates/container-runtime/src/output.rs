@@ -1,5 +1,5 @@
 //! The standard streams of a container. The shim writes its output to the log and to attached clients, and passes on
-//! their input. The container never waits for any of them.
+//! their input.
 
 use std::fs::File;
 use std::io;
@@ -74,10 +74,11 @@ impl Output {
     /// waits.
     pub(crate) async fn copy_some(&mut self) {
         let [out, err] = &mut self.buffers;
+        let has_room = self.sessions.has_room();
         let (stream, read) = tokio::select! {
-            read = read(self.stdout.as_ref(), out) => (Stream::Stdout, read),
-            read = read(self.stderr.as_ref(), err) => (Stream::Stderr, read),
-            () = self.sessions.accept() => return,
+            read = read(self.stdout.as_ref(), out), if has_room => (Stream::Stdout, read),
+            read = read(self.stderr.as_ref(), err), if has_room => (Stream::Stderr, read),
+            () = self.sessions.advance(!has_room) => return,
         };
         let (source, buffer) = match stream {
             Stream::Stdout => (&mut self.stdout, &self.buffers[0]),
@@ -93,7 +94,12 @@ impl Output {
         }
     }
 
-    /// The container has ended.
+    /// The container has ended, so the rest of its output is read without waiting for clients.
+    pub(crate) fn stop_waiting(&mut self) {
+        self.sessions.stop_waiting();
+    }
+
+    /// All output has been read.
     pub(crate) async fn finish(mut self) {
         let _ = self.log.finish(Timestamp::now());
         self.sessions.finish().await;

@@ -235,6 +235,7 @@ impl ContainerRuntime {
             if let Some(file) = ShimFile::read(dir).map_err(inspect)? {
                 let is_this_boot = processes::boot_id().map_err(inspect)? == file.boot_id;
                 if is_this_boot && file.shim.is_alive() {
+                    self.restore_limits(dir);
                     let dir = dir.to_owned();
                     let (shim, container) = (file.shim, file.container);
                     return Ok(Adoption::Running(Handle { dir, shim, container }));
@@ -266,6 +267,13 @@ impl ContainerRuntime {
                 )));
             }
             tokio::time::sleep(ADOPT_PAUSE).await;
+        }
+    }
+
+    fn restore_limits(&self, dir: &Path) {
+        let restore = |run: RunFile| self.machine.restore(&cgroups::name_of_container(dir), &run.limits);
+        if let Err(error) = RunFile::read(dir).and_then(|run| run.map_or(Ok(()), restore)) {
+            tracing::warn!(dir = %dir.display(), %error, "a container may have lost its limits");
         }
     }
 
@@ -331,11 +339,12 @@ impl ContainerRuntime {
         let begun = tokio::time::Instant::now();
         loop {
             let (mark, known) = (self.mark.clone(), Arc::clone(&known));
+            let machine = Arc::clone(&self.machine);
             let finding = tokio::task::spawn_blocking(move || {
                 let Strays { forgotten, commands } = marks::strays(&mark, &known);
                 // The control groups of a probe or hook are those of its container, which goes on.
-                let groups: Vec<String> =
-                    forgotten.iter().filter_map(|stray| cgroups::name_of_process(stray.pid)).collect();
+                let groups: Vec<Groups> =
+                    forgotten.iter().filter_map(|stray| Groups::of_process(stray.pid, &machine)).collect();
                 processes::kill_with_descendants(&forgotten);
                 processes::kill_with_descendants(&commands);
                 (forgotten.len(), commands.len(), groups)
@@ -353,9 +362,8 @@ impl ContainerRuntime {
             }
             tokio::time::sleep(SWEEP_PAUSE).await;
         }
-        let machine = Arc::clone(&self.machine);
         // A group that cannot be removed is empty, and costs almost nothing.
-        let remove = move || groups.iter().for_each(|group| drop(machine.groups(group).remove()));
+        let remove = move || groups.iter().for_each(|groups| drop(groups.remove()));
         let _ = tokio::task::spawn_blocking(remove).await;
     }
 
@@ -392,6 +400,7 @@ impl ContainerRuntime {
             stdio: spec.stdio,
             privileges: spec.privileges.clone(),
             groups: self.machine.groups(&group),
+            limits: spec.limits,
             exe: self.exe.clone(),
             has_own_network,
             has_subordinate_ids: self.ids_for(spec).is_some(),
@@ -409,7 +418,7 @@ impl ContainerRuntime {
     fn ids_for(&self, spec: &RunSpec) -> Option<SubordinateIds> {
         // A user namespace that is joined has its ids already.
         self.subordinate_ids(
-            spec.sandbox.as_ref().filter(|sandbox| sandbox.processes_of.is_none()).map(|sandbox| sandbox.kind),
+            spec.sandbox.as_ref().filter(|sandbox| sandbox.memory_of.is_none()).map(|sandbox| sandbox.kind),
         )
     }
 

@@ -1,7 +1,7 @@
 //! Finding out at the agent's start which kind of sandbox this machine allows, by making one.
-//! Never remembers: kernels, users and configurations change between two starts.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,11 +11,14 @@ use crate::container_dir::StdioOptions;
 use crate::errors::with_causes;
 use crate::files;
 use crate::privileges::Privileges;
+use crate::refusal::Refusal;
 use crate::runtime::{ContainerRuntime, RunSpec};
-use crate::sandbox::{RootKind, Sandbox, SandboxKind, SandboxVolume};
+use crate::sandbox::{ENTERING_NAMESPACES, RootKind, Sandbox, SandboxKind, SandboxVolume};
 
-/// A sandbox that is not there by then is none.
+/// How long one attempt may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// An attempt has failed for its own reasons only if its disk still takes so much.
+const SPARE_BYTES: usize = 256 << 10;
 const HOSTNAME: &str = "probe";
 
 /// The result of the test.
@@ -28,27 +31,45 @@ pub struct Probed {
 }
 
 /// Tries every kind of sandbox, best first, until one works. `dir` is removed afterwards.
-pub async fn probe(runtime: &ContainerRuntime, dir: &Path) -> Probed {
+///
+/// # Errors
+/// The cause of an attempt's failure may pass, so it is not known which kind is the best.
+pub async fn probe(runtime: &ContainerRuntime, dir: &Path) -> Result<Probed, Refusal> {
     if dir.exists() {
         // An agent was killed during its attempts. Their remains would make the same attempts fail now.
         clear(dir).await;
     }
     let mut refusals = Vec::new();
     for (number, kind) in kinds(rustix::process::geteuid().is_root()).into_iter().enumerate() {
-        let tried = tokio::time::timeout(TIMEOUT, try_kind(runtime, dir, number, kind)).await;
-        let refusal = match tried {
+        let refusal = match tokio::time::timeout(TIMEOUT, try_kind(runtime, dir, number, kind)).await {
             Ok(Ok(())) => {
                 let _ = files::remove_tree(dir);
-                return Probed { kind: Some(kind), refusals };
+                return Ok(Probed { kind: Some(kind), refusals });
             }
-            Ok(Err(refusal)) => refusal,
-            Err(_) => format!("nothing happened for {} s", TIMEOUT.as_secs()),
+            Ok(Err(reason)) => judge(reason, dir),
+            Err(_) => Refusal::passing(format!("nothing happened for {} s", TIMEOUT.as_secs())),
         };
+        if refusal.is_passing {
+            clear(dir).await;
+            return Err(refusal);
+        }
         let user = if kind.has_user_namespace { ", in a user namespace" } else { "" };
         refusals.push(format!("{}{user}: {refusal}", kind.describe()));
     }
     clear(dir).await;
-    Probed { kind: None, refusals }
+    Ok(Probed { kind: None, refusals })
+}
+
+fn judge(reason: String, dir: &Path) -> Refusal {
+    // On a full disk, the processes of the attempt cannot even write down their error.
+    if let Err(error) = fs::write(dir.join("spare"), vec![1; SPARE_BYTES]) {
+        return Refusal::passing(format!("writing to {}: {error}", dir.display()));
+    }
+    // The kernel reports a limit of namespaces as a lack of space.
+    if reason.contains(ENTERING_NAMESPACES) && reason.contains("No space") {
+        return Refusal::lasting(reason);
+    }
+    Refusal::of(reason)
 }
 
 async fn clear(dir: &Path) {
@@ -68,27 +89,12 @@ fn kinds(is_root: bool) -> Vec<SandboxKind> {
 
 async fn try_kind(runtime: &ContainerRuntime, dir: &Path, number: usize, kind: SandboxKind) -> Result<(), String> {
     let volume = dir.join("volume");
-    std::fs::create_dir_all(&volume).map_err(|error| format!("making {}: {error}", volume.display()))?;
+    fs::create_dir_all(&volume).map_err(|error| format!("making {}: {error}", volume.display()))?;
     let target = "/var/lib/holdfast-probe/volume";
     let sandbox = Sandbox {
-        layers: Vec::new(),
-        stop_signal: None,
-        has_own_settings: false,
-        processes_of: None,
-        kind,
-        hostname: HOSTNAME.to_owned(),
         files: BTreeMap::from([("/etc/hosts".into(), String::new())]),
-        shared_files: BTreeMap::new(),
-        volumes: vec![SandboxVolume {
-            source: volume,
-            part: "".into(),
-            is_file: false,
-            target: target.into(),
-            is_read_only: false,
-        }],
-        writable: Vec::new(),
-        hidden: Vec::new(),
-        is_root_read_only: false,
+        volumes: vec![SandboxVolume { source: volume, target: target.into(), ..SandboxVolume::default() }],
+        ..Sandbox::new(kind, HOSTNAME.to_owned())
     };
     let spec = RunSpec {
         argv: vec!["true".to_owned()],
@@ -104,6 +110,7 @@ async fn try_kind(runtime: &ContainerRuntime, dir: &Path, number: usize, kind: S
     match status.message {
         // A machine without that little program can have sandboxes all the same.
         Some(message) if !message.starts_with("cannot run") => Err(message),
+        None if status.code != 0 => Err(format!("it ended with exit code {}", status.code)),
         Some(_) | None => Ok(()),
     }
 }

@@ -131,6 +131,7 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
         tokio::time::sleep(BLOCKED_PAUSE).await;
     }
     kill_the_rest(&mut child_changed).await;
+    output.stop_waiting();
     let drained = async {
         while output.is_open() {
             output.copy_some().await;
@@ -158,7 +159,7 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
 /// would only take time.
 fn ask_to_end(run: &RunFile, container: Identity, is_told: bool) -> io::Result<Disposition> {
     let signal =
-        run.sandbox.as_ref().and_then(|sandbox| Signal::from_named_raw(sandbox.stop_signal?)).unwrap_or(Signal::TERM);
+        run.sandbox.as_ref().and_then(|sandbox| sys::signals::numbered(sandbox.stop_signal?)).unwrap_or(Signal::TERM);
     let does = if run.sandbox.is_some() { processes::disposition(container.pid, signal) } else { Disposition::Own };
     if does == Disposition::Default {
         container.signal(Signal::KILL)?;

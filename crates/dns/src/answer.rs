@@ -4,8 +4,9 @@ use domain::Names;
 use domain::address::{PODS, SERVICES};
 use domain::names::{CLUSTER_DOMAIN, Found, Target, Wanted};
 use hickory_proto::op::{Edns, Message, Metadata, OpCode, ResponseCode};
-use hickory_proto::rr::rdata::{A, PTR, SOA, SRV};
+use hickory_proto::rr::rdata::{A, PTR, SOA, SRV, TXT};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 /// How long an answer may be kept: it outlives its truth by no more than this.
@@ -14,8 +15,8 @@ pub const TTL_SECONDS: u32 = 1;
 pub const NEGATIVE_TTL_SECONDS: u32 = 0;
 /// More addresses than this are not given for one name: they would not fit a message.
 const ADDRESSES_MAX: usize = 1_000;
-/// More targets than this are not given for one port.
-const TARGETS_MAX: usize = 250;
+/// The version of the DNS specification of Kubernetes that the records follow.
+const SCHEMA_VERSION: &str = "1.1.0";
 
 /// The only version of the extended DNS that exists.
 const EDNS_VERSION: u8 = 0;
@@ -101,6 +102,16 @@ fn in_zone(names: &Names, question: &Message, below: &str) -> Message {
         message.add_answer(start_of_authority(names));
         return message;
     }
+    if below == "dns-version" {
+        match query.query_type() {
+            RecordType::TXT => {
+                let version = RData::TXT(TXT::new(vec![SCHEMA_VERSION.to_owned()]));
+                message.add_answer(Record::from_rdata(query.name().clone(), TTL_SECONDS, version))
+            }
+            _ => message.add_authority(start_of_authority(names)),
+        };
+        return message;
+    }
     let wanted = match query.query_type() {
         RecordType::A => Wanted::Address,
         RecordType::SRV => Wanted::Service,
@@ -136,12 +147,15 @@ fn take_turns<T>(all: &mut [T], id: u16) {
 }
 
 fn add_targets(message: &mut Message, name: &Name, targets: &[Target]) {
-    for target in targets.iter().take(TARGETS_MAX) {
+    let mut added = BTreeSet::new();
+    for target in targets {
         let Ok(host_name) = Name::from_ascii(format!("{}.", target.host)) else { continue };
         let port = u16::try_from(target.port).unwrap_or_default();
         let service = RData::SRV(SRV::new(0, 100, port, host_name.clone()));
         message.add_answer(Record::from_rdata(name.clone(), TTL_SECONDS, service));
-        message.add_additional(host(host_name, target.address));
+        if added.insert(&target.host) {
+            message.add_additional(host(host_name, target.address));
+        }
     }
 }
 
@@ -257,6 +271,20 @@ mod tests {
         let back = ask("2.0.64.127.in-addr.arpa.", RecordType::PTR);
         assert_eq!(said(&back), ["web-1.web.default.svc.cluster.local."]);
         assert_eq!(ask("3.0.64.127.in-addr.arpa.", RecordType::PTR).metadata.response_code, ResponseCode::NXDomain);
+    }
+
+    #[test]
+    fn the_own_names_of_a_service_and_of_its_pods_have_srv_records() {
+        let host = |ordinal| format!("0 100 8080 web-{ordinal}.web.default.svc.cluster.local.");
+        assert_eq!(said(&ask("web.default.svc.cluster.local.", RecordType::SRV)), [host(0), host(1)]);
+        assert_eq!(said(&ask("web-1.web.default.svc.cluster.local.", RecordType::SRV)), [host(1)]);
+    }
+
+    #[test]
+    fn the_zone_has_its_version_and_the_addresses_of_pods() {
+        assert_eq!(said(&ask("dns-version.cluster.local.", RecordType::TXT)), [SCHEMA_VERSION]);
+        assert_eq!(said(&ask("127-64-0-9.shop.pod.cluster.local.", RecordType::A)), ["127.64.0.9"]);
+        assert_eq!(ask("web.shop.pod.cluster.local.", RecordType::A).metadata.response_code, ResponseCode::NXDomain);
     }
 
     #[test]

@@ -25,9 +25,9 @@ const FORWARDS_MAX: usize = 256;
 const STREAMS_MAX: usize = 64;
 /// A stream on which nothing is asked for so long is closed.
 const STREAM_IDLE: Duration = Duration::from_secs(10);
-/// The size of a datagram that every client accepts, and the largest that networks carry without splitting it.
+/// The size of a datagram that every client accepts, and the largest that is sent to a client that asks for it.
 const DATAGRAM_BYTES_DEFAULT: u16 = 512;
-const DATAGRAM_BYTES_MAX: u16 = 1_232;
+const DATAGRAM_BYTES_MAX: u16 = 4_096;
 
 /// Where to listen.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +48,14 @@ pub struct DnsError {
     source: io::Error,
 }
 
+impl DnsError {
+    /// Whether another address or port may work.
+    fn is_of_address(&self) -> bool {
+        use io::ErrorKind::{AddrInUse, AddrNotAvailable, PermissionDenied};
+        matches!(self.source.kind(), AddrInUse | AddrNotAvailable | PermissionDenied)
+    }
+}
+
 /// Sockets that are open.
 #[derive(Debug)]
 pub struct Listener {
@@ -57,27 +65,29 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Opens the sockets. `None` if the DNS server is off, or if no address could be chosen automatically.
+    /// Opens the sockets, in the network of the calling thread, which must have entered a runtime. `None` if the DNS server is off,
+    /// or if the machine has no address that could be chosen automatically.
     ///
     /// # Errors
-    /// The address that was asked for cannot be used.
-    pub async fn open(listen: &Listen) -> Result<Option<Self>, DnsError> {
+    /// The address that was asked for cannot be used, or the process lacks the resources for a socket.
+    pub fn open(listen: &Listen) -> Result<Option<Self>, DnsError> {
         match listen {
             Listen::Off => Ok(None),
-            Listen::At(address) => Self::at(*address).await.map(Some),
-            Listen::Auto(seed) => Ok(Self::auto(seed, [DNS_PORT, UNPRIVILEGED_PORT])
-                .await
-                .inspect_err(|error| tracing::warn!(error = error as &dyn std::error::Error, "names are not answered"))
-                .ok()),
+            Listen::At(address) => Self::at(*address).map(Some),
+            Listen::Auto(seed) => match Self::auto(seed, [DNS_PORT, UNPRIVILEGED_PORT]) {
+                Err(error) if error.is_of_address() => {
+                    tracing::warn!(error = &error as &dyn std::error::Error, "names are not answered");
+                    Ok(None)
+                }
+                opened => opened.map(Some),
+            },
         }
     }
 
-    /// Opens the sockets at once, in the network of the calling thread. The thread must have entered a runtime.
-    ///
-    /// # Errors
-    /// The address cannot be used.
-    pub fn open_here(address: SocketAddr) -> io::Result<Self> {
-        let (datagrams, streams) = (std::net::UdpSocket::bind(address)?, std::net::TcpListener::bind(address)?);
+    fn bind(address: SocketAddr) -> io::Result<Self> {
+        let datagrams = std::net::UdpSocket::bind(address)?;
+        let address = datagrams.local_addr()?;
+        let streams = std::net::TcpListener::bind(address)?;
         datagrams.set_nonblocking(true)?;
         streams.set_nonblocking(true)?;
         Ok(Self { datagrams: UdpSocket::from_std(datagrams)?, streams: TcpListener::from_std(streams)?, address })
@@ -95,28 +105,25 @@ impl Listener {
         self.address.port() == DNS_PORT
     }
 
-    async fn at(address: SocketAddr) -> Result<Self, DnsError> {
-        let failed = |source| DnsError { address, source };
-        let datagrams = UdpSocket::bind(address).await.map_err(failed)?;
-        let address = datagrams.local_addr().map_err(failed)?;
-        let streams = TcpListener::bind(address).await.map_err(failed)?;
-        Ok(Self { datagrams, streams, address })
+    fn at(address: SocketAddr) -> Result<Self, DnsError> {
+        Self::bind(address).map_err(|source| DnsError { address, source })
     }
 
     /// Listens on the first port if that is possible at any address, or else on the second.
-    async fn auto(seed: &str, [usual_port, other_port]: [u16; 2]) -> Result<Self, DnsError> {
+    fn auto(seed: &str, [usual_port, other_port]: [u16; 2]) -> Result<Self, DnsError> {
         for number in 0..CANDIDATES_MAX {
-            match Self::at((candidate(seed, number), usual_port).into()).await {
+            match Self::at((candidate(seed, number), usual_port).into()) {
                 Ok(listener) => return Ok(listener),
                 Err(error) if error.source.kind() == io::ErrorKind::PermissionDenied => break,
                 // Another of us has the address, or another resolver has this port of all addresses.
-                Err(_) => {}
+                Err(error) if error.is_of_address() => {}
+                Err(error) => return Err(error),
             }
         }
         let mut number = 0;
         loop {
-            match Self::at((candidate(seed, number), other_port).into()).await {
-                Err(_) if number + 1 < CANDIDATES_MAX => number += 1,
+            match Self::at((candidate(seed, number), other_port).into()) {
+                Err(error) if error.is_of_address() && number + 1 < CANDIDATES_MAX => number += 1,
                 opened => return opened,
             }
         }
@@ -287,13 +294,13 @@ mod tests {
     async fn another_port_is_used_if_a_resolver_has_the_usual_one_of_all_addresses() {
         // A port that is free for datagrams may be taken for streams.
         let other = loop {
-            if let Ok(listener) = Listener::at((Ipv4Addr::UNSPECIFIED, 0).into()).await {
+            if let Ok(listener) = Listener::at((Ipv4Addr::UNSPECIFIED, 0).into()) {
                 break listener;
             }
         };
         let taken = other.address().port();
         let seed = format!("test-{}", std::process::id());
-        let found = Listener::auto(&seed, [taken, 0]).await.expect("there is another port");
+        let found = Listener::auto(&seed, [taken, 0]).expect("there is another port");
         assert_ne!(found.address().port(), taken);
     }
 }

@@ -32,7 +32,7 @@ async fn listening(resolv_conf: &str) -> (SocketAddr, Arc<Counters>, watch::Send
     std::fs::write(&file, resolv_conf).unwrap();
     // A port that is free for datagrams may be taken for streams.
     let listener = loop {
-        if let Ok(Some(listener)) = Listener::open(&Listen::At("127.0.0.1:0".parse().unwrap())).await {
+        if let Ok(Some(listener)) = Listener::open(&Listen::At("127.0.0.1:0".parse().unwrap())) {
             break listener;
         }
     };

@@ -117,6 +117,13 @@ impl Names {
         self.endpoints(key).filter(|(_, endpoint)| endpoint.is_named)
     }
 
+    /// The pods that get new connections to a service: the named ones, or else those that are to go and still run.
+    pub fn serving<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = Endpoint> {
+        let has_named = self.named(key).next().is_some();
+        let endpoints = self.endpoints(key).map(|(_, endpoint)| endpoint);
+        endpoints.filter(move |endpoint| if has_named { endpoint.is_named } else { endpoint.is_draining })
+    }
+
     /// One pod behind a service.
     #[must_use]
     pub fn endpoint(&self, key: &Key, pod: &Name) -> Option<Endpoint> {
@@ -135,7 +142,9 @@ impl Names {
     #[must_use]
     pub fn has_addresses_of(&self, earlier: &Self) -> bool {
         let is_seen = |(key, pod): &(&Key, &NamedPod)| {
-            self.services_of(&key.namespace).any(|(_, service)| service.address == 0 && service.selects(&pod.labels))
+            self.services_of(&key.namespace).any(|(key, service)| {
+                (service.address == 0 || key.name == pod.service_name) && service.selects(&pod.labels)
+            })
         };
         self.has_services_of(earlier) && !self.changed_pods(earlier).iter().any(is_seen)
     }

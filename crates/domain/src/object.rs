@@ -248,6 +248,8 @@ pub struct ContainerStatus {
     pub last_exit: Option<i32>,
     /// Whether that was because it used more memory than it may.
     pub was_out_of_memory: bool,
+    /// Its termination message from then, or the reason why it could not run.
+    pub exit_message: Name,
     /// A reason in one word, or empty.
     pub reason: Name,
     /// Whether it runs, and its startup probe has not been good yet.

@@ -181,7 +181,8 @@ pub struct Template {
     pub kept: KeptFields,
 }
 
-/// Fields of a manifest that have no effect here: the path of each, and its value as JSON. They are stored and shown, and never read.
+/// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect. Agents
+/// read a few that got one later, which leaves the digests of templates as they are.
 pub type KeptFields = Labels;
 
 /// Which containers start again after their end.

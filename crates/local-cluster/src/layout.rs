@@ -223,7 +223,9 @@ impl Layout {
         let removed_servers = (1..=file.last_server).map(ProcessName::Server);
         let processes = file.names().into_iter().chain(removed_servers).map(|name| self.process_dir(name));
         let locks = [Self::lock_below(&self.root), self.root.join(journal::LOCK_FILE)];
-        let files = [self.network(), self.root.join(SOCKET), self.authority(), self.aside(), self.cluster_file()];
+        let used_images = agent::layout::used_images_dir(&self.root);
+        let files =
+            [self.network(), used_images, self.root.join(SOCKET), self.authority(), self.aside(), self.cluster_file()];
         self.shared_directories().into_iter().chain(processes).chain(locks).chain(files).collect()
     }
 

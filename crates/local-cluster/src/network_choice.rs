@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
+use container_runtime::refusal::Refusal;
 
 use crate::layout::{ClusterFile, Layout};
 use crate::network::{self, PodNetwork};
@@ -65,7 +66,12 @@ pub(crate) async fn choose(
             let started = async { PodNetworks::start(layout, file, executable, has_pods, &routes()?).await };
             match started.await {
                 Ok(networks) => of_pods = Some(networks),
-                Err(error) if wanted == NetworkChoice::Auto => {
+                Err(error) if is_passing(&error) => {
+                    let text = format!("the networks of pods cannot be made at present: {error:#}");
+                    return Err(Refused::new(text).hint("repeat the command when the cause is over").into());
+                }
+                // Only a person takes them from a cluster that has had them.
+                Err(error) if wanted == NetworkChoice::Auto && file.pod_networks.is_none() => {
                     file.network_note = Some(format!("pods share this machine's network: {error:#}"));
                 }
                 Err(error) => {
@@ -84,6 +90,11 @@ pub(crate) async fn choose(
     }
     (file.network, file.pod_networks) = chosen;
     Ok(of_pods)
+}
+
+/// Whether an error says nothing about the abilities of the machine.
+fn is_passing(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<Refusal>().cloned().unwrap_or_else(|| Refusal::of(format!("{error:#}"))).is_passing
 }
 
 fn wanted(layout: &Layout, file: &ClusterFile, options: &UpOptions, has_pods: bool) -> Result<NetworkChoice, Refused> {

@@ -9,6 +9,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use container_runtime::refusal::Refusal;
 use pod_network::addresses::{Addresses, private};
 use pod_network::daemon::Started;
 use pod_network::directory::{Directory, Holder, Plan, USER_NAMESPACE};
@@ -61,8 +62,8 @@ impl PodNetworks {
             candidates.sort_by_key(|addresses| network::is_routed(private(addresses.all().first), routes));
         }
         let free = candidates.into_iter().find_map(|addresses| Some((addresses, addresses.reserve().ok()?)));
-        let (addresses, reservation) =
-            free.context("other clusters have taken the addresses for pods (holdfast clusters lists them)")?;
+        let taken = "other clusters have taken the addresses for pods (holdfast clusters lists them)";
+        let (addresses, reservation) = free.ok_or_else(|| Refusal::passing(taken.to_owned()))?;
         directory
             .set_plan(&Plan { addresses, nodes: file.nodes.keys().filter_map(|name| name.node_number()).collect() })?;
         directory.set_faults(&[])?;
@@ -89,14 +90,14 @@ impl PodNetworks {
         command.stdin(self.reservation.try_clone()?).stdout(Stdio::piped()).process_group(0);
         let mut daemon = command.spawn().with_context(|| format!("starting {}", self.executable.display()))?;
         let mut lines = BufReader::new(daemon.stdout.take().expect("invariant: it is a pipe")).lines();
-        let started: Started = match tokio::time::timeout(START_TIMEOUT, lines.next_line()).await {
-            Ok(Ok(Some(line))) => serde_json::from_str(&line).unwrap_or(Err(line)),
-            _ => Err(format!("the network daemon did not start (tail {})", log.display())),
+        let started = match tokio::time::timeout(START_TIMEOUT, lines.next_line()).await {
+            Ok(Ok(Some(line))) => serde_json::from_str::<Started>(&line).unwrap_or(Err(line)).map_err(Refusal::of),
+            _ => Err(Refusal::passing(format!("the network daemon did not start (tail {})", log.display()))),
         };
         if started.is_err() {
             daemon.kill().await?;
         }
-        let lack = started.map_err(anyhow::Error::msg)?;
+        let lack = started?;
         self.daemon = Some(daemon);
         for (key, namespace) in self.directory.namespaces(Holder::Daemon)? {
             self.namespaces.entry(key).or_insert(namespace);

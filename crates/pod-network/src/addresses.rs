@@ -16,11 +16,10 @@ use crate::netlink::Prefix;
 const NUMBERS: RangeInclusive<u8> = 64..=111;
 /// The highest number of a node.
 const NODE_MAX: u8 = 250;
-/// The addresses of DNS servers and of services. Each node serves them for its own pods.
-pub(crate) const SERVED_BY_NODE: [Prefix; 2] = [
-    Prefix { first: Ipv4Addr::new(127, 53, 0, 0), bits: 16 },
-    Prefix { first: Ipv4Addr::new(127, 112, 0, 0), bits: 12 },
-];
+/// The addresses of DNS servers. Each node serves them for its own pods.
+pub(crate) const RESOLVERS: Prefix = Prefix { first: Ipv4Addr::new(127, 53, 0, 0), bits: 16 };
+/// The addresses of services. Each node translates them for its own pods.
+pub(crate) const SERVICES: Prefix = Prefix { first: Ipv4Addr::new(127, 112, 0, 0), bits: 12 };
 
 /// The addresses of one cluster, given by A.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,9 +59,20 @@ impl Addresses {
         Ipv4Addr::new(127, self.0, 0, node)
     }
 
+    /// The addresses that nodes can have, in both forms.
+    pub fn nodes(self) -> [RangeInclusive<Ipv4Addr>; 2] {
+        let [first, last] = [1, NODE_MAX].map(|node| self.node(node));
+        [first..=last, private(first)..=private(last)]
+    }
+
     /// The addresses of a node's pods.
     pub const fn pods(self, node: u8) -> Prefix {
         Prefix { first: Ipv4Addr::new(127, self.0, node, 0), bits: 24 }
+    }
+
+    /// The address from which each agent probes its pods. No fault applies to it.
+    pub(crate) const fn agent(self) -> Ipv4Addr {
+        self.node(251)
     }
 
     /// The address of the router between the nodes.
@@ -84,7 +94,7 @@ impl Addresses {
     pub fn first_form(self, address: Ipv4Addr) -> Option<Ipv4Addr> {
         let [.., c, d] = address.octets();
         let first = Ipv4Addr::new(127, self.0, c, d);
-        [first, private(first), proxied(first)].contains(&address).then_some(first)
+        [first, private(first)].contains(&address).then_some(first)
     }
 
     /// The node that has an address, itself or for a pod.
@@ -100,15 +110,9 @@ pub const fn private(address: Ipv4Addr) -> Ipv4Addr {
     Ipv4Addr::new(10, b, c, d)
 }
 
-/// The third form of a pod's address. The service proxy connects from it, so that faults of the pod apply to services, too.
-pub(crate) const fn proxied(address: Ipv4Addr) -> Ipv4Addr {
-    let [a, b, c, d] = address.octets();
-    Ipv4Addr::new(a, b.wrapping_add(64), c, d)
-}
-
-/// A range in all three forms.
-pub(crate) fn forms(range: Prefix) -> [Prefix; 3] {
-    [range.first, private(range.first), proxied(range.first)].map(|first| Prefix { first, ..range })
+/// A range in both forms.
+pub(crate) fn forms(range: Prefix) -> [Prefix; 2] {
+    [range.first, private(range.first)].map(|first| Prefix { first, ..range })
 }
 
 #[cfg(test)]
@@ -120,7 +124,6 @@ mod tests {
         for (address, node) in [
             ("127.70.3.9", Some(3)),
             ("10.70.3.9", Some(3)),
-            ("127.134.3.9", Some(3)),
             ("127.70.0.3", Some(3)),
             ("127.70.0.253", None),
             ("127.71.3.9", None),

@@ -51,6 +51,9 @@ pub struct PodRecord {
     /// Whether it runs in the network of its node, which then has its address.
     #[serde(default)]
     pub is_on_node: bool,
+    /// The ports of its node that lead to it, each with its own port.
+    #[serde(default)]
+    pub host_ports: Vec<(Port, u16)>,
 }
 
 /// How the machine reaches a port of a pod.

@@ -1,9 +1,10 @@
 //! A network for every pod of a local cluster, without root. `docs/internals/networks.md` has the picture and the reasons.
 //!
-//! * For an agent: [`node`] makes the networks of its pods, and [`listeners`] finds their ports.
+//! * For an agent: [`node`] makes the networks of its pods, [`listeners`] finds their ports, and [`redirects`] lets the kernel
+//!   lead the addresses of services to them.
 //! * [`daemon`] is the process that connects the nodes with each other and with the machine, and imposes [`faults`].
 //! * [`directory`] has the files by which the launcher, the agents and the daemon work together.
-//! * Tools for all of them: [`addresses`], [`namespace`], [`netlink`], [`users`], `wiring`.
+//! * Tools for all of them: [`addresses`], [`namespace`], [`netlink`], [`relay`], [`users`], `wiring`.
 
 pub mod addresses;
 pub mod daemon;
@@ -13,7 +14,9 @@ pub mod listeners;
 pub mod namespace;
 pub mod netlink;
 pub mod node;
+pub mod redirects;
 mod refusal;
+pub mod relay;
 pub mod users;
 mod wiring;
 

@@ -22,6 +22,27 @@ pub enum Protocol {
     Udp,
 }
 
+impl Protocol {
+    pub(crate) const ALL: [Self; 2] = [Self::Tcp, Self::Udp];
+
+    /// The protocol that a manifest calls so. It has no other than these two.
+    pub fn named(name: &str) -> Self {
+        if name == "UDP" { Self::Udp } else { Self::Tcp }
+    }
+
+    /// Its number in an IP header.
+    pub(crate) const fn number(self) -> u8 {
+        match self {
+            Self::Tcp => IPPROTO_TCP,
+            Self::Udp => IPPROTO_UDP,
+        }
+    }
+
+    pub(crate) fn of_number(number: u8) -> Option<Self> {
+        Self::ALL.into_iter().find(|protocol| protocol.number() == number)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Port {
     pub protocol: Protocol,

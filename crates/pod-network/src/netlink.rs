@@ -1,14 +1,18 @@
 //! Changes the links, addresses and routes of one network namespace, by netlink messages to the kernel.
 
+pub(crate) mod conntrack;
+pub(crate) mod nftables;
 mod routing;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::RangeInclusive;
 use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
 use std::sync::Mutex;
 
 use netlink_packet_core::{
     NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
+    NetlinkSerializable,
 };
 use netlink_packet_route::address::{AddressAttribute, AddressMessage, AddressScope};
 use netlink_packet_route::link::{InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage};
@@ -19,14 +23,14 @@ use netlink_packet_route::route::{
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Word};
 use rustix::io::Errno;
 use rustix::net::netlink::SocketAddrNetlink;
-use rustix::net::{RecvFlags, SendFlags, SocketFlags, SocketType};
+use rustix::net::{Protocol, RecvFlags, SendFlags, SocketFlags, SocketType};
 
 pub(crate) use routing::{Rule, TABLE_MAIN, Way};
 
 /// The size of the buffer for an answer, which is a copy of the request after an error number.
 const ANSWER_BYTES_MAX: usize = 8 * 1024;
 /// The routing table for the local addresses of a namespace.
-const TABLE_LOCAL: u8 = 255;
+pub(crate) const TABLE_LOCAL: u8 = 255;
 /// The loopback device of every namespace.
 pub(crate) const LOOPBACK: &str = "lo";
 /// A hardware address that no device has, so that packets to it are dropped.
@@ -47,6 +51,12 @@ impl Prefix {
     pub(crate) const fn one(first: Ipv4Addr) -> Self {
         Self { first, bits: 32 }
     }
+
+    /// From its first address to its last.
+    pub(crate) fn range(self) -> RangeInclusive<Ipv4Addr> {
+        let rest = u32::MAX.checked_shr(self.bits.into()).unwrap_or(0);
+        self.first..=Ipv4Addr::from_bits(self.first.to_bits() | rest)
+    }
 }
 
 /// A netlink socket. It works on the namespace in which it was opened.
@@ -60,10 +70,7 @@ pub struct Netlink {
 impl Netlink {
     /// Opens a socket for the namespace of the calling thread.
     pub fn open() -> io::Result<Self> {
-        let kind = (SocketType::RAW, SocketFlags::CLOEXEC);
-        let socket = rustix::net::socket_with(rustix::net::AddressFamily::NETLINK, kind.0, kind.1, None)?;
-        rustix::net::bind(&socket, &SocketAddrNetlink::new(0, 0))?;
-        Ok(Self { socket, turn: Mutex::new(()) })
+        Ok(Self { socket: socket(None)?, turn: Mutex::new(()) })
     }
 
     /// Whether a device has this name.
@@ -170,7 +177,7 @@ impl Netlink {
 
     /// Makes all addresses of a range local: processes can bind them, and neighbours can reach them.
     pub fn own(&self, range: Prefix) -> io::Result<()> {
-        self.add_route(TABLE_LOCAL, range, Way::Local)
+        self.add_route(TABLE_LOCAL, range, Way::Local { source: None })
     }
 
     /// Adds a neighbour that does not exist: packets to it are lost without an error.
@@ -211,11 +218,7 @@ impl Netlink {
     }
 
     fn ask(&self, word: Word, flags: u16) -> io::Result<()> {
-        let mut message = NetlinkMessage::from(word);
-        message.header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
-        message.finalize();
-        let mut bytes = vec![0; message.buffer_len()];
-        message.serialize(&mut bytes);
+        let bytes = request(word, NLM_F_ACK | flags);
         let _turn = crate::lock(&self.turn);
         rustix::net::send(&self.socket, &bytes, SendFlags::empty())?;
         let mut answer = vec![0; ANSWER_BYTES_MAX];
@@ -228,6 +231,24 @@ impl Netlink {
             other => Err(strange(format!("unexpected reply from the kernel: {other:?}"))),
         }
     }
+}
+
+/// Opens a socket for the namespace of the calling thread. `None` is the protocol of links and routes.
+fn socket(protocol: Option<Protocol>) -> io::Result<OwnedFd> {
+    let family = rustix::net::AddressFamily::NETLINK;
+    let socket = rustix::net::socket_with(family, SocketType::RAW, SocketFlags::CLOEXEC, protocol)?;
+    rustix::net::bind(&socket, &SocketAddrNetlink::new(0, 0))?;
+    Ok(socket)
+}
+
+/// The bytes of a request.
+fn request<T: NetlinkSerializable + Into<NetlinkPayload<T>>>(content: T, flags: u16) -> Vec<u8> {
+    let mut message = NetlinkMessage::from(content);
+    message.header.flags = NLM_F_REQUEST | flags;
+    message.finalize();
+    let mut bytes = vec![0; message.buffer_len()];
+    message.serialize(&mut bytes);
+    bytes
 }
 
 fn link(index: u32, attributes: Vec<LinkAttribute>) -> LinkMessage {

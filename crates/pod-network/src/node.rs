@@ -2,20 +2,19 @@
 
 use std::fs::File;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use socket2::SockRef;
-use tokio::net::{TcpSocket, TcpStream};
-
-use crate::addresses::{Addresses, private, proxied};
+use crate::addresses::{Addresses, private};
 use crate::directory::{Directory, Holder, PodRecord, USER_NAMESPACE};
 use crate::namespace::{Namespace, Worker, aside, enter};
 use crate::netlink::LOOPBACK;
+use crate::redirects::{self, Redirects};
+use crate::refusal::Step;
 use crate::users;
 use crate::wiring::{self, Role, Wire};
 
@@ -28,7 +27,8 @@ const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 pub struct NodeNetwork {
     pub addresses: Addresses,
     pub namespace: Namespace,
-    pub worker: Worker,
+    /// Runs in a namespace beside the node, whose address no pod shares. So probes pass all faults.
+    pub prober: Worker,
     number: u8,
     directory: Directory,
     /// Makes the namespace of the next pod in advance, which takes the kernel more than a millisecond.
@@ -62,9 +62,13 @@ impl NodeNetwork {
         }
         users::join(held.get(&USER_NAMESPACE).ok_or_else(missing)?)?;
         let namespace = Namespace::of(held.remove(&number).ok_or_else(missing)?)?;
+        redirects::prepare_node(&namespace, addresses, number).map_err(|error| Step::Translation.failed(error))?;
+        let beside = wiring::create(Role::Terminal)?;
+        Wire { link: "agent", parent: (&namespace, addresses.node(number)), child: (&beside, addresses.agent()) }
+            .connect(addresses, Role::Terminal)?;
         Ok(Self {
             addresses,
-            worker: Worker::start(&namespace)?,
+            prober: Worker::start(&beside)?,
             namespace,
             number,
             directory,
@@ -102,6 +106,11 @@ impl NodeNetwork {
                 crate::lock(&ended).clear();
             });
         }
+    }
+
+    /// The redirects for the services that the pods of this node call.
+    pub fn services(&self) -> io::Result<Redirects> {
+        Redirects::open(&self.namespace, "services")
     }
 
     /// The address of the node.
@@ -148,14 +157,6 @@ impl NodeNetwork {
     pub fn published(&self) -> io::Result<Vec<u64>> {
         Ok(self.directory.pods()?.into_iter().filter(|(node, _)| *node == self.number).map(|(_, uid)| uid).collect())
     }
-}
-
-/// Connects on behalf of a pod, so that the faults of this pod apply. The thread must be in the network of the pod's node.
-pub async fn connect_for(pod: Ipv4Addr, to: SocketAddr) -> io::Result<TcpStream> {
-    let socket = TcpSocket::new_v4()?;
-    SockRef::from(&socket).set_ip_transparent_v4(true)?;
-    socket.bind((proxied(pod), 0).into())?;
-    socket.connect(to).await
 }
 
 /// The wire to a pod. The name of a device has at most 15 bytes.

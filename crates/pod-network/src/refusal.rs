@@ -13,6 +13,7 @@ pub(crate) enum Step {
     NetworkNamespace,
     Settings,
     Wire,
+    Translation,
 }
 
 impl Step {
@@ -26,6 +27,7 @@ impl Step {
             Self::NetworkNamespace => "making a network namespace",
             Self::Settings => "configuring a network namespace",
             Self::Wire => "making veth devices",
+            Self::Translation => "setting up the translation of addresses",
         };
         io::Error::new(error.kind(), known.map_or_else(|| format!("{doing}: {error}"), str::to_owned))
     }
@@ -54,6 +56,10 @@ impl Step {
                 "this container does not allow network settings (start it with --privileged)"
             }
             (Self::Wire, Errno::OPNOTSUPP) => "this kernel has no veth devices (sudo modprobe veth)",
+            (Self::Translation, Errno::OPNOTSUPP | Errno::PROTONOSUPPORT | Errno::NOENT | Errno::INVAL) => {
+                "this kernel cannot translate addresses \
+                 (sudo modprobe -a nft_chain_nat nft_nat nft_ct nft_numgen nft_reject_ipv4 nf_conntrack_netlink)"
+            }
             _ => return None,
         })
     }

@@ -11,6 +11,8 @@ use crate::refusal::Step;
 
 /// The device that leads from a child to its parent.
 pub(crate) const UPLINK: &str = "eth0";
+/// The device that leads from a router to its shaper.
+pub(crate) const SHAPER_LINK: &str = "shaper";
 
 /// The purpose of a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -212,7 +212,7 @@ async fn answer_names(
     core: &Core,
     names: watch::Receiver<Names>,
 ) -> Result<impl Future<Output = ()> + use<>, ServerError> {
-    let listener = dns::Listener::open(&config.dns).await?;
+    let listener = dns::Listener::open(&config.dns)?;
     let counters = Arc::clone(core.metrics().dns());
     Ok(async move {
         match listener {

@@ -78,6 +78,46 @@ fn a_loaded_image_is_the_root_of_its_containers() {
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
+fn the_volumes_and_the_stop_signal_of_an_image_apply_and_its_container_never_runs_without_it() {
+    const POD: &str = "      containers:
+      - name: main
+        image: app:1
+        command: [sh, -c, 'trap \"echo stopped > /data/end; exit\" 37; echo new > /scratch/new; while :; do sleep 0.1; done']
+        readinessProbe: {exec: {command: [ls, /scratch/new]}}
+        securityContext: {readOnlyRootFilesystem: true}
+        volumeMounts: [{name: node, mountPath: /data}]
+      volumes: [{name: node, hostPath: {path: /data}}]";
+    as_user_and_root(&SMALL, |cluster| {
+        let layer = json!({"programs": ["/bin/sh", "/bin/sleep", "/bin/cat", "/bin/ls"], "files": {"/scratch/seed": ""},
+            "entries": [{"path": "dev/sda", "type": "4"}]});
+        let config = json!({"Volumes": {"/scratch": {}, "/data/below": {}}, "StopSignal": "SIGRTMIN+3"});
+        make_image(cluster, "app.tar", &json!({"name": "app:1", "config": config, "layers": [layer]}));
+        let said = cluster.run(&["image", "load", "app.tar"]);
+        assert!(said.stderr.contains(r#"image app:1: devices are left out: "/dev/sda""#), "{said:#?}");
+        apply(cluster, &set("db", 1, POD));
+        cluster.wait_ready(&["db-0"]);
+        replace(cluster, "db-0");
+        assert_eq!(
+            sh(cluster, "db-0", "ls /scratch; cat /data/end; ls /data; true > /file || echo refused"),
+            "new\nseed\nstopped\nend\nrefused"
+        );
+
+        ok(cluster, "image rm app:1");
+        let waits = || cluster.run(&["why", "pod/db-0"]).stdout.contains("image app:1 has run here before");
+        ok(cluster, "fault crash pod/db-0");
+        cluster.wait("the container waits", waits);
+        let uid = cluster.uid("db-0");
+        ok(cluster, "delete pod db-0");
+        cluster.wait("so does the next pod", || {
+            cluster.field("pod", "db-0", "/metadata/uid").is_some_and(|next| next != uid) && waits()
+        });
+        ok(cluster, "image load app.tar");
+        cluster.wait_ready(&["db-0"]);
+    });
+}
+
+#[test]
 fn a_stand_in_runs_for_any_other_image() {
     let cluster = Cluster::up_with(&[&SMALL[..], &["--stand-in"]].concat());
     let pod = SHELL_SET.replace("image:", "command: [absent], readinessProbe: {exec: {command: [absent]}}, image:");

@@ -6,6 +6,7 @@ The description is JSON: {"name": ..., "config": {...}, "oci": false, "layers": 
   "files":    {path: text}; a text that begins with #! can be run
   "links":    {path: target}
   "owned":    {directory: id}
+  "entries":  [{"path": ..., "text": ..., and fields of tarfile.TarInfo}], in this order
 """
 import gzip, hashlib, io, json, os, platform, re, shutil, subprocess, sys, tarfile
 
@@ -31,6 +32,8 @@ def layer(content):
             add(tar, path, type=tarfile.SYMTYPE, linkname=target)
         for path, owner in content.get("owned", {}).items():
             add(tar, path, type=tarfile.DIRTYPE, mode=0o755, uid=owner, gid=owner)
+        for entry in content.get("entries", []):
+            add(tar, entry.pop("path"), entry.pop("text", "").encode(), type=entry.pop("type", "0").encode(), **entry)
     return packed.getvalue()
 
 
@@ -41,17 +44,20 @@ def digest(data):
 wanted = json.loads(sys.argv[2])
 layers = [layer(content) for content in wanted["layers"]]
 architecture = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
-config = {"os": "linux", "architecture": architecture, "config": wanted["config"], "rootfs": {"diff_ids": list(map(digest, layers))}}
+config = {"os": "linux", "architecture": architecture, "config": wanted["config"], "rootfs": {"type": "layers", "diff_ids": list(map(digest, layers))}}
 with tarfile.open(sys.argv[1], "w") as archive:
 
-    def blob(data):
+    def blob(kind, data):
         add(archive, "blobs/" + digest(data).replace(":", "/"), data)
-        return {"digest": digest(data), "size": len(data)}
+        return {"mediaType": "application/vnd.oci.image." + kind, "digest": digest(data), "size": len(data)}
 
     if wanted.get("oci"):
-        manifest = {"config": blob(json.dumps(config).encode()), "layers": [blob(gzip.compress(data, 1)) for data in layers]}
-        entry = {**blob(json.dumps(manifest).encode()), "annotations": {"io.containerd.image.name": wanted["name"]}}
-        add(archive, "index.json", json.dumps({"manifests": [entry]}).encode())
+        packed = [blob("layer.v1.tar+gzip", gzip.compress(data, 1)) for data in layers]
+        manifest = {"schemaVersion": 2, "config": blob("config.v1+json", json.dumps(config).encode()), "layers": packed}
+        names = {"io.containerd.image.name": wanted["name"], "org.opencontainers.image.ref.name": "only"}
+        entry = {**blob("manifest.v1+json", json.dumps(manifest).encode()), "annotations": names}
+        add(archive, "index.json", json.dumps({"schemaVersion": 2, "manifests": [entry]}).encode())
+        add(archive, "oci-layout", b'{"imageLayoutVersion": "1.0.0"}')
     else:
         names = [f"{number}/layer.tar" for number in range(len(layers))]
         for name, data in zip([*names, "config.json"], [*layers, json.dumps(config).encode()]):

@@ -4,6 +4,8 @@ mod bare_pods;
 mod databases;
 mod features;
 mod images;
+mod inside;
+mod layers;
 mod verbs;
 
 use std::process::Command;

@@ -7,7 +7,7 @@ fn is_silent(cluster: &Cluster, pod: &str, host: &str) -> bool {
 }
 
 /// How many datagrams with this text a pod has received. It is asked after a last one has passed.
-fn received(cluster: &Cluster, pod: &str, text: &str) -> usize {
+pub(super) fn received(cluster: &Cluster, pod: &str, text: &str) -> usize {
     let mark = format!("after-{text}");
     assert_eq!(peer(cluster, pod, &format!("ask localhost 80 30 {mark}")), pod);
     cluster.wait("the log is complete", || cluster.ok(&["logs", pod]).contains(&mark));

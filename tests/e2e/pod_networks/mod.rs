@@ -5,6 +5,7 @@ mod fallback;
 mod faults;
 pub(crate) mod outside;
 mod reaching;
+mod services;
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
 """Both ends of the connections in the tests of pod networks. The first argument names a function."""
-import os, socket, sys, threading, time
+import os, socket, struct, sys, threading, time
 
 NAME = os.environ.get("POD_NAME", "machine")
 
@@ -12,8 +12,10 @@ def serve():
     """Answers everything with its name: on port 80 of all addresses, and on port 81 of localhost. Logs datagrams."""
     def answer(client):
         with client:
-            while client.recv(9):
-                client.send(NAME.encode())
+            while word := client.recv(9):
+                if word == b"reset":
+                    return client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                client.send((client.getpeername()[0] if word == b"who" else NAME).encode())
 
     def accept(listener):
         while True:
@@ -43,16 +45,35 @@ def machine():
         udp.sendto(query[:2] + header + question + record, sender)
 
 
-def ask(host, port="80", seconds="30", datagram=None):
+def ask(host, port="80", seconds="30", datagram=None, word="?"):
     """Prints the answer, or the error."""
     client = socket.socket(type=socket.SOCK_DGRAM if datagram else socket.SOCK_STREAM)
     client.settimeout(float(seconds))
     try:
         client.connect((host, int(port)))
-        client.send((datagram or "?").encode())
+        client.send((datagram or word).encode())
         print(client.recv(99).decode() or "closed")
     except OSError as error:
         print(error.strerror or "silence")
+
+
+def say(word, host, port="80"):
+    """Sends "who", which is answered with the address of the caller, or "reset"."""
+    ask(host, port, word=word)
+
+
+def ask_again(host):
+    """Prints the answer to a datagram that always comes from the same port."""
+    client = socket.socket(type=socket.SOCK_DGRAM)
+    client.bind(("", 4000))
+    client.settimeout(0.5)
+    client.sendto(b"again", (host, 80))
+    print(client.recv(99).decode())
+
+
+def shout(host, word):
+    """Sends a datagram from a socket that has no address."""
+    socket.socket(type=socket.SOCK_DGRAM).sendto(word.encode(), (host, 80))
 
 
 def trip(host):

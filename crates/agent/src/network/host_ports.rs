@@ -1,65 +1,47 @@
-//! `hostPort`: passes TCP connections from ports of the node on to a pod, as long as the pod and its agent are there.
+//! `hostPort`: ports of a node that lead to a pod. The agent serves them on the machine. Between pods with networks of their own,
+//! the network daemon lets the kernel do it.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::net::IpAddr;
 
 use domain::agent::{AssignedPod, ip_of};
-use tokio::io::copy_bidirectional;
-use tokio::net::TcpStream;
-use tokio::task::JoinSet;
+use pod_network::listeners::{Port, Protocol};
+use pod_network::relay::OpenPort;
 
 use crate::network::ports;
-use crate::network::service_proxy::{BIND_PAUSE, bound};
 use crate::node_context::NodeContext;
 
-/// How many connections one listener passes on. Further ones wait.
-const CONNECTIONS_MAX: usize = 1_024;
-
-/// Starts the listeners of a pod. A port that is taken is tried again.
-pub(crate) fn serve(context: &Arc<NodeContext>, pod: &AssignedPod) -> JoinSet<()> {
-    let (mut tasks, address, is_on_node) = (JoinSet::new(), ip_of(pod.address), pod.template.has_node_network);
-    for port in pod.template.every_container().flat_map(|container| &container.ports) {
-        let outer = if is_on_node { port.port } else { port.host_port };
-        let (Ok(outer @ 1..), Ok(inner), "TCP") =
-            (u16::try_from(outer), u16::try_from(port.port), port.protocol.as_str())
-        else {
-            continue;
-        };
-        // The program has this port of the machine itself.
-        if context.network.is_none() && outer == inner {
-            continue;
-        }
-        let wanted = port.host_ip.as_str().parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified());
-        for ip in
-            wanted.map_or_else(|| context.machine_addresses.iter().map(|ip| (*ip).into()).collect(), |ip| vec![ip])
-        {
-            tasks.spawn(forward((ip, ports::effective(outer)).into(), (address, ports::effective(inner)).into()));
-        }
-        if context.network.is_some() && !is_on_node {
-            let (context, work) =
-                (Arc::clone(context), forward((Ipv4Addr::UNSPECIFIED, outer).into(), (address, inner).into()));
-            tasks.spawn(async move { context.near_pods(work).await });
-        }
-    }
-    tasks
+/// A port of a pod's node that leads to the pod.
+pub(super) struct HostPort {
+    pub(super) outer: Port,
+    pub(super) inner: u16,
+    /// The only address of the machine that has it.
+    address: Option<IpAddr>,
 }
 
-async fn forward(from: SocketAddr, to: SocketAddr) {
-    let (listener, mut connections) = (bound(from).await, JoinSet::new());
-    loop {
-        while connections.try_join_next().is_some() {}
-        if CONNECTIONS_MAX <= connections.len() {
-            connections.join_next().await;
+pub(super) fn of(pod: &AssignedPod) -> impl Iterator<Item = HostPort> {
+    pod.template.every_container().flat_map(|container| &container.ports).filter_map(|port| {
+        let outer = if pod.template.has_node_network { port.port } else { port.host_port };
+        let number = u16::try_from(outer).ok().filter(|number| *number != 0)?;
+        Some(HostPort {
+            outer: Port { protocol: Protocol::named(port.protocol.as_str()), number },
+            inner: port.port.try_into().ok()?,
+            address: port.host_ip.as_str().parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified()),
+        })
+    })
+}
+
+/// Opens the ports of a pod on the machine. A port that is taken is tried again.
+pub(crate) fn serve(context: &NodeContext, pod: &AssignedPod) -> Vec<OpenPort> {
+    let mut open = Vec::new();
+    // In a shared network, the program may have this port of the machine itself.
+    for HostPort { outer, inner, address } in
+        of(pod).filter(|port| context.network.is_some() || port.outer.number != port.inner)
+    {
+        let all = || context.machine_addresses.iter().map(|ip| (*ip).into()).collect();
+        let target = (ip_of(pod.address), ports::effective(inner)).into();
+        for ip in address.map_or_else(all, |ip| vec![ip]) {
+            open.push(context.relay.open(outer.protocol, (ip, ports::effective(outer.number)).into(), vec![target]));
         }
-        let Ok((mut client, _)) = listener.accept().await else {
-            tokio::time::sleep(BIND_PAUSE).await;
-            continue;
-        };
-        // After an error, the client sees the end of its connection.
-        connections.spawn(async move {
-            let mut server = TcpStream::connect(to).await?;
-            client.set_nodelay(true).and_then(|()| server.set_nodelay(true))?;
-            copy_bidirectional(&mut client, &mut server).await
-        });
     }
+    open
 }

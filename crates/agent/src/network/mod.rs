@@ -5,6 +5,7 @@ pub(crate) mod names;
 pub(crate) mod pod_names;
 pub mod ports;
 pub(crate) mod service_proxy;
+pub(crate) mod services;
 pub(crate) mod shared_ports;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use container_runtime::errors::with_causes;
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::Uid;
 use pod_network::directory::PodRecord;
@@ -54,7 +56,9 @@ impl PodNetwork {
         let (uid, address) = (pod.uid, ip_of(pod.address));
         let ports = pod.template.every_container().flat_map(ports::named).collect();
         let is_on_node = pod.template.has_node_network;
-        let record = PodRecord { name: format!("{}/{}", pod.pod.namespace, pod.pod.name), address, ports, is_on_node };
+        let host_ports = host_ports::of(pod).filter(|_| !is_on_node).map(|port| (port.outer, port.inner)).collect();
+        let name = format!("{}/{}", pod.pod.namespace, pod.pod.name);
+        let record = PodRecord { name, address, ports, is_on_node, host_ports };
         let (resolvers, runtime) = (resolvers_on_loopback(context), Handle::current());
         let opening = spawn_blocking(move || -> io::Result<_> {
             let is_found = found.is_some();
@@ -67,7 +71,8 @@ impl PodNetwork {
                 let _inside = runtime.enter();
                 // A program of a running pod may have taken the port.
                 let open = |at| {
-                    dns::Listener::open_here(at).inspect_err(|error| tracing::warn!(%at, %error, "serving DNS")).ok()
+                    let opened = dns::Listener::open(&dns::Listen::At(at));
+                    opened.inspect_err(|error| tracing::warn!(error = with_causes(error), "serving DNS")).ok().flatten()
                 };
                 Ok((Listeners::open()?, resolvers.into_iter().filter_map(open).collect::<Vec<_>>()))
             })?;

@@ -5,10 +5,12 @@
 //! `/etc/hosts` needs neither privileges nor a running agent. It has the names of the pod's own namespace, and then
 //! those of the others as far as there is room. The agent's DNS server has all names, and ports, too, if the agent may
 //! listen on the port that resolvers use.
+//!
+//! Containers may change both files. While they run, the agent replaces only the marked part of `/etc/hosts`.
 
 use std::fmt::Write as _;
 use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,11 +24,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::layout;
 use crate::network::names::Known;
+use crate::pods::kept_fields;
 
 /// More lines are left out, those of other namespaces first, because every program reads the file from its beginning.
 const LINES_MAX: usize = 1_000;
 /// The name of the machine's localhost.
 const MACHINE_NAME: &str = "host.holdfast.internal";
+/// The lines around the names of the cluster.
+const BEGIN: &str = "# BEGIN names of the cluster: Holdfast replaces this part\n";
+const END: &str = "# END names of the cluster\n";
+/// A file that a container has made larger is not changed any more.
+const HOSTS_BYTES_MAX: u64 = 4 << 20;
 const HOSTS: &str = "hosts";
 const RESOLV_CONF: &str = "resolv.conf";
 /// The file with the data of the pod that its `/etc/hosts` depends on, for the next agent.
@@ -55,6 +63,15 @@ struct Owner {
     /// The lines of `hostAliases`.
     #[serde(default)]
     aliases: String,
+    /// The options of `dnsConfig`, as resolvers write them.
+    #[serde(default)]
+    options: Vec<String>,
+    /// The DNS server that its files name.
+    #[serde(default)]
+    resolver: Option<SocketAddr>,
+    /// Whether its `/etc/hosts` was written with marks. Earlier releases wrote none.
+    #[serde(default)]
+    has_marks: bool,
 }
 
 fn alias_line(alias: &domain::spec::HostAlias) -> String {
@@ -76,9 +93,19 @@ impl PodNames {
         listener.serve(self.known.names.clone(), dns::Upstreams::of_host(skipped), Arc::default())
     }
 
-    /// Creates the files of a pod. Returns the path of each in the sandbox and on the host.
-    pub(crate) fn make(&self, pod_dir: &Path, pod: &AssignedPod) -> io::Result<[(PathBuf, PathBuf); 2]> {
+    /// Returns the path of each file of a pod in the sandbox and on the host. They are written anew, unless other containers of the
+    /// pod run, and keep their changes.
+    pub(crate) fn make(
+        &self,
+        pod_dir: &Path,
+        pod: &AssignedPod,
+        is_in_use: bool,
+    ) -> io::Result<[(PathBuf, PathBuf); 2]> {
         let dir = layout::names_dir(pod_dir);
+        let paths = [HOSTS, RESOLV_CONF].map(|name| (Path::new("/etc").join(name), dir.join(name)));
+        if is_in_use && paths.iter().all(|(_, file)| file.exists()) {
+            return Ok(paths);
+        }
         fs::create_dir_all(&dir)?;
         let owner = Owner {
             name: pod.pod.name.to_string(),
@@ -86,10 +113,12 @@ impl PodNames {
             service: pod.service_name.to_string(),
             address: pod.address,
             aliases: pod.template.host_aliases.iter().map(alias_line).collect(),
+            options: kept_fields::resolver_options(&pod.template),
+            ..Owner::default()
         };
-        files::write_json_of_boot(&dir.join(POD_FILE), &owner)?;
-        self.write(&dir, &owner)?;
-        Ok([HOSTS, RESOLV_CONF].map(|name| (Path::new("/etc").join(name), dir.join(name))))
+        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        self.write_anew(&dir, owner)?;
+        Ok(paths)
     }
 
     /// Keeps the files of all pods up to date, until the future is dropped.
@@ -98,7 +127,7 @@ impl PodNames {
         let mut written: Option<Names> = None;
         while names.changed().await.is_ok() {
             let now = names.borrow_and_update().clone();
-            // The pods behind a service with an address of its own have no lines.
+            // Most pods behind a service with an address of its own have no lines.
             if written.replace(now.clone()).is_some_and(|written| now.has_addresses_of(&written)) {
                 continue;
             }
@@ -112,39 +141,54 @@ impl PodNames {
     fn write_all(&self) {
         for uid in layout::pods(&self.data_dir) {
             let dir = layout::names_dir(&layout::pod_dir(&self.data_dir, uid));
-            let written = match files::read_json::<Owner>(&dir.join(POD_FILE)) {
-                Ok(Some(owner)) => self.write(&dir, &owner),
-                // The pod has no sandbox, or is being removed.
-                Ok(None) => Ok(()),
-                Err(error) => Err(error),
-            };
-            if let Err(error) = written {
+            if let Err(error) = self.update(&dir) {
                 tracing::warn!(pod = %uid, %error, "writing a pod's names");
             }
         }
     }
 
-    fn write(&self, dir: &Path, owner: &Owner) -> io::Result<()> {
+    fn update(&self, dir: &Path) -> io::Result<()> {
         let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        let hosts_file = dir.join(HOSTS);
-        let hosts = {
-            let names = self.known.names.borrow();
-            // Until names are received, the files keep the names of the former agent.
-            let is_told = names.revision != Revision(0);
-            (is_told || !hosts_file.exists()).then(|| hosts(owner, &names))
-        };
-        if let Some(mut hosts) = hosts {
-            hosts.push_str(&owner.aliases);
-            let _ = writeln!(hosts, "{} {MACHINE_NAME}", self.machine.unwrap_or(Ipv4Addr::LOCALHOST));
-            write_in_place(&hosts_file, &hosts)?;
+        // The pod may have no sandbox, or be in the middle of its removal.
+        let Some(owner) = files::read_json::<Owner>(&dir.join(POD_FILE))? else { return Ok(()) };
+        if !owner.has_marks || owner.resolver != self.resolver {
+            return self.write_anew(dir, owner);
+        }
+        let names = cluster_hosts(&owner, &self.known.names.borrow());
+        match read_hosts(dir)?.and_then(|present| with_names(&present, &names)) {
+            Some(text) => write_in_place(&dir.join(HOSTS), &text),
+            None => Ok(()),
+        }
+    }
+
+    fn write_anew(&self, dir: &Path, owner: Owner) -> io::Result<()> {
+        let names = self.known.names.borrow().clone();
+        // Until names are received, the file keeps those of the former agent.
+        if names.revision != Revision(0) || !dir.join(HOSTS).exists() {
+            let own = own_hosts(&owner, self.machine.unwrap_or(Ipv4Addr::LOCALHOST));
+            write_in_place(&dir.join(HOSTS), &[&own, BEGIN, &cluster_hosts(&owner, &names), END].concat())?;
         }
         let of_host = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-        let resolv_conf = match self.resolver {
-            Some(resolver) => resolv_conf(resolver, &owner.namespace, &of_host),
-            None => of_host,
-        };
-        write_in_place(&dir.join(RESOLV_CONF), &resolv_conf)
+        write_in_place(&dir.join(RESOLV_CONF), &resolv_conf(self.resolver, &owner, &of_host))?;
+        let has_marks = read_hosts(dir)?.is_some_and(|text| text.contains(BEGIN));
+        files::write_json_of_boot(&dir.join(POD_FILE), &Owner { resolver: self.resolver, has_marks, ..owner })
     }
+}
+
+/// `None` if a container has made the file too large, or has put other bytes than text into it.
+fn read_hosts(dir: &Path) -> io::Result<Option<String>> {
+    let mut bytes = Vec::new();
+    fs::File::open(dir.join(HOSTS))?.take(HOSTS_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8(bytes).ok().filter(|text| (text.len() as u64) < HOSTS_BYTES_MAX))
+}
+
+/// The text of `/etc/hosts` with other names between the marks; `None` if a container has removed these. The marked part comes last,
+/// because a line of the container overrides a name of the cluster.
+fn with_names(present: &str, names: &str) -> Option<String> {
+    let (before, rest) = present.split_once(BEGIN)?;
+    let (_, after) = rest.split_once(END)?;
+    let line_end = if after.is_empty() || after.ends_with('\n') { "" } else { "\n" };
+    Some([before, after, line_end, BEGIN, names, END].concat())
 }
 
 /// Overwrites a file. A program that reads it at the same time gets the new text, at worst followed by the end of the
@@ -158,33 +202,45 @@ fn write_in_place(path: &Path, text: &str) -> io::Result<()> {
     file.set_len(text.len() as u64)
 }
 
-/// The content of `/etc/resolv.conf`.
-fn resolv_conf(resolver: SocketAddr, namespace: &str, of_host: &str) -> String {
+/// The content of `/etc/resolv.conf`. Without a resolver of the node, it is that of the host. Of two options, the later one counts.
+fn resolv_conf(resolver: Option<SocketAddr>, owner: &Owner, of_host: &str) -> String {
+    let Some(resolver) = resolver else {
+        let options =
+            if owner.options.is_empty() { String::new() } else { format!("\noptions {}\n", owner.options.join(" ")) };
+        return of_host.to_owned() + &options;
+    };
     let of_host = of_host.lines().filter_map(|line| line.strip_prefix("search ")).next_back().unwrap_or_default();
-    let search = format!("{namespace}.svc.{CLUSTER_DOMAIN} svc.{CLUSTER_DOMAIN} {CLUSTER_DOMAIN} {of_host}");
-    format!("nameserver {}\nsearch {}\noptions ndots:5\n", resolver.ip(), search.trim_end())
+    let search = format!("{}.svc.{CLUSTER_DOMAIN} svc.{CLUSTER_DOMAIN} {CLUSTER_DOMAIN} {of_host}", owner.namespace);
+    let usual = (!owner.options.iter().any(|option| option.starts_with("ndots:"))).then_some("ndots:5");
+    let options: Vec<&str> = usual.into_iter().chain(owner.options.iter().map(String::as_str)).collect();
+    format!("nameserver {}\nsearch {}\noptions {}\n", resolver.ip(), search.trim_end(), options.join(" "))
 }
 
-/// The content of `/etc/hosts`.
-fn hosts(owner: &Owner, names: &Names) -> String {
-    let mut text = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n".to_owned();
-    let address = ip_of(owner.address);
+/// The lines of `/etc/hosts` that never change.
+fn own_hosts(owner: &Owner, machine: Ipv4Addr) -> String {
     let service = Key::new(&owner.namespace, &owner.service);
     let own_name =
         if owner.service.is_empty() { String::new() } else { pod_host(&service, &owner.name.as_str().into()) + " " };
-    let _ = writeln!(text, "{address} {own_name}{}", owner.name);
+    let local = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n";
+    format!("{local}{} {own_name}{}\n{}{machine} {MACHINE_NAME}\n", ip_of(owner.address), owner.name, owner.aliases)
+}
+
+/// The lines of `/etc/hosts` for the services of the cluster and their pods.
+fn cluster_hosts(owner: &Owner, names: &Names) -> String {
+    let mut text = String::new();
     let namespace = Name::new(&owner.namespace);
     let far = names.services().filter(|(key, _)| key.namespace != namespace);
     let lines = names.services_of(&namespace).chain(far).flat_map(|(key, service)| {
         let is_near = key.namespace == namespace;
         let of_service = aliases(&service_host(key), is_near);
         let own = (service.address != 0).then(|| (service.address, of_service.clone()));
+        let is_headless = own.is_none();
         let line = move |(pod, endpoint): (&Name, domain::names::Endpoint)| {
-            let of_pod = if endpoint.is_member { aliases(&pod_host(key, pod), is_near) + " " } else { String::new() };
-            (endpoint.address, format!("{of_pod}{of_service}"))
+            let of_pod = endpoint.is_member.then(|| aliases(&pod_host(key, pod), is_near));
+            let all: Vec<String> = of_pod.into_iter().chain(is_headless.then(|| of_service.clone())).collect();
+            (!all.is_empty()).then(|| (endpoint.address, all.join(" ")))
         };
-        let pods = own.is_none().then(|| names.named(key).map(line));
-        own.into_iter().chain(pods.into_iter().flatten())
+        own.into_iter().chain(names.named(key).filter_map(line))
     });
     for (number, (address, aliases)) in lines.enumerate() {
         if number == LINES_MAX {
@@ -233,23 +289,30 @@ mod tests {
 
     fn owner() -> Owner {
         let [name, namespace, service] = ["db-1", "default", "db"].map(str::to_owned);
-        Owner { name, namespace, service, address: 0x7f40_0002, aliases: String::new() }
+        Owner { name, namespace, service, address: 0x7f40_0002, ..Owner::default() }
     }
 
     #[test]
     fn a_pod_finds_itself_then_its_namespace_then_the_rest() {
         let expected = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n\
-            127.64.0.2 db-1.db.default.svc.cluster.local db-1\n\
+            127.64.0.2 db-1.db.default.svc.cluster.local db-1\n127.64.0.254 host.holdfast.internal\n\
             127.64.0.1 db-0.db.default.svc.cluster.local db-0.db.default.svc db-0.db.default db-0.db \
             db.default.svc.cluster.local db.default.svc db.default db\n\
             127.112.0.1 api.a.svc.cluster.local api.a.svc api.a\n";
-        assert_eq!(hosts(&owner(), &names(2)), expected);
+        assert_eq!(own_hosts(&owner(), Ipv4Addr::new(127, 64, 0, 254)) + &cluster_hosts(&owner(), &names(2)), expected);
+    }
+
+    #[test]
+    fn the_lines_of_a_container_stay_and_come_before_the_names_of_the_cluster() {
+        let present = format!("first\n{BEGIN}old\n{END}added");
+        assert_eq!(with_names(&present, "new\n"), Some(format!("first\nadded\n{BEGIN}new\n{END}")));
+        assert_eq!(with_names("all its own\n", "new\n"), None);
     }
 
     #[test]
     fn there_is_room_for_so_many() {
-        let text = hosts(&owner(), &names(2_000));
-        assert_eq!(text.lines().count(), 3 + LINES_MAX + 1);
+        let text = cluster_hosts(&owner(), &names(2_000));
+        assert_eq!(text.lines().count(), LINES_MAX + 1);
         assert!(text.ends_with("have room here\n"));
     }
 
@@ -269,10 +332,13 @@ mod tests {
 
     #[test]
     fn resolvers_are_sent_to_the_agent() {
-        let resolver = "127.53.0.7:53".parse().unwrap();
+        let resolver = "127.53.0.7:53".parse().ok();
+        let owner = Owner { namespace: "db".to_owned(), ..owner() };
         let expected = "nameserver 127.53.0.7\nsearch db.svc.cluster.local svc.cluster.local cluster.local x.org\n\
             options ndots:5\n";
-        assert_eq!(resolv_conf(resolver, "db", "nameserver 10.0.0.1\nsearch x.org\n"), expected);
-        assert!(resolv_conf(resolver, "db", "").contains("cluster.local\noptions"));
+        assert_eq!(resolv_conf(resolver, &owner, "nameserver 10.0.0.1\nsearch x.org\n"), expected);
+        assert!(resolv_conf(resolver, &owner, "").contains("cluster.local\noptions"));
+        let owner = Owner { options: ["ndots:2", "edns0"].map(str::to_owned).into(), ..owner };
+        assert!(resolv_conf(resolver, &owner, "").ends_with("\noptions ndots:2 edns0\n"));
     }
 }

@@ -16,7 +16,8 @@ pub fn effective(port: u16) -> u16 {
     effective_from(port, first_permitted())
 }
 
-fn effective_from(port: u16, first_permitted: u16) -> u16 {
+/// The same, with the result of [`first_permitted`].
+pub(crate) fn effective_from(port: u16, first_permitted: u16) -> u16 {
     if first_permitted <= port { port } else { moved(port) }
 }
 
@@ -38,13 +39,10 @@ pub(crate) fn first_permitted() -> u16 {
 
 /// The ports that the manifest of a container names, in its list or in its probes.
 pub(crate) fn named(container: &Container) -> impl Iterator<Item = Port> {
-    let listed = container.ports.iter().map(|port| (port.port, port.protocol.as_str() == "UDP"));
+    let listed = container.ports.iter().map(|port| (port.port, Protocol::named(port.protocol.as_str())));
     let probes = [&container.readiness, &container.liveness, &container.startup].into_iter().flatten();
-    let probed = probes.filter_map(|probe| Some((of_probe(&probe.action)?, false)));
-    listed.chain(probed).filter_map(|(number, is_udp)| {
-        let protocol = if is_udp { Protocol::Udp } else { Protocol::Tcp };
-        Some(Port { protocol, number: number.try_into().ok()? })
-    })
+    let probed = probes.filter_map(|probe| Some((of_probe(&probe.action)?, Protocol::Tcp)));
+    listed.chain(probed).filter_map(|(number, protocol)| Some(Port { protocol, number: number.try_into().ok()? }))
 }
 
 /// The port to which a probe connects.

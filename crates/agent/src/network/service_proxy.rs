@@ -1,4 +1,5 @@
-//! The proxy for services with an address of their own: it passes connections on to their pods in turn.
+//! Serves the addresses of services in the network of the agent: for the machine, and for pods that share its network. A port is
+//! open only while it has pods, so that calls are refused otherwise.
 //!
 //! An agent that has a machine or a network namespace of its own serves the addresses alone. The agents of a local
 //! cluster share one machine, and so the addresses: the first agent that binds an address serves it, and the others
@@ -6,34 +7,19 @@
 //! take over.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use domain::Names;
-use domain::id::{Key, Name, Uid};
-use pod_network::addresses::Addresses;
-use tokio::io::copy_bidirectional;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, watch};
-use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use pod_network::listeners::Protocol;
+use pod_network::relay::{OpenPort, Relay};
+use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::network::names::Known;
-use crate::network::ports;
+use crate::network::{ports, services};
 
-/// The maximum number of connections at the same time; further ones wait.
-const CONNECTIONS_MAX: usize = 4_096;
-/// The maximum number of ports; further ones are not served.
-const LISTENERS_MAX: usize = 1_024;
-/// How many pods are tried for one connection.
-const TRIES_MAX: usize = 3;
-/// The timeout of a connection to a pod; then the next pod is tried.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
-/// The pause before another attempt to bind an address that is in use.
-pub(crate) const BIND_PAUSE: Duration = Duration::from_millis(500);
 /// The time without a server that sends names after which an agent releases shared addresses. It is longer than an
 /// election takes.
 const RELEASE_AFTER: Duration = Duration::from_secs(10);
@@ -66,36 +52,23 @@ impl ServiceProxy {
     }
 }
 
-/// A port of a service.
-type Frontend = (Key, u32);
-
 /// Serves the addresses, and the node ports at the addresses of the node, until the future is dropped.
-pub(crate) async fn run(mode: ServiceProxy, known: Known, node: Vec<Ipv4Addr>) {
-    serve(mode, known, None, &node).await;
-}
-
-/// The same in the network of a node whose pods have one each. No other agent is there.
-pub(crate) async fn run_for_pods(mode: ServiceProxy, known: Known, pods: Addresses) {
-    if mode != ServiceProxy::Off {
-        serve(ServiceProxy::Node, known, Some(pods), &[Ipv4Addr::UNSPECIFIED]).await;
-    }
-}
-
-async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>, node: &[Ipv4Addr]) {
-    let mut listeners = Listeners { open: BTreeMap::new(), known: known.clone(), permits: permits(), pods };
+pub(crate) async fn run(mode: ServiceProxy, mut known: Known, node: Vec<Ipv4Addr>, relay: Arc<Relay>) {
     if mode == ServiceProxy::Off {
         return;
     }
-    let mut served = Names::default();
+    let mut open: BTreeMap<(Protocol, SocketAddr), OpenPort> = BTreeMap::new();
     loop {
         let is_released = mode == ServiceProxy::Shared && is_left_alone(&mut known.is_told).await;
         let names = known.names.borrow_and_update().clone();
-        let names = if is_released { Names::default() } else { names };
-        // Most changes are those of pods, which open and close no port.
-        if !names.has_services_of(&served) {
-            listeners.make(&wanted(&names, node));
+        let wanted = if is_released { BTreeMap::new() } else { wanted(&names, &node) };
+        open.retain(|port, _| wanted.contains_key(port));
+        for (port @ (protocol, address), pods) in wanted {
+            match open.get(&port) {
+                Some(present) => present.set_targets(pods),
+                None => drop(open.insert(port, relay.open(protocol, address, pods))),
+            }
         }
-        served = names;
         tokio::select! {
             changed = known.names.changed() => if changed.is_err() {
                 return;
@@ -107,175 +80,35 @@ async fn serve(mode: ServiceProxy, mut known: Known, pods: Option<Addresses>, no
     }
 }
 
-fn permits() -> Arc<Semaphore> {
-    Arc::new(Semaphore::new(CONNECTIONS_MAX))
-}
-
 /// Whether no server has sent names for too long; waits for that time.
 async fn is_left_alone(is_told: &mut watch::Receiver<bool>) -> bool {
     timeout(RELEASE_AFTER, is_told.wait_for(|is_told| *is_told)).await.is_err()
 }
 
-/// The ports to listen on, with their addresses.
-fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<SocketAddr, Frontend> {
-    let with_address = names.services().filter(|(_, service)| service.address != 0);
-    let frontends = with_address.flat_map(|(key, service)| {
-        let tcp = service.ports.iter().filter(|port| port.protocol.as_str() == "TCP");
-        tcp.flat_map(move |port| {
-            let of_node = node.iter().filter(|_| port.node_port != 0).map(|ip| (*ip, port.node_port));
-            of_node.chain([(Ipv4Addr::from(service.address), port.port)]).filter_map(move |(ip, number)| {
-                Some(((ip, ports::effective(u16::try_from(number).ok()?)).into(), (key.clone(), port.port)))
-            })
-        })
-    });
-    frontends.take(LISTENERS_MAX).collect()
-}
-
-/// The ports on which the proxy listens.
-struct Listeners {
-    open: BTreeMap<SocketAddr, (Frontend, Open)>,
-    known: Known,
-    permits: Arc<Semaphore>,
-    /// The addresses of the clients, if these are pods with networks of their own.
-    pods: Option<Addresses>,
-}
-
-/// Stops listening when it is dropped. Open connections continue.
-struct Open(AbortHandle);
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.0.abort();
+/// The ports to listen on, with their pods.
+fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<(Protocol, SocketAddr), Vec<SocketAddr>> {
+    let first_permitted = ports::first_permitted();
+    let usable = |ip: &Ipv4Addr, port| SocketAddr::from((*ip, ports::effective_from(port, first_permitted)));
+    let mut wanted = BTreeMap::new();
+    for port in services::ports(names) {
+        let pods: Vec<SocketAddr> = port.pods.iter().map(|pod| usable(pod.ip(), pod.port())).collect();
+        let of_node = port.node_port.iter().flat_map(|number| node.iter().map(|ip| usable(ip, *number)));
+        let addresses = of_node.chain([usable(port.address.ip(), port.address.port())]);
+        wanted.extend(addresses.map(|address| ((port.protocol, address), pods.clone())));
     }
-}
-
-impl Listeners {
-    fn make(&mut self, wanted: &BTreeMap<SocketAddr, Frontend>) {
-        self.open.retain(|address, (frontend, _)| wanted.get(address) == Some(frontend));
-        for (address, frontend) in wanted {
-            if self.open.contains_key(address) {
-                continue;
-            }
-            let (names, permits) = (self.known.names.clone(), Arc::clone(&self.permits));
-            // The caller of a node port may be on another node, where answers to its address would go. So the pod sees the
-            // node as the caller, as in Kubernetes.
-            let callers = self.pods.filter(|_| !address.ip().is_unspecified());
-            let task = tokio::spawn(listen(*address, frontend.clone(), names, permits, callers));
-            self.open.insert(*address, (frontend.clone(), Open(task.abort_handle())));
-        }
-    }
-}
-
-async fn listen(
-    address: SocketAddr,
-    frontend: Frontend,
-    names: watch::Receiver<Names>,
-    permits: Arc<Semaphore>,
-    pods: Option<Addresses>,
-) {
-    let listener = bound(address).await;
-    let turn = AtomicUsize::new(0);
-    loop {
-        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-        let (client, caller) = match listener.accept().await {
-            Ok((client, SocketAddr::V4(from))) => (client, pods.and_then(|pods| pods.first_form(*from.ip()))),
-            Ok((client, SocketAddr::V6(_))) => (client, None),
-            Err(error) => {
-                tracing::debug!(%address, %error, "accepting a connection");
-                sleep(BIND_PAUSE).await;
-                continue;
-            }
-        };
-        let (names, frontend) = (names.clone(), frontend.clone());
-        let first = turn.fetch_add(1, Ordering::Relaxed);
-        tokio::spawn(async move {
-            pass_on(client, caller, &frontend, names, first).await;
-            drop(permit);
-        });
-    }
-}
-
-/// Binds an address, and waits while another process has it.
-pub(crate) async fn bound(address: SocketAddr) -> TcpListener {
-    let mut is_first = true;
-    loop {
-        match TcpListener::bind(address).await {
-            Ok(listener) => return listener,
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-            Err(error) if is_first => tracing::warn!(%address, %error, "listening for a service"),
-            Err(_) => {}
-        }
-        is_first = false;
-        sleep(BIND_PAUSE).await;
-    }
-}
-
-async fn connect(caller: Option<Ipv4Addr>, to: SocketAddr) -> io::Result<TcpStream> {
-    match caller {
-        Some(pod) => pod_network::node::connect_for(pod, to).await,
-        None => TcpStream::connect(to).await,
-    }
-}
-
-async fn pass_on(
-    mut client: TcpStream,
-    caller: Option<Ipv4Addr>,
-    frontend: &Frontend,
-    mut names: watch::Receiver<Names>,
-    first: usize,
-) {
-    let pods = behind(&names.borrow(), frontend, first);
-    for (pod, uid, address) in pods.into_iter().take(TRIES_MAX) {
-        let Ok(Ok(mut server)) = timeout(CONNECT_PATIENCE, connect(caller, address)).await else { continue };
-        let _ = (client.set_nodelay(true), server.set_nodelay(true));
-        tokio::select! {
-            // Either side may end the connection; an error cannot be reported to the other one.
-            _ = copy_bidirectional(&mut client, &mut server) => {}
-            () = gone(&mut names, &frontend.0, &pod, uid) => tracing::debug!(service = %frontend.0, %pod, "its connection ends"),
-        }
-        return;
-    }
-    tracing::debug!(service = %frontend.0, "no pod takes the connection");
-}
-
-/// The pods for a connection, in an order that begins with the next pod each time.
-fn behind(names: &Names, (key, port): &Frontend, first: usize) -> Vec<(Name, Uid, SocketAddr)> {
-    let mut pods = addresses(names, key, *port);
-    if !pods.is_empty() {
-        let by = first % pods.len();
-        pods.rotate_left(by);
-    }
-    pods
-}
-
-fn addresses(names: &Names, key: &Key, port: u32) -> Vec<(Name, Uid, SocketAddr)> {
-    let mut ports = names.service(key).into_iter().flat_map(|service| &service.ports);
-    let Some(index) = ports.position(|own| own.port == port && own.protocol.as_str() == "TCP") else {
-        return Vec::new();
-    };
-    let address = |(pod, endpoint): (&Name, domain::names::Endpoint)| {
-        let port = endpoint.ports.get(index).and_then(|port| u16::try_from(*port).ok()).filter(|port| *port != 0)?;
-        let address = (Ipv4Addr::from(endpoint.address), ports::effective(port)).into();
-        Some((pod.clone(), endpoint.uid, address))
-    };
-    names.named(key).filter_map(address).collect()
-}
-
-/// Waits until a pod does not belong to its service any more. It still belongs to it while it is not ready.
-async fn gone(names: &mut watch::Receiver<Names>, key: &Key, pod: &Name, uid: Uid) {
-    let is_gone = |names: &Names| names.endpoint(key, pod).is_none_or(|endpoint| endpoint.uid != uid);
-    if names.wait_for(is_gone).await.is_err() {
-        // No change will be received any more.
-        std::future::pending::<()>().await;
-    }
+    wanted
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use super::*;
+    use domain::id::{Key, Name, Uid};
     use domain::names::{Endpoint, NamedService, NamesUpdate};
     use domain::spec::ServicePort;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
     const PATIENCE: Duration = Duration::from_secs(20);
     /// Addresses of this test alone.
@@ -306,14 +139,15 @@ mod tests {
                 uid: Uid(*number as u64),
                 address: PODS[*number],
                 is_named: *is_named,
-                ports: vec![u32::from(address.port())],
+                ports: vec![u32::from(address.port()); 2],
                 ..Endpoint::default()
             };
             (Name::from(format!("web-{number}")), endpoint)
         });
-        let port = ServicePort { port, protocol: "TCP".into(), ..ServicePort::default() };
+        let ports =
+            ["TCP", "UDP"].map(|protocol| ServicePort { port, protocol: protocol.into(), ..ServicePort::default() });
         let service =
-            NamedService { address: SERVICE, ports: vec![port], pods: pods.collect(), ..NamedService::default() };
+            NamedService { address: SERVICE, ports: ports.into(), pods: pods.collect(), ..NamedService::default() };
         let mut names = Names::default();
         let services = vec![(Key::new("default", "web"), Arc::new(service))];
         names.update(NamesUpdate { services, ..NamesUpdate::default() });
@@ -333,14 +167,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connections_go_to_ready_pods_in_turn_and_end_with_their_pod() {
+    async fn connections_go_to_ready_pods_in_turn_and_outlast_the_last_of_them() {
         const PORT: u32 = 8_123;
         let addresses = [pod(0).await, pod(1).await];
         let both = [(0, true, addresses[0]), (1, true, addresses[1])];
         let (told, names) = watch::channel(named(PORT, &both));
         let (_is_told, is_told) = watch::channel(true);
-        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new()));
-        let (mut first, first_pod) = until(connect(PORT)).await;
+        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new(), Relay::new(None)));
+        let (first, first_pod) = until(connect(PORT)).await;
         let (_second, second_pod) = until(connect(PORT)).await;
         assert_ne!(first_pod, second_pod);
         // The pod of the first connection is not ready any more: that connection stays open, and new ones go to the
@@ -352,9 +186,41 @@ mod tests {
             assert_eq!(until(connect(PORT)).await.1, second_pod);
         }
         assert!(first.try_read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock));
-        // The pod is gone.
-        told.send_replace(named(PORT, &both[other..=other]));
-        assert_eq!(until(first.read(&mut [0])).await.unwrap_or(0), 0, "the connection ends");
+        told.send_replace(named(PORT, &[]));
+        let address = (Ipv4Addr::from(SERVICE), u16::try_from(PORT).unwrap());
+        let is_refused = async || {
+            TcpStream::connect(address).await.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+        };
+        until(async { while !is_refused().await {} }).await;
+        assert!(first.try_read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock));
+        proxy.abort();
+    }
+
+    #[tokio::test]
+    async fn a_sender_of_datagrams_gets_another_pod_when_its_own_is_gone() {
+        const PORT: u16 = 8_125;
+        let mut pods = Vec::new();
+        for address in PODS {
+            pods.push(UdpSocket::bind((Ipv4Addr::from(address), 0)).await.unwrap());
+        }
+        let (told, names) = watch::channel(Names::default());
+        let (_is_told, is_told) = watch::channel(true);
+        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new(), Relay::new(None)));
+        let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let service = SocketAddr::from((Ipv4Addr::from(SERVICE), PORT));
+        for (number, pod) in pods.iter().enumerate() {
+            told.send_replace(named(PORT.into(), &[(number, true, pod.local_addr().unwrap())]));
+            let sender = until(async {
+                loop {
+                    client.send_to(b"?", service).await.unwrap();
+                    if let Ok(received) = timeout(Duration::from_millis(20), pod.recv_from(&mut [0])).await {
+                        return received.unwrap().1;
+                    }
+                }
+            });
+            pod.send_to(b"answer", sender.await).await.unwrap();
+            assert_eq!(until(client.recv_from(&mut [0; 9])).await.unwrap(), (6, service));
+        }
         proxy.abort();
     }
 
@@ -364,9 +230,9 @@ mod tests {
         let (_told, names) = watch::channel(named(PORT, &[(0, true, pod(0).await)]));
         let (_is_told, is_told) = watch::channel(true);
         let known = Known { names, is_told };
-        let first = tokio::spawn(run(ServiceProxy::Shared, known.clone(), Vec::new()));
+        let first = tokio::spawn(run(ServiceProxy::Shared, known.clone(), Vec::new(), Relay::new(None)));
         until(connect(PORT)).await;
-        let second = tokio::spawn(run(ServiceProxy::Shared, known, Vec::new()));
+        let second = tokio::spawn(run(ServiceProxy::Shared, known, Vec::new(), Relay::new(None)));
         first.abort();
         until(connect(PORT)).await;
         second.abort();

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,8 +28,8 @@ use crate::layout;
 use crate::network::ports;
 use crate::network::shared_ports;
 use crate::node_context::NodeContext;
-use crate::pods::milestones;
-use crate::pods::run_spec::{FIRST_PROCESS, failure, run_spec};
+use crate::pods::run_spec::{FIRST_PROCESS, IMAGE_PREFIX, failure, run_spec};
+use crate::pods::{milestones, termination, used_images};
 use crate::probe::{self, Probe};
 
 /// The file in the directory of an attempt with the data that a later agent needs.
@@ -51,6 +51,12 @@ struct AttemptRecord {
     /// Whether a stand-in runs, for which probes and hooks succeed without being tried.
     #[serde(default)]
     is_stand_in: bool,
+    /// Whether the end of its log is its termination message, if it fails without one.
+    #[serde(default)]
+    falls_back_to_log: bool,
+    /// Whether a loaded image that it runs was put on the list of used images.
+    #[serde(default)]
+    has_noted_image: bool,
 }
 
 fn record_of(attempt_dir: &Path) -> Option<AttemptRecord> {
@@ -177,6 +183,13 @@ pub(crate) async fn adopt(
         let dir = layout::attempt_dir(pod_dir, name, attempt);
         let record = read_or_none(&dir, files::read_json_if_whole::<AttemptRecord>(&dir.join(ATTEMPT_FILE)));
         let record = record.unwrap_or_default();
+        // Earlier releases kept no list of the images that have run.
+        let spec = pod.and_then(|pod| pod.template.every_container().find(|spec| spec.name.as_str() == name));
+        if let Some(spec) = spec.filter(|_| record.runs.starts_with(IMAGE_PREFIX) && !record.has_noted_image)
+            && let Err(error) = used_images::note(&context.data_dir, spec.image.as_str())
+        {
+            tracing::warn!(image = %spec.image, %error, "recording the use of an image");
+        }
         let (state, ended, container) = match context.runtime.adopt(&dir).await {
             Ok(Adoption::Running(handle)) => {
                 let pid = handle.container.pid.cast_unsigned();
@@ -188,14 +201,18 @@ pub(crate) async fn adopt(
             }
             Ok(Adoption::Ended(status)) => {
                 observe_end(&dir, &status);
-                (LiveContainerState::Ended, Some(status), None)
+                (LiveContainerState::Ended, Some((dir.clone(), status)), None)
             }
             // No container was started there: the attempt has not been made yet.
             Ok(Adoption::Absent) => continue,
             Err(error) => {
                 tracing::warn!(dir = %dir.display(), error = with_causes(&error), "finding a container again");
                 kill_everything_under(&dir).await;
-                (LiveContainerState::Ended, Some(ExitStatus::killed("it could not be found again")), None)
+                (
+                    LiveContainerState::Ended,
+                    Some((dir.clone(), ExitStatus::killed("it could not be found again"))),
+                    None,
+                )
             }
         };
         let started_at_ms = match state {
@@ -209,7 +226,8 @@ pub(crate) async fn adopt(
             runs: record.runs,
             started_at_ms,
             state,
-            last_exit: ended.map(|exit| Exit { code: exit.code, is_out_of_memory: exit.is_out_of_memory }),
+            exit_message: ended.as_ref().map(|(dir, exit)| exit_message(dir, exit, None)).unwrap_or_default(),
+            last_exit: ended.map(|(_, exit)| Exit { code: exit.code, is_out_of_memory: exit.is_out_of_memory }),
             milestones: read_or_none(&dir, milestones::read(&dir))
                 .or_else(|| record.has_milestones.then(Milestones::default)),
         };
@@ -222,10 +240,21 @@ fn observe_end(dir: &Path, status: &ExitStatus) {
     instruments::observe(|| Observation::Ended { at_ms: status.finished_at_ms.cast_unsigned(), dir: dir.to_owned() });
 }
 
-/// How the attempt before this one ended, if its directory is still there.
-fn former_exit(pod_dir: &Path, name: &str, attempt: u32) -> Option<ExitStatus> {
+/// The directory of the attempt before this one, if it is still there, and how that ended.
+fn former_exit(pod_dir: &Path, name: &str, attempt: u32) -> Option<(PathBuf, ExitStatus)> {
     let former = layout::attempt_dir(pod_dir, name, attempt.checked_sub(1)?);
-    read_or_none(&former, ExitStatus::read(&former))
+    read_or_none(&former, ExitStatus::read(&former)).map(|status| (former, status))
+}
+
+/// Why an attempt has ended: the reason of the runtime, or else `found`, and then the container's own termination message.
+fn exit_message(dir: &Path, status: &ExitStatus, found: Option<String>) -> String {
+    let text = |read: std::io::Result<String>| read_or_none(dir, read.map(Some)).filter(|text| !text.is_empty());
+    let of_log = || {
+        let is_wanted = status.code != 0 && record_of(dir)?.falls_back_to_log;
+        is_wanted.then(|| text(termination::end_of_log(dir)))?
+    };
+    let own = text(termination::message(dir)).or_else(of_log);
+    status.message.clone().or(found).into_iter().chain(own).collect::<Vec<_>>().join(": ")
 }
 
 /// The content of a file without which the container can be adopted, too.
@@ -243,6 +272,16 @@ pub(crate) fn running_address(pod_dir: &Path) -> Option<Ipv4Addr> {
         let record: AttemptRecord = files::read_json_if_whole(&dir.join(ATTEMPT_FILE)).ok()??;
         record.address.filter(|_| shim.container.is_alive())
     })
+}
+
+/// Whether one of the containers in the manifest of a pod is running.
+pub(crate) fn is_any_running(pod_dir: &Path) -> bool {
+    let first_process = |name: &String| {
+        let dir = layout::attempt_dir(pod_dir, name, *layout::attempts(pod_dir, name).last()?);
+        Some(ShimFile::read(&dir).ok()??.container)
+    };
+    let names = layout::containers(pod_dir);
+    names.iter().filter(|name| *name != FIRST_PROCESS).filter_map(first_process).any(|process| process.is_alive())
 }
 
 /// The network of a pod that has its own, if one of its containers is running.
@@ -336,15 +375,17 @@ async fn watch_until_exit(
         }
     };
     observe_end(&handle.dir, &status);
-    let mut message = status.message.unwrap_or_default();
-    if message.is_empty() && status.code != 0 && graces.borrow().is_none() {
+    let mut conflict = None;
+    if status.message.is_none() && status.code != 0 && graces.borrow().is_none() {
+        let dir = handle.dir.clone();
         let find = move |pod_dir: &Path| {
-            let record = record_of(&handle.dir)?;
+            let record = record_of(&dir)?;
             let named: Vec<u16> = record.ports.into_iter().map(ports::effective).collect();
-            shared_ports::cause_of_failure(pod_dir, &handle.dir, record.address?.into(), &named)
+            shared_ports::cause_of_failure(pod_dir, &dir, record.address?.into(), &named)
         };
-        message = port_conflict(&context, uid, find).await.unwrap_or_default();
+        conflict = port_conflict(&context, uid, find).await;
     }
+    let message = exit_message(&handle.dir, &status, conflict);
     tracing::info!(pod = %uid, %container, code = status.code, reason = message, "ended");
     let (code, is_out_of_memory) = (status.code, status.is_out_of_memory);
     context.send_input(Input::ContainerExited { uid, container, code, message, is_out_of_memory }).await;
@@ -385,17 +426,22 @@ fn prepare(
     dir: &Path,
     env: &[(Name, String)],
 ) -> Result<(RunSpec, AttemptRecord), Failure> {
-    let (run, resolved) = run_spec(context, pod_dir, pod, spec, env)?;
+    let (mut run, resolved) = run_spec(context, pod_dir, pod, spec, env)?;
     let record = AttemptRecord {
         runs: resolved.description,
         is_stand_in: resolved.is_stand_in,
         started_at_ms: now_ms(),
         address: Some(ip_of(pod.address)),
         has_milestones: true,
+        has_noted_image: true,
+        falls_back_to_log: termination::falls_back_to_log(&pod.template, &spec.name),
         ports: ports::named(spec).filter(|port| port.protocol == Protocol::Tcp).map(|port| port.number).collect(),
     };
     let io = |error: std::io::Error| failure("StartFailed", format!("preparing container {}: {error}", spec.name));
     std::fs::create_dir_all(dir).map_err(io)?;
+    if let Some(sandbox) = &mut run.sandbox {
+        sandbox.shared_files.extend([termination::make_file(dir, &pod.template, &spec.name).map_err(io)?]);
+    }
     files::write_json_of_boot(&dir.join(ATTEMPT_FILE), &record).map_err(io)?;
     Ok((run, record))
 }

@@ -132,10 +132,11 @@ fn link_names(dir: &Path, content: &BTreeMap<String, PodFile>) -> io::Result<()>
         symlink(Path::new(DATA).join(name), &link)?;
     }
     for entry in fs::read_dir(dir)? {
-        let name = entry?.file_name();
-        let is_stale = name.to_str().is_some_and(|name| !name.starts_with("..") && !wanted.contains(name));
-        if is_stale {
-            files::remove_entry(&dir.join(name))?;
+        let entry = entry?;
+        let is_stale = entry.file_name().to_str().is_some_and(|name| !name.starts_with("..") && !wanted.contains(name));
+        // Other files are the mount points of volumes below this one, which would go with them.
+        if is_stale && entry.file_type()?.is_symlink() {
+            files::remove_file(&entry.path())?;
         }
     }
     Ok(())

@@ -6,13 +6,16 @@ pub(crate) mod containers;
 pub mod environment;
 mod host_path;
 pub mod image;
+pub(crate) mod kept_fields;
 mod local_volume;
 mod milestones;
 mod privileges;
 mod run_spec;
+mod termination;
+pub mod used_images;
 pub(crate) mod user_dirs;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,14 +29,15 @@ use container_runtime::files;
 use container_runtime::runtime::{RuntimeError, WaitingShim};
 use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
 use domain::driver::{REASON_NOT_CLEANED, REASON_NOT_MADE, REASON_STORAGE_MISSING};
-use domain::id::{Name, Uid};
+use domain::id::{Name, Uid, VolumeName};
 use domain::spec::{Hook, Probe};
+use pod_network::relay::OpenPort;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use self::containers::Container;
 use self::environment::mirrored;
-use self::run_spec::{FIRST_PROCESS, failure, first_process};
+use self::run_spec::{FIRST_PROCESS, failure, first_process, needs_first_process};
 use crate::layout;
 use crate::network::host_ports;
 use crate::network::{self, PodNetwork};
@@ -188,7 +192,9 @@ struct PodTask {
     /// Made before the first shim, and kept until the pod is removed.
     network: Option<PodNetwork>,
     /// The listeners for its host ports, from its first start on.
-    host_ports: Option<JoinSet<()>>,
+    host_ports: Option<Vec<OpenPort>>,
+    /// The volumes that could not grow while they were mounted.
+    outgrown: BTreeSet<VolumeName>,
     probes: JoinSet<()>,
 }
 
@@ -203,6 +209,7 @@ impl PodTask {
             shim: None,
             network: None,
             host_ports: None,
+            outgrown: BTreeSet::new(),
             probes: JoinSet::new(),
         }
     }
@@ -270,6 +277,9 @@ impl PodTask {
                 tracing::warn!(pod = %pod.pod, volume = %volume.volume, reason = failure.message, "attaching");
             }
         }
+        if result == Ok(0) && volume.capacity_bytes > 0 {
+            self.outgrown.insert(volume.volume.clone());
+        }
         self.context.send_input(Input::AttachDone { uid: self.uid, volume: volume.volume, result }).await;
     }
 
@@ -316,6 +326,21 @@ impl PodTask {
             .context
             .runtime
             .prepare_shim(dir, self.network.as_ref().map(|network| Arc::clone(&network.namespace.0))))
+    }
+
+    /// Lets volumes grow while no container runs. A program may end again and again because its volume is full.
+    async fn grow_between_runs(&mut self, pod: &Arc<AssignedPod>) {
+        if self.outgrown.is_empty() || containers::is_any_running(&self.dir) {
+            return;
+        }
+        let outgrown = std::mem::take(&mut self.outgrown);
+        for volume in pod.volumes.iter().filter(|volume| outgrown.contains(&volume.volume)) {
+            let (volumes, wanted) = (self.context.volumes.clone(), use_of(pod, volume));
+            if let Err(failure) = blocking(move || volumes.unstage(&wanted)).await {
+                tracing::warn!(pod = %pod.pod, volume = %volume.volume, reason = failure.message, "unmounting a volume to grow it");
+            }
+            self.attach(pod, volume.clone()).await;
+        }
     }
 
     /// Attaches the volumes again that are not mounted any more: the machine may have been restarted, or a person may
@@ -369,9 +394,9 @@ impl PodTask {
         });
     }
 
-    /// Starts the sandbox whose PID namespace the containers share, if they do, and it does not run.
+    /// Starts the sandbox whose namespaces the containers share, if they need one, and it does not run.
     async fn start_first_process(&mut self, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
-        if !pod.template.shares_processes || self.context.sandbox.is_none() || first_process(&self.dir).is_some() {
+        if !needs_first_process(pod) || self.context.sandbox.is_none() || first_process(&self.dir).is_some() {
             return Ok(());
         }
         let (name, attempt) =
@@ -386,6 +411,7 @@ impl PodTask {
     }
 
     async fn start(&mut self, pod: Arc<AssignedPod>, name: Name, attempt: u32, env: &[(Name, String)]) {
+        self.grow_between_runs(&pod).await;
         let prepared = async {
             self.attach_again(&pod).await?;
             self.start_first_process(&pod).await?;

@@ -30,15 +30,23 @@ use crate::pods::image::{self, Resolved};
 use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
 use crate::pods::user_dirs::UserDirs;
+use crate::pods::{containers, used_images};
 use crate::privacy;
 use crate::volume::RUN_ROOT;
 
-/// The container that is the first process of a pod whose containers share their processes. No manifest can have this name.
+/// The container that holds the namespaces which the others of a pod share. No manifest can have this name.
 pub(crate) const FIRST_PROCESS: &str = "_pod";
+/// The beginning of the description of a container that runs a loaded image.
+pub(crate) const IMAGE_PREFIX: &str = "sha256:";
 /// The file of a stand-in, in its first claim.
 const STAND_IN_FILE: &str = "stand-in.log";
 /// The search path of an image that has none.
 const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Whether a pod has a [`FIRST_PROCESS`]. A single container has nobody to share its memory with.
+pub(crate) fn needs_first_process(pod: &AssignedPod) -> bool {
+    pod.template.shares_processes || pod.template.every_container().nth(1).is_some()
+}
 
 /// The process of [`FIRST_PROCESS`], if it runs.
 pub(crate) fn first_process(pod_dir: &Path) -> Option<Identity> {
@@ -55,16 +63,29 @@ struct Program {
     home: String,
 }
 
-/// The image of a container, if it is loaded.
+/// The image of a container; `None` if none of this name is loaded, or has run before.
 fn loaded_image(context: &NodeContext, container: &Container) -> Result<Option<Image>, Failure> {
     let name = container.image.as_str();
-    match context.images.find(name) {
-        Ok(Some(_)) if context.sandbox.is_none() => Err(failure(
-            REASON_CONFIG,
-            format!("image {name} needs a sandbox, and containers of this node are plain processes"),
-        )),
-        found => found.map_err(|error| failure("ImageInspectError", format!("reading image {name}: {error}"))),
+    let unreadable = |error| failure("ImageInspectError", format!("reading image {name}: {error}"));
+    let Some(image) = context.images.find(name).map_err(unreadable)? else {
+        let mark = used_images::mark_of_node(&context.data_dir, name);
+        if !mark.try_exists().map_err(unreadable)? {
+            return Ok(None);
+        }
+        let message = format!(
+            "image {name} has run here before, and is not loaded any more: load it again (holdfast image load FILE). To run \
+             the programs of the machine in its place, delete {}",
+            mark.display()
+        );
+        return Err(failure("ImageNotFound", message));
+    };
+    if context.sandbox.is_none() {
+        let message = format!("image {name} needs a sandbox, and containers of this node are plain processes");
+        return Err(failure(REASON_CONFIG, message));
     }
+    let noted = used_images::note(&context.data_dir, name);
+    noted.map_err(|error| failure("StartFailed", format!("recording the use of image {name}: {error}")))?;
+    Ok(Some(image))
 }
 
 /// The security context of a container, completed by the user of its image.
@@ -80,13 +101,14 @@ fn privileges(
     };
     let (mut container, of_pod) = (container.clone(), &pod.template.security);
     let wanted = container.security.run_as_user.or(of_pod.run_as_user);
-    let user = wanted.or(image.user.map(|(user, _)| user));
+    // Root, too, has the groups of the image, and not those of the agent.
+    let user = wanted.or(image.user.map(|(user, _)| user)).or(Some(0));
     let account = user.and_then(|user| image.account(user));
     let group =
         if wanted.is_some() { account.map(|account| account.group) } else { image.user.map(|(_, group)| group) };
     container.security.run_as_user = user;
     container.security.run_as_group = container.security.run_as_group.or(of_pod.run_as_group).or(group);
-    let origin = if user == wanted { "" } else { "the image names a user, as if by " };
+    let origin = if wanted.is_some() || image.user.is_none() { "" } else { "the image names a user, as if by " };
     let found = powers.privileges(&pod.template, &container);
     let mut privileges = found.map_err(|refusal| failure(REASON_CONFIG, format!("{origin}{refusal}")))?;
     privileges.groups.iter_mut().zip(account).for_each(|(groups, account)| groups.extend(&account.groups));
@@ -129,7 +151,7 @@ fn program(
         Some(image) => Resolved {
             argv: image.argv(&command, &args),
             working_dir: image.working_dir.clone(),
-            description: format!("sha256:{}", image.id),
+            description: format!("{IMAGE_PREFIX}{}", image.id),
             ..Resolved::default()
         },
         None => {
@@ -213,6 +235,7 @@ pub(crate) fn run_spec(
             sandbox.files.extend(resolved.files.iter().cloned());
             if let Some(image) = &image {
                 (sandbox.layers, sandbox.stop_signal) = (context.images.layers(image), image.stop_signal);
+                sandbox.image_volumes = image.volumes.iter().map(PathBuf::from).collect();
             }
             (cwd, Some(sandbox))
         }
@@ -256,33 +279,46 @@ fn sandbox(
         if !is_mount_path(&mount.path) {
             return Err(bad_mount_path(mount));
         }
-        let MountedVolume { path: volume, sub_path, is_read_only, is_filled } = volume(context, pod_dir, pod, mount)?;
+        if Path::new(&mount.path) == Path::new("/dev") || Path::new(&mount.path).starts_with("/proc") {
+            return Err(failure(
+                "BadMountPath",
+                format!("mount path {}: no volume may cover /dev or a part of /proc", mount.path),
+            ));
+        }
+        let MountedVolume { path: volume, sub_path, is_read_only, is_filled, is_of_machine } =
+            volume(context, pod_dir, pod, mount)?;
         // A single mounted file keeps its content until the container starts again, as in Kubernetes.
         let shown = local_volume::part(&volume, &sub_path, is_filled);
         let part = shown.and_then(|shown| shown.map(|shown| local_volume::within(&volume, &shown)).transpose());
         let Some(part) = part.map_err(|error| mount_failed(mount, &error))? else { continue };
         let is_file = volume.join(&part).is_file();
-        volumes.push(SandboxVolume { source: volume, part, is_file, target: (&mount.path).into(), is_read_only });
+        volumes.push(SandboxVolume {
+            source: volume,
+            part,
+            is_file,
+            target: (&mount.path).into(),
+            is_read_only,
+            is_of_machine,
+        });
     }
-    let names = context.names.make(pod_dir, pod);
+    let names = context.names.make(pod_dir, pod, containers::is_any_running(pod_dir));
     let names = names.map_err(|error| failure("StartFailed", format!("writing the pod's names: {error}")))?;
     let hostname = pod.pod.name.to_string();
     let ended = || failure("StartFailed", "the first process of the pod has ended".to_owned());
-    let is_joining = pod.template.shares_processes && container.name.as_str() != FIRST_PROCESS;
+    let is_joining = needs_first_process(pod) && container.name.as_str() != FIRST_PROCESS;
+    let first = is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?;
     Ok(Sandbox {
-        layers: Vec::new(),
-        stop_signal: None,
         has_own_settings: container.security.is_privileged,
-        processes_of: is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?,
-        kind,
+        processes_of: first.filter(|_| pod.template.shares_processes),
+        memory_of: first,
         files: BTreeMap::from([("/etc/hostname".into(), format!("{hostname}\n"))]),
-        hostname,
         shared_files: names.into(),
         volumes,
         writable,
         // These directories contain data of other pods.
         hidden: context.hidden.clone(),
         is_root_read_only: container.security.has_read_only_root == Some(true),
+        ..Sandbox::new(kind, hostname)
     })
 }
 
@@ -308,6 +344,7 @@ struct MountedVolume {
     is_read_only: bool,
     /// Whether the agent writes its files.
     is_filled: bool,
+    is_of_machine: bool,
 }
 
 fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Mount) -> Result<MountedVolume, Failure> {
@@ -323,7 +360,7 @@ fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Moun
             let HostPath { top, mut part, is_of_machine } = found.map_err(|error| mount_failed(mount, &error))?;
             part.extend((!mount.sub_path.is_empty()).then_some(&mount.sub_path));
             let (sub_path, is_read_only) = (part.display().to_string(), is_of_machine || mount.read_only);
-            return Ok(MountedVolume { path: top, sub_path, is_read_only, is_filled: is_of_machine });
+            return Ok(MountedVolume { path: top, sub_path, is_read_only, is_filled: is_of_machine, is_of_machine });
         }
         (None, Some(volume)) => {
             let is_filled = !matches!(volume.source, LocalSource::EmptyDir { .. });
@@ -331,7 +368,13 @@ fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Moun
         }
         (None, None) => return Err(failure("VolumeFailed", format!("the pod has no volume {}", mount.volume))),
     };
-    Ok(MountedVolume { path, sub_path: mount.sub_path.clone(), is_read_only: is_filled || mount.read_only, is_filled })
+    Ok(MountedVolume {
+        path,
+        sub_path: mount.sub_path.clone(),
+        is_read_only: is_filled || mount.read_only,
+        is_filled,
+        is_of_machine: false,
+    })
 }
 
 /// Creates the mount paths that attaching did not create: those of volumes that end with the pod, and those of parts of

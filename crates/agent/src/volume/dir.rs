@@ -9,8 +9,7 @@ use std::path::{Path, PathBuf};
 use domain::driver::DRIVER_DIR;
 
 use super::shelf::Shelf;
-use super::{VolumeDriver, VolumeError, VolumeHandle, VolumeStats, link};
-use crate::privacy;
+use super::{VolumeDriver, VolumeError, VolumeHandle, VolumeStats, link, make_content_dir};
 
 const DATA_DIR: &str = "data";
 
@@ -47,9 +46,9 @@ impl VolumeDriver for DirDriver {
     fn create(&self, handle: &VolumeHandle, _capacity_bytes: u64) -> Result<(), VolumeError> {
         // No sync is needed here: the volume is used only after its fence was written to the same directory, which
         // syncs both.
-        let volume = self.shelf.volume_dir(&handle.id)?;
-        let made = privacy::create_dir_all(&volume).and_then(|()| fs::create_dir_all(volume.join(DATA_DIR)));
-        made.map_err(VolumeError::io(&handle.id, "making"))
+        let content = self.shelf.volume_dir(&handle.id)?.join(DATA_DIR);
+        let _lock = self.shelf.lock(&handle.id)?;
+        make_content_dir(&content).map_err(VolumeError::io(&handle.id, "making"))
     }
 
     fn delete(&self, handle: &VolumeHandle) -> Result<(), VolumeError> {

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use container_runtime::errors::with_causes;
 use container_runtime::files;
+use container_runtime::refusal::Refusal;
 use domain::driver::DRIVER_LOOP;
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
@@ -23,7 +24,7 @@ use rustix::io::Errno;
 use super::loop_device::{LoopDevice, unmount};
 use super::programs::{self, Ended};
 use super::shelf::Shelf;
-use super::{VolumeDriver, VolumeError, VolumeHandle, VolumeStats, link};
+use super::{VolumeDriver, VolumeError, VolumeHandle, VolumeStats, link, make_content_dir};
 use crate::privacy;
 
 const IMAGE_FILE: &str = "image";
@@ -57,13 +58,13 @@ impl LoopDriver {
 
     /// Tests the driver: creates a volume, mounts it, and removes it again. The error is the reason for which the
     /// driver cannot be used here.
-    pub fn probe(dir: &Path) -> Result<(), String> {
+    pub fn probe(dir: &Path) -> Result<(), Refusal> {
         const CONTENT: &str = "probe";
         if !rustix::process::geteuid().is_root() {
-            return Err("only root can mount an image".to_owned());
+            return Err(Refusal::lasting("only root can mount an image".to_owned()));
         }
         if let Some(missing) = PROGRAMS.into_iter().find(|program| programs::find(program).is_none()) {
-            return Err(format!("this machine has no {missing}"));
+            return Err(Refusal::lasting(format!("this machine has no {missing}")));
         }
         let (driver, staging, target) = (Self::new(dir.join("storage")), dir.join("staging"), dir.join("target"));
         let handle = VolumeHandle::new(CONTENT);
@@ -76,7 +77,10 @@ impl LoopDriver {
         let undone = driver.node_unstage(&handle, &staging).and_then(|()| driver.delete(&handle));
         // The files are deleted only if the volume was unmounted.
         let removed = undone.and_then(|()| files::remove_tree(dir).map_err(VolumeError::io(CONTENT, "deleting")));
-        tried.and(removed).map_err(|error| with_causes(&error))
+        tried.and(removed).map_err(|error| match error {
+            VolumeError::NoRoom { .. } | VolumeError::InUse { .. } => Refusal::passing(error.to_string()),
+            _ => Refusal::of(with_causes(&error)),
+        })
     }
 
     fn image(&self, handle: &str) -> Result<PathBuf, VolumeError> {
@@ -258,7 +262,7 @@ impl VolumeDriver for LoopDriver {
             self.take_away(id)?;
             self.mount(id, staging)?;
         }
-        fs::create_dir_all(staging.join(DATA_DIR)).map_err(VolumeError::io(id, "staging"))
+        make_content_dir(&staging.join(DATA_DIR)).map_err(VolumeError::io(id, "staging"))
     }
 
     fn node_unstage(&self, handle: &VolumeHandle, staging: &Path) -> Result<(), VolumeError> {

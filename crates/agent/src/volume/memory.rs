@@ -6,6 +6,7 @@ use std::io;
 use std::path::Path;
 
 use container_runtime::mounts::mount_points;
+use container_runtime::refusal::Refusal;
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, mount};
 
@@ -37,14 +38,14 @@ pub(crate) fn release_memory_below(dir: &Path) -> io::Result<()> {
         .try_for_each(|point| unmount(&point.path))
 }
 
-/// Describes for users whether volumes can be kept in memory, after a test in a directory of its own.
-pub(crate) fn describe(probe_dir: &Path) -> String {
+/// Tests in a directory of its own whether volumes can be kept in memory.
+pub(crate) fn probe(probe_dir: &Path) -> Result<(), Refusal> {
     let tried = fs::create_dir_all(probe_dir).and_then(|()| keep_in_memory(probe_dir, 4_096));
     let ended = unmount(probe_dir).and_then(|()| fs::remove_dir(probe_dir));
     match tried.and_then(|is_kept| ended.map(|()| is_kept)) {
-        Ok(true) => "on".to_owned(),
-        Ok(false) => "off: this user may not mount; they are directories".to_owned(),
-        Err(error) => format!("off: {error}"),
+        Ok(true) => Ok(()),
+        Ok(false) => Err(Refusal::lasting("this user may not mount; they are directories".to_owned())),
+        Err(error) => Err(Refusal::of(error.to_string())),
     }
 }
 

@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use api::quantity::format_bytes;
@@ -32,7 +33,7 @@ pub use dir::DirDriver;
 pub(crate) use dir::usage_bytes;
 pub use loop_image::LoopDriver;
 pub use node_volumes::{Attached, NodeVolumes, Use, release_volumes};
-pub(crate) use node_volumes::{RUN_ROOT, Support, find_drivers};
+pub(crate) use node_volumes::{RUN_ROOT, Support, drivers};
 pub(crate) use ownership::give_to_group;
 
 /// The error of a volume that cannot be used.
@@ -200,6 +201,18 @@ pub(crate) fn link(handle: &str, content: &Path, target: &Path) -> Result<(), Vo
         io::ErrorKind::AlreadyExists => VolumeError::TargetOccupied { target: target.to_owned() },
         _ => VolumeError::Io { handle: handle.to_owned(), doing: "publishing", source },
     })
+}
+
+/// Makes the directory for the content of a new volume. Every user may write to it, as in kind and k3s. One that exists keeps its
+/// mode, which its program may insist on.
+fn make_content_dir(dir: &Path) -> io::Result<()> {
+    if dir.try_exists()? {
+        return Ok(());
+    }
+    let aside = dir.with_extension("aside");
+    fs::create_dir_all(&aside)?;
+    fs::set_permissions(&aside, fs::Permissions::from_mode(0o777))?;
+    fs::rename(aside, dir)
 }
 
 /// Removes a link, and nothing else.

@@ -69,11 +69,10 @@ pub struct NodeVolumes {
     turns: Arc<Mutex<BTreeMap<PathBuf, Arc<Mutex<()>>>>>,
 }
 
-/// Finds out which drivers work here.
-pub(crate) fn find_drivers(storage_root: &Path, data_dir: &Path) -> Vec<Support> {
+/// The drivers of a node. `images` says whether it can mount disk images.
+pub(crate) fn drivers(storage_root: &Path, images: Result<(), String>) -> Vec<Support> {
     let dir: Arc<dyn VolumeDriver> = Arc::new(DirDriver::new(storage_root.to_owned()));
-    let probed = LoopDriver::probe(&layout::volume_probe_dir(data_dir));
-    let image = probed.map(|()| Arc::new(LoopDriver::new(storage_root.to_owned())) as Arc<dyn VolumeDriver>);
+    let image = images.map(|()| Arc::new(LoopDriver::new(storage_root.to_owned())) as Arc<dyn VolumeDriver>);
     vec![Support { driver: DRIVER_DIR, found: Ok(dir) }, Support { driver: DRIVER_LOOP, found: image }]
 }
 
@@ -260,6 +259,21 @@ impl NodeVolumes {
             let driver = self.driver(driver)?;
             driver.controller_expand(handle, capacity_bytes)?;
             has_grown(driver.node_expand(handle, &staging), true).map(|_| ())
+        })
+    }
+
+    /// Unmounts a volume of a pod in which nothing runs, unless other pods use it. It then grows at the next [`Self::attach`], even if
+    /// the kernel cannot grow it while it is mounted.
+    pub fn unstage(&self, wanted: &Use) -> Result<(), VolumeError> {
+        let Use { pod, name, driver, handle, .. } = wanted;
+        let (uses, staging) = (self.uses_dir(driver, &handle.id), self.staging(driver, &handle.id));
+        self.in_turn(&uses, || {
+            if pods_in(&uses) != [*pod] {
+                return Ok(());
+            }
+            let driver = self.driver(driver)?;
+            driver.node_unpublish(handle, &layout::volume_link(&layout::pod_dir(&self.data_dir, *pod), name))?;
+            driver.node_unstage(handle, &staging)
         })
     }
 

@@ -146,7 +146,7 @@ fn hold_to_wire(state: &State, key: &Key, hold: &Hold) -> v1::Hold {
 
 fn container_to_wire(pod: &Pod, status: &ContainerStatus) -> v1::ContainerStatus {
     let image = pod.template.every_container().find(|container| container.name == status.name);
-    let ended = status.last_exit.map(|code| ended(code, status.was_out_of_memory));
+    let ended = status.last_exit.map(|code| ended(code, status));
     let mut init_containers = pod.template.init_containers.iter();
     // An init container that has run to its end does not come back.
     let is_init = init_containers.any(|container| container.name == status.name && !container.is_sidecar);
@@ -201,10 +201,10 @@ fn waiting_message(pod: &Pod, status: &ContainerStatus) -> String {
     }
 }
 
-fn ended(exit_code: i32, was_out_of_memory: bool) -> v1::ContainerState {
+fn ended(exit_code: i32, status: &ContainerStatus) -> v1::ContainerState {
     let signal = exit_code.saturating_sub(SIGNAL_BASE);
     let reason = match exit_code {
-        _ if was_out_of_memory => "OOMKilled",
+        _ if status.was_out_of_memory => "OOMKilled",
         0 => "Completed",
         _ => "Error",
     };
@@ -213,6 +213,7 @@ fn ended(exit_code: i32, was_out_of_memory: bool) -> v1::ContainerState {
             exit_code,
             signal: signal.max(0),
             reason: reason.to_owned(),
+            message: status.exit_message.to_string(),
             ..v1::ContainerStateTerminated::default()
         }),
         ..v1::ContainerState::default()

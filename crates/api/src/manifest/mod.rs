@@ -289,13 +289,13 @@ impl Found {
         let read = read.inspect_err(|error| self.note(node, "", error.to_string())).ok()?;
         let mut object = read.expect("invariant: every kind in KINDS can be read");
         self.findings.extend(notes.findings.take());
-        for (path, json, warning) in notes.kept.take() {
+        for reader::Kept { path, json, place, warning } in notes.kept.take() {
             let Some((kept, rest)) = object.kept_fields(&path) else {
-                self.findings.push(Finding::at(warning.place, format!("{} cannot be kept", shown(&path))));
+                self.findings.push(Finding::at(place, format!("{} cannot be kept", shown(&path))));
                 continue;
             };
             kept.insert(rest.to_owned(), json);
-            self.warnings.push(warning);
+            self.warnings.extend(warning.map(|warning| Finding::at(place, warning)));
         }
         if let (true, Object::StatefulSet(set)) = (is_former, &mut object)
             && let Some(spec) = &mut set.spec

@@ -33,14 +33,24 @@ impl Finding {
     }
 }
 
+/// A field that is stored as JSON.
+#[derive(Debug)]
+pub(super) struct Kept {
+    /// From the top of the object.
+    pub(super) path: String,
+    pub(super) json: String,
+    pub(super) place: Place,
+    /// `None` if it has an effect.
+    pub(super) warning: Option<String>,
+}
+
 /// The errors found so far.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
     pub(super) findings: RefCell<Vec<Finding>>,
     /// Where every field stands.
     pub(super) places: RefCell<Vec<(String, Place)>>,
-    /// The fields without effect: the path of each from the top of the object (`crate::kept`), its JSON, and a warning.
-    pub(super) kept: RefCell<Vec<(String, String, Finding)>>,
+    pub(super) kept: RefCell<Vec<Kept>>,
     /// The parts of that path for the value that is being read.
     trail: RefCell<Vec<String>>,
 }
@@ -88,19 +98,19 @@ impl<'a> Reader<'a> {
         self.note(self.node.place, self.path.clone(), message, hint);
     }
 
-    fn keep(&self, entry: &Entry<'_>, reason: &str) {
+    fn keep(&self, entry: &Entry<'_>, reason: Option<&str>) {
         let json = to_json(entry.value, &mut self.notes.findings.borrow_mut()).to_string();
         let path = self.notes.within(entry.name.clone(), || self.notes.trail.borrow().join("/"));
-        let message = format!("`{}` is kept, and has no effect: {reason}", entry.name);
-        let warning = Finding::at(entry.key.place, message);
-        self.notes.kept.borrow_mut().push((path, json, warning));
+        let warning = reason.map(|reason| format!("`{}` is kept, and has no effect: {reason}", entry.name));
+        self.notes.kept.borrow_mut().push(Kept { path, json, place: entry.key.place, warning });
     }
 
     fn note_unknown_field(&self, entry: &Entry<'_>, message: &str, fields: &[&'static str]) {
         let Entry { key, name, path, value } = entry;
         let text = if has_field_elsewhere(message, name) {
             match treatment(message, name, value) {
-                Some(Treatment::Keep(reason)) => return self.keep(entry, reason),
+                Some(Treatment::Keep(reason)) => return self.keep(entry, Some(reason)),
+                Some(Treatment::Follow) => return self.keep(entry, None),
                 Some(Treatment::Refuse(reason)) => format!("`{name}` is not supported here: {reason}"),
                 None => format!("`{name}` is known to Kubernetes, not supported here"),
             }

@@ -496,7 +496,7 @@ fn what_another_cluster_gave_out_is_accepted_and_other_values_are_named() {
     let table = [
         ("dnsPolicy: ClusterFirst", "dnsPolicy: Default", (0, 1)),
         ("dnsPolicy: ClusterFirst", "dnsPolicy: None", (1, 0)),
-        ("terminationMessagePolicy: File", "terminationMessagePolicy: FallbackToLogsOnError", (0, 1)),
+        ("terminationMessagePolicy: File", "terminationMessagePolicy: FallbackToLogsOnError", (0, 0)),
         ("volumeMode: Filesystem", "volumeMode: Block", (1, 0)),
         ("ipFamilies: [IPv4]", "ipFamilies: [IPv4, IPv6]", (0, 1)),
         ("sessionAffinity: None", "sessionAffinity: ClientIP", (0, 1)),

@@ -7,11 +7,13 @@ use super::node::{Node, Value};
 pub(super) enum Treatment {
     /// With the reason why it has no effect.
     Keep(&'static str),
+    /// It has its effect, and is stored among the kept fields, as earlier releases did. So the digest of its template is the same.
+    Follow,
     /// With the reason why it is not supported.
     Refuse(&'static str),
 }
 
-use Treatment::{Keep, Refuse};
+use Treatment::{Follow, Keep, Refuse};
 
 const PROFILES: Treatment = Keep("containers get no security profiles");
 const OWN_STORAGE: Treatment = Keep("an empty directory of Holdfast's storage takes the place of this storage");
@@ -42,7 +44,8 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("PodSpec", "topologySpreadConstraints", Keep("the pods of a set are always spread over the nodes")),
     ("PodSpec", "enableServiceLinks", Keep("pods find services by name, and get no variables for them")),
     ("PodSpec", "hostname subdomain", Keep("a pod has its own name as host name, below the service of its set")),
-    ("PodSpec", "dnsPolicy dnsConfig", Keep("every pod resolves the names of the cluster and those of the machine")),
+    ("PodSpec", "dnsPolicy", Keep("every pod resolves the names of the cluster and those of the machine")),
+    ("PodSpec", "dnsConfig", Follow),
     ("PodSpec", "hostPID hostIPC", Refuse("a pod may not reach the processes of the machine")),
     ("PodSpec", "setHostnameAsFQDN hostnameOverride", Refuse("a pod has its own name as host name")),
     ("PodSpec", "readinessGates schedulingGates", Refuse("no controller is there to open a gate")),
@@ -50,11 +53,7 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("PodSpec", "ephemeralContainers", Refuse("use holdfast exec")),
     ("PodSpec", "resources", Refuse("give each container its resources")),
     ("PodSpec ResourceRequirements", "resourceClaims claims", Refuse("no node has devices")),
-    (
-        "Container",
-        "terminationMessagePath terminationMessagePolicy",
-        Keep("holdfast logs --previous shows the end of a container"),
-    ),
+    ("Container", "terminationMessagePath terminationMessagePolicy", Follow),
     ("Container", "resizePolicy", Keep("new resources always replace the pod")),
     ("Container", "restartPolicyRules", Refuse("the restartPolicy of the pod applies to all exit codes")),
     (
@@ -132,7 +131,7 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
 
 /// Whether some message keeps a field of this name.
 pub(crate) fn is_kept(field: &str) -> bool {
-    TREATMENTS.iter().any(|(_, fields, treatment)| matches!(treatment, Keep(_)) && lists(fields, field))
+    TREATMENTS.iter().any(|(_, fields, treatment)| matches!(treatment, Keep(_) | Follow) && lists(fields, field))
 }
 
 fn lists(words: &str, word: &str) -> bool {

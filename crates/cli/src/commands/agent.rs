@@ -18,6 +18,7 @@ const LOG_TARGET: &str = "holdfast::commands::agent";
 
 /// How many pods a simulated node takes unless told otherwise.
 const SIMULATED_PODS_MAX: u32 = 1_000_000;
+const UMASK: u32 = 0o022;
 /// The exit status after a panic, as Rust itself has it.
 const PANIC_CODE: i32 = 101;
 
@@ -254,6 +255,8 @@ impl From<ServiceProxy> for agent::ServiceProxy {
 pub async fn run(args: &Agent) -> Result<(), CliError> {
     start_log(args.log_format, args.config.as_deref());
     end_on_panic();
+    // The files of pods have the modes of Kubernetes. Those of the agent's own are made private one by one.
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(UMASK));
     tracing::info!(target: LOG_TARGET, name = args.name(), cluster = args.cluster_id, "agent begins");
     let mut shutdown = std::pin::pin!(termination_signal()?);
     crate::daemon::catch_ignored_signals()?;

@@ -30,6 +30,16 @@ pub struct Attach {
 /// Attaches until the container has ended or a signal arrives. Returns the exit code: 0, or 128 plus the number of the
 /// signal. As in Kubernetes, it does not tell how the container ended.
 pub(crate) async fn run(client: &Client, args: &Attach, namespace: &str) -> Result<u8, CliError> {
+    run_noting_output(client, args, namespace, &mut false).await
+}
+
+/// The same. Sets `has_output` once output of the container is printed.
+pub(super) async fn run_noting_output(
+    client: &Client,
+    args: &Attach,
+    namespace: &str,
+    has_output: &mut bool,
+) -> Result<u8, CliError> {
     let pod = targets::find_pod(client, namespace, &PodTarget::parse(&args.target.pod)?).await?;
     let name = pod.metadata.unwrap_or_default().name;
     let spec = pod.spec.unwrap_or_default();
@@ -80,7 +90,7 @@ pub(crate) async fn run(client: &Client, args: &Attach, namespace: &str) -> Resu
     // The stream of requests ends when its last sender is dropped.
     drop(requests);
     tokio::select! {
-        ended = print_replies(&mut replies) => ended.map(|()| 0),
+        ended = print_replies(&mut replies, has_output) => ended.map(|()| 0),
         // Returning restores the terminal, which a signal that ends the process would not.
         code = terminal::wait_for_signal() => Ok(code),
     }
@@ -90,8 +100,9 @@ const fn request(content: Content) -> v1::AttachRequest {
     v1::AttachRequest { content: Some(content) }
 }
 
-async fn print_replies(replies: &mut Streaming<v1::AttachReply>) -> Result<(), CliError> {
+async fn print_replies(replies: &mut Streaming<v1::AttachReply>, has_output: &mut bool) -> Result<(), CliError> {
     while let Some(reply) = replies.message().await? {
+        *has_output |= reply.content.is_some();
         match reply.content {
             Some(Reply::Stdout(data)) => print::data(&data),
             Some(Reply::Stderr(data)) => print::error_data(&data),

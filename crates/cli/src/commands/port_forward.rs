@@ -180,7 +180,7 @@ fn remote_port(text: &str, pod: &v1::Pod, service: Option<&v1::ServiceSpec>) -> 
     if let Ok(number) = target.parse() {
         return Ok(number);
     }
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let containers = pod.spec.iter().flat_map(|spec| spec.containers.iter().chain(&spec.init_containers));
     let mut ports = containers.flat_map(|container| &container.ports);
     let port = ports.find(|port| port.name == target).and_then(|port| u16::try_from(port.container_port).ok());
     port.ok_or_else(|| no_port("the pod"))

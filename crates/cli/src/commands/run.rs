@@ -16,6 +16,8 @@ use crate::output::{duration, print};
 
 /// The pause between two reads of the pod.
 const READ_PAUSE: Duration = Duration::from_millis(50);
+/// How long the status of a pod may take to show that its container has ended.
+const END_NOTICED_WITHIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub struct Run {
@@ -122,12 +124,25 @@ async fn show(client: &Client, args: &Run, namespace: &str) -> Result<u8, CliErr
         CliError::refused(format!("pod {name} has not started")).hint(why::command(namespace, &format!("pod/{name}")))
     };
     let status = begun.await.map_err(late)??;
-    if args.stdin && exit_code(&status).is_none() {
-        attach::run(client, &arguments(&[name, if args.tty { "-it" } else { "-i" }])?, namespace).await?;
-    } else {
+    let mut has_output = false;
+    let end = || until(client, namespace, name, |status| exit_code(status).is_some());
+    if !args.stdin {
         logs::run(client, &arguments(&[name, "--follow"])?, namespace).await?;
+    } else if exit_code(&status).is_none() {
+        // The node keeps the output for the first client.
+        let flags = arguments(&[name, if args.tty { "-it" } else { "-i" }])?;
+        if let Err(error) = attach::run_noting_output(client, &flags, namespace, &mut has_output).await
+            && (has_output || tokio::time::timeout(END_NOTICED_WITHIN, end()).await.is_err())
+        {
+            return Err(error);
+        }
     }
-    let ended = until(client, namespace, name, |status| exit_code(status).is_some()).await?;
+    let ended = end().await?;
+    if args.stdin && !has_output {
+        // The container may have ended before this command was attached.
+        let flags: &[&str] = if ended.restart_count > 0 { &[name, "--previous"] } else { &[name] };
+        logs::run(client, &arguments(flags)?, namespace).await?;
+    }
     Ok(exit_code(&ended).and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
 }
 

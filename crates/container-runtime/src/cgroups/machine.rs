@@ -6,11 +6,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Groups, KILL, Limits, PIDS_MAX_FILE, PROCESSES, Version, write};
+use super::{CONTROLLERS, Groups, KILL, Limits, PIDS_MAX_FILE, PROCESSES, Version, home, is_of_version_two, write};
+use crate::refusal::Refusal;
 
 /// Where machines have them.
 pub const CGROUP_ROOT: &str = "/sys/fs/cgroup";
-const CONTROLLERS: &str = "cgroup.controllers";
 /// Over which the use of processors is bounded.
 const CPU_PERIOD_US: u64 = 100_000;
 /// The kernel takes no less.
@@ -19,12 +19,13 @@ const CPU_QUOTA_US_MIN: u64 = 1_000;
 /// A hierarchy of control groups that can do one thing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Hierarchy {
+    /// The directory in which groups are made.
     root: PathBuf,
     version: Version,
 }
 
 /// Where there is one, or why there is none.
-type Found = Result<Hierarchy, String>;
+type Found = Result<Hierarchy, Refusal>;
 
 /// The features of control groups on this machine, each with the hierarchy that provides it. This is one hierarchy if
 /// version 2 provides all of them, several if both versions are in use, and none if the agent may not create groups.
@@ -40,14 +41,22 @@ impl Machine {
     /// A machine without, for this reason.
     #[must_use]
     pub fn without(reason: &str) -> Self {
-        let none = || Err(reason.to_owned());
+        Self::refusing(&Refusal::lasting(reason.to_owned()))
+    }
+
+    fn refusing(refusal: &Refusal) -> Self {
+        let none = || Err(refusal.clone());
         Self { kill: none(), memory: none(), cpu: none(), pids: none() }
     }
 
-    /// Finds them below `root`, and tries each.
+    /// Finds them below `root`, and tries each. With version 2 alone, this may move the process into another group.
     #[must_use]
     pub fn probe(root: &Path) -> Self {
-        let mut found = Self::find(root);
+        let home = if is_of_version_two(root) { home::prepare(root) } else { Ok(root.to_owned()) };
+        let mut found = match home {
+            Ok(home) => Self::find(&home),
+            Err(refusal) => return Self::refusing(&refusal),
+        };
         for (place, controller, file) in [
             (&mut found.kill, None, [PIDS_MAX_FILE, KILL]),
             (&mut found.memory, Some("memory"), ["memory.limit_in_bytes", "memory.max"]),
@@ -57,7 +66,7 @@ impl Machine {
             if let Ok(hierarchy) = place
                 && let Err(error) = hierarchy.try_out(controller, file)
             {
-                *place = Err(format!("no group can be used in {}: {error}", hierarchy.root.display()));
+                *place = Err(Refusal::of(format!("no group can be used in {}: {error}", hierarchy.root.display())));
             }
         }
         found
@@ -65,7 +74,7 @@ impl Machine {
 
     /// Finds them by the files that are there.
     fn find(root: &Path) -> Self {
-        let second = [root.to_owned(), root.join("unified")].into_iter().find(|at| at.join(CONTROLLERS).is_file());
+        let second = [root.to_owned(), root.join("unified")].into_iter().find(|at| is_of_version_two(at));
         let known = second.as_ref().and_then(|at| fs::read_to_string(at.join(CONTROLLERS)).ok()).unwrap_or_default();
         let controller = |name: &str| match &second {
             Some(at) if known.split_ascii_whitespace().any(|known| known == name) => {
@@ -74,7 +83,7 @@ impl Machine {
             _ => {
                 let first = root.join(name);
                 let is_there = first.join(PROCESSES).is_file();
-                let none = || format!("{} has no controller for {name}", root.display());
+                let none = || Refusal::lasting(format!("{} has no controller for {name}", root.display()));
                 is_there.then_some(Hierarchy { root: first, version: Version::One }).ok_or_else(none)
             }
         };
@@ -84,20 +93,20 @@ impl Machine {
             // groups at once.
             Ok(Hierarchy { version: Version::One, .. }) => pids.clone(),
             Ok(Hierarchy { version: Version::Two, .. }) | Err(_) => {
-                let none = || format!("{} has no hierarchy of the second version", root.display());
+                let none = || Refusal::lasting(format!("{} has no hierarchy of the second version", root.display()));
                 second.as_ref().map(|at| Hierarchy { root: at.clone(), version: Version::Two }).ok_or_else(none)
             }
         };
         Self { kill, memory: controller("memory"), cpu: controller("cpu"), pids }
     }
 
-    /// For people.
+    /// Each feature with the hierarchy that provides it, for people, or with the reason against it.
     #[must_use]
-    pub fn features(&self) -> [(&'static str, String); 4] {
+    pub fn features(&self) -> [(&'static str, Result<&'static str, Refusal>); 4] {
         let describe = |found: &Found| match found {
-            Ok(Hierarchy { version: Version::One, .. }) => "on: cgroup v1".to_owned(),
-            Ok(Hierarchy { version: Version::Two, .. }) => "on: cgroup v2".to_owned(),
-            Err(reason) => format!("off: {reason}"),
+            Ok(Hierarchy { version: Version::One, .. }) => Ok("cgroup v1"),
+            Ok(Hierarchy { version: Version::Two, .. }) => Ok("cgroup v2"),
+            Err(refusal) => Err(refusal.clone()),
         };
         [
             ("feature/cgroup-kill", describe(&self.kill)),
@@ -113,6 +122,18 @@ impl Machine {
         let dirs: BTreeSet<_> = found.map(|hierarchy| hierarchy.root.join(name)).collect();
         let memory = self.memory.as_ref().ok().map(|found| (found.root.join(name), found.version));
         Groups { dirs: dirs.into_iter().collect(), memory }
+    }
+
+    /// Sets the limits of a running container again if they are lost. When systemd starts the unit of an agent again, it switches
+    /// the controllers below that unit off.
+    pub(crate) fn restore(&self, name: &str, limits: &Limits) -> io::Result<()> {
+        let Ok(pids) = &self.pids else { return Ok(()) };
+        match fs::read_to_string(pids.root.join(name).join(PIDS_MAX_FILE)) {
+            Ok(limit) if limit.trim() == "max" => self.make(name, limits),
+            // Its groups may be below those of a former agent.
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Makes the groups of that name, with these limits.
@@ -177,10 +198,22 @@ impl Hierarchy {
             Version::Two => second,
         };
         let dir = self.root.join(format!("holdfast-probe-{}", std::process::id()));
-        fs::create_dir(&dir)?;
-        let tried = fs::File::options().write(true).open(dir.join(file));
+        fs::create_dir_all(&dir)?;
+        let tried = fs::File::options().write(true).open(dir.join(file)).and_then(|_| self.check_entry(&dir));
         fs::remove_dir(&dir)?;
-        tried.map(|_| ())
+        tried
+    }
+
+    /// Checks the kernel's conditions for a process that enters a group.
+    fn check_entry(&self, group: &Path) -> io::Result<()> {
+        if self.version == Version::One {
+            return Ok(());
+        }
+        let kind = fs::read_to_string(group.join("cgroup.type"))?;
+        if kind.trim() != "domain" {
+            return Err(io::Error::other(format!("a new group has the type {:?}, and takes no process", kind.trim())));
+        }
+        fs::File::options().write(true).open(self.root.join(PROCESSES)).map(drop)
     }
 }
 
@@ -239,7 +272,7 @@ mod tests {
         // Plain directories have none of the kernel's files in them.
         let tree = tree(&["memory", "pids"], None);
         for (name, described) in Machine::probe(tree.path()).features() {
-            assert!(described.starts_with("off: "), "{name}: {described}");
+            assert!(described.is_err_and(|refusal| !refusal.is_passing), "{name}");
         }
         let left = fs::read_dir(tree.path().join("memory")).unwrap().count();
         assert_eq!(left, 1, "what was tried is gone");

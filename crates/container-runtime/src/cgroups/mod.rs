@@ -1,7 +1,9 @@
 //! Control groups, which limit the processes of a container together, and end them together. Features that the machine
 //! does not support are left out, and listed in the description of the node.
 
+mod home;
 mod machine;
+mod systemd;
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -28,11 +30,12 @@ pub(crate) const GROUP_FLAG: &str = "--group";
 const PROCESSES: &str = "cgroup.procs";
 /// The same for single threads, in groups of the first version alone.
 const THREADS: &str = "tasks";
+const CONTROLLERS: &str = "cgroup.controllers";
 const KILL: &str = "cgroup.kill";
 const PIDS_MAX_FILE: &str = "pids.max";
 
 /// The limits of a container; zero is no limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     pub memory_bytes: u64,
     /// Thousandths of a core.
@@ -48,7 +51,7 @@ pub enum Version {
 }
 
 /// The control groups of one container, one in each hierarchy that it needs; none on a machine without.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Groups {
     /// All of them.
     dirs: Vec<PathBuf>,
@@ -62,8 +65,20 @@ impl Groups {
         let name = name_of_container(dir);
         let hierarchies =
             ["", "unified", "memory", "cpu", "pids"].map(|hierarchy| Path::new(CGROUP_ROOT).join(hierarchy));
-        let dirs = hierarchies.iter().map(|hierarchy| hierarchy.join(&name)).filter(|dir| dir.is_dir());
+        let dirs = hierarchies.into_iter().chain(home::present(Path::new(CGROUP_ROOT)));
+        let dirs = dirs.map(|hierarchy| hierarchy.join(&name)).filter(|dir| dir.is_dir());
         Self { dirs: dirs.collect(), memory: None }
+    }
+
+    /// Those that a process is in, if they are a container's.
+    pub(crate) fn of_process(pid: i32, machine: &Machine) -> Option<Self> {
+        let listed = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
+        let name =
+            listed.lines().filter_map(|line| line.rsplit('/').next()).find(|name| name.starts_with(NAME_PREFIX))?;
+        let mut groups = machine.groups(name);
+        // A former agent may have had another group for its containers.
+        groups.dirs.extend(home::group_in(&listed, Path::new(CGROUP_ROOT)).filter(|dir| dir.ends_with(name)));
+        Some(groups)
     }
 
     /// All of them, for [`enter`].
@@ -192,11 +207,8 @@ pub(crate) fn name_of_container(dir: &Path) -> String {
     format!("{NAME_PREFIX}{container}-{attempt}-{:016x}", digest.finish())
 }
 
-/// The name of the groups that a container's process is in, if it has any.
-pub(crate) fn name_of_process(pid: i32) -> Option<String> {
-    let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
-    let names = groups.lines().filter_map(|line| line.rsplit('/').next());
-    names.filter(|name| name.starts_with(NAME_PREFIX)).map(str::to_owned).next()
+pub(crate) fn is_of_version_two(group: &Path) -> bool {
+    group.join(CONTROLLERS).is_file()
 }
 
 /// The kernel's files are there already, and take one write.

@@ -1,34 +1,30 @@
 //! Putting a sandbox together, in the process that is its first: namespaces, root, volumes, devices, privileges.
 //! Never looks back: when it fails, the process ends, and with it all that was made.
 
-use std::ffi::{CString, OsStr};
+use std::collections::BTreeMap;
+use std::ffi::{CStr, CString};
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-use rustix::fs::{FileType, Mode, OFlags, StatVfsMountFlags, XattrFlags};
+use rustix::fs::{StatVfsMountFlags, XattrFlags};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags};
 use rustix::thread::{CapabilitySet, UnshareFlags};
 use thiserror::Error;
 
+use super::beneath::{by_descriptor, make_beneath, make_file_beneath, open_beneath, open_dir, open_file_beneath};
 use super::root::{self, Host, Own, Plan, Step};
-use super::{LAYERS_DIR, ROOT_DIR, RootKind, Sandbox, below, image_root, settings};
+use super::{LAYERS_DIR, ROOT_DIR, RootKind, Sandbox, below, image_root, kernel_files};
 use crate::mounts::{MountPoint, mount_points};
 use crate::privileges;
+use crate::refusal::Refusal;
 
 /// The maximum size of the files that a container writes outside of its volumes, if they are kept in memory.
 const MEMORY_LAYER_BYTES_MAX: u64 = 512 << 20;
-/// The maximum size of `/dev/shm`.
-const SHARED_MEMORY_BYTES_MAX: u64 = 64 << 20;
-/// The maximum size of a copy of `/proc/sys`.
-const SETTINGS_BYTES_MAX: u64 = 16 << 20;
-const DEVICES: [&str; 6] = ["full", "null", "random", "tty", "urandom", "zero"];
-/// Parts of /proc through which root could change the machine.
-const MACHINE_SETTINGS: [&str; 5] = ["bus", "fs", "irq", "sys", "sysrq-trigger"];
 /// The capabilities of root in a container. All others concern the machine.
 const CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
@@ -52,7 +48,7 @@ pub(crate) struct SandboxError {
     source: io::Error,
 }
 
-trait Doing<T> {
+pub(super) trait Doing<T> {
     fn doing(self, what: impl FnOnce() -> String) -> Result<T, SandboxError>;
 }
 
@@ -64,10 +60,12 @@ impl<T, E: Into<io::Error>> Doing<T> for Result<T, E> {
 
 /// Turns the calling process, which has one thread and is the first of its PID namespace, into the sandbox's.
 ///
-/// `dir` is the container's directory; afterwards, it is out of sight.
-pub(crate) fn build(dir: &Path, sandbox: &Sandbox) -> Result<(), SandboxError> {
-    let namespaces = UnshareFlags::NEWNS.union(UnshareFlags::NEWUTS).union(UnshareFlags::NEWIPC);
-    sys::namespaces::unshare(namespaces).doing(|| "making namespaces".to_owned())?;
+/// `dir` is the container's directory; afterwards, it is out of sight. The process is in the control groups `groups`.
+pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf]) -> Result<(), SandboxError> {
+    let mut namespaces = UnshareFlags::NEWNS.union(UnshareFlags::NEWUTS);
+    namespaces.set(UnshareFlags::NEWIPC, sandbox.memory_of.is_none());
+    namespaces.set(UnshareFlags::NEWCGROUP, !groups.is_empty());
+    sys::namespaces::unshare(namespaces).doing(|| super::ENTERING_NAMESPACES.to_owned())?;
     // Later unmounts on the host also happen in the sandbox, but none of its mounts appear on the host.
     let propagation = MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC;
     rustix::mount::mount_change("/", propagation).doing(|| "separating mounts".to_owned())?;
@@ -90,14 +88,13 @@ pub(crate) fn build(dir: &Path, sandbox: &Sandbox) -> Result<(), SandboxError> {
     if sandbox.layers.is_empty() {
         builder.assemble()?;
     }
-    let own_mounts = builder.open_own_mounts()?;
-    builder.add_volumes()?;
+    // Each mount may lie below an earlier one, and needs its mount point there. So none is read-only before all are made.
+    let mut read_only = builder.open_own_mounts()?;
+    kernel_files::add(&builder.root, sandbox, groups)?;
+    read_only.extend(builder.add_volumes()?);
     builder.add_shared_files()?;
-    builder.add_proc_and_sys()?;
-    builder.add_settings()?;
-    builder.add_devices()?;
-    for mounted in own_mounts {
-        make_read_only(&by_descriptor(&mounted)).doing(|| "making the root read-only".to_owned())?;
+    for mounted in read_only {
+        make_read_only(&by_descriptor(&mounted)).doing(|| "making a mount read-only".to_owned())?;
     }
     enter(&builder.root).doing(|| "entering the root".to_owned())?;
     rustix::system::sethostname(sandbox.hostname.as_bytes()).doing(|| "naming the host".to_owned())?;
@@ -201,12 +198,12 @@ impl Builder<'_> {
         let options = CString::new(options).map_err(io::Error::other).doing(doing)?;
         let target = self.in_root(path);
         make_dirs(&target, host_mode).doing(doing)?;
-        let flags = MountFlags::empty();
-        match rustix::mount::mount("overlay", &target, "overlay", flags, options.as_c_str()) {
-            Ok(()) => Ok(()),
+        match mount_overlay(&target, MountFlags::empty(), &options) {
             // Some file systems of the host cannot carry one; without the root there is no sandbox.
-            Err(_) if path != Path::new("/") => self.add_bind(path, true),
-            Err(errno) => Err(errno).doing(doing),
+            Err(error) if path != Path::new("/") && !Refusal::of(error.to_string()).is_passing => {
+                self.add_bind(path, true)
+            }
+            mounted => mounted.doing(doing),
         }
     }
 
@@ -247,8 +244,11 @@ impl Builder<'_> {
         let root = open_dir(&self.root).doing(|| "opening the root".to_owned())?;
         for (path, source) in &self.plan.shared_files {
             let doing = || format!("showing {} at {}", source.display(), path.display());
-            // By descriptor, as volumes are; in a volume that covers the place, there may be no such file, or a link.
-            match open_file_beneath(&root, path) {
+            if self.plan.volumes.iter().any(|volume| volume.target == *path) {
+                continue;
+            }
+            // By descriptor, as volumes are. A volume that covers the place may have a link there, or take no new file.
+            match make_file_beneath(&root, path) {
                 Ok(target) => rustix::mount::mount_bind(source, by_descriptor(&target)).doing(doing)?,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) if error.raw_os_error() == Some(Errno::LOOP.raw_os_error()) => {}
@@ -258,99 +258,51 @@ impl Builder<'_> {
         Ok(())
     }
 
-    fn add_volumes(&self) -> Result<(), SandboxError> {
+    /// Returns the mounts that still have to become read-only.
+    fn add_volumes(&self) -> Result<Vec<OwnedFd>, SandboxError> {
         let root = open_dir(&self.root).doing(|| "opening the root".to_owned())?;
+        let so_far = Host { root: self.root.clone(), mounts: Vec::new() };
+        let mut read_only = Vec::new();
         for volume in &self.plan.volumes {
             let doing = || format!("mounting {} at {}", volume.source.display(), volume.target.display());
+            // The plan does not know the links in volumes.
+            let path = root::resolve(&so_far, &BTreeMap::new(), &volume.target);
             let open = if volume.is_file { open_file_beneath } else { open_beneath };
-            // By descriptor, both: a name could lead through a link that a container has left in the volume, or makes there at
-            // this very moment.
+            // By descriptor, both: a name could lead through a link that a container makes in the volume at this very moment.
             let source = open_dir(&volume.source).doing(doing)?;
             let source = open(&source, &volume.part).doing(doing)?;
             let make = if volume.is_file { make_file_beneath } else { make_beneath };
-            let target = make(&root, &volume.target).doing(doing)?;
+            let target = make(&root, &path).doing(doing)?;
             rustix::mount::mount_bind(by_descriptor(&source), by_descriptor(&target)).doing(doing)?;
-            if volume.is_read_only {
-                // The descriptor is below the new mount, so it has to be found again.
-                let mounted = open(&root, &volume.target).doing(doing)?;
-                make_read_only(&by_descriptor(&mounted)).doing(doing)?;
+            // The descriptor is below the new mount, so it has to be found again.
+            let mounted = || open(&root, &path).doing(doing);
+            if volume.is_of_machine {
+                make_read_only(&by_descriptor(&mounted()?)).doing(doing)?;
+            } else if volume.is_read_only {
+                read_only.push(mounted()?);
             }
         }
-        Ok(())
-    }
-
-    fn add_proc_and_sys(&self) -> Result<(), SandboxError> {
-        let (proc, sys) = (self.root.join("proc"), self.root.join("sys"));
-        let flags = MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-        rustix::mount::mount("proc", &proc, "proc", flags, None).doing(|| "mounting /proc".to_owned())?;
-        if self.sandbox.kind.has_user_namespace {
-            // Root of the user namespace is an ordinary user outside, so it cannot change the settings of the machine
-            // here.
-            return rustix::mount::mount_bind_recursive("/sys", &sys).doing(|| "showing /sys".to_owned());
-        }
-        rustix::mount::mount_bind("/sys", &sys).doing(|| "showing /sys".to_owned())?;
-        make_read_only(&sys).doing(|| "protecting /sys".to_owned())?;
-        for name in MACHINE_SETTINGS {
-            let path = proc.join(name);
-            if path.exists() {
-                let doing = || format!("protecting /proc/{name}");
-                rustix::mount::mount_bind(&path, &path).doing(doing)?;
-                make_read_only(&path).doing(doing)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn add_settings(&self) -> Result<(), SandboxError> {
-        if !self.sandbox.has_own_settings {
-            return Ok(());
-        }
-        let own = self.root.join("proc/sys");
-        mount_memory(&own, SETTINGS_BYTES_MAX, 0o755)?;
-        settings::copy(Path::new("/proc/sys"), &own, 0).doing(|| "copying /proc/sys".to_owned())
-    }
-
-    fn add_devices(&self) -> Result<(), SandboxError> {
-        let dev = self.root.join("dev");
-        mount_memory(&dev, 1 << 20, 0o755)?;
-        for name in DEVICES {
-            let doing = || format!("showing /dev/{name}");
-            let (source, target) = (Path::new("/dev").join(name), dev.join(name));
-            File::create(&target).doing(doing)?;
-            rustix::mount::mount_bind(source, &target).doing(doing)?;
-        }
-        let links = [
-            ("fd", "/proc/self/fd"),
-            ("stdin", "/proc/self/fd/0"),
-            ("stdout", "/proc/self/fd/1"),
-            ("stderr", "/proc/self/fd/2"),
-            ("ptmx", "pts/ptmx"),
-        ];
-        for (name, target) in links {
-            symlink(target, dev.join(name)).doing(|| format!("making /dev/{name}"))?;
-        }
-        let [pts, shm, queues] = ["pts", "shm", "mqueue"].map(|name| dev.join(name));
-        for dir in [&pts, &shm, &queues] {
-            make_dirs(dir, 0o755).doing(|| format!("making {}", dir.display()))?;
-        }
-        let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
-        let options = c"newinstance,ptmxmode=0666,mode=0620";
-        rustix::mount::mount("devpts", &pts, "devpts", flags, options).doing(|| "mounting /dev/pts".to_owned())?;
-        mount_memory(&shm, SHARED_MEMORY_BYTES_MAX, 0o1777)?;
-        // Few programs know it, and not every kernel has it.
-        let _ = rustix::mount::mount("mqueue", &queues, "mqueue", flags | MountFlags::NODEV, None);
-        Ok(())
+        Ok(read_only)
     }
 }
 
-fn mount_memory(target: &Path, bytes_max: u64, mode: u32) -> Result<(), SandboxError> {
+pub(super) fn mount_overlay(target: &Path, flags: MountFlags, options: &CStr) -> io::Result<()> {
+    rustix::mount::mount("overlay", target, "overlay", flags, options)?;
+    // The kernel reports no error if it finds no room for its work directory, and mounts the overlay read-only.
+    if rustix::fs::statvfs(target)?.f_flag.contains(StatVfsMountFlags::RDONLY) {
+        return Err(Errno::NOSPC.into());
+    }
+    Ok(())
+}
+
+pub(super) fn mount_memory(target: &Path, bytes_max: u64, mode: u32) -> Result<(), SandboxError> {
     let doing = || format!("mounting memory at {}", target.display());
     let options = CString::new(format!("mode={mode:o},size={bytes_max}")).map_err(io::Error::other).doing(doing)?;
     rustix::mount::mount("tmpfs", target, "tmpfs", MountFlags::NOSUID, options.as_c_str()).doing(doing)
 }
 
 /// Makes a mount read-only, and keeps the restrictions of the host, which a user namespace may not remove.
-fn make_read_only(mounted: &Path) -> io::Result<()> {
+pub(super) fn make_read_only(mounted: &Path) -> io::Result<()> {
     let has = rustix::fs::statvfs(mounted)?.f_flag;
     let kept = [
         (StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
@@ -391,64 +343,6 @@ pub(super) fn make_dirs(path: &Path, mode: u32) -> io::Result<()> {
         }
         Err(error) => Err(error),
     }
-}
-
-/// A path to an open file, which stays valid if the file is renamed or replaced.
-fn by_descriptor(fd: &OwnedFd) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", fd.as_raw_fd()))
-}
-
-fn open_dir(path: &Path) -> io::Result<OwnedFd> {
-    Ok(rustix::fs::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?)
-}
-
-/// Opens a directory below another one, component by component, following no link.
-fn open_beneath(root: &OwnedFd, path: &Path) -> io::Result<OwnedFd> {
-    walk_beneath(root, path, false)
-}
-
-/// The same, but creates missing directories.
-fn make_beneath(root: &OwnedFd, path: &Path) -> io::Result<OwnedFd> {
-    walk_beneath(root, path, true)
-}
-
-/// Opens a file below a directory, following no link.
-fn open_file_beneath(root: &OwnedFd, path: &Path) -> io::Result<OwnedFd> {
-    let (dir, name) = split_beneath(path)?;
-    let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = rustix::fs::openat(open_beneath(root, dir)?, name, flags, Mode::empty())?;
-    // The opened file may be a link itself.
-    match FileType::from_raw_mode(rustix::fs::fstat(&file)?.st_mode) {
-        FileType::Symlink => Err(Errno::LOOP.into()),
-        _ => Ok(file),
-    }
-}
-
-/// The same, making an empty one if there is none.
-fn make_file_beneath(root: &OwnedFd, path: &Path) -> io::Result<OwnedFd> {
-    let (dir, name) = split_beneath(path)?;
-    let flags = OFlags::CREATE | OFlags::EXCL | OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    // An error is ignored here, because opening the file reports it.
-    let _ = rustix::fs::openat(make_beneath(root, dir)?, name, flags, Mode::from_raw_mode(0o644));
-    open_file_beneath(root, path)
-}
-
-fn split_beneath(path: &Path) -> io::Result<(&Path, &OsStr)> {
-    path.parent().zip(path.file_name()).ok_or_else(|| io::ErrorKind::InvalidInput.into())
-}
-
-fn walk_beneath(root: &OwnedFd, path: &Path, makes_missing: bool) -> io::Result<OwnedFd> {
-    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let mut dir = root.try_clone()?;
-    for component in path.components() {
-        let Component::Normal(name) = component else { continue };
-        if makes_missing {
-            // An error is ignored here, because opening the file reports it.
-            let _ = rustix::fs::mkdirat(&dir, name, Mode::from_raw_mode(0o755));
-        }
-        dir = rustix::fs::openat(&dir, name, flags, Mode::empty())?;
-    }
-    Ok(dir)
 }
 
 /// Commas and colons separate options and layers.

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use rustix::mount::MountFlags;
 
-use super::build::{escape, make_dirs};
+use super::build::{escape, make_dirs, mount_overlay};
 use super::root::{Host, Plan, Step, resolve, resolve_file};
 use super::{RootKind, Sandbox, below};
 
@@ -44,8 +44,18 @@ pub(super) fn assemble(sandbox: &Sandbox, changes: &Path, root: &Path) -> io::Re
     volumes.sort_by(|a, b| a.target.cmp(&b.target));
     sandbox.files.iter().try_for_each(|(path, content)| write(path, content).map(drop))?;
     let shared = sandbox.shared_files.iter().map(|(path, source)| Ok((write(path, "")?, source.clone())));
+    let shared_files = shared.collect::<io::Result<_>>()?;
+    for path in &sandbox.image_volumes {
+        let path = resolve(&image, &nothing, path);
+        let at = below(root, &path);
+        make_dirs(&at, 0o755)?;
+        // A mount of its own does not become read-only with the root. Volumes of the pod cover it.
+        if sandbox.is_root_read_only && path != Path::new("/") {
+            rustix::mount::mount_bind(&at, &at)?;
+        }
+    }
     let steps = vec![Step::Overlay { path: "/".into(), is_over_host: false }];
-    Ok(Plan { steps, own: BTreeMap::new(), volumes, shared_files: shared.collect::<io::Result<_>>()? })
+    Ok(Plan { steps, own: BTreeMap::new(), volumes, shared_files })
 }
 
 fn mount(sandbox: &Sandbox, changes: &Path, root: &Path) -> io::Result<()> {
@@ -62,7 +72,7 @@ fn mount(sandbox: &Sandbox, changes: &Path, root: &Path) -> io::Result<()> {
     if sandbox.kind.has_user_namespace {
         options.extend_from_slice(b",userxattr");
     }
-    Ok(rustix::mount::mount("overlay", root, "overlay", MountFlags::NODEV, CString::new(options)?.as_c_str())?)
+    mount_overlay(root, MountFlags::NODEV, &CString::new(options)?)
 }
 
 /// Removes a file or a link, so that nothing is written through it.

@@ -4,11 +4,13 @@
 //! A sandbox is built in two steps. The shim enters the user namespace (if it is not root) and creates the PID
 //! namespace. Its child, the first process in there, creates the other namespaces, builds the root directory, and
 //! becomes the container's process. That process is PID 1, as in Kubernetes without a shared process namespace: it must
-//! reap orphans, and all other processes end with it. Containers share only their network, unless a sandbox joins
-//! the PID namespace of another one.
+//! reap orphans, and all other processes end with it. A sandbox can share its shared memory, or also its
+//! PID namespace, with another one.
 
+mod beneath;
 mod build;
 mod image_root;
+mod kernel_files;
 mod root;
 mod settings;
 
@@ -39,8 +41,8 @@ pub(crate) const ROOT_DIR: &str = "rootfs";
 /// How the error begins when the machine refuses the namespaces of a sandbox.
 pub const ENTERING_NAMESPACES: &str = "entering namespaces";
 
-/// How the root is put together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// How the root is put together; the best way comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RootKind {
     /// The host's root below an overlay, which stores changes on disk.
     Overlay,
@@ -59,7 +61,7 @@ pub struct SandboxKind {
 }
 
 /// A volume in a sandbox.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SandboxVolume {
     /// On the host.
     pub source: PathBuf,
@@ -72,6 +74,9 @@ pub struct SandboxVolume {
     /// In the sandbox.
     pub target: PathBuf,
     pub is_read_only: bool,
+    /// Whether its files are the machine's own. Then not even mount points are made in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_machine: bool,
 }
 
 /// Everything about one container's sandbox.
@@ -101,15 +106,48 @@ pub struct Sandbox {
     /// Whether `/proc/sys` is a copy that takes writes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_own_settings: bool,
-    /// The first process of another sandbox, whose user and PID namespaces this one joins.
+    /// The first process of another sandbox, whose PID namespace this one joins. It must be that of `memory_of`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processes_of: Option<Identity>,
+    /// The first process of another sandbox, whose user and IPC namespaces and `/dev/shm` this one shares.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_of: Option<Identity>,
+    /// Directories of its image that stay writable in a read-only root.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub image_volumes: Vec<PathBuf>,
+}
+
+impl Sandbox {
+    /// A sandbox with the programs of the host, and nothing else.
+    pub fn new(kind: SandboxKind, hostname: String) -> Self {
+        Self {
+            kind,
+            hostname,
+            files: BTreeMap::new(),
+            shared_files: BTreeMap::new(),
+            volumes: Vec::new(),
+            writable: Vec::new(),
+            hidden: Vec::new(),
+            is_root_read_only: false,
+            layers: Vec::new(),
+            stop_signal: None,
+            has_own_settings: false,
+            processes_of: None,
+            memory_of: None,
+            image_volumes: Vec::new(),
+        }
+    }
 }
 
 impl SandboxKind {
     /// The namespaces that the shim enters, or makes for its child.
     const fn of_shim(self) -> UnshareFlags {
         if self.has_user_namespace { UnshareFlags::NEWUSER.union(UnshareFlags::NEWPID) } else { UnshareFlags::NEWPID }
+    }
+
+    /// Whether its containers can do less than those of another kind.
+    pub fn is_weaker_than(self, other: Self) -> bool {
+        self.root > other.root || (self.has_user_namespace && !other.has_user_namespace)
     }
 
     /// For people.
@@ -125,11 +163,16 @@ impl SandboxKind {
 /// Takes the calling process, which must have one thread only, to where it can start a sandbox's first process.
 pub(crate) fn prepare_shim(sandbox: &Sandbox, has_subordinate_ids: bool) -> std::io::Result<()> {
     let kind = sandbox.kind;
-    if let Some(first) = sandbox.processes_of {
+    if let Some(first) = sandbox.memory_of {
         let first = first.open()?.ok_or_else(|| std::io::Error::other("the first process of the pod has ended"))?;
-        let mut shared = ThreadNameSpaceType::PROCESS_ID;
+        let mut shared = ThreadNameSpaceType::INTER_PROCESS_COMMUNICATION;
         shared.set(ThreadNameSpaceType::USER, kind.has_user_namespace);
-        return Ok(rustix::thread::move_into_thread_name_spaces(first.as_fd(), shared)?);
+        shared.set(ThreadNameSpaceType::PROCESS_ID, sandbox.processes_of.is_some());
+        rustix::thread::move_into_thread_name_spaces(first.as_fd(), shared)?;
+        if sandbox.processes_of.is_none() {
+            sys::namespaces::unshare(UnshareFlags::NEWPID)?;
+        }
+        return Ok(());
     }
     let (uid, gid) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
     sys::namespaces::unshare(kind.of_shim())?;

@@ -371,24 +371,14 @@ mod tests {
     fn sandbox(has_user_namespace: bool, root: RootKind) -> Sandbox {
         let volume = |target: &str| SandboxVolume {
             source: "/storage/v".into(),
-            part: "".into(),
-            is_file: false,
             target: target.into(),
-            is_read_only: false,
+            ..SandboxVolume::default()
         };
         Sandbox {
-            layers: Vec::new(),
-            stop_signal: None,
-            has_own_settings: false,
-            processes_of: None,
-            kind: SandboxKind { has_user_namespace, root },
-            hostname: "web-0".to_owned(),
             files: BTreeMap::from([("/etc/hosts".into(), "127.0.0.1 localhost\n".to_owned())]),
-            shared_files: BTreeMap::new(),
             volumes: vec![volume("/var/run/db"), volume("/usr/share/nginx/html")],
             hidden: vec!["/data/n1".into(), "/tmp/secret".into()],
-            writable: Vec::new(),
-            is_root_read_only: false,
+            ..Sandbox::new(SandboxKind { has_user_namespace, root }, "web-0".to_owned())
         }
     }
 

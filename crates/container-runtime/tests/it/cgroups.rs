@@ -13,9 +13,9 @@ use crate::fixture::{Containers, exec, until};
 /// Containers that have control groups with these features.
 fn confined(wanted: &[&str]) -> Containers {
     let machine = Machine::probe(Path::new(CGROUP_ROOT));
-    let is_off = |(name, found): &(&str, String)| wanted.contains(name) && !found.starts_with("on");
+    let is_off = |(name, found): &(&str, Result<_, _>)| wanted.contains(name) && found.is_err();
     if let Some((name, found)) = machine.features().into_iter().find(is_off) {
-        panic!("this test needs root and control groups, but {name} is {found}");
+        panic!("this test needs root and control groups, but {name} is {found:?}");
     }
     let mut containers = Containers::new();
     containers.runtime = containers.runtime.clone().with_cgroups(machine);
@@ -33,7 +33,8 @@ fn groups_of(pid: i32) -> Vec<PathBuf> {
         text.lines().filter_map(|line| line.rsplit('/').next()).filter(|name| name.starts_with("holdfast-"));
     let name = names.next().expect("the process is in a group of ours").to_owned();
     let roots = fs::read_dir(CGROUP_ROOT).unwrap().map(|entry| entry.unwrap().path());
-    roots.chain([CGROUP_ROOT.into()]).map(|root| root.join(&name)).filter(|group| group.is_dir()).collect()
+    let second = text.lines().find_map(|line| line.strip_prefix("0::/")).map(|path| Path::new(CGROUP_ROOT).join(path));
+    roots.map(|root| root.join(&name)).chain(second).filter(|group| group.ends_with(&name) && group.is_dir()).collect()
 }
 
 fn are_gone(groups: &[PathBuf]) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::ops::{Deref, DerefMut};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use container_runtime::files;
@@ -43,8 +43,7 @@ impl Sandboxed {
     fn spec(&self, argv: &[&str]) -> RunSpec {
         let volume = |source: &str, target: &str, is_read_only| {
             fs::create_dir_all(self.path(source)).unwrap();
-            let (part, is_file) = (PathBuf::new(), false);
-            SandboxVolume { source: self.path(source), part, is_file, target: target.into(), is_read_only }
+            SandboxVolume { source: self.path(source), target: target.into(), is_read_only, ..SandboxVolume::default() }
         };
         let file = |target: &str, is_read_only| {
             let volume = volume("files", target, is_read_only);
@@ -61,18 +60,11 @@ impl Sandboxed {
         ];
         let file = |path: &str, text: &str| (path.into(), text.to_owned());
         let sandbox = Sandbox {
-            layers: Vec::new(),
-            stop_signal: None,
-            has_own_settings: false,
-            processes_of: None,
-            kind: self.kind,
-            hostname: "web-0".to_owned(),
             files: BTreeMap::from([file("/etc/hosts", "127.64.0.1 web-0\n"), file("/run/holdfast/own.conf", "own\n")]),
-            shared_files: BTreeMap::new(),
             volumes,
             writable: vec!["/somewhere/to/work".into()],
             hidden: vec![self.dir.path().to_owned(), "/usr/lib/os-release".into()],
-            is_root_read_only: false,
+            ..Sandbox::new(self.kind, "web-0".to_owned())
         };
         RunSpec { cwd: "/somewhere/to/work".into(), sandbox: Some(sandbox), ..self.plain(argv) }
     }
@@ -344,8 +336,8 @@ async fn our_own_program_and_missing_ones_are_told_apart() {
 async fn an_interrupted_probe_changes_nothing_for_the_next_one() {
     let containers = Containers::new();
     let dir = containers.path("probe");
-    let found = probe(&containers.runtime, &dir).await;
+    let found = probe(&containers.runtime, &dir).await.unwrap();
     fs::create_dir_all(dir.join("0")).unwrap();
     fs::write(dir.join("0/run.json"), "{}").unwrap();
-    assert_eq!(probe(&containers.runtime, &dir).await, found);
+    assert_eq!(probe(&containers.runtime, &dir).await, Ok(found));
 }

@@ -19,6 +19,8 @@ const RUNNING_MAX: usize = 100_000;
 const REASON_BYTES_MAX: usize = 256;
 /// A message is a sentence, perhaps with the output of a probe. Kubernetes has the same limit.
 const MESSAGE_BYTES_MAX: usize = 4_096;
+/// The termination messages of a pod's containers share this size equally, as in Kubernetes.
+const EXIT_MESSAGES_BYTES_MAX: usize = 12 << 10;
 
 /// Refuses a registration that is beyond a limit.
 pub(super) fn check(node: &NodeName, registration: &Registration, running: &[Uid]) -> Result<(), Rejection> {
@@ -46,8 +48,10 @@ pub(super) fn check(node: &NodeName, registration: &Registration, running: &[Uid
 
 /// The status of a pod with this template, with all of its texts cut to their limits.
 pub(super) fn shortened<'a>(status: &'a PodStatus, template: &Template) -> Cow<'a, PodStatus> {
+    let exit_bytes_max = MESSAGE_BYTES_MAX.min(EXIT_MESSAGES_BYTES_MAX / template.every_container().count().max(1));
     let is_fine = |status: &ContainerStatus| {
         [&status.name, &status.runs, &status.reason].iter().all(|text| text.as_str().len() <= REASON_BYTES_MAX)
+            && status.exit_message.as_str().len() <= exit_bytes_max
     };
     let all = || status.containers.iter().chain(&status.init_containers);
     let is_short = status.reason.as_str().len() <= REASON_BYTES_MAX
@@ -67,6 +71,7 @@ pub(super) fn shortened<'a>(status: &'a PodStatus, template: &Template) -> Cow<'
         for text in [&mut container.name, &mut container.runs, &mut container.reason] {
             cut(text, REASON_BYTES_MAX);
         }
+        cut(&mut container.exit_message, exit_bytes_max);
     }
     Cow::Owned(short)
 }

@@ -18,6 +18,8 @@ pub struct Endpoint {
     pub node: NodeName,
     /// Whether names lead to it: it is ready and is not to go, or the service names all of its pods.
     pub is_named: bool,
+    /// Whether it is to go, and still runs.
+    pub is_draining: bool,
     /// Whether it has a name of its own below the service's: the service is the one that its set names.
     pub is_member: bool,
     /// Its port behind each of the service's, in their order; 0 where it has none of that name.
@@ -50,6 +52,8 @@ pub struct NamedPod {
     pub node: NodeName,
     /// Whether it is ready and is not to go.
     pub is_ready: bool,
+    /// Whether it is to go, and still runs.
+    pub is_draining: bool,
     /// The service that its set names.
     pub service_name: Name,
     /// Its labels, as far as services ask for them.
@@ -75,7 +79,8 @@ impl NamedPod {
         if labels.is_empty() {
             return None;
         }
-        let all_ports = pod.template.containers.iter().flat_map(|container| &container.ports);
+        let sidecars = pod.template.init_containers.iter().filter(|container| container.is_sidecar);
+        let all_ports = pod.template.containers.iter().chain(sidecars).flat_map(|container| &container.ports);
         let asked_ports = all_ports.filter(|own| is_asked(Feature::PortName(own.name.clone())));
         let mut ports: Vec<_> = asked_ports.map(|own| ((own.name.clone(), own.protocol.clone()), own.port)).collect();
         // Of two with one name, the first counts.
@@ -86,6 +91,7 @@ impl NamedPod {
             address: binding.address,
             node: binding.node.clone(),
             is_ready: pod.is_ready() && pod.deletion.is_none(),
+            is_draining: pod.deletion.is_some() && pod.hold.is_none() && is_running(pod),
             service_name: pod.service_name.clone(),
             labels,
             ports,
@@ -104,6 +110,11 @@ impl NamedPod {
             }
         }
     }
+}
+
+fn is_running(pod: &Pod) -> bool {
+    let containers = &pod.status.containers;
+    !containers.is_empty() && containers.iter().all(|container| container.is_running && !container.is_starting)
 }
 
 impl NamedService {
@@ -145,7 +156,8 @@ impl NamedService {
             address: pod.address,
             node: pod.node.clone(),
             is_named: self.publish_not_ready || pod.is_ready,
-            is_member: self.address == 0 && pod.service_name == key.name,
+            is_draining: pod.is_draining,
+            is_member: pod.service_name == key.name,
             ports: self.ports.iter().map(|port| pod.target_of(port)).collect(),
         })
     }

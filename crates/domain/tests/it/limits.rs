@@ -173,7 +173,12 @@ fn an_agent_cannot_fill_the_memory_of_the_servers() {
     // The text of a report is cut, between two characters. Only the last of several reports about a pod counts.
     let (pod, uid) = (key("web-0"), story.uid("web-0"));
     let long = Name::new(&"ä".repeat(10_000));
-    let container = ContainerStatus { name: "main".into(), reason: long.clone(), ..ContainerStatus::default() };
+    let container = ContainerStatus {
+        name: "main".into(),
+        reason: long.clone(),
+        exit_message: long.clone(),
+        ..ContainerStatus::default()
+    };
     let status = PodStatus { message: long, containers: vec![container; 50], ..PodStatus::default() };
     let report = PodReport { pod, uid, status, has_volumes: false, is_gone: false, grown: Vec::new() };
     let reports = vec![report; 1_000];
@@ -185,6 +190,7 @@ fn an_agent_cannot_fill_the_memory_of_the_servers() {
     let status = &story.pod("web-0").unwrap().status;
     assert_eq!((status.message.as_str().len(), status.containers.len()), (4_096, 1));
     assert_eq!(status.containers[0].reason.as_str().len(), 256);
+    assert_eq!(status.containers[0].exit_message.as_str().len(), 4_096);
     assert!(matches!(story.ask(command), Outcome::Unchanged(_)), "the same text is no news");
 }
 

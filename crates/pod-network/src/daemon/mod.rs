@@ -2,9 +2,9 @@
 //! can forward connections in both directions. Traffic between pods passes through it only while a fault names one of them.
 
 mod inlet;
+mod node_rules;
 mod outlet;
 mod packet;
-mod relay;
 mod shaper;
 mod tap;
 
@@ -18,17 +18,19 @@ use std::sync::Arc;
 
 use tokio::runtime::Runtime;
 
-use crate::addresses::{Addresses, SERVED_BY_NODE, forms};
+use crate::addresses::{Addresses, RESOLVERS, SERVICES, forms};
 use crate::directory::{
     ANSWER_TIMEOUT, Directory, Forward, Holder, Plan, PodKey, PodRecord, Request, Response, USER_NAMESPACE,
 };
 use crate::faults::Fault;
 use crate::namespace::Namespace;
-use crate::netlink::{TABLE_MAIN, Way};
-use crate::users;
+use crate::netlink::{TABLE_LOCAL, TABLE_MAIN, Way};
+use crate::refusal::Step;
 use crate::wiring::{self, Role, Wire};
+use crate::{relay, users};
 use inlet::{Forwards, Inlet};
-use shaper::{Router, Table};
+use node_rules::NodeRules;
+use shaper::{FaultTable, Router};
 
 const REQUEST_BYTES_MAX: u64 = 1_024;
 
@@ -45,8 +47,8 @@ pub struct Daemon {
     addresses: Addresses,
     user_namespace: File,
     core: Router,
-    nodes: BTreeMap<u8, Router>,
-    inlet: Arc<Inlet>,
+    nodes: BTreeMap<u8, (Router, NodeRules)>,
+    inlet: Inlet,
     faults: Vec<Fault>,
     pods: BTreeMap<PodKey, (PodRecord, Forwards)>,
     runtime: Runtime,
@@ -72,7 +74,8 @@ impl Daemon {
         outlet::start(&core, addresses)?;
         let open = |node| {
             let namespace = kept.remove(&node).map_or_else(|| wiring::create(Role::Router), Namespace::of)?;
-            Ok((node, Router::new(namespace, Some(node))))
+            let rules = NodeRules::start(&namespace, addresses, node)?;
+            Ok((node, (Router::new(namespace, Some(node)), rules)))
         };
         let mut daemon = Self {
             lack_of_ids,
@@ -88,25 +91,26 @@ impl Daemon {
             runtime,
         };
         daemon.directory.pods()?.into_iter().try_for_each(|key| daemon.read_pod(key))?;
+        daemon.redirect_host_ports().map_err(|error| Step::Translation.failed(error))?;
         // The faults come before the wires, so that no packet passes a partition.
         daemon.impose_faults()?;
         daemon.connect_nodes()?;
-        let networks = daemon.nodes.iter().map(|(node, router)| (*node, router.namespace.as_fd()));
+        let networks = daemon.nodes.iter().map(|(node, (router, _))| (*node, router.namespace.as_fd()));
         daemon.directory.hold(Holder::Daemon, networks.chain([(USER_NAMESPACE, daemon.user_namespace.as_fd())]))?;
         Ok(daemon)
     }
 
     fn connect_nodes(&self) -> io::Result<()> {
         let (addresses, core) = (self.addresses, &self.core.namespace);
-        for (&number, Router { namespace: node, .. }) in &self.nodes {
+        for (&number, (Router { namespace: node, .. }, _)) in &self.nodes {
             let (link, address) = (&format!("n{number}"), addresses.node(number));
-            let ranges @ [pods, private, proxied] = forms(addresses.pods(number));
-            // Without the first two, packets for a pod that does not exist would circle between node and core. The third is not
-            // in the table of local addresses, because that comes before the rules of faults.
-            for (range, way) in [(pods, Way::Unreachable), (private, Way::Unreachable), (proxied, Way::Local)] {
-                node.netlink().add_route(TABLE_MAIN, range, way)?;
-            }
-            SERVED_BY_NODE.into_iter().try_for_each(|range| node.netlink().own(range))?;
+            let ranges = forms(addresses.pods(number));
+            // Without these, packets for a pod that does not exist would circle between node and core.
+            ranges.into_iter().try_for_each(|range| node.netlink().add_route(TABLE_MAIN, range, Way::Unreachable))?;
+            node.netlink().own(RESOLVERS)?;
+            // A call that is not led to a pod ends in its own node.
+            wiring::name_router(node, address)?;
+            node.netlink().add_route(TABLE_LOCAL, SERVICES, Way::Local { source: Some(address) })?;
             Wire { link, parent: (core, addresses.core()), child: (node, address) }.connect(addresses, Role::Router)?;
             for range in ranges {
                 core.netlink().add_route(TABLE_MAIN, range, Way::Wire { link, via: address, source: None })?;
@@ -145,7 +149,7 @@ impl Daemon {
                 return Ok(pods.flat_map(|(_, forwards)| forwards.list()).collect());
             }
             Request::ReadFaults => self.faults = self.directory.faults()?,
-            Request::ReadPod(key) => self.read_pod(key)?,
+            Request::ReadPod(key) => self.read_pod(key).and_then(|()| self.redirect_host_ports())?,
         }
         self.impose_faults().map(|()| Vec::new())
     }
@@ -160,8 +164,19 @@ impl Daemon {
         Ok(())
     }
 
+    fn redirect_host_ports(&mut self) -> io::Result<()> {
+        let wanted = node_rules::host_ports(self.addresses, self.pods.iter().map(|(key, (record, _))| (key, record)));
+        self.nodes.values_mut().try_for_each(|(_, rules)| rules.host_ports.set(wanted.clone()))
+    }
+
     fn impose_faults(&mut self) -> io::Result<()> {
-        let table = Arc::new(Table::new(self.addresses, &self.faults, self.pods.values().map(|(record, _)| record)));
-        self.nodes.values_mut().chain([&mut self.core]).try_for_each(|router| router.impose(&table))
+        let table =
+            Arc::new(FaultTable::new(self.addresses, &self.faults, self.pods.values().map(|(record, _)| record)));
+        let nodes: Vec<u8> = if self.faults.is_empty() { Vec::new() } else { self.nodes.keys().copied().collect() };
+        for (router, rules) in self.nodes.values_mut() {
+            router.impose(&table)?;
+            rules.impose(&table, &nodes)?;
+        }
+        self.core.impose(&table)
     }
 }

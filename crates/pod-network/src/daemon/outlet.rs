@@ -19,12 +19,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use super::packet::{self, PROTOCOL_AT, Packet, TCP, TTL_AT, UDP};
-use super::relay::{self, CONNECTIONS_MAX, ERROR_PAUSE, Flows};
 use super::tap::{Sender, Tap};
 use crate::addresses::{Addresses, private};
 use crate::lock;
 use crate::namespace::Namespace;
 use crate::netlink::{Prefix, Rule, TABLE_MAIN, Way};
+use crate::relay::{self, CONNECTIONS_MAX, ERROR_PAUSE, Flows};
 use crate::wiring::UPLINK;
 
 const LINK: &str = "outlet";
@@ -103,7 +103,7 @@ pub(super) fn start(core: &Namespace, addresses: Addresses) -> io::Result<()> {
     for machine in [via, private(via)] {
         core.netlink().add_route(TABLE_MAIN, Prefix::one(machine), Way::Wire { link: LINK, via, source: None })?;
     }
-    tap.namespace.netlink().add_route(TABLE, Prefix::ALL, Way::Local)?;
+    tap.namespace.netlink().add_route(TABLE, Prefix::ALL, Way::Local { source: None })?;
     // A kernel without such rules must fail now, and not at the first connection.
     tap.namespace.netlink().add_rule(rule_for(1))?;
     tap.namespace.netlink().remove_rules(rule_for(1))?;

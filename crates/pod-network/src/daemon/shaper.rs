@@ -11,19 +11,24 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::watch;
 
 use super::packet::{self, Packet};
-use super::relay::ERROR_PAUSE;
 use super::tap::Tap;
-use crate::addresses::{Addresses, forms};
+use crate::addresses::{Addresses, SERVICES, forms};
 use crate::directory::PodRecord;
 use crate::faults::{Effect, Fault, Party};
+use crate::listeners::Protocol;
 use crate::namespace::Namespace;
-use crate::netlink::{Prefix, Rule, TABLE_MAIN, Way};
+use crate::netlink::conntrack::{Conntrack, Flow};
+use crate::netlink::{Prefix, Rule, TABLE_LOCAL, TABLE_MAIN, Way};
+use crate::relay::ERROR_PAUSE;
+use crate::wiring::SHAPER_LINK;
 
-const LINK: &str = "shaper";
 /// The table whose only route leads to the tap.
 const TABLE: u8 = 99;
-/// The priority of the rule that lets packets pass which come back.
-const PRIORITY_BACK: u32 = 50;
+/// The priorities and tables of the rules that let packets pass which come back.
+const BACK: [(u32, u8); 2] = [(49, TABLE_LOCAL), (50, TABLE_MAIN)];
+/// The priority of the rule for local addresses. By default it comes first, and faults would not apply to a pod in the network of
+/// its node.
+const PRIORITY_LOCAL: u32 = 200;
 /// The rules of faults have these priorities in turn, so that the new ones are there before the old ones go.
 const PRIORITIES: [u32; 2] = [100, 101];
 /// How much may wait in one shaper. Further delayed packets are lost.
@@ -33,46 +38,75 @@ const QUEUE_MAX: Duration = Duration::from_secs(1);
 
 /// The faults, with the addresses of the pods that they name.
 #[derive(Debug)]
-pub(super) struct Table {
+pub(super) struct FaultTable {
     addresses: Addresses,
     faults: Vec<Fault>,
-    pods: BTreeMap<Ipv4Addr, Party>,
+    /// A pod in the network of its node is also listed with the address of the node.
+    pods: Vec<(Ipv4Addr, Party)>,
 }
 
-impl Table {
+impl FaultTable {
     pub(super) fn new<'a>(addresses: Addresses, faults: &[Fault], pods: impl Iterator<Item = &'a PodRecord>) -> Self {
-        let named = |pod: &PodRecord| {
+        let mut named = Vec::new();
+        for pod in pods {
             let mut parties = faults.iter().flat_map(|fault| fault.others.iter().chain([&fault.target]));
-            let party = parties.find(|party| matches!(party, Party::Pod(name) if *name == pod.name))?;
-            Some((pod.address, party.clone()))
-        };
-        Self { addresses, faults: faults.to_vec(), pods: pods.filter_map(named).collect() }
+            if let Some(party) = parties.find(|party| matches!(party, Party::Pod(name) if *name == pod.name)) {
+                let node = addresses.node_of(pod.address).filter(|_| pod.is_on_node).map(|node| addresses.node(node));
+                named.extend(node.into_iter().chain([pod.address]).map(|address| (address, party.clone())));
+            }
+        }
+        Self { addresses, faults: faults.to_vec(), pods: named }
     }
 
-    fn effect(&self, [from, to]: [Ipv4Addr; 2]) -> Effect {
+    pub(super) fn effect(&self, [from, to]: [Ipv4Addr; 2]) -> Effect {
+        // A pod calls itself through a service.
+        if from == self.addresses.agent() {
+            return Effect::default();
+        }
         let has = |party: &Party, address| match party {
             Party::Node(node) => self.addresses.node_of(address) == Some(*node),
-            Party::Pod(_) => self.addresses.first_form(address).and_then(|first| self.pods.get(&first)) == Some(party),
+            Party::Pod(_) => self.addresses_of(party).any(|own| self.addresses.first_form(address) == Some(own)),
         };
         Effect::of(&self.faults, |party| has(party, from), |party| has(party, to))
+    }
+
+    /// The addresses of the pods of a node that faults name.
+    pub(super) fn named_on(&self, node: u8) -> impl Iterator<Item = Ipv4Addr> {
+        self.pods
+            .iter()
+            .map(|(address, _)| *address)
+            .filter(move |address| self.addresses.node_of(*address) == Some(node))
+    }
+
+    fn addresses_of(&self, pod: &Party) -> impl Iterator<Item = Ipv4Addr> {
+        self.pods.iter().filter(move |(_, party)| party == pod).map(|(address, _)| *address)
     }
 
     fn ranges(&self, party: &Party) -> Vec<Prefix> {
         match *party {
             Party::Node(node) => vec![self.addresses.pods(node), Prefix::one(self.addresses.node(node))],
-            Party::Pod(_) => {
-                self.pods.iter().filter(|(_, pod)| *pod == party).map(|(at, _)| Prefix::one(*at)).collect()
-            }
+            Party::Pod(_) => self.addresses_of(party).map(Prefix::one).collect(),
         }
     }
 
     /// The pairs of sender and receiver whose packets go to the shaper of a node, or of the core.
     fn diverted(&self, node: Option<u8>) -> BTreeSet<(Prefix, Prefix)> {
-        let others = node.map_or(vec![Prefix::ALL], |node| forms(self.addresses.pods(node)).into());
+        let others = match node {
+            Some(node) => self.ranges(&Party::Node(node)).into_iter().flat_map(forms).collect(),
+            None => vec![Prefix::ALL],
+        };
         let faults = self.faults.iter().filter(|fault| node.is_none() || matches!(fault.target, Party::Pod(_)));
         let is_here = |range: &Prefix| node.is_none() || self.addresses.node_of(range.first) == node;
         let targets = faults.flat_map(|fault| self.ranges(&fault.target)).filter(is_here).flat_map(forms);
-        targets.flat_map(|target| others.iter().flat_map(move |&other| [(target, other), (other, target)])).collect()
+        let mut pairs: BTreeSet<_> = targets
+            .flat_map(|target| others.iter().flat_map(move |&other| [(target, other), (other, target)]))
+            .collect();
+        // A datagram from an unbound socket of the node is routed before it has a source.
+        let own = node.map(|node| Prefix::one(self.addresses.node(node)));
+        let of_node = pairs.iter().filter(|(from, _)| Some(*from) == own);
+        let unbound: Vec<_> = of_node.map(|(_, to)| (Prefix::one(Ipv4Addr::UNSPECIFIED), *to)).collect();
+        pairs.extend(unbound);
+        pairs
     }
 }
 
@@ -81,7 +115,7 @@ impl Table {
 pub(super) struct Router {
     pub(super) namespace: Namespace,
     node: Option<u8>,
-    shaper: Option<watch::Sender<Arc<Table>>>,
+    shaper: Option<watch::Sender<Arc<FaultTable>>>,
     /// `None`: there may be any rules, such as those of a former daemon.
     diverted: Option<BTreeSet<(Prefix, Prefix)>>,
     /// The priority of the present rules, and that of the next ones.
@@ -94,7 +128,7 @@ impl Router {
     }
 
     /// From the next packet on, exactly these faults apply.
-    pub(super) fn impose(&mut self, table: &Arc<Table>) -> io::Result<()> {
+    pub(super) fn impose(&mut self, table: &Arc<FaultTable>) -> io::Result<()> {
         let wanted = table.diverted(self.node);
         match &self.shaper {
             Some(shaper) => drop(shaper.send_replace(Arc::clone(table))),
@@ -116,20 +150,20 @@ impl Router {
         Ok(())
     }
 
-    fn start_shaper(&self, table: &Arc<Table>) -> io::Result<watch::Sender<Arc<Table>>> {
+    fn start_shaper(&self, table: &Arc<FaultTable>) -> io::Result<watch::Sender<Arc<FaultTable>>> {
         let netlink = self.namespace.netlink();
         // The tap ends with this process, and a partition must outlast it.
         netlink.add_route(TABLE, Prefix::ALL, Way::Dropped)?;
-        netlink.add_rule_once(Rule {
-            priority: PRIORITY_BACK,
-            table: TABLE_MAIN,
-            arrives_by: Some(LINK),
-            ..Rule::default()
-        })?;
-        let tap = Tap::open(&self.namespace, LINK, TABLE, table.addresses.machine())?;
+        for (priority, table) in BACK {
+            netlink.add_rule_once(Rule { priority, table, arrives_by: Some(SHAPER_LINK), ..Rule::default() })?;
+        }
+        netlink.add_rule_once(Rule { priority: PRIORITY_LOCAL, table: TABLE_LOCAL, ..Rule::default() })?;
+        netlink.remove_rules(Rule { priority: 0, table: TABLE_LOCAL, ..Rule::default() })?;
+        let conntrack = self.node.map(|_| self.namespace.within(Conntrack::open)).transpose()?;
+        let tap = Tap::open(&self.namespace, SHAPER_LINK, TABLE, table.addresses.machine())?;
         let (sender, tables) = watch::channel(Arc::clone(table));
         // A thread of its own, because the timers of tokio add up to a millisecond.
-        std::thread::Builder::new().name(LINK.to_owned()).spawn(move || shape(&tap, &tables))?;
+        std::thread::Builder::new().name(SHAPER_LINK.to_owned()).spawn(move || shape(&tap, conntrack, &tables))?;
         Ok(sender)
     }
 }
@@ -153,7 +187,21 @@ impl Queues {
     }
 }
 
-fn shape(tap: &Tap, table: &watch::Receiver<Arc<Table>>) {
+/// The addresses of the sender and the receiver. An answer through a service or a port of a node has the address that was called,
+/// and only the node that has translated it knows the pod.
+fn true_ends(packet: &Packet, addresses: Addresses, conntrack: Option<&mut Conntrack>) -> [Ipv4Addr; 2] {
+    let [from, to] = packet.addresses();
+    let may_be_translated =
+        SERVICES.range().contains(&from) || addresses.nodes().iter().any(|nodes| nodes.contains(&from));
+    let pod = || {
+        let (called, caller) = packet.ends().filter(|_| may_be_translated)?;
+        let call = Flow { protocol: Protocol::of_number(packet.protocol())?, from: caller, to: called };
+        conntrack?.callee(call).inspect_err(|error| tracing::warn!(%error, "looking up a connection")).ok()?
+    };
+    [pod().map_or(from, |pod| *pod.ip()), to]
+}
+
+fn shape(tap: &Tap, mut conntrack: Option<Conntrack>, table: &watch::Receiver<Arc<FaultTable>>) {
     let mut buffer = vec![0; packet::BYTES_MAX];
     let (mut waiting, mut waiting_bytes) = (BTreeMap::<(Instant, u64), Packet>::new(), 0);
     let mut queues = Queues::default();
@@ -164,10 +212,12 @@ fn shape(tap: &Tap, table: &watch::Receiver<Arc<Table>>) {
         }
         match tap.receive(&mut buffer) {
             Ok(Some(packet)) => {
-                let effect = table.borrow().effect(packet.addresses());
-                let delay = effect.on_packet().and_then(|delay| {
-                    Some(delay + queues.enter(packet.addresses(), effect.time_for(packet.len()), Instant::now())?)
-                });
+                let addresses = table.borrow().addresses;
+                let ends = true_ends(&packet, addresses, conntrack.as_mut());
+                let effect = table.borrow().effect(ends);
+                let delay = effect
+                    .on_packet()
+                    .and_then(|delay| Some(delay + queues.enter(ends, effect.time_for(packet.len()), Instant::now())?));
                 let delay = delay.filter(|delay| delay.is_zero() || waiting_bytes < WAITING_BYTES_MAX);
                 if let Some(due) = delay.and_then(|delay| Instant::now().checked_add(delay)) {
                     waiting_bytes += packet.len();

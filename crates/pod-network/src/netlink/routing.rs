@@ -17,8 +17,8 @@ pub(crate) const TABLE_MAIN: u8 = RouteHeader::RT_TABLE_MAIN;
 /// Where a route leads.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Way<'a> {
-    /// To the sockets of this namespace.
-    Local,
+    /// To the sockets of this namespace. Without `source`, a local sender has the address of the receiver.
+    Local { source: Option<Ipv4Addr> },
     /// Nowhere; the sender gets "no route to host".
     Unreachable,
     /// Nowhere, without an answer. It counts only while the table has no other route for the same range.
@@ -44,7 +44,8 @@ impl Netlink {
         let mut message = route(range);
         message.header.table = table;
         message.header.kind = match way {
-            Way::Local => {
+            Way::Local { source } => {
+                message.attributes.extend(source.map(RouteAddress::Inet).map(RouteAttribute::PrefSource));
                 message.header.scope = RouteScope::Host;
                 message.attributes.push(RouteAttribute::Oif(self.index_of(LOOPBACK)?));
                 RouteType::Local

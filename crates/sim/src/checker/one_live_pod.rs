@@ -66,7 +66,7 @@ impl Checker for OneLivePod {
     }
 
     fn on_committed(&mut self, _scene: &Scene, committed: &Committed<'_>) -> Result<(), String> {
-        for step in committed.steps().filter(|step| step.after.event_level < EventLevel::NEWEST) {
+        for step in committed.steps().filter(|step| step.after.event_level < EventLevel(1)) {
             if let Event::PodRemoved { uid, .. } | Event::PodEnded { uid, .. } = step.event {
                 self.unrecorded.insert(*uid);
             }

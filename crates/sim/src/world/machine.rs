@@ -147,6 +147,7 @@ impl Machine {
                 None => LiveContainerState::Ended,
             },
             last_exit: attempt.last_exit,
+            exit_message: String::new(),
             milestones: Some(attempt.milestones.clone()),
         };
         let pod = |(uid, dir): (&Uid, &PodDir)| LivePod {

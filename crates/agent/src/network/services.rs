@@ -1,0 +1,80 @@
+//! The ports of services and the pods behind them. On a node whose pods have a network each, the kernel leads calls there.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::time::Duration;
+
+use domain::Names;
+use pod_network::addresses::Addresses;
+use pod_network::listeners::{Port, Protocol};
+use pod_network::redirects::{Redirect, Redirects};
+
+use crate::network::names::Known;
+
+/// How many ports of services with pods are served.
+const PORTS_MAX: usize = 1_024;
+/// How many pods of one service get connections.
+const PODS_MAX: usize = 256;
+/// The pause before another attempt after the kernel has refused the rules.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// A port of a service that has pods.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ServicePort {
+    pub(super) protocol: Protocol,
+    pub(super) address: SocketAddrV4,
+    pub(super) node_port: Option<u16>,
+    pub(super) pods: Vec<SocketAddrV4>,
+}
+
+/// The ports of all services that have an address and pods. Calls to other ports are refused.
+pub(super) fn ports(names: &Names) -> Vec<ServicePort> {
+    let number = |port: u32| u16::try_from(port).ok().filter(|port| *port != 0);
+    let with_address = names.services().filter(|(_, service)| service.address != 0);
+    let all = with_address.flat_map(|(key, service)| {
+        let serving: Vec<_> = names.serving(key).take(PODS_MAX).collect();
+        service.ports.iter().enumerate().filter_map(move |(index, port)| {
+            let pods = serving
+                .iter()
+                .filter_map(|pod| Some(SocketAddrV4::new(pod.address.into(), number(*pod.ports.get(index)?)?)));
+            Some(ServicePort {
+                protocol: Protocol::named(port.protocol.as_str()),
+                address: SocketAddrV4::new(Ipv4Addr::from(service.address), number(port.port)?),
+                node_port: number(port.node_port),
+                pods: pods.collect(),
+            })
+        })
+    });
+    all.filter(|port| !port.pods.is_empty()).take(PORTS_MAX).collect()
+}
+
+/// Keeps the rules of the kernel up to date, until the future is dropped. Until names are received, those of the former agent stay.
+pub(crate) async fn redirect(mut known: Known, addresses: Addresses, mut redirects: Redirects) {
+    while known.names.changed().await.is_ok() {
+        let names = known.names.borrow_and_update().clone();
+        let setting = tokio::task::spawn_blocking(move || {
+            let set = redirects.set(ports(&names).iter().flat_map(|port| port.redirects(addresses)).collect());
+            (redirects, set)
+        });
+        // The task fails only when the agent is being stopped.
+        let Ok((returned, set)) = setting.await else { return };
+        redirects = returned;
+        if let Err(error) = set {
+            tracing::warn!(%error, "leading the addresses of services to their pods");
+            tokio::time::sleep(RETRY_PAUSE).await;
+            known.names.mark_changed();
+        }
+    }
+}
+
+impl ServicePort {
+    fn redirects(&self, addresses: Addresses) -> impl Iterator<Item = Redirect> {
+        let own = (*self.address.ip()..=*self.address.ip(), self.address.port());
+        let of_nodes =
+            self.node_port.into_iter().flat_map(move |number| addresses.nodes().map(|nodes| (nodes, number)));
+        of_nodes.chain([own]).map(|(addresses, number)| Redirect {
+            addresses,
+            port: Port { protocol: self.protocol, number },
+            targets: self.pods.clone(),
+        })
+    }
+}

@@ -1,0 +1,88 @@
+//! A node keeps what its machine can do, or says why it does not start.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::harness::{Cluster, PRESENT, SMALL};
+use crate::needs;
+
+/// A small file system, which is unmounted when this is dropped.
+struct SmallDisk(PathBuf);
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        assert!(Command::new("umount").arg("--lazy").arg(&self.0).status().expect("there is umount").success());
+    }
+}
+
+fn features(cluster: &Cluster) -> Vec<(String, bool)> {
+    let all = cluster.field("node", "n1", "/status/nodeInfo/features").expect("the node has features");
+    let is_on = |said: &serde_json::Value| said.as_str().is_some_and(|said| said.starts_with("on"));
+    all.as_object().expect("they are a map").iter().map(|(name, said)| (name.clone(), is_on(said))).collect()
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_full_disk_takes_nothing_from_a_node() {
+    needs::root();
+    let cluster = Cluster::prepared(&SMALL);
+    let dir = cluster.path("n1");
+    fs::create_dir_all(&dir).expect("it can be made");
+    assert!(
+        Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=32m", "test"])
+            .arg(&dir)
+            .status()
+            .expect("there is mount")
+            .success()
+    );
+    let _disk = SmallDisk(dir.clone());
+    cluster.up_again();
+    let before = features(&cluster);
+    assert!(before.contains(&("sandbox".to_owned(), true)), "{before:?}");
+
+    // First the node remembers its abilities, and then it is as new.
+    for (is_new, line) in [(false, "runtime chosen"), (true, "not ready until a test of its machine has a result")] {
+        cluster.ok(&["fault", "kill", "n1"]);
+        if is_new {
+            fs::remove_file(dir.join("abilities.json")).expect("the node has had abilities");
+        }
+        let logged = cluster.log("n1").len();
+        assert!(fs::write(dir.join("filling"), vec![1; 32 << 20]).is_err());
+        // The agent may end when it cannot write its ledger.
+        cluster.run(&["fault", "restart", "n1"]);
+        cluster.wait(line, || cluster.log("n1")[logged..].contains(line));
+        assert!(!cluster.log("n1").contains(r#"sandbox="none""#), "{}", cluster.log("n1"));
+        fs::remove_file(dir.join("filling")).expect("it was begun");
+    }
+    cluster.wait("the node is back", || cluster.status()["nodesConnected"] == 1);
+    assert_eq!(features(&cluster), before);
+    cluster.ok(&["down"]);
+}
+
+#[test]
+#[ignore = "needs user namespaces"]
+fn a_cluster_whose_machine_allows_less_starts_only_after_a_persons_word() {
+    needs::success_of("unshare -Ur setpriv -V", "user namespaces, unshare and setpriv");
+    let cluster = Cluster::prepared(&[]);
+    let up = |setup: &str, flags: &[&str]| {
+        let script = format!(r#"{setup} "$0" up --detach "$@""#);
+        let mut command = Command::new("unshare");
+        command.args(["-Ur", "sh", "-c", &script, PRESENT, "--data-dir", &cluster.data_dir()]).args(SMALL).args(flags);
+        let ended = command.output().expect("unshare starts");
+        (ended.status.success(), String::from_utf8_lossy(&ended.stderr).into_owned())
+    };
+    assert!(up("", &[]).1.contains("pods run in sandboxes"));
+    cluster.ok(&["down"]);
+
+    let forbidden = "echo 0 > /proc/sys/user/max_user_namespaces && setpriv --bounding-set=-all";
+    for (flags, refusal) in
+        [(&[][..], "holdfast up --network=host"), (&["--network=host"], "this node has had sandboxes")]
+    {
+        let (is_up, said) = up(forbidden, flags);
+        assert!(!is_up && said.contains(refusal), "{said}");
+    }
+    let (is_up, said) = up(forbidden, &["--network=host", "--runtime=process"]);
+    assert!(is_up && said.contains("without sandboxes"), "{said}");
+}
