@@ -76,7 +76,7 @@ fn a_cluster_whose_machine_allows_less_starts_only_after_a_persons_word() {
     assert!(up("", &[]).1.contains("pods run in sandboxes"));
     cluster.ok(&["down"]);
 
-    let forbidden = "echo 0 > /proc/sys/user/max_user_namespaces && setpriv --bounding-set=-all";
+    let forbidden = "echo 0 > /proc/sys/user/max_user_namespaces && setpriv --bounding-set=-all,+dac_override";
     for (flags, refusal) in
         [(&[][..], "holdfast up --network=host"), (&["--network=host"], "this node has had sandboxes")]
     {

@@ -27,8 +27,8 @@ pub use ledger::{FORMER_BOOTS_MAX, Ledger};
 pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_EVICTED, WHOLE_POD};
 pub use local::PLACE_RETRY_MS;
 pub use message::{
-    Config, Exit, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod, Milestones, Output, PodFile,
-    ProbeKind, ProbeResult, VolumeContent,
+    Config, Exit, FIRST_PROCESS, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod, Milestones,
+    Output, PodFile, ProbeKind, ProbeResult, VolumeContent,
 };
 pub use outbox::RESEND_AFTER_MS;
 pub use pod::{ATTACH_RETRY_MS, REASON_INITIALIZING, REMOVE_RETRY_MS};

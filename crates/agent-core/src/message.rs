@@ -10,6 +10,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+/// The container that holds the namespaces which the others of a pod share. The shell starts it with the first of them. No manifest
+/// can have this name.
+pub const FIRST_PROCESS: &str = "_pod";
+
 /// The configuration of an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {

@@ -4,7 +4,7 @@
 use crate::container::{ContainerRun, Role};
 use crate::limits::{EVICTION_GRACE_MS, Limits};
 use crate::local::LocalVolumes;
-use crate::message::{Exit, Failure, Input, LiveContainer, LivePod, Output};
+use crate::message::{Exit, FIRST_PROCESS, Failure, Input, LiveContainer, LivePod, Output};
 use crate::sizes::Sizes;
 use crate::value_sources::ValueSources;
 use domain::agent::AssignedPod;
@@ -43,6 +43,8 @@ pub(crate) struct Pod {
     limits: Limits,
     failure: Failure,
     started_at_ms: u64,
+    /// Whether [`FIRST_PROCESS`] was asked to stop, because the pod has no more work.
+    has_ended_first_process: bool,
     sizes: Sizes,
     /// The last report in the outbox. At first, the status that the control plane assumes without any report.
     reported: Option<PodReport>,
@@ -77,6 +79,7 @@ impl Pod {
             limits: Limits::default(),
             failure: Failure::default(),
             started_at_ms: 0,
+            has_ended_first_process: false,
             sizes: Sizes::default(),
             reported: Some(reported),
         }
@@ -117,6 +120,7 @@ impl Pod {
             failure: Failure::default(),
             started_at_ms: 0,
             sizes: Sizes::default(),
+            has_ended_first_process: false,
             reported: None,
         }
     }
@@ -307,6 +311,13 @@ impl Pod {
         if self.outcome().is_some() {
             // Only sidecars are left.
             self.stop_containers(now_ms, pod, pod.template.grace_ms, out);
+            if pod.template.shares_namespaces()
+                && !self.has_ended_first_process
+                && self.containers.iter().all(ContainerRun::is_down)
+            {
+                self.has_ended_first_process = true;
+                out.push(Output::StopContainer { uid: self.uid, container: FIRST_PROCESS.into(), grace_ms: 0 });
+            }
             return;
         }
         self.limits.advance(now_ms, self.uid, pod, out);

@@ -3,7 +3,7 @@
 //!
 //! | test | the node has had the ability | it has not |
 //! |---|---|---|
-//! | fails for a cause that may pass | it keeps it | the tests are repeated |
+//! | fails for a cause that may pass | it keeps it; control groups are tested again | the tests are repeated |
 //! | fails otherwise | the agent ends, and says why | the node goes without |
 
 use std::collections::BTreeSet;
@@ -25,6 +25,7 @@ use crate::volume::{self, LoopDriver, Support};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const LOOP_VOLUMES: &str = "volumes-loop";
+const SUBORDINATE_IDS: &str = "subordinate ids";
 const MEMORY_VOLUMES: &str = "memory-volumes";
 
 /// The abilities with which the node runs.
@@ -120,6 +121,16 @@ fn settle(
     let images = before.judge(LOOP_VOLUMES, images)?;
     let memory = before.judge(MEMORY_VOLUMES, memory)?;
     let mut had = vec![(LOOP_VOLUMES, images.is_ok()), (MEMORY_VOLUMES, memory.is_ok())];
+    // Without networks of pods there are none, and a person has chosen that.
+    if context.network.is_some() && sandbox.kind.is_some_and(|kind| kind.has_user_namespace) {
+        let lack = || {
+            Refusal::lasting(
+                "the cluster has got none, for lack of the package uidmap or of a range in /etc/subuid".to_owned(),
+            )
+        };
+        let ids = context.runtime.subordinate_ids(sandbox.kind).map(drop).ok_or_else(lack);
+        had.push((SUBORDINATE_IDS, before.judge(SUBORDINATE_IDS, ids)?.is_ok()));
+    }
     let mut features =
         vec![("feature/memory-volumes", memory.map_or_else(|reason| format!("off: {reason}"), |()| "on".to_owned()))];
     for (feature, found) in groups.features() {

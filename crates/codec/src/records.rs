@@ -395,8 +395,8 @@ record! {
     VolumeRemoval { 1: volume, 2: driver, 3: handle }
     NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }
     NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready }
-    NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining }
-    Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining }
+    NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining, 9: has_node_network }
+    Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network }
 }
 
 shared! { Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

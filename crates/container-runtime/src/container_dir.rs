@@ -93,7 +93,7 @@ pub struct RunFile {
     pub privileges: Privileges,
     #[serde(default)]
     pub groups: Groups,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Limits::is_none")]
     pub limits: Limits,
     /// Whether the shim was started in another network than that of the agent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -199,7 +199,7 @@ impl<'a> ContainerInit<'a> {
                 // While its path is still that of the host.
                 let typed = (run.stdio.is_open && !run.stdio.has_terminal).then(|| File::open(dir.join(STDIN_FILE)));
                 let typed = typed.transpose().map_err(|error| format!("opening {STDIN_FILE}: {error}"))?;
-                sandbox::build(dir, &sandbox, run.groups.dirs()).map_err(|error| with_causes(&error))?;
+                sandbox::build(dir, &sandbox, run.groups.dirs(), &run.cwd).map_err(|error| with_causes(&error))?;
                 std::env::set_current_dir(&run.cwd)
                     .map_err(|error| format!("entering the working directory {}: {error}", run.cwd.display()))?;
                 self.take_privileges()?;

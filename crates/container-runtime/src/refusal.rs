@@ -6,7 +6,7 @@ use rustix::io::Errno;
 use thiserror::Error;
 
 /// Errors that tell of the present state of a machine, and not of its abilities.
-const PASSING: [Errno; 9] = [
+const PASSING: [Errno; 11] = [
     Errno::NOSPC,
     Errno::DQUOT,
     Errno::MFILE,
@@ -16,6 +16,8 @@ const PASSING: [Errno; 9] = [
     Errno::AGAIN,
     Errno::IO,
     Errno::TIMEDOUT,
+    Errno::CONNRESET,
+    Errno::NOTCONN,
 ];
 
 /// Why a test of the machine has failed.

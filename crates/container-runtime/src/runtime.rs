@@ -43,6 +43,8 @@ const ADOPT_PAUSE: Duration = Duration::from_millis(10);
 /// How long the end of killed probes and hooks is awaited. One that waits for a disk that does not answer ends only when the disk
 /// does, and the node must not be away until then.
 const COMMANDS_END_WITHIN: Duration = Duration::from_secs(2);
+/// How the error begins when a start has run out of time.
+pub(crate) const NOTHING_HAPPENED: &str = "nothing happened";
 const UMASK: u32 = 0o022;
 
 /// The specification of a container.
@@ -207,7 +209,7 @@ impl ContainerRuntime {
         let said = match announced {
             Ok(Err(error)) if error.kind() != io::ErrorKind::UnexpectedEof => error.to_string(),
             Ok(_) => fs::read_to_string(dir.join(SHIM_LOG_FILE)).unwrap_or_default().trim().to_owned(),
-            Err(_) => format!("nothing happened for {} s", START_TIMEOUT.as_secs()),
+            Err(_) => format!("{NOTHING_HAPPENED} for {} s", START_TIMEOUT.as_secs()),
         };
         kill_everything_under(&dir).await;
         reap(child.id().cast_signed());

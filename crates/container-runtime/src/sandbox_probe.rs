@@ -12,11 +12,11 @@ use crate::errors::with_causes;
 use crate::files;
 use crate::privileges::Privileges;
 use crate::refusal::Refusal;
-use crate::runtime::{ContainerRuntime, RunSpec};
+use crate::runtime::{ContainerRuntime, NOTHING_HAPPENED, RunSpec};
 use crate::sandbox::{ENTERING_NAMESPACES, RootKind, Sandbox, SandboxKind, SandboxVolume};
 
 /// How long one attempt may take.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// An attempt has failed for its own reasons only if its disk still takes so much.
 const SPARE_BYTES: usize = 256 << 10;
 const HOSTNAME: &str = "probe";
@@ -47,7 +47,7 @@ pub async fn probe(runtime: &ContainerRuntime, dir: &Path) -> Result<Probed, Ref
                 return Ok(Probed { kind: Some(kind), refusals });
             }
             Ok(Err(reason)) => judge(reason, dir),
-            Err(_) => Refusal::passing(format!("nothing happened for {} s", TIMEOUT.as_secs())),
+            Err(_) => Refusal::passing(format!("{NOTHING_HAPPENED} for {} s", TIMEOUT.as_secs())),
         };
         if refusal.is_passing {
             clear(dir).await;
@@ -64,6 +64,9 @@ fn judge(reason: String, dir: &Path) -> Refusal {
     // On a full disk, the processes of the attempt cannot even write down their error.
     if let Err(error) = fs::write(dir.join("spare"), vec![1; SPARE_BYTES]) {
         return Refusal::passing(format!("writing to {}: {error}", dir.display()));
+    }
+    if reason.contains(NOTHING_HAPPENED) {
+        return Refusal::passing(reason);
     }
     // The kernel reports a limit of namespaces as a lack of space.
     if reason.contains(ENTERING_NAMESPACES) && reason.contains("No space") {

@@ -117,7 +117,7 @@ impl Names {
         self.endpoints(key).filter(|(_, endpoint)| endpoint.is_named)
     }
 
-    /// The pods that get new connections to a service: the named ones, or else those that are to go and still run.
+    /// The pods that get new connections to a service: the named ones, or else those that are to go and still serve.
     pub fn serving<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = Endpoint> {
         let has_named = self.named(key).next().is_some();
         let endpoints = self.endpoints(key).map(|(_, endpoint)| endpoint);

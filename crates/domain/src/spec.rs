@@ -231,6 +231,12 @@ impl Template {
             && self.kept == other.kept
     }
 
+    /// Whether a pod has namespaces that its containers share. A single container has nobody to share its memory with.
+    #[must_use]
+    pub fn shares_namespaces(&self) -> bool {
+        self.shares_processes || self.every_container().nth(1).is_some()
+    }
+
     /// The ports of its node that a pod takes, with their protocols.
     pub fn host_ports(&self) -> impl Iterator<Item = (u32, &Name)> {
         let ports = self.every_container().flat_map(|container| &container.ports);

@@ -19,6 +19,8 @@ const CAPABILITIES: &str = "security.capability";
 /// The size and the revision of capabilities that count for the root of the machine, and the revision of those that name their root.
 const PLAIN_CAPABILITIES: (usize, u8) = (20, 2);
 const NAMESPACED_CAPABILITIES: u8 = 3;
+/// The bytes of the permitted capabilities in that attribute, lowest first.
+const PERMITTED_AT: [std::ops::Range<usize>; 2] = [4..8, 12..16];
 /// The kernel's limit for a value, and for the list of names.
 const EXTENDED_BYTES_MAX: usize = 64 << 10;
 
@@ -82,7 +84,11 @@ impl Attributes {
             let Some(name) = extension.key_bytes().strip_prefix(b"SCHILY.xattr.").map(OsStr::from_bytes) else {
                 continue;
             };
-            match value_here(name, extension.value_bytes(), owners) {
+            let mut value = extension.value_bytes().to_vec();
+            if name == CAPABILITIES && limit_capabilities(&mut value) {
+                left_out.note("capabilities that no container has", path);
+            }
+            match value_here(name, value, owners) {
                 Some(value) => attributes.extended.push((name.to_owned(), value)),
                 None => left_out.note(&format!("attributes {name:?}"), path),
             }
@@ -134,9 +140,19 @@ fn is_passed_on(name: &OsStr) -> bool {
     name == CAPABILITIES || begins("system.posix_acl_") || (begins("user.") && !begins("user.overlay."))
 }
 
+/// Removes the capabilities that no container has: the kernel would refuse to run the file. Returns whether there were any.
+fn limit_capabilities(value: &mut [u8]) -> bool {
+    let allowed = container_runtime::sandbox::CAPABILITIES.bits().to_le_bytes();
+    let before = value.to_vec();
+    for (at, allowed) in PERMITTED_AT.into_iter().flatten().zip(allowed) {
+        value.get_mut(at).into_iter().for_each(|byte| *byte &= allowed);
+    }
+    before != value
+}
+
 /// The value that an extended attribute needs on this machine, if it can have one.
-fn value_here(name: &OsStr, value: &[u8], owners: Owners) -> Option<Vec<u8>> {
-    let mut value = is_passed_on(name).then(|| value.to_vec())?;
+fn value_here(name: &OsStr, value: Vec<u8>, owners: Owners) -> Option<Vec<u8>> {
+    let mut value = is_passed_on(name).then_some(value)?;
     match owners {
         Owners::Unchanged => {}
         _ if name == CAPABILITIES && (value.len(), *value.get(3)?) == PLAIN_CAPABILITIES => {
@@ -148,4 +164,25 @@ fn value_here(name: &OsStr, value: &[u8], owners: Owners) -> Option<Vec<u8>> {
         _ => {}
     }
     Some(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::thread::CapabilitySet;
+
+    use super::*;
+
+    fn permitting(capabilities: CapabilitySet) -> Vec<u8> {
+        let bits = capabilities.bits().to_le_bytes();
+        [&[1, 0, 0, 2], &bits[..4], &[0; 4], &bits[4..], &[0; 4]].concat()
+    }
+
+    #[test]
+    fn a_file_keeps_the_capabilities_that_a_container_can_have() {
+        let mut value = permitting(CapabilitySet::NET_BIND_SERVICE | CapabilitySet::IPC_LOCK | CapabilitySet::BPF);
+        assert!(limit_capabilities(&mut value) && !limit_capabilities(&mut value));
+        assert_eq!(value, permitting(CapabilitySet::NET_BIND_SERVICE));
+        let of_user = value_here(CAPABILITIES.as_ref(), value, Owners::OneUser).unwrap();
+        assert_eq!((of_user[3], &of_user[20..]), (3, &rustix::process::geteuid().as_raw().to_le_bytes()[..]));
+    }
 }

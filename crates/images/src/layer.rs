@@ -208,9 +208,7 @@ impl Layer<'_> {
         if found != own {
             self.make_dirs(&parent)?;
             match FileType::from_raw_mode(std::os::unix::fs::MetadataExt::mode(&metadata)) {
-                FileType::RegularFile => {
-                    drop(io::copy(&mut fs::File::open(&found)?, &mut fs::File::create_new(&own)?)?)
-                }
+                FileType::RegularFile => fs::copy(&found, &own).map(drop)?,
                 FileType::Symlink => symlink(fs::read_link(&found)?, &own)?,
                 _ => make_node(&own, FileType::Fifo)?,
             }

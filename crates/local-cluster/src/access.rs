@@ -130,13 +130,14 @@ impl Access {
     /// launchers were revoked.
     fn write_token(&self, node: ProcessName, directory: &Path, path: &Path) -> io::Result<()> {
         let key = self.authority.token_key();
+        let grant = Grant { role: Role::Node, name: node.to_string(), number: 0, expires_at_s: 0 };
         let saved = private_file::load(path)?.and_then(|text| text.trim().parse::<Token>().ok());
-        let is_of_cluster = |Token { grant, .. }: &Token| grant.number != 0 && grant.name == node.to_string();
-        if saved.is_some_and(|token| is_of_cluster(&token) && token.is_signed_with(key)) {
+        // The launcher's own is not written again either, so that an agent starts on a full disk.
+        let is_kept = |saved: &Grant| *saved == grant || (saved.number != 0 && saved.name == grant.name);
+        if saved.is_some_and(|token| is_kept(&token.grant) && token.is_signed_with(key)) {
             return Ok(());
         }
         fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-        let grant = Grant { role: Role::Node, name: node.to_string(), number: 0, expires_at_s: 0 };
         private_file::save(path, &grant.sign(&self.authority.fingerprint(), key))
     }
 

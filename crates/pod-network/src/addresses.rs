@@ -97,6 +97,11 @@ impl Addresses {
         [first, private(first)].contains(&address).then_some(first)
     }
 
+    /// The address of the node of a pod.
+    pub fn node_address_of(self, pod: Ipv4Addr) -> Option<Ipv4Addr> {
+        self.node_of(pod).map(|node| self.node(node))
+    }
+
     /// The node that has an address, itself or for a pod.
     pub(crate) fn node_of(self, address: Ipv4Addr) -> Option<u8> {
         let [.., c, d] = self.first_form(address)?.octets();

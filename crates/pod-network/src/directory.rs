@@ -51,6 +51,10 @@ pub struct PodRecord {
     /// Whether it runs in the network of its node, which then has its address.
     #[serde(default)]
     pub is_on_node: bool,
+    /// Those of `ports` that are to be called at the address of the node. A program of the node that listens on all addresses answers
+    /// datagrams from there.
+    #[serde(default)]
+    pub ports_of_node: BTreeSet<Port>,
     /// The ports of its node that lead to it, each with its own port.
     #[serde(default)]
     pub host_ports: Vec<(Port, u16)>,

@@ -98,6 +98,8 @@ pub(crate) fn prepare_node(namespace: &Namespace, addresses: Addresses, node: u8
     ]);
     namespace.within(|| {
         Table::open("node")?.write(chains)?;
+        // By default, a pod gets one refusal of a datagram each second.
+        fs::write("/proc/sys/net/ipv4/icmp_ratelimit", "0")?;
         match fs::write(LIBERAL_TRACKING, "1") {
             // Older kernels have it only for root.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

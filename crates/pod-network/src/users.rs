@@ -7,6 +7,7 @@ use std::os::fd::AsFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::process::{Child, Command, Stdio};
 
+use container_runtime::refusal::Refusal;
 use rustix::process::{getegid, geteuid};
 use rustix::thread::{CapabilitySet, LinkNameSpaceType, UnshareFlags};
 
@@ -39,7 +40,10 @@ pub fn create() -> io::Result<Option<String>> {
     let mapper = start_mapper(user, group);
     sys::namespaces::unshare(UnshareFlags::NEWUSER).map_err(|errno| Step::UserNamespace.failed(errno.into()))?;
     let lack = mapper.and_then(finish_mapper).err();
-    if lack.is_some() {
+    if let Some(lack) = &lack {
+        if Refusal::of(lack.clone()).is_passing {
+            return Err(io::Error::other(format!("mapping subordinate ids: {lack}")));
+        }
         map_own_ids(user, group).map_err(|error| Step::Ids.failed(error))?;
     }
     Ok(lack)
@@ -60,7 +64,10 @@ fn start_mapper(user: u32, group: u32) -> Result<Child, String> {
     let name = found.map_or_else(|| user.to_string(), |found| String::from_utf8_lossy(&found.stdout).trim().to_owned());
     let mut script = "read line".to_owned();
     for (kind, own) in [("uid", user), ("gid", group)] {
-        let table = fs::read_to_string(format!("/etc/sub{kind}")).unwrap_or_default();
+        let table = match fs::read_to_string(format!("/etc/sub{kind}")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            read => read.map_err(|error| format!("reading /etc/sub{kind}: {error}"))?,
+        };
         let (first, count) = range_of(&table, &name, user)?;
         script += &format!(" && new{kind}map {} {own} {own} 1 {first} {first} {count}", std::process::id());
     }

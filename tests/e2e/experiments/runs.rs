@@ -36,7 +36,7 @@ expect:
 - {{after: cut, during: 0s..3s, that: far failed > 0}}
 - {{end: far done > 0}}
 - {{end: reader done > 0}}
-rest: 1s"
+rest: 4s"
     );
     cluster.file("sides.yaml", &text);
     ok(&cluster, "fault run sides.yaml");

@@ -9,6 +9,7 @@ use crate::harness::{PRESENT, SMALL, Said};
 const NESTED: &str = "      containers:
       - name: main
         image: pause
+        workingDir: /also/work
         volumeMounts:
         - {name: tls, mountPath: /etc/app/tls}
         - {name: settings, mountPath: /etc/app}
@@ -30,7 +31,7 @@ fn volumes_lie_below_volumes_and_below_dev_and_over_the_files_of_the_node() {
         cluster.wait_ready(&["db-0"]);
         let script =
             "touch /dev/shm/segment; ls /also; cat /etc/hosts; touch /etc/app/new 2>/dev/null || echo ' read-only'";
-        assert_eq!(sh(cluster, "db-0", script), "segment\none read-only");
+        assert_eq!(sh(cluster, "db-0", script), "segment\nwork\none read-only");
         ok(cluster, r#"patch configmap settings -p {"data":{"mode":"two"}}"#);
         cluster.wait("the config map has changed", || sh(cluster, "db-0", "cat /etc/app/mode") == "two");
         assert_eq!(sh(cluster, "db-0", "cat /etc/app/tls/key"), "secret");
@@ -109,6 +110,13 @@ spec:
         };
         let end_of_log: String = (21..=100).map(|number| format!("{number}\n")).collect();
         assert_eq!([0, 1, 2, 3].map(message), [Some("done".into()), Some("own".into()), Some(end_of_log.into()), None]);
+        let is_first_process = |pid: &i32| {
+            std::fs::read(format!("/proc/{pid}/cmdline"))
+                .is_ok_and(|line| line.windows(6).any(|word| word == b"/_pod/"))
+        };
+        cluster.wait("no process of the pod is left", || {
+            !crate::procs::of_directory(cluster.working_dir()).iter().any(is_first_process)
+        });
     });
 }
 

@@ -113,6 +113,12 @@ fn partitions_hold_for_host_ports_and_for_pods_in_the_network_of_their_node() {
             }
         }
 
+        for caller in ["web-0", "web-1", "on-0"] {
+            assert_eq!(peer(cluster, caller, "ask front 80 30 datagram"), "on-0");
+        }
+        let on_machine = format!("ask {} 0.5 datagram", reached_at(cluster, "on-0", "80/UDP"));
+        cluster.wait("the machine gets an answer", || peer_here(&on_machine) == "on-0");
+
         assert_eq!(peer(cluster, "on-0", "ask second"), "web-1");
         fault(cluster, "partition pod/on-0");
         for pod in ["web-0", "web-1"] {

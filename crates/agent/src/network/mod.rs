@@ -19,7 +19,7 @@ use container_runtime::errors::with_causes;
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::Uid;
 use pod_network::directory::PodRecord;
-use pod_network::listeners::{Listeners, Port, Protocol};
+use pod_network::listeners::{Listeners, Protocol};
 use pod_network::node::{NodeNetwork, PodNamespace};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -58,7 +58,7 @@ impl PodNetwork {
         let is_on_node = pod.template.has_node_network;
         let host_ports = host_ports::of(pod).filter(|_| !is_on_node).map(|port| (port.outer, port.inner)).collect();
         let name = format!("{}/{}", pod.pod.namespace, pod.pod.name);
-        let record = PodRecord { name, address, ports, is_on_node, host_ports };
+        let record = PodRecord { name, address, ports, is_on_node, ports_of_node: BTreeSet::new(), host_ports };
         let (resolvers, runtime) = (resolvers_on_loopback(context), Handle::current());
         let opening = spawn_blocking(move || -> io::Result<_> {
             let is_found = found.is_some();
@@ -77,7 +77,7 @@ impl PodNetwork {
                 Ok((Listeners::open()?, resolvers.into_iter().filter_map(open).collect::<Vec<_>>()))
             })?;
             // Before the first container starts, so that no packet passes a fault of this pod.
-            let published = (!is_found && publish(&node, uid, Some(&record))).then(|| record.ports.clone());
+            let published = (!is_found && publish(&node, uid, Some(&record))).then(|| record.clone());
             Ok((namespace, resolvers, Publisher { node, uid, record, listeners, published }))
         });
         let (namespace, listeners, work) = opening.await??;
@@ -144,7 +144,7 @@ struct Publisher {
     /// With the ports that the manifest names.
     record: PodRecord,
     listeners: Listeners,
-    published: Option<BTreeSet<Port>>,
+    published: Option<PodRecord>,
 }
 
 impl Publisher {
@@ -174,13 +174,15 @@ impl Publisher {
         for protocol in [Protocol::Tcp, Protocol::Udp] {
             match self.listeners.list(protocol) {
                 Ok(found) => {
-                    record.ports.extend(found.iter().filter(|one| self.is_reached(one.address)).map(|one| one.port))
+                    record.ports.extend(found.iter().filter(|one| self.is_reached(one.address)).map(|one| one.port));
+                    let of_node = found.iter().filter(|one| one.address.is_unspecified() && protocol == Protocol::Udp);
+                    record.ports_of_node.extend(of_node.filter(|_| self.record.is_on_node).map(|one| one.port));
                 }
                 Err(error) => tracing::debug!(?protocol, %error, "the kernel does not list sockets"),
             }
         }
-        if self.published.as_ref() != Some(&record.ports) {
-            self.published = self.publish(Some(record.clone())).await.then_some(record.ports);
+        if self.published.as_ref() != Some(&record) {
+            self.published = self.publish(Some(record.clone())).await.then_some(record);
         }
     }
 

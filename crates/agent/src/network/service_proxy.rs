@@ -91,7 +91,7 @@ fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<(Protocol, SocketAddr), 
     let usable = |ip: &Ipv4Addr, port| SocketAddr::from((*ip, ports::effective_from(port, first_permitted)));
     let mut wanted = BTreeMap::new();
     for port in services::ports(names) {
-        let pods: Vec<SocketAddr> = port.pods.iter().map(|pod| usable(pod.ip(), pod.port())).collect();
+        let pods: Vec<SocketAddr> = port.pods.iter().map(|pod| usable(pod.address.ip(), pod.address.port())).collect();
         let of_node = port.node_port.iter().flat_map(|number| node.iter().map(|ip| usable(ip, *number)));
         let addresses = of_node.chain([usable(port.address.ip(), port.address.port())]);
         wanted.extend(addresses.map(|address| ((port.protocol, address), pods.clone())));

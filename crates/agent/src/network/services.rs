@@ -23,7 +23,14 @@ pub(super) struct ServicePort {
     pub(super) protocol: Protocol,
     pub(super) address: SocketAddrV4,
     pub(super) node_port: Option<u16>,
-    pub(super) pods: Vec<SocketAddrV4>,
+    pub(super) pods: Vec<Target>,
+}
+
+/// The port of a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Target {
+    pub(super) address: SocketAddrV4,
+    has_node_network: bool,
 }
 
 /// The ports of all services that have an address and pods. Calls to other ports are refused.
@@ -33,9 +40,10 @@ pub(super) fn ports(names: &Names) -> Vec<ServicePort> {
     let all = with_address.flat_map(|(key, service)| {
         let serving: Vec<_> = names.serving(key).take(PODS_MAX).collect();
         service.ports.iter().enumerate().filter_map(move |(index, port)| {
-            let pods = serving
-                .iter()
-                .filter_map(|pod| Some(SocketAddrV4::new(pod.address.into(), number(*pod.ports.get(index)?)?)));
+            let pods = serving.iter().filter_map(|pod| {
+                let address = SocketAddrV4::new(pod.address.into(), number(*pod.ports.get(index)?)?);
+                Some(Target { address, has_node_network: pod.has_node_network })
+            });
             Some(ServicePort {
                 protocol: Protocol::named(port.protocol.as_str()),
                 address: SocketAddrV4::new(Ipv4Addr::from(service.address), number(port.port)?),
@@ -71,10 +79,17 @@ impl ServicePort {
         let own = (*self.address.ip()..=*self.address.ip(), self.address.port());
         let of_nodes =
             self.node_port.into_iter().flat_map(move |number| addresses.nodes().map(|nodes| (nodes, number)));
-        of_nodes.chain([own]).map(|(addresses, number)| Redirect {
+        // A program of the node that listens on all addresses answers datagrams from that of the node.
+        let target = move |pod: &Target| match addresses.node_address_of(*pod.address.ip()) {
+            Some(node) if pod.has_node_network && self.protocol == Protocol::Udp => {
+                SocketAddrV4::new(node, pod.address.port())
+            }
+            Some(_) | None => pod.address,
+        };
+        of_nodes.chain([own]).map(move |(addresses, number)| Redirect {
             addresses,
             port: Port { protocol: self.protocol, number },
-            targets: self.pods.clone(),
+            targets: self.pods.iter().map(target).collect(),
         })
     }
 }

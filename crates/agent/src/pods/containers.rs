@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_core::{Exit, Failure, Input, LiveContainer, LiveContainerState, Milestones};
+use agent_core::{Exit, FIRST_PROCESS, Failure, Input, LiveContainer, LiveContainerState, Milestones};
 use container_runtime::cleanup::kill_everything_under;
 use container_runtime::container_dir::{ExitStatus, ShimFile, log_path};
 use container_runtime::errors::with_causes;
@@ -28,7 +28,7 @@ use crate::layout;
 use crate::network::ports;
 use crate::network::shared_ports;
 use crate::node_context::NodeContext;
-use crate::pods::run_spec::{FIRST_PROCESS, IMAGE_PREFIX, failure, run_spec};
+use crate::pods::run_spec::{IMAGE_PREFIX, failure, run_spec};
 use crate::pods::{milestones, termination, used_images};
 use crate::probe::{self, Probe};
 

@@ -12,11 +12,7 @@ fn read<T: DeserializeOwned>(template: &Template, path: &str) -> Option<T> {
 
 /// A field of a container that has a text.
 pub(crate) fn of_container(template: &Template, container: &Name, field: &str) -> Option<String> {
-    let lists = [("containers", &template.containers), ("initContainers", &template.init_containers)];
-    lists.into_iter().find_map(|(list, containers)| {
-        let index = containers.iter().position(|listed| listed.name == *container)?;
-        read(template, &format!("{list}/{index}/{field}"))
-    })
+    ["containers", "initContainers"].into_iter().find_map(|list| read(template, &format!("{list}/{container}/{field}")))
 }
 
 /// The options of `dnsConfig`, as `/etc/resolv.conf` has them.
@@ -33,6 +29,7 @@ pub(crate) fn resolver_options(template: &Template) -> Vec<String> {
     }
     let word = |ResolverOption { name, value }| match value {
         serde_json::Value::Null => name,
+        serde_json::Value::String(text) if text.is_empty() => name,
         serde_json::Value::String(text) => format!("{name}:{text}"),
         number => format!("{name}:{number}"),
     };

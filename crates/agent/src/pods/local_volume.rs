@@ -253,6 +253,7 @@ mod tests {
         assert_eq!(fs::read_to_string(shown).unwrap(), "blue");
         fs::create_dir(volume.join("size")).unwrap();
         place(&volume, &content(&[("other", "y")]), None).unwrap();
-        assert!(!volume.join("size").exists() && !volume.join("colour").exists());
+        assert!(!volume.join("colour").exists());
+        assert!(volume.join("size").is_dir(), "it may be the mount point of another volume");
     }
 }

@@ -21,8 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::{
-    Failure, HookKind, Input, Ledger, LiveContainer, LiveContainerState, LivePod, Milestones, ProbeKind, ProbeResult,
-    VolumeContent,
+    FIRST_PROCESS, Failure, HookKind, Input, Ledger, LiveContainer, LiveContainerState, LivePod, Milestones, ProbeKind,
+    ProbeResult, VolumeContent,
 };
 use container_runtime::errors::with_causes;
 use container_runtime::files;
@@ -37,7 +37,7 @@ use tokio::task::JoinSet;
 
 use self::containers::Container;
 use self::environment::mirrored;
-use self::run_spec::{FIRST_PROCESS, failure, first_process, needs_first_process};
+use self::run_spec::{failure, first_process};
 use crate::layout;
 use crate::network::host_ports;
 use crate::network::{self, PodNetwork};
@@ -396,7 +396,7 @@ impl PodTask {
 
     /// Starts the sandbox whose namespaces the containers share, if they need one, and it does not run.
     async fn start_first_process(&mut self, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
-        if !needs_first_process(pod) || self.context.sandbox.is_none() || first_process(&self.dir).is_some() {
+        if !pod.template.shares_namespaces() || self.context.sandbox.is_none() || first_process(&self.dir).is_some() {
             return Ok(());
         }
         let (name, attempt) =

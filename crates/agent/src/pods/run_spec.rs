@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use agent_core::{Failure, REASON_CONFIG};
+use agent_core::{FIRST_PROCESS, Failure, REASON_CONFIG};
 use container_runtime::cgroups::{Limits, PIDS_MAX};
 use container_runtime::container_dir::{ShimFile, StdioOptions};
 use container_runtime::errors::with_causes;
@@ -34,19 +34,12 @@ use crate::pods::{containers, used_images};
 use crate::privacy;
 use crate::volume::RUN_ROOT;
 
-/// The container that holds the namespaces which the others of a pod share. No manifest can have this name.
-pub(crate) const FIRST_PROCESS: &str = "_pod";
 /// The beginning of the description of a container that runs a loaded image.
 pub(crate) const IMAGE_PREFIX: &str = "sha256:";
 /// The file of a stand-in, in its first claim.
 const STAND_IN_FILE: &str = "stand-in.log";
 /// The search path of an image that has none.
 const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-
-/// Whether a pod has a [`FIRST_PROCESS`]. A single container has nobody to share its memory with.
-pub(crate) fn needs_first_process(pod: &AssignedPod) -> bool {
-    pod.template.shares_processes || pod.template.every_container().nth(1).is_some()
-}
 
 /// The process of [`FIRST_PROCESS`], if it runs.
 pub(crate) fn first_process(pod_dir: &Path) -> Option<Identity> {
@@ -305,7 +298,7 @@ fn sandbox(
     let names = names.map_err(|error| failure("StartFailed", format!("writing the pod's names: {error}")))?;
     let hostname = pod.pod.name.to_string();
     let ended = || failure("StartFailed", "the first process of the pod has ended".to_owned());
-    let is_joining = needs_first_process(pod) && container.name.as_str() != FIRST_PROCESS;
+    let is_joining = pod.template.shares_namespaces() && container.name.as_str() != FIRST_PROCESS;
     let first = is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?;
     Ok(Sandbox {
         has_own_settings: container.security.is_privileged,

@@ -124,6 +124,11 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
         "dnsConfig" if has("nameservers") || has("searches") => {
             Refuse("every pod asks the DNS server of its node, with the search list of its namespace")
         }
+        "dnsConfig" if !has("options") => Keep("only its options count"),
+        "terminationMessagePath" if !matches!(value.value, Value::Text(_)) => Keep("it is no path"),
+        "terminationMessagePolicy" if !is(&["FallbackToLogsOnError"]) => {
+            Keep("it is neither File nor FallbackToLogsOnError")
+        }
         "host" if !is(&["localhost", "127.0.0.1", "0.0.0.0"]) => Refuse("probes and hooks call only their own pod"),
         _ => *treatment,
     })

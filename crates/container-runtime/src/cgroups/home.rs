@@ -73,11 +73,12 @@ fn enable_controllers(home: &Path) -> io::Result<()> {
     let enable = |name| write(&home.join("cgroup.subtree_control"), &format!("+{name}"));
     for _ in 0..ROUNDS_MAX {
         // Only the top may have both processes and controllers.
-        if is_top(home) || move_processes(home)? == 0 {
-            match wanted.clone().try_for_each(enable) {
-                Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {}
-                enabled => return enabled,
-            }
+        let is_empty = is_top(home) || move_processes(home)? == 0;
+        // Other errors concern one controller, and its own test reports them.
+        if is_empty
+            && !wanted.clone().any(|name| enable(name).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy))
+        {
+            return Ok(());
         }
     }
     Err(Errno::BUSY.into())

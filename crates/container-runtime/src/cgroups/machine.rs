@@ -101,7 +101,6 @@ impl Machine {
     }
 
     /// Each feature with the hierarchy that provides it, for people, or with the reason against it.
-    #[must_use]
     pub fn features(&self) -> [(&'static str, Result<&'static str, Refusal>); 4] {
         let describe = |found: &Found| match found {
             Ok(Hierarchy { version: Version::One, .. }) => Ok("cgroup v1"),

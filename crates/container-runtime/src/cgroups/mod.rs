@@ -43,6 +43,12 @@ pub struct Limits {
     pub pids_max: u32,
 }
 
+impl Limits {
+    pub(crate) fn is_none(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// Which generation of the kernel's interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Version {

@@ -35,7 +35,8 @@ pub(super) fn manages(group: &Path, is_top: bool) -> Result<bool, Refusal> {
 /// Moves this process into a new scope with a delegated tree. systemd removes the scope when its last process has ended.
 pub(super) fn enter_scope(has_moved: impl Fn() -> bool) -> Result<(), Refusal> {
     let (pid, no_limit) = (std::process::id().to_string(), u64::MAX.to_string());
-    let name = format!("holdfast-agent-{pid}.scope");
+    // The scope of a former agent with this number lasts as long as its containers.
+    let name = format!("holdfast-agent-{pid}-{}.scope", jiff::Timestamp::now().as_second());
     let manager = ["org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager"];
     let properties = [
         &["PIDs", "au", "1", &pid][..],

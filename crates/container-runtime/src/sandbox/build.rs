@@ -26,7 +26,7 @@ use crate::refusal::Refusal;
 /// The maximum size of the files that a container writes outside of its volumes, if they are kept in memory.
 const MEMORY_LAYER_BYTES_MAX: u64 = 512 << 20;
 /// The capabilities of root in a container. All others concern the machine.
-const CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
+pub const CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
     .union(CapabilitySet::FSETID)
     .union(CapabilitySet::FOWNER)
@@ -61,7 +61,7 @@ impl<T, E: Into<io::Error>> Doing<T> for Result<T, E> {
 /// Turns the calling process, which has one thread and is the first of its PID namespace, into the sandbox's.
 ///
 /// `dir` is the container's directory; afterwards, it is out of sight. The process is in the control groups `groups`.
-pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf]) -> Result<(), SandboxError> {
+pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf], cwd: &Path) -> Result<(), SandboxError> {
     let mut namespaces = UnshareFlags::NEWNS.union(UnshareFlags::NEWUTS);
     namespaces.set(UnshareFlags::NEWIPC, sandbox.memory_of.is_none());
     namespaces.set(UnshareFlags::NEWCGROUP, !groups.is_empty());
@@ -93,6 +93,9 @@ pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf]) -> Result
     kernel_files::add(&builder.root, sandbox, groups)?;
     read_only.extend(builder.add_volumes()?);
     builder.add_shared_files()?;
+    // It may lie in a volume.
+    let make_cwd = open_dir(&builder.root).and_then(|root| make_beneath(&root, &builder.resolve(cwd)));
+    make_cwd.doing(|| format!("making the working directory {}", cwd.display()))?;
     for mounted in read_only {
         make_read_only(&by_descriptor(&mounted)).doing(|| "making a mount read-only".to_owned())?;
     }
@@ -126,6 +129,11 @@ struct Builder<'a> {
 impl Builder<'_> {
     fn in_root(&self, path: &Path) -> PathBuf {
         below(&self.root, path)
+    }
+
+    /// A path without the links that the root has so far. The plan does not know those in volumes.
+    fn resolve(&self, path: &Path) -> PathBuf {
+        root::resolve(&Host { root: self.root.clone(), mounts: Vec::new() }, &BTreeMap::new(), path)
     }
 
     fn assemble(&self) -> Result<(), SandboxError> {
@@ -261,12 +269,10 @@ impl Builder<'_> {
     /// Returns the mounts that still have to become read-only.
     fn add_volumes(&self) -> Result<Vec<OwnedFd>, SandboxError> {
         let root = open_dir(&self.root).doing(|| "opening the root".to_owned())?;
-        let so_far = Host { root: self.root.clone(), mounts: Vec::new() };
         let mut read_only = Vec::new();
         for volume in &self.plan.volumes {
             let doing = || format!("mounting {} at {}", volume.source.display(), volume.target.display());
-            // The plan does not know the links in volumes.
-            let path = root::resolve(&so_far, &BTreeMap::new(), &volume.target);
+            let path = self.resolve(&volume.target);
             let open = if volume.is_file { open_file_beneath } else { open_beneath };
             // By descriptor, both: a name could lead through a link that a container makes in the volume at this very moment.
             let source = open_dir(&volume.source).doing(doing)?;

@@ -1,6 +1,6 @@
 //! The files by which a sandbox sees the kernel: `/proc`, `/sys` and `/dev`.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::symlink;
@@ -40,12 +40,14 @@ fn add_groups(top: &Path, groups: &[PathBuf]) -> Result<(), SandboxError> {
     };
     let doing = || "showing the control groups".to_owned();
     match groups {
-        [] => Ok(()),
+        // A user namespace has got the mounts below `/sys` with it.
+        [] if !fs::read_dir(top).is_ok_and(|mut entries| entries.next().is_some()) => Ok(()),
         [only] if cgroups::is_of_version_two(only) => show(only, top).doing(doing),
         _ => {
             mount_memory(top, 1 << 20, 0o755)?;
             let hierarchy = |group: &Path| top.join(group.parent().and_then(Path::file_name).unwrap_or_default());
-            groups.iter().try_for_each(|group| show(group, &hierarchy(group))).doing(doing)
+            groups.iter().try_for_each(|group| show(group, &hierarchy(group))).doing(doing)?;
+            make_read_only(top).doing(doing)
         }
     }
 }

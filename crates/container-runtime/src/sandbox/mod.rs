@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::processes::Identity;
 
+pub use build::CAPABILITIES;
 pub(crate) use build::{build, drop_capabilities};
 
 /// The program that a container finds under this name is the one that built its sandbox.

@@ -10,7 +10,7 @@ use domain::agent::ToAgent;
 use domain::command::{Command, Rejection, Request};
 
 const OLD: EventLevel = EventLevel(0);
-const NEW: EventLevel = EventLevel(1);
+const NEW: EventLevel = EventLevel::NEWEST;
 
 /// Three servers with the old program.
 fn old_group() -> World {

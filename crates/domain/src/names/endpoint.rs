@@ -2,7 +2,7 @@
 
 use super::in_namespace;
 use crate::id::{Key, Name, NodeName, Uid};
-use crate::object::{Phase, Pod, Service};
+use crate::object::{Deletion, Phase, Pod, Service};
 use crate::spec::{Labels, ServicePort, TargetPort};
 use crate::state::State;
 use imbl::OrdMap;
@@ -18,8 +18,10 @@ pub struct Endpoint {
     pub node: NodeName,
     /// Whether names lead to it: it is ready and is not to go, or the service names all of its pods.
     pub is_named: bool,
-    /// Whether it is to go, and still runs.
+    /// Whether it is to go, was ready until then, and still runs.
     pub is_draining: bool,
+    /// Whether it has the network of its node.
+    pub has_node_network: bool,
     /// Whether it has a name of its own below the service's: the service is the one that its set names.
     pub is_member: bool,
     /// Its port behind each of the service's, in their order; 0 where it has none of that name.
@@ -52,8 +54,10 @@ pub struct NamedPod {
     pub node: NodeName,
     /// Whether it is ready and is not to go.
     pub is_ready: bool,
-    /// Whether it is to go, and still runs.
+    /// Whether it is to go, was ready until then, and still runs.
     pub is_draining: bool,
+    /// Whether it has the network of its node.
+    pub has_node_network: bool,
     /// The service that its set names.
     pub service_name: Name,
     /// Its labels, as far as services ask for them.
@@ -91,7 +95,8 @@ impl NamedPod {
             address: binding.address,
             node: binding.node.clone(),
             is_ready: pod.is_ready() && pod.deletion.is_none(),
-            is_draining: pod.deletion.is_some() && pod.hold.is_none() && is_running(pod),
+            is_draining: is_draining(pod),
+            has_node_network: pod.template.has_node_network,
             service_name: pod.service_name.clone(),
             labels,
             ports,
@@ -112,9 +117,11 @@ impl NamedPod {
     }
 }
 
-fn is_running(pod: &Pod) -> bool {
-    let containers = &pod.status.containers;
-    !containers.is_empty() && containers.iter().all(|container| container.is_running && !container.is_starting)
+fn is_draining(pod: &Pod) -> bool {
+    // An agent calls a pod not ready as soon as it begins to stop it.
+    let was_ready = |deletion: &Deletion| pod.status.is_ready || pod.ready_at_ms >= deletion.at_ms.max(1);
+    let is_running = pod.hold.is_none() && pod.status.containers.iter().all(|container| container.is_running);
+    pod.deletion.as_deref().is_some_and(was_ready) && is_running
 }
 
 impl NamedService {
@@ -157,6 +164,7 @@ impl NamedService {
             node: pod.node.clone(),
             is_named: self.publish_not_ready || pod.is_ready,
             is_draining: pod.is_draining,
+            has_node_network: pod.has_node_network,
             is_member: pod.service_name == key.name,
             ports: self.ports.iter().map(|port| pod.target_of(port)).collect(),
         })

@@ -111,7 +111,7 @@ fn a_headless_service_stands_for_its_ready_pods() {
     assert_eq!(told.find("web.default.svc"), Found::NoName);
     assert_eq!(told.find("other.default.svc"), Found::NoName);
     assert_eq!((told.find("default.svc"), told.find("none.svc")), (Found::NoRecord, Found::NoName));
-    assert_eq!((told.find(""), told.find("svc"), told.find("pod")), (Found::NoRecord, Found::NoRecord, Found::NoName));
+    assert_eq!((told.find(""), told.find("svc"), told.find("else")), (Found::NoRecord, Found::NoRecord, Found::NoName));
 }
 
 #[test]
@@ -130,6 +130,19 @@ fn a_pod_that_is_to_go_leaves_the_records_at_once() {
     told.story.delete_pod("web-1");
     assert_eq!(told.find("web-1.web.default.svc"), Found::NoName);
     assert_eq!(told.find("web.default.svc"), told.addresses(&["web-0", "web-2"]));
+}
+
+#[test]
+fn a_pod_that_is_to_go_gets_connections_only_if_it_was_ready_and_no_other_is() {
+    let mut told = three_of_four();
+    let mut serving_after_deleting = |pods: &[&str]| {
+        for pod in pods {
+            told.story.delete_pod(pod);
+        }
+        told.look().serving(&key("web")).map(|endpoint| endpoint.is_draining).collect::<Vec<_>>()
+    };
+    assert_eq!(serving_after_deleting(&["web-0", "web-1"]), [false]);
+    assert_eq!(serving_after_deleting(&["web-2", "web-3"]), [true; 3]);
 }
 
 #[test]
@@ -175,10 +188,10 @@ fn only_the_service_that_a_set_names_gives_its_pods_names() {
     };
     let by_address = targets[0].host.strip_suffix(".cluster.local").expect("it is in the domain").to_owned();
     assert_eq!(told.find(&by_address), told.addresses(&["web-0"]));
-    // With an address of its own, a service is one host.
+    // With an address of its own, a service is one host. Its members keep their names.
     told.story.ask(Command::DeleteService { service: key("web") });
     told.serve("web", ServiceSpec { has_address: true, ..web() });
-    assert_eq!(told.find("web-0.web.default.svc"), Found::NoName);
+    assert_eq!(told.find("web-0.web.default.svc"), told.addresses(&["web-0"]));
     let Found::Addresses(own) = told.find("web.default.svc") else { panic!("it has an address") };
     assert!(own.len() == 1 && domain::address::SERVICES.has(own[0]), "{own:?}");
     assert_eq!(told.look().name_of(own[0]).as_deref(), Some("web.default.svc.cluster.local"));

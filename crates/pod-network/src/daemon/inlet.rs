@@ -17,6 +17,7 @@ const PORTS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Inlet {
+    addresses: Addresses,
     relay: Arc<Relay>,
     port_on_machine: fn(u16) -> u16,
 }
@@ -26,7 +27,7 @@ impl Inlet {
         let inlet = wiring::create(Role::Terminal)?;
         let wire = Wire { link: "inlet", parent: (core, addresses.core()), child: (&inlet, addresses.inlet()) };
         wire.connect(addresses, Role::Terminal)?;
-        Ok(Self { relay: Relay::new(Some(Worker::start(&inlet)?)), port_on_machine })
+        Ok(Self { addresses, relay: Relay::new(Some(Worker::start(&inlet)?)), port_on_machine })
     }
 }
 
@@ -39,14 +40,18 @@ impl Forwards {
         let mut former = std::mem::take(&mut self.0);
         for &port in pod.ports.iter().take(PORTS_MAX) {
             let on_machine = Port { number: (inlet.port_on_machine)(port.number), ..port };
+            let node = inlet.addresses.node_address_of(pod.address).filter(|_| pod.ports_of_node.contains(&port));
+            let targets = vec![(node.unwrap_or(pod.address), port.number).into()];
             let forward = match former.remove(&port) {
                 _ if on_machine != port && pod.ports.contains(&on_machine) => {
                     Err(format!("it would be at port {}, which the pod uses, too", on_machine.number))
                 }
-                Some(Ok(open)) => Ok(open),
+                Some(Ok(open)) => {
+                    open.set_targets(targets);
+                    Ok(open)
+                }
                 Some(Err(_)) | None => {
-                    let [outside, inside] = [on_machine, port].map(|port| (pod.address, port.number).into());
-                    Ok(inlet.relay.open(port.protocol, outside, vec![inside]))
+                    Ok(inlet.relay.open(port.protocol, (pod.address, on_machine.number).into(), targets))
                 }
             };
             self.0.insert(port, forward);

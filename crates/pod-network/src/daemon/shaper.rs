@@ -51,7 +51,7 @@ impl FaultTable {
         for pod in pods {
             let mut parties = faults.iter().flat_map(|fault| fault.others.iter().chain([&fault.target]));
             if let Some(party) = parties.find(|party| matches!(party, Party::Pod(name) if *name == pod.name)) {
-                let node = addresses.node_of(pod.address).filter(|_| pod.is_on_node).map(|node| addresses.node(node));
+                let node = addresses.node_address_of(pod.address).filter(|_| pod.is_on_node);
                 named.extend(node.into_iter().chain([pod.address]).map(|address| (address, party.clone())));
             }
         }
@@ -59,7 +59,7 @@ impl FaultTable {
     }
 
     pub(super) fn effect(&self, [from, to]: [Ipv4Addr; 2]) -> Effect {
-        // A pod calls itself through a service.
+        // This is the address of probes, and of a pod that calls itself through a service.
         if from == self.addresses.agent() {
             return Effect::default();
         }
