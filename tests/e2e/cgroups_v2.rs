@@ -7,8 +7,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::harness::{Cluster, PATIENCE, SMALL, eventually};
-use crate::limits::groups_of;
+use crate::harness::{Cluster, PATIENCE, PRESENT, SMALL, eventually};
 use crate::needs;
 use crate::sandbox::NOBODY;
 
@@ -52,14 +51,18 @@ impl Drop for Group {
 
 /// Starts a pod with limits, and returns its group.
 fn start_limited(cluster: &Cluster, name: &str) -> PathBuf {
+    // The name of a group has that of its container.
+    let own = format!("{name}-{}", fastrand::u32(..));
     let limits = json!({"cpu": "500m", "memory": "64Mi"});
     let container =
-        json!({"name": "main", "image": "busybox", "command": ["sleep", "100000"], "resources": {"limits": limits}});
+        json!({"name": own, "image": "busybox", "command": ["sleep", "100000"], "resources": {"limits": limits}});
     let spec = json!({"terminationGracePeriodSeconds": 1, "containers": [container]});
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec});
     cluster.apply(&cluster.file("pod.json", &pod.to_string()));
     cluster.wait_ready(&[name]);
-    let group = groups_of(cluster, name).pop().expect("the pod has a group");
+    let mut find = Command::new("find");
+    let found = find.args([ROOT, "-name", &format!("holdfast-{own}-0-*")]).output().expect("there is find").stdout;
+    let group = PathBuf::from(String::from_utf8_lossy(&found).trim());
     assert_limited(&group);
     group
 }
@@ -94,15 +97,65 @@ fn pods_have_limits_in_a_privileged_container() {
     assert!(start_limited(&cluster, "one").starts_with(&group.0));
 }
 
-#[test]
-#[ignore = "needs root, systemd and control groups of version 2 alone"]
-fn limits_outlast_a_reload_of_systemd() {
+fn needs_systemd() {
     needs::root();
     needs::file("/run/systemd/system");
     needs::file("/sys/fs/cgroup/cgroup.controllers");
+}
+
+#[track_caller]
+fn systemctl(arguments: &[&str]) -> String {
+    let ended = Command::new("systemctl").args(arguments).output().expect("there is systemctl");
+    assert!(ended.status.success() || std::thread::panicking(), "{}", String::from_utf8_lossy(&ended.stderr));
+    String::from_utf8_lossy(&ended.stdout).trim().to_owned()
+}
+
+/// A service that is stopped with its pods when this is dropped.
+struct Service<'a>(String, &'a Cluster);
+
+impl Drop for Service<'_> {
+    fn drop(&mut self) {
+        self.1.run(&["delete", "pods", "--all"]);
+        systemctl(&["stop", &self.0]);
+    }
+}
+
+#[test]
+#[ignore = "needs root, systemd and control groups of version 2 alone"]
+fn systemd_starts_an_agent_again_beside_its_pods() {
+    needs_systemd();
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    cluster.file("token", &cluster.ok(&["token", "create", "--join", "node", "m1"]));
+    let service = Service(format!("holdfast-test-{}.service", std::process::id()), &cluster);
+    let mut run = Command::new("systemd-run");
+    run.args([
+        "--collect",
+        "--same-dir",
+        "-pDelegate=yes",
+        "-pKillMode=process",
+        "--unit",
+        &service.0,
+        PRESENT,
+        "agent",
+    ]);
+    run.args(["--name=m1", "--data-dir=m1", "--storage-root=volumes", "--token-file=token"]);
+    run.arg(format!("--server=1={}", cluster.address("s1"))).current_dir(cluster.working_dir());
+    assert!(run.status().expect("there is systemd-run").success());
+    let first = start_limited(&cluster, "one");
+    systemctl(&["restart", &service.0]);
+    start_limited(&cluster, "two");
+    assert_limited(&first);
+    let agent = systemctl(&["show", "--property=MainPID", "--value", &service.0]);
+    assert!(fs::read_to_string(format!("/proc/{agent}/cgroup")).unwrap().contains(&service.0));
+}
+
+#[test]
+#[ignore = "needs root, systemd and control groups of version 2 alone"]
+fn limits_outlast_a_reload_of_systemd() {
+    needs_systemd();
     let cluster = Cluster::up_with(&SMALL);
     let first = start_limited(&cluster, "one");
-    assert!(Command::new("systemctl").arg("daemon-reload").status().expect("there is systemctl").success());
+    systemctl(&["daemon-reload"]);
     start_limited(&cluster, "two");
     assert_limited(&first);
 }

@@ -237,7 +237,6 @@ impl ContainerRuntime {
             if let Some(file) = ShimFile::read(dir).map_err(inspect)? {
                 let is_this_boot = processes::boot_id().map_err(inspect)? == file.boot_id;
                 if is_this_boot && file.shim.is_alive() {
-                    self.restore_limits(dir);
                     let dir = dir.to_owned();
                     let (shim, container) = (file.shim, file.container);
                     return Ok(Adoption::Running(Handle { dir, shim, container }));
@@ -269,13 +268,6 @@ impl ContainerRuntime {
                 )));
             }
             tokio::time::sleep(ADOPT_PAUSE).await;
-        }
-    }
-
-    fn restore_limits(&self, dir: &Path) {
-        let restore = |run: RunFile| self.machine.restore(&cgroups::name_of_container(dir), &run.limits);
-        if let Err(error) = RunFile::read(dir).and_then(|run| run.map_or(Ok(()), restore)) {
-            tracing::warn!(dir = %dir.display(), %error, "a container may have lost its limits");
         }
     }
 

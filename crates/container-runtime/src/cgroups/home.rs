@@ -3,17 +3,20 @@
 //!
 //! ```text
 //! home                       has no processes, because only such a group can give controllers to its children
-//! ├── holdfast.processes     the agent, its shims, and whatever else was in the group
+//! ├── holdfast.processes     all that were in the group, such as the agent and its shims
 //! └── holdfast-main-0-…      a container
 //! ```
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 
 use rustix::io::Errno;
 
-use super::{CONTROLLERS, PROCESSES, systemd, write};
+use super::systemd::{self, Place};
+use super::{CONTROLLERS, PROCESSES, write};
 use crate::refusal::Refusal;
 
 /// It must not begin as the groups of containers do.
@@ -24,17 +27,25 @@ const WANTED: [&str; 3] = ["memory", "cpu", "pids"];
 /// How often the processes are moved, while they start new ones.
 const ROUNDS_MAX: usize = 100;
 
+/// The scope beside the service of this process, and the child that keeps it in being as long as this process lives.
+static BESIDE: OnceLock<(PathBuf, Child)> = OnceLock::new();
+
 /// Finds or gets the group, and switches on the controllers that it has. `root` is the mount point of the hierarchy.
 pub(super) fn prepare(root: &Path) -> Result<PathBuf, Refusal> {
     let home = match present(root) {
         Some(home) => home,
         None => {
-            let own = own_group(root)?;
-            if systemd::manages(&own, is_top(&own))? {
-                systemd::enter_scope(|| own_group(root).is_ok_and(|now| now != own))?;
+            let (pid, own) = (std::process::id(), group_of("self", root)?);
+            match systemd::place(&own, is_top(&own))? {
+                Place::OwnGroup => {}
+                Place::Scope => systemd::start_scope(pid, None, || group_of("self", root).is_ok_and(|now| now != own))?,
+                Place::ScopeBeside(service) => {
+                    let scope = start_scope_beside(&service, &own, root)?;
+                    BESIDE.get_or_init(|| scope);
+                }
             }
             // Another agent in the same group may have moved this one.
-            present(root).map_or_else(|| own_group(root), Ok)?
+            present(root).map_or_else(|| group_of("self", root), Ok)?
         }
     };
     enable_controllers(&home)
@@ -42,9 +53,28 @@ pub(super) fn prepare(root: &Path) -> Result<PathBuf, Refusal> {
     Ok(home)
 }
 
+fn start_scope_beside(service: &str, own: &Path, root: &Path) -> Result<(PathBuf, Child), Refusal> {
+    // It ends with its input, and so with this process.
+    let keeper = Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    let mut keeper = keeper.map_err(|error| Refusal::of(format!("starting cat for a scope: {error}")))?;
+    let pid = keeper.id();
+    let group = || group_of(&pid.to_string(), root);
+    match systemd::start_scope(pid, Some(service), || group().is_ok_and(|now| now != own)).and_then(|()| group()) {
+        Ok(scope) => Ok((scope, keeper)),
+        Err(refusal) => {
+            // This closes its input. The refusal matters more than a failure to wait.
+            let _ = keeper.wait();
+            Err(refusal)
+        }
+    }
+}
+
 /// The group that [`prepare`] has chosen for this process or its parent.
 pub(super) fn present(root: &Path) -> Option<PathBuf> {
-    let own = own_group(root).ok().filter(|own| own.ends_with(LEAF))?;
+    if let Some((scope, _)) = BESIDE.get() {
+        return Some(scope.clone());
+    }
+    let own = group_of("self", root).ok().filter(|own| own.ends_with(LEAF))?;
     own.parent().map(Path::to_owned)
 }
 
@@ -55,9 +85,10 @@ pub(super) fn group_in(listed: &str, root: &Path) -> Option<PathBuf> {
     (!Path::new(path).starts_with("..")).then(|| root.join(path))
 }
 
-fn own_group(root: &Path) -> Result<PathBuf, Refusal> {
-    let listed = fs::read_to_string("/proc/self/cgroup");
-    let listed = listed.map_err(|error| Refusal::of(format!("reading /proc/self/cgroup: {error}")))?;
+/// `process` is a number, or `self`.
+fn group_of(process: &str, root: &Path) -> Result<PathBuf, Refusal> {
+    let path = format!("/proc/{process}/cgroup");
+    let listed = fs::read_to_string(&path).map_err(|error| Refusal::of(format!("reading {path}: {error}")))?;
     let own = group_in(&listed, root).filter(|own| own.is_dir());
     own.ok_or_else(|| Refusal::lasting(format!("the group of this process is not below {}", root.display())))
 }

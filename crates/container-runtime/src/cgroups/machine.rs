@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -123,18 +124,6 @@ impl Machine {
         Groups { dirs: dirs.into_iter().collect(), memory }
     }
 
-    /// Sets the limits of a running container again if they are lost. When systemd starts the unit of an agent again, it switches
-    /// the controllers below that unit off.
-    pub(crate) fn restore(&self, name: &str, limits: &Limits) -> io::Result<()> {
-        let Ok(pids) = &self.pids else { return Ok(()) };
-        match fs::read_to_string(pids.root.join(name).join(PIDS_MAX_FILE)) {
-            Ok(limit) if limit.trim() == "max" => self.make(name, limits),
-            // Its groups may be below those of a former agent.
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            Ok(_) | Err(_) => Ok(()),
-        }
-    }
-
     /// Makes the groups of that name, with these limits.
     pub(crate) fn make(&self, name: &str, limits: &Limits) -> io::Result<()> {
         for dir in self.groups(name).dirs() {
@@ -196,7 +185,8 @@ impl Hierarchy {
             Version::One => first,
             Version::Two => second,
         };
-        let dir = self.root.join(format!("holdfast-probe-{}", std::process::id()));
+        // Agents in different PID namespaces may have one number.
+        let dir = self.root.join(format!("holdfast-probe-{:016x}", RandomState::new().hash_one(file)));
         fs::create_dir_all(&dir)?;
         let tried = fs::File::options().write(true).open(dir.join(file)).and_then(|_| self.check_entry(&dir));
         fs::remove_dir(&dir)?;

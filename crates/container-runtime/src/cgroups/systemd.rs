@@ -13,37 +13,65 @@ const MARK: &str = "/run/systemd/system";
 const MOVE_TIMEOUT: Duration = Duration::from_secs(25);
 const MOVE_PAUSE: Duration = Duration::from_millis(2);
 
-/// Whether a group is systemd's, and is not delegated. `is_top`: it is the top of the machine's hierarchy.
-pub(super) fn manages(group: &Path, is_top: bool) -> Result<bool, Refusal> {
-    if !Path::new(MARK).is_dir() {
-        return Ok(false);
-    }
+/// Where the containers of an agent get their groups.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    OwnGroup,
+    /// A new scope, which the agent enters.
+    Scope,
+    /// A new scope beside this service. The agent stays in the service, under whose name its output is logged.
+    ScopeBeside(String),
+}
+
+/// The place for an agent in this group. `is_top`: it is the top of the machine's hierarchy.
+pub(super) fn place(group: &Path, is_top: bool) -> Result<Place, Refusal> {
     let name = group.file_name().unwrap_or_default().to_string_lossy();
-    if ![".service", ".scope"].iter().any(|kind| name.ends_with(kind)) {
-        return Ok(is_top);
+    let is_unit = [".service", ".scope"].iter().any(|kind| name.ends_with(kind));
+    if !Path::new(MARK).is_dir() || !(is_unit || is_top) {
+        return Ok(Place::OwnGroup);
+    }
+    if !is_unit {
+        return Ok(Place::Scope);
     }
     let is_of_user = group.iter().any(|part| part.as_encoded_bytes().starts_with(b"user@"));
     // systemd puts an underscore before a name that a file of the kernel could have.
     let unit = name.strip_prefix('_').unwrap_or(&name);
-    match ask("systemctl", is_of_user, &["show", "--property=Delegate", "--value", "--", unit]) {
-        Err(refusal) if refusal.is_passing => Err(refusal),
+    let properties = match ask("systemctl", is_of_user, &["show", "--property=Delegate,KillMode", "--", unit]) {
+        Err(refusal) if refusal.is_passing => return Err(refusal),
         // The unit may be of another user.
-        said => Ok(said.ok().as_deref() != Some("yes")),
+        said => said.unwrap_or_default(),
+    };
+    Ok(place_in(unit, &properties, is_of_user || rustix::process::geteuid().is_root()))
+}
+
+/// `may_leave`: processes of the unit may move to a new scope by themselves.
+fn place_in(unit: &str, properties: &str, may_leave: bool) -> Place {
+    let has = |property| properties.lines().any(|line| line == property);
+    let is_service = unit.ends_with(".service");
+    // The group of such a service outlasts the agent. systemd could not start the next one in it once it has controllers for children.
+    let is_used_again = is_service && (has("KillMode=process") || has("KillMode=none"));
+    match (has("Delegate=yes") && !is_used_again, is_service && may_leave) {
+        (true, _) => Place::OwnGroup,
+        (false, true) => Place::ScopeBeside(unit.to_owned()),
+        (false, false) => Place::Scope,
     }
 }
 
-/// Moves this process into a new scope with a delegated tree. systemd removes the scope when its last process has ended.
-pub(super) fn enter_scope(has_moved: impl Fn() -> bool) -> Result<(), Refusal> {
-    let (pid, no_limit) = (std::process::id().to_string(), u64::MAX.to_string());
+/// Moves a process into a new scope with a delegated tree. systemd removes the scope when its last process has ended. When the machine
+/// goes down, the scope is stopped after `service`, so that the agent can stop its pods in order.
+pub(super) fn start_scope(pid: u32, service: Option<&str>, has_moved: impl Fn() -> bool) -> Result<(), Refusal> {
+    let (pid, no_limit) = (pid.to_string(), u64::MAX.to_string());
     // The scope of a former agent with this number lasts as long as its containers.
     let name = format!("holdfast-agent-{pid}-{}.scope", jiff::Timestamp::now().as_second());
     let manager = ["org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager"];
+    let before = service.map_or_else(|| vec!["Before", "as", "0"], |service| vec!["Before", "as", "1", service]);
     let properties = [
         &["PIDs", "au", "1", &pid][..],
         &["Delegate", "b", "true"],
+        &before,
         &["TasksMax", "t", &no_limit],
         &["CollectMode", "s", "inactive-or-failed"],
-        &["Description", "s", "Holdfast agent and its containers"],
+        &["Description", "s", "Containers of a Holdfast agent"],
     ];
     let count = properties.len().to_string();
     let call = ["StartTransientUnit", "ssa(sv)a(sa(sv))", &name, "fail", &count];
@@ -79,4 +107,23 @@ fn ask(program: &str, is_for_user: bool, arguments: &[&str]) -> Result<String, R
         return Err(refused(&String::from_utf8_lossy(&ended.stderr)));
     }
     Ok(String::from_utf8_lossy(&ended.stdout).trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_delegated_group_that_ends_with_its_agent_is_used() {
+        for (unit, properties, may_leave, expected) in [
+            ("a.scope", "Delegate=yes\nKillMode=process", true, Place::OwnGroup),
+            ("a.service", "Delegate=yes\nKillMode=control-group", true, Place::OwnGroup),
+            ("a.service", "Delegate=yes\nKillMode=process", true, Place::ScopeBeside("a.service".to_owned())),
+            ("a.service", "Delegate=no\nKillMode=mixed", true, Place::ScopeBeside("a.service".to_owned())),
+            ("a.service", "Delegate=yes\nKillMode=process", false, Place::Scope),
+            ("a.scope", "", true, Place::Scope),
+        ] {
+            assert_eq!(place_in(unit, properties, may_leave), expected, "{unit} {properties}");
+        }
+    }
 }

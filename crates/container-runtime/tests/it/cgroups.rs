@@ -99,3 +99,13 @@ async fn nothing_is_left_of_groups_whoever_is_killed() {
     assert!(are_gone(&groups), "{groups:?}");
     assert!(!started.into_iter().any(Identity::is_alive), "also what has hidden its environment");
 }
+
+#[test]
+#[ignore = "needs root and control groups"]
+fn tests_of_the_machine_at_the_same_time_do_not_disturb_each_other() {
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| (0..50).for_each(|_| drop(confined(&["feature/pids-limits", "feature/memory-limits"]))));
+        }
+    });
+}
