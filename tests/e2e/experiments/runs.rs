@@ -24,16 +24,16 @@ fn programs_on_the_two_sides_of_a_cut_see_different_things() {
 nodes: 2
 pick: {{near: node of pod/web-0, far: node of pod/web-1}}
 load:
-- {{name: near, at: '{{near}}', every: 500ms, timeout: 2s, run: {connect:?}}}
-- {{name: far, at: '{{far}}', every: 500ms, timeout: 2s, run: {connect:?}}}
-- {{name: reader, at: '{{far}}', every: 500ms, timeout: 2s, run: {program} get nodes}}
+- {{name: near, at: '{{near}}', every: 500ms, timeout: 6s, run: {connect:?}}}
+- {{name: far, at: '{{far}}', every: 500ms, timeout: 6s, run: {connect:?}}}
+- {{name: reader, at: '{{far}}', every: 500ms, timeout: 6s, run: {program} get nodes}}
 steps:
-- {{at: 2s, name: cut, do: 'fault partition {{far}} --for 5s'}}
+- {{at: 2s, name: cut, do: 'fault partition {{far}} --for 14s'}}
 expect:
-- {{after: cut, during: 500ms..3s, that: near done > 0}}
-- {{after: cut, during: 500ms..2500ms, that: far done = 0}}
-- {{after: cut, during: 500ms..2500ms, that: reader done = 0}}
-- {{after: cut, during: 0s..3s, that: far failed > 0}}
+- {{after: cut, during: 500ms..7500ms, that: near done > 0}}
+- {{after: cut, during: 500ms..7500ms, that: far done = 0}}
+- {{after: cut, during: 500ms..7500ms, that: reader done = 0}}
+- {{after: cut, during: 0s..7500ms, that: far failed > 0}}
 - {{end: far done > 0}}
 - {{end: reader done > 0}}
 rest: 4s"

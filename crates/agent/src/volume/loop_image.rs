@@ -79,6 +79,8 @@ impl LoopDriver {
         let removed = undone.and_then(|()| files::remove_tree(dir).map_err(VolumeError::io(CONTENT, "deleting")));
         tried.and(removed).map_err(|error| match error {
             VolumeError::NoRoom { .. } | VolumeError::InUse { .. } => Refusal::passing(error.to_string()),
+            // Another process may have the device or its mount for a moment.
+            _ if with_causes(&error).contains("busy") => Refusal::passing(with_causes(&error)),
             _ => Refusal::of(with_causes(&error)),
         })
     }

@@ -163,6 +163,7 @@ impl World {
         agent::layout::pod_dir(&self.path("n1"), Uid(7))
     }
 
+    #[expect(clippy::print_stderr, reason = "a test that waits for the agent in vain shows why")]
     fn agent(&self, boot: &str) -> Agent {
         let servers = BTreeMap::from([(1, self.address.to_string())]);
         let mut config = AgentConfig::new("n1", self.path("n1"), servers, self.path("storage"));
@@ -182,7 +183,9 @@ impl World {
                 Err(_) => std::future::pending().await,
             }
         };
-        let task = tokio::spawn(agent::run(config, leave, going_down));
+        let task = tokio::spawn(async {
+            agent::run(config, leave, going_down).await.inspect_err(|error| eprintln!("the agent has ended: {error}"))
+        });
         Agent { stop, shut_down, task }
     }
 

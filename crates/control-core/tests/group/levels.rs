@@ -160,7 +160,9 @@ fn a_request_that_some_servers_do_not_know_is_refused() {
     upgrade(&mut world, 1);
     let leader = world.elect();
     let newer = Command::RaiseEventLevel { level: NEW };
-    let refused = Answer::Replied(Err(CallError::Rejected(Rejection::ServersOutdated { version: NEW.version() })));
+    // Both commands are of the first level after the old one.
+    let version = EventLevel(OLD.0 + 1).version();
+    let refused = Answer::Replied(Err(CallError::Rejected(Rejection::ServersOutdated { version })));
     assert_eq!(ask(&mut world, leader, "newer", newer), refused);
     let token = Command::CreateToken { token: "anna".into(), role: Role::Admin, expires_at_ms: 0 };
     assert_eq!(ask(&mut world, leader, "token", token), refused);
