@@ -41,6 +41,7 @@ mod nodes;
 mod output;
 mod overlays;
 mod own_sets;
+mod patches;
 mod placement;
 mod pod_networks;
 mod port_forward;

@@ -196,6 +196,7 @@ proptest! {
         let object = json!({"a": object, "b": []});
         for (change, kind) in [
             (change.clone(), PatchKind::Strategic),
+            (change.clone(), PatchKind::Kustomize),
             (change, PatchKind::Merge),
             (operations.collect(), PatchKind::Operations),
         ] {
@@ -268,7 +269,7 @@ fn assert_grows_with_length(parse: impl Fn(usize)) {
 fn time_and_memory_grow_with_the_length_of_the_input() {
     let entries = |count: usize| (0..count).map(|n| json!({"name": format!("n{n}"), "value": "x"})).collect::<Vec<_>>();
     let env = |count| json!({"env": entries(count)});
-    for kind in [PatchKind::Strategic, PatchKind::Merge] {
+    for kind in [PatchKind::Strategic, PatchKind::Kustomize, PatchKind::Merge] {
         assert_grows_with_length(|length| patch(&mut env(length), &env(length), kind).unwrap());
     }
     assert_grows_with_length(|length| drop(three_way(&env(length), &env(length), &env(length))));

@@ -7,7 +7,7 @@ use access::digest::{SHA256, digest};
 use anyhow::{Context as _, bail};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::file::Generator;
 use crate::manifests::read_file;
@@ -64,11 +64,52 @@ pub(crate) fn generate(
     Ok(object)
 }
 
+/// Gives the encoded values of a generated object the form that Kustomize writes, on which [`name_suffix`] depends.
+pub(super) fn wrap_base64(object: &mut Value) {
+    const LINE_LENGTH: usize = 70;
+    let encoded = if object["kind"] == "Secret" { "data" } else { "binaryData" };
+    if encoded == "data" && object[encoded].is_null() {
+        object[encoded] = json!({});
+    }
+    for value in object.get_mut(encoded).and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut) {
+        if let Some(text) = value.as_str().filter(|text| LINE_LENGTH <= text.len()) {
+            let lines = text.as_bytes().chunks(LINE_LENGTH).map(|line| String::from_utf8_lossy(line) + "\n");
+            *value = lines.collect::<String>().into();
+        }
+    }
+}
+
+/// Lets a generated object take the place of another one. It gets the name, labels and annotations of that, and its data if
+/// they are merged, but no other field.
+pub(super) fn inherit(new: &mut Value, old: &Value, is_merged: bool) {
+    let merge = |new: &mut Value, old: &Value, field: &str| {
+        let pairs = [old, &*new].into_iter().filter_map(|one| one[field].as_object()).flatten();
+        let pairs: Map<_, _> = pairs.map(|(key, value)| (key.clone(), value.clone())).collect();
+        if let Some(fields) = new.as_object_mut() {
+            fields.remove(field);
+            fields.extend((!pairs.is_empty()).then(|| (field.to_owned(), pairs.into())));
+        }
+    };
+    for field in ["data", "binaryData"].into_iter().filter(|_| is_merged) {
+        merge(new, old, field);
+    }
+    let (new, old) = (&mut new["metadata"], &old["metadata"]);
+    for field in ["labels", "annotations"] {
+        merge(new, old, field);
+    }
+    if let Some(fields) = new.as_object_mut() {
+        fields.remove("namespace");
+        fields.extend(
+            ["name", "namespace"].into_iter().filter_map(|field| Some((field.to_owned(), old.get(field)?.clone()))),
+        );
+    }
+}
+
 /// The end of the name of a generated object. It changes with the content, so that the pods are replaced. Kustomize computes the
 /// same one.
 pub(super) fn name_suffix(object: &Value) -> String {
     let mut fields = BTreeMap::from([("name", json!("")), ("data", json!(""))]);
-    for field in ["kind", "data", "binaryData", "type"] {
+    for field in ["kind", "data", "binaryData", "stringData", "type"] {
         fields.extend(object.get(field).map(|value| (field, value.clone())));
     }
     let escapes =

@@ -2,6 +2,8 @@
 
 mod file;
 mod generate;
+mod patch;
+mod resource;
 #[cfg(test)]
 mod tests;
 mod transform;
@@ -10,12 +12,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use api::manifest;
-use api::patch::PatchKind;
 use serde_json::{Value, json};
 
 pub(crate) use file::Generator;
-use file::{Configuration, Kustomization, Labels, Patch, Target};
+use file::{Configuration, Kustomization, Labels, Patch};
 pub(crate) use generate::generate;
+use resource::{Resource, refuse_duplicates};
 
 use crate::manifests::read_file;
 
@@ -25,82 +27,20 @@ const DEPTH_MAX: usize = 16;
 const DIRECTORIES_MAX: usize = 1_000;
 /// The most objects in a kustomization.
 const OBJECTS_MAX: usize = 10_000;
-
-/// An object that is being built.
-#[derive(Debug)]
-struct Resource {
-    /// It is a map, and so is its `metadata`.
-    object: Value,
-    /// All names that it has had, the present one last.
-    names: Vec<String>,
-    /// Whether its name gets the digest of its content at the end.
-    needs_suffix: bool,
-    /// Fields that name other objects beside the usual ones, each as in `transform::REFERENCES`.
-    references: Vec<[String; 3]>,
-}
-
-impl Resource {
-    fn new(object: Value) -> anyhow::Result<Self> {
-        let name = object["metadata"]["name"].as_str().filter(|_| object["kind"].is_string());
-        let names = vec![name.context("an object has no `kind` or no `metadata.name`")?.to_owned()];
-        Ok(Self { object, names, needs_suffix: false, references: Vec::new() })
-    }
-
-    fn kind(&self) -> &str {
-        self.object["kind"].as_str().unwrap_or_default()
-    }
-
-    fn name(&self) -> &str {
-        self.names.last().map_or("", String::as_str)
-    }
-
-    fn namespace(&self) -> &str {
-        self.object["metadata"]["namespace"].as_str().unwrap_or("default")
-    }
-
-    fn rename(&mut self, name: &str) {
-        self.object["metadata"]["name"] = json!(name);
-        self.names.push(name.to_owned());
-    }
-
-    fn is_selected(&self, target: &Target) -> anyhow::Result<bool> {
-        let api_version = self.object["apiVersion"].as_str().unwrap_or_default();
-        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let labels = self.object["metadata"]["labels"].as_object().into_iter().flatten();
-        let labels =
-            labels.map(|(key, value)| (key.as_str().into(), value.as_str().unwrap_or_default().into())).collect();
-        let selector = api::selector::Selector::parse(&target.label_selector)
-            .map_err(anyhow::Error::msg)
-            .context("invalid labelSelector")?;
-        let parts = [(&target.group, group), (&target.version, version), (&target.kind, self.kind())];
-        Ok(parts.iter().all(|(pattern, text)| is_match(pattern, text))
-            && self.names.iter().any(|name| is_match(&target.name, name))
-            && (is_match(&target.namespace, self.namespace()) || self.object["metadata"]["namespace"].is_null())
-            && selector.selects(&labels))
-    }
-}
-
-/// Whether a text matches a pattern with `.*` and `|`, or an empty one.
-fn is_match(pattern: &str, text: &str) -> bool {
-    let is_one = |pattern: &str| {
-        let Some((first, rest)) = pattern.split_once(".*") else { return pattern == text };
-        let (middle, last) = rest.rsplit_once(".*").unwrap_or(("", rest));
-        let inner = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
-        inner
-            .and_then(|inner| middle.split(".*").try_fold(inner, |text, part| Some(text.split_once(part)?.1)))
-            .is_some()
-    };
-    pattern.is_empty() || pattern.trim_matches(['^', '$', '(', ')']).split('|').any(is_one)
-}
+/// The kinds whose size `replicas` sets.
+const SCALED: [&str; 4] = ["StatefulSet", "Deployment", "ReplicaSet", "ReplicationController"];
+/// The way for kustomizations that need more than this module does.
+const ADVICE: &str = "use `kustomize build DIR | holdfast apply -f -`";
 
 /// The objects of a directory, as YAML.
 pub(crate) fn build(dir: &Path) -> anyhow::Result<String> {
     let mut resources = Vec::new();
     Directory::build(dir, &mut resources, 0, &mut 0)?;
     for resource in resources.iter_mut().filter(|resource| resource.needs_suffix) {
-        resource.rename(&format!("{}-{}", resource.name(), generate::name_suffix(&resource.object)));
+        resource.set("name", &format!("{}-{}", resource.place.name, generate::name_suffix(&resource.object)))?;
     }
     transform::follow_names(&mut resources);
+    resources.retain(|resource| !resource.is_local());
     // Pods find their configuration when they start.
     resources.sort_by_key(|resource| resource.object.pointer("/spec/template").is_some() || resource.kind() == "Pod");
     let documents = resources.iter().map(|resource| manifest::to_yaml(&resource.object));
@@ -118,6 +58,15 @@ fn read_values(path: &Path) -> anyhow::Result<Vec<Value>> {
     values(&path.display().to_string(), &text().with_context(|| format!("cannot read {}", path.display()))?)
 }
 
+fn read_fields<T: serde::de::DeserializeOwned>(value: Value) -> anyhow::Result<T> {
+    serde_json::from_value(value).map_err(|error| match error.to_string().split_once(", expected") {
+        Some((field, _)) if field.starts_with("unknown field") => {
+            anyhow::anyhow!("{field}: if Kustomize has it, {ADVICE}")
+        }
+        _ => error.into(),
+    })
+}
+
 /// A directory with its kustomization.
 struct Directory<'a> {
     path: &'a Path,
@@ -128,6 +77,7 @@ impl Directory<'_> {
     /// Adds the objects of a directory, and changes all objects as it says. `count` is the number of directories read so far.
     fn build(path: &Path, resources: &mut Vec<Resource>, depth: usize, count: &mut usize) -> anyhow::Result<()> {
         *count += 1;
+        let number = *count;
         ensure!(
             depth < DEPTH_MAX && *count <= DIRECTORIES_MAX,
             "kustomizations name each other in a circle, or too often"
@@ -140,10 +90,12 @@ impl Directory<'_> {
             fields.retain(|field, value| {
                 !value.is_null() && !["apiVersion", "kind", "metadata"].contains(&field.as_str())
             });
-            let directory = Directory { path, file: serde_json::from_value(fields.into())? };
+            let directory = Directory { path, file: read_fields(fields.into())? };
             directory.gather(resources, depth, count)?;
             directory.configure(resources)?;
-            directory.transform(resources)
+            directory.transform(resources)?;
+            resources.iter_mut().for_each(|resource| resource.directories.push(number));
+            refuse_duplicates(resources)
         };
         // The deepest file is the one with the mistake.
         build().map_err(|error: anyhow::Error| match error.is::<InFile>() {
@@ -167,7 +119,7 @@ impl Directory<'_> {
         for name in self.file.bases.iter().chain(&self.file.resources) {
             ensure!(
                 !name.contains("://") && !name.starts_with("github.com/"),
-                "{name} is remote: download it, and name its directory"
+                "{name} is remote: download it and name its directory, or {ADVICE}"
             );
             if self.path.join(name).is_dir() {
                 let mut own = Vec::new();
@@ -183,6 +135,7 @@ impl Directory<'_> {
             }
             ensure!(resources.len() <= OBJECTS_MAX, "it has more than {OBJECTS_MAX} objects");
         }
+        refuse_duplicates(resources)?;
         for (kind, generators) in
             [("ConfigMap", &self.file.config_map_generator), ("Secret", &self.file.secret_generator)]
         {
@@ -208,6 +161,7 @@ impl Directory<'_> {
         };
         let plain = Generator { literals: generator.literals.iter().map(unquoted).collect(), ..generator.clone() };
         let mut new = Resource::new(generate(kind, &plain, |name| self.find(name))?)?;
+        generate::wrap_base64(&mut new.object);
         let options = [&self.file.generator_options, &generator.options];
         for options in options {
             transform::add_pairs(&mut new.object, &["metadata", "labels"], &options.labels);
@@ -217,17 +171,12 @@ impl Directory<'_> {
             }
         }
         new.needs_suffix = !options.iter().any(|options| options.disable_name_suffix_hash);
-        let is_it = |old: &&mut Resource| {
-            old.kind() == kind && old.names.contains(&generator.name) && is_match(&generator.namespace, old.namespace())
-        };
-        match (generator.behavior.as_str(), resources.iter_mut().find(is_it)) {
+        match (generator.behavior.as_str(), resource::find(resources, &new)?) {
             ("" | "create", None) => resources.push(new),
-            (behavior @ ("merge" | "replace"), Some(old)) => {
-                if let ("replace", Some(fields)) = (behavior, old.object.as_object_mut()) {
-                    fields.retain(|field, _| !["data", "binaryData"].contains(&field.as_str()));
-                }
-                new.object["metadata"]["name"] = json!(old.name());
-                api::patch::patch(&mut old.object, &new.object, PatchKind::Merge)?;
+            (behavior @ ("merge" | "replace"), Some(at)) => {
+                let old = &mut resources[at];
+                generate::inherit(&mut new.object, &old.object, behavior == "merge");
+                old.object = new.object;
                 old.needs_suffix &= new.needs_suffix;
             }
             (behavior, Some(_)) => bail!("it exists already: behavior must be merge or replace, not {behavior:?}"),
@@ -239,12 +188,12 @@ impl Directory<'_> {
     fn configure(&self, resources: &mut [Resource]) -> anyhow::Result<()> {
         for name in &self.file.configurations {
             let value = read_values(&self.find(name)?)?.pop().unwrap_or_default();
-            let configuration: Configuration = serde_json::from_value(value).context(name.clone())?;
+            let configuration: Configuration = read_fields(value).context(name.clone())?;
             let references = configuration.name_reference.iter();
             for (kind, spec) in references.flat_map(|one| one.field_specs.iter().map(|spec| (&one.kind, spec))) {
                 let mut fields = spec.path.rsplit('/');
                 let (field, around) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
-                for resource in resources.iter_mut().filter(|resource| is_match(&spec.kind, resource.kind())) {
+                for resource in resources.iter_mut().filter(|one| spec.kind.is_empty() || spec.kind == one.kind()) {
                     resource.references.push([around, field, kind].map(str::to_owned));
                 }
             }
@@ -268,11 +217,11 @@ impl Directory<'_> {
         let common = Labels { pairs: file.common_labels.clone(), include_selectors: true, include_templates: true };
         for resource in resources.iter_mut() {
             if !file.namespace.is_empty() {
-                transform::set_namespace(resource, &file.namespace);
+                transform::set_namespace(resource, &file.namespace)?;
             }
-            let name = format!("{}{}{}", file.name_prefix, resource.name(), file.name_suffix);
-            if name != resource.name() && !["Namespace", "CustomResourceDefinition"].contains(&resource.kind()) {
-                resource.rename(&name);
+            if !["Namespace", "CustomResourceDefinition", "APIService"].contains(&resource.kind()) {
+                resource.set("name", &format!("{}{}", file.name_prefix, resource.place.name))?;
+                resource.set("name", &format!("{}{}", resource.place.name, file.name_suffix))?;
             }
             file.labels.iter().chain([&common]).for_each(|labels| transform::add_labels(resource, labels));
             transform::add_annotations(&mut resource.object, &file.common_annotations);
@@ -280,17 +229,14 @@ impl Directory<'_> {
         file.patches_json6902.iter().try_for_each(|patch| self.patch(patch, resources))?;
         for replicas in &file.replicas {
             let is_it = |one: &&mut Resource| {
-                one.names.contains(&replicas.name) && one.object.pointer("/spec/template").is_some()
+                SCALED.contains(&one.kind()) && one.places().any(|place| place.name == replicas.name)
             };
             let mut sets = resources.iter_mut().filter(is_it).peekable();
             ensure!(sets.peek().is_some(), "replicas: there is no set {:?}", replicas.name);
-            sets.for_each(|set| set.object["spec"]["replicas"] = json!(replicas.count));
+            let change = json!({"spec": {"replicas": replicas.count}});
+            sets.try_for_each(|set| api::patch::patch(&mut set.object, &change, api::patch::PatchKind::Merge))?;
         }
-        for image in &file.images {
-            resources.iter_mut().for_each(|resource| transform::set_image(&mut resource.object, image));
-        }
-        transform::follow_names(resources);
-        Ok(())
+        file.images.iter().try_for_each(|image| transform::set_image(resources, image))
     }
 
     fn patch(&self, patch: &Patch, resources: &mut Vec<Resource>) -> anyhow::Result<()> {
@@ -299,36 +245,9 @@ impl Directory<'_> {
             (None, Some(text)) => ("a patch", values("patch", text)?),
             _ => bail!("a patch must have one of `path` and `patch`"),
         };
-        let mut apply = |document| apply_patch(document, patch.target.as_ref(), resources);
+        let mut apply = |document| patch::apply(document, patch.target.as_ref(), resources);
         documents.into_iter().try_for_each(&mut apply).with_context(|| name.to_owned())
     }
-}
-
-fn apply_patch(mut patch: Value, target: Option<&Target>, resources: &mut Vec<Resource>) -> anyhow::Result<()> {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let own = Target { kind: text(&patch["kind"]), name: text(&patch["metadata"]["name"]), ..Target::default() };
-    ensure!(target.is_some() || !own.name.is_empty(), "it has neither a `target` nor a `metadata.name`");
-    if let Some(fields) = patch.as_object_mut() {
-        fields.retain(|field, _| field != "apiVersion" && field != "kind");
-        let metadata = fields.get_mut("metadata").and_then(Value::as_object_mut);
-        metadata.into_iter().for_each(|metadata| metadata.retain(|field, _| field != "name" && field != "namespace"));
-    }
-    let (kind, mut is_used) =
-        (if patch.is_array() { PatchKind::Operations } else { PatchKind::Strategic }, target.is_some());
-    for mut resource in std::mem::take(resources) {
-        if resource.is_selected(target.unwrap_or(&own))? {
-            is_used = true;
-            if patch["$patch"] == "delete" {
-                continue;
-            }
-            api::patch::patch(&mut resource.object, &patch, kind)?;
-            let name = Resource::new(resource.object.clone())?.name().to_owned();
-            resource.names.extend((name != resource.name()).then_some(name));
-        }
-        resources.push(resource);
-    }
-    ensure!(is_used, "there is no {} {:?}", own.kind, own.name);
-    Ok(())
 }
 
 /// The kustomization in which an error occurred.

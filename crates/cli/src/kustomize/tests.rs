@@ -66,6 +66,20 @@ patches:
 }
 
 #[test]
+fn a_reference_follows_the_object_of_its_own_base() {
+    let dir = tempfile::tempdir().unwrap();
+    for base in ["a", "b"] {
+        std::fs::create_dir(dir.path().join(base)).unwrap();
+        std::fs::write(dir.path().join(base).join("set.yaml"), SET).unwrap();
+        let text = format!("{{resources: [set.yaml], namePrefix: {base}-}}");
+        std::fs::write(dir.path().join(base).join("kustomization.yaml"), text).unwrap();
+    }
+    std::fs::write(dir.path().join("kustomization.yaml"), "resources: [a, b]").unwrap();
+    let objects = values("built", &build(dir.path()).unwrap()).unwrap();
+    assert_eq!([&objects[2]["spec"]["serviceName"], &objects[3]["spec"]["serviceName"]], ["a-db", "b-db"]);
+}
+
+#[test]
 fn a_configuration_names_more_fields_that_follow_a_name() {
     let dir = tempfile::tempdir().unwrap();
     let route = "---\n{apiVersion: a/v1, kind: Route, metadata: {name: r}, spec: {to: [{name: db}], from: {name: db}}}";
@@ -80,10 +94,51 @@ fn a_configuration_names_more_fields_that_follow_a_name() {
     assert_eq!(objects[1]["spec"], json!({"to": [{"name": "a-db"}], "from": {"name": "db"}}));
 }
 
+/// Builds a kustomization beside the file `all.yaml`.
+fn built_beside(objects: &str, kustomization: &str) -> Vec<Value> {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("all.yaml"), objects).unwrap();
+    std::fs::write(dir.path().join("kustomization.yaml"), format!("resources: [all.yaml]\n{kustomization}")).unwrap();
+    values("built", &build(dir.path()).unwrap()).unwrap()
+}
+
+#[test]
+fn a_patch_changes_only_the_objects_that_it_names() {
+    let map =
+        |metadata: &str| format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{{metadata}}}, immutable: true}}");
+    let objects = ["name: db", "name: db, namespace: staging", "name: db-1"].map(map).join("\n---\n");
+    let remove = "patch: '[{op: remove, path: /immutable}]'";
+    for (patch, expected) in [
+        (format!("patch: '{}'", map("name: db, namespace: staging").replace("true", "null")), [false, true, false]),
+        (format!("patch: '{}'", map("name: db").replace("true", "null")), [true, false, false]),
+        (format!("{remove}, target: {{namespace: staging}}"), [false, true, false]),
+        (format!("{remove}, target: {{name: '(db|web)-.+'}}"), [false, false, true]),
+    ] {
+        let built = built_beside(&objects, &format!("patches: [{{{patch}}}]"));
+        assert_eq!(built.iter().map(|one| one["immutable"].is_null()).collect::<Vec<_>>(), expected, "{patch}");
+    }
+}
+
+#[test]
+fn a_generated_secret_has_the_name_of_kustomize_and_nothing_of_the_one_that_it_replaces() {
+    let old = "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {password: changeme}}";
+    let long = "x".repeat(52);
+    let built = built_beside(
+        old,
+        &format!(
+            "secretGenerator: [{{name: login, behavior: replace, literals: [password=a]}}, {{name: t, literals: [a={long}]}}]"
+        ),
+    );
+    assert_eq!((&built[0]["stringData"], &built[0]["data"]), (&Value::Null, &json!({"password": "YQ=="})));
+    assert_eq!(built[1]["metadata"]["name"], "t-dt47ktk9h6");
+}
+
 #[test]
 fn mistakes_are_refused_with_their_file_and_their_cause() {
     for (overlay, expected) in [
-        ("helmCharts: [{name: db}]", "unknown field `helmCharts`"),
+        ("helmCharts: [{name: db}]", "unknown field `helmCharts`: if Kustomize has it, use `kustomize build DIR |"),
+        ("resources: [../base, ../base]", "is there twice"),
+        ("patches: [{target: {name: '('}, patch: '[]'}]", "invalid pattern"),
         ("resources: [.]", "in a circle"),
         ("resources: ['https://example.com/base']", "is remote"),
         ("resources: [../base/set.yaml]", "is not in or below"),

@@ -1,23 +1,14 @@
 //! The changes that a kustomization makes to every object: names, labels and images.
 
+use anyhow::Context as _;
+use regex_lite::Regex;
 use serde_json::{Map, Value, json};
 
-use super::Resource;
 use super::file::{Image, Labels, Pairs};
+use super::resource::{CLUSTER_WIDE, Resource};
 
-/// Kinds of Kubernetes without a namespace.
-const CLUSTER_WIDE: [&str; 8] = [
-    "Namespace",
-    "PersistentVolume",
-    "StorageClass",
-    "ClusterRole",
-    "ClusterRoleBinding",
-    "CustomResourceDefinition",
-    "PriorityClass",
-    "Node",
-];
 /// The fields that name another object: the field around it, the field itself, and the kind of the object.
-const REFERENCES: [(&str, &str, &str); 14] = [
+const REFERENCES: [(&str, &str, &str); 15] = [
     ("service", "name", "Service"),
     ("configMap", "name", "ConfigMap"),
     ("configMapRef", "name", "ConfigMap"),
@@ -30,6 +21,7 @@ const REFERENCES: [(&str, &str, &str); 14] = [
     ("persistentVolumeClaim", "claimName", "PersistentVolumeClaim"),
     ("spec", "serviceName", "Service"),
     ("spec", "serviceAccountName", "ServiceAccount"),
+    ("spec", "priorityClassName", "PriorityClass"),
     ("spec", "storageClassName", "StorageClass"),
     ("spec", "volumeName", "PersistentVolume"),
 ];
@@ -61,11 +53,11 @@ pub(super) fn add_pairs(value: &mut Value, path: &[&str], pairs: &Pairs) {
     }
 }
 
-pub(super) fn set_namespace(resource: &mut Resource, namespace: &str) {
+pub(super) fn set_namespace(resource: &mut Resource, namespace: &str) -> anyhow::Result<()> {
     match resource.kind() {
-        "Namespace" => resource.rename(namespace),
-        kind if CLUSTER_WIDE.contains(&kind) => {}
-        _ => resource.object["metadata"]["namespace"] = json!(namespace),
+        "Namespace" => resource.set("name", namespace),
+        kind if CLUSTER_WIDE.contains(&kind) => Ok(()),
+        _ => resource.set("namespace", namespace),
     }
 }
 
@@ -105,32 +97,39 @@ pub(super) fn add_annotations(object: &mut Value, pairs: &Pairs) {
     }
 }
 
-pub(super) fn set_image(object: &mut Value, wanted: &Image) {
-    each_map(object, "", &mut |field, container| {
-        let ("containers" | "initContainers", Some(Value::String(image))) = (field, container.get_mut("image")) else {
-            return;
-        };
-        let Some(version) =
-            image.strip_prefix(&wanted.name).filter(|rest| rest.is_empty() || rest.starts_with([':', '@']))
-        else {
-            return;
-        };
-        let parts = [(':', &wanted.new_tag), ('@', &wanted.digest)];
-        let new: String = parts.iter().filter_map(|(mark, part)| Some(format!("{mark}{}", part.as_ref()?))).collect();
-        *image = format!(
-            "{}{}",
-            wanted.new_name.as_ref().unwrap_or(&wanted.name),
-            if new.is_empty() { version } else { &new }
-        );
-    });
+/// The name of the wanted image is a regular expression, and may end in a tag.
+pub(super) fn set_image(resources: &mut [Resource], wanted: &Image) -> anyhow::Result<()> {
+    let pattern = format!(r"^{}(:[\w.{{}}-]*)?(@[\w.+-]+:[\w.{{}}-]*)?$", wanted.name);
+    let pattern = Regex::new(&pattern).with_context(|| format!("images: invalid name {:?}", wanted.name))?;
+    let [new_name, new_tag, digest] =
+        [&wanted.new_name, &wanted.new_tag, &wanted.digest].map(|part| part.as_deref().filter(|part| !part.is_empty()));
+    let parts = [(':', new_tag), ('@', digest)];
+    let new_version: String = parts.iter().filter_map(|(mark, part)| Some(format!("{mark}{}", (*part)?))).collect();
+    for resource in resources.iter_mut().filter(|resource| resource.kind() != "CustomResourceDefinition") {
+        each_map(&mut resource.object, "", &mut |field, container| {
+            if let ("containers" | "initContainers", Some(Value::String(image))) = (field, container.get_mut("image"))
+                && pattern.is_match(image)
+            {
+                // A colon before the first slash belongs to the port of a registry.
+                let path = image.find('/').unwrap_or(0);
+                let (name, version) =
+                    image.split_at(image[path..].find([':', '@']).map_or(image.len(), |at| path + at));
+                let version = if new_version.is_empty() { version } else { &new_version };
+                *image = format!("{}{version}", new_name.unwrap_or(name));
+            }
+        });
+    }
+    Ok(())
 }
 
 /// Lets the fields that name an object by a former name follow it.
 pub(super) fn follow_names(resources: &mut [Resource]) {
-    let known: Vec<_> =
-        resources.iter().map(|one| (one.kind().to_owned(), one.namespace().to_owned(), one.names.clone())).collect();
+    let names = |one: &Resource| one.places().map(|place| place.name.clone()).collect::<Vec<_>>();
+    let known =
+        |one: &Resource| (one.kind().to_owned(), one.place.namespace.clone(), names(one), one.directories.clone());
+    let known: Vec<_> = resources.iter().map(known).collect();
     for resource in resources {
-        let own = resource.namespace().to_owned();
+        let (own, passed) = (resource.place.namespace.clone(), &resource.directories);
         let more = resource.references.iter().map(|[around, field, kind]| (&**around, &**field, &**kind));
         let references: Vec<_> = REFERENCES.into_iter().chain(more).collect();
         each_map(&mut resource.object, "", &mut |around, map| {
@@ -138,11 +137,13 @@ pub(super) fn follow_names(resources: &mut [Resource]) {
                 let Some(Value::String(name)) = map.get_mut(*field) else { continue };
                 let reached = known
                     .iter()
-                    .filter(|(other, space, _)| other == kind && (*space == own || CLUSTER_WIDE.contains(kind)));
-                // The object that had this name last.
-                let aged = reached
-                    .filter_map(|(.., names)| Some((names.iter().rev().position(|one| one == name)?, names.last()?)));
-                if let Some((_, present)) = aged.min() {
+                    .filter(|(other, space, ..)| other == kind && (*space == own || CLUSTER_WIDE.contains(kind)));
+                // Of the objects from the nearest kustomization, the one that had this name last.
+                let ranked = reached.filter_map(|(.., names, directories)| {
+                    let age = names.iter().rev().position(|one| one == name)?;
+                    Some((passed.iter().position(|number| directories.contains(number)), age, names.last()?))
+                });
+                if let Some((.., present)) = ranked.min() {
                     name.clone_from(present);
                 }
             }

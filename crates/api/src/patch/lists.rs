@@ -1,0 +1,53 @@
+//! Which lists of Kubernetes' kinds are merged, and by what. All others are replaced.
+
+use serde_json::Value;
+
+/// What tells the elements of a merged list apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Key {
+    /// The list is a set of words: each program adds and removes its own.
+    Whole,
+    Field(&'static str),
+    /// Kubernetes looks at the first field alone, Kustomize at both.
+    Pair(&'static str, &'static str),
+}
+
+impl Key {
+    /// The key of the list in the field `list`. `around` is the field that has this one, or is empty at the top.
+    pub(super) fn of(around: &str, list: &str) -> Option<Self> {
+        Some(match (around, list) {
+            (_, "finalizers") => Self::Whole,
+            (_, "containers" | "initContainers" | "ephemeralContainers" | "env" | "volumes")
+            | ("spec", "imagePullSecrets" | "schedulingGates" | "resourceClaims")
+            | ("", "secrets" | "webhooks") => Self::Field("name"),
+            (_, "volumeMounts") => Self::Field("mountPath"),
+            (_, "volumeDevices") => Self::Field("devicePath"),
+            (_, "hostAliases" | "podIPs" | "hostIPs") => Self::Field("ip"),
+            (_, "conditions") | ("status", "addresses") => Self::Field("type"),
+            (_, "ownerReferences") => Self::Field("uid"),
+            ("containers" | "initContainers" | "ephemeralContainers", "ports") => {
+                Self::Pair("containerPort", "protocol")
+            }
+            ("spec", "ports") => Self::Pair("port", "protocol"),
+            (_, "topologySpreadConstraints") => Self::Pair("topologyKey", "whenUnsatisfiable"),
+            _ => return None,
+        })
+    }
+
+    /// The field that every element must have.
+    pub(super) const fn field(self) -> Option<&'static str> {
+        match self {
+            Self::Whole => None,
+            Self::Field(field) | Self::Pair(field, _) => Some(field),
+        }
+    }
+
+    pub(super) fn is_in(self, element: &Value) -> bool {
+        self.field().is_none_or(|field| element.get(field).is_some())
+    }
+
+    /// The name of an element for Kubernetes.
+    pub(super) fn name(self, element: &Value) -> String {
+        self.field().map_or(element, |field| &element[field]).to_string()
+    }
+}

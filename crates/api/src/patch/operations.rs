@@ -1,0 +1,152 @@
+//! Lists of operations (RFC 6902).
+
+use serde_json::Value;
+
+use super::PatchError;
+
+/// How many operations a patch can have; Kubernetes has the same limit.
+pub(super) const OPERATIONS_MAX: usize = 10_000;
+/// How much memory the operations of a patch can copy and move: an object can be copied into itself again and again.
+pub(super) const COPIED_BYTES_MAX: usize = 32 << 20;
+/// How deeply values can be nested after an operation. No object needs a quarter of it.
+pub(super) const DEPTH_MAX: usize = 64;
+
+pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), PatchError> {
+    if OPERATIONS_MAX < operations.len() {
+        return Err(PatchError::TooManyOperations(operations.len()));
+    }
+    let mut copied_bytes = 0;
+    for (index, operation) in operations.iter().enumerate() {
+        let text = |field: &str| operation.get(field).and_then(Value::as_str);
+        let (op, from) = (text("op").unwrap_or_default(), text("from").unwrap_or_default());
+        let path = text("path").ok_or(PatchError::NoPath { index })?;
+        let value = || operation.get("value").cloned().unwrap_or_default();
+        let missing = |path: &str| PatchError::NoSuchPlace { index, path: path.to_owned() };
+        // Returns the value if it is allowed at the path.
+        let check_depth = |value: Value| {
+            let is_too_deep = DEPTH_MAX < path.matches('/').count() + size_of_value(&value).depth;
+            if is_too_deep { Err(PatchError::TooDeep { index }) } else { Ok(value) }
+        };
+        let mut count_copy = |value: &Value| {
+            copied_bytes += size_of_value(value).bytes;
+            if COPIED_BYTES_MAX < copied_bytes { Err(PatchError::CopiesTooMuch { index }) } else { Ok(()) }
+        };
+        match op {
+            "add" => add(object, path, check_depth(value())?).ok_or_else(|| missing(path))?,
+            "remove" => drop(remove(object, path).ok_or_else(|| missing(path))?),
+            "replace" => match object.pointer_mut(path) {
+                Some(found) => *found = check_depth(value())?,
+                // Unlike the standard, Kubernetes and Kustomize make a missing field of a map.
+                None => match parent(object, path) {
+                    Some((Value::Object(fields), name)) => drop(fields.insert(name, check_depth(value())?)),
+                    _ => return Err(missing(path)),
+                },
+            },
+            "move" => {
+                let moved = remove(object, from).ok_or_else(|| missing(from))?;
+                count_copy(&moved)?;
+                add(object, path, check_depth(moved)?).ok_or_else(|| missing(path))?;
+            }
+            "copy" => {
+                let found = object.pointer(from).ok_or_else(|| missing(from))?;
+                count_copy(found)?;
+                let copied = check_depth(found.clone())?;
+                add(object, path, copied).ok_or_else(|| missing(path))?;
+            }
+            "test" if object.pointer(path).is_some_and(|found| is_equal(found, &value())) => {}
+            "test" => return Err(PatchError::TestFailed { index, path: path.to_owned() }),
+            _ => return Err(PatchError::UnknownOperation { index, op: op.to_owned() }),
+        }
+    }
+    Ok(())
+}
+
+/// How large a value is.
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    /// About as many as it takes in memory.
+    bytes: usize,
+    /// How many levels of lists and maps there are.
+    depth: usize,
+}
+
+/// The memory of six fields of a map, without their texts.
+const MAP_BYTES: usize = 640;
+
+fn size_of_value(value: &Value) -> Size {
+    let around =
+        |outer: Size, inner: Size| Size { bytes: outer.bytes + inner.bytes, depth: outer.depth.max(inner.depth + 1) };
+    let own = |bytes: usize, depth| Size { bytes: bytes + size_of::<Value>(), depth };
+    match value {
+        Value::Array(items) => items.iter().map(size_of_value).fold(own(0, 1), around),
+        Value::Object(fields) => {
+            let names: usize = fields.keys().map(String::len).sum();
+            let map = own(names + MAP_BYTES * fields.len().div_ceil(6), 1);
+            fields.values().map(size_of_value).fold(map, around)
+        }
+        Value::String(text) => own(text.len(), 0),
+        Value::Null | Value::Bool(_) | Value::Number(_) => own(0, 0),
+    }
+}
+
+/// Whether two values are equal, as RFC 6902 defines it: 0 and 0.0 are.
+fn is_equal(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Number(one), Value::Number(other)) => {
+            // Large whole numbers differ where their nearest fractions do not.
+            let are_whole = !one.is_f64() && !other.is_f64();
+            one == other || !are_whole && one.as_f64() == other.as_f64()
+        }
+        (Value::Array(one), Value::Array(other)) => {
+            one.len() == other.len() && one.iter().zip(other).all(|(one, other)| is_equal(one, other))
+        }
+        (Value::Object(one), Value::Object(other)) => {
+            let has_equal =
+                |(name, value): (&String, &Value)| other.get(name).is_some_and(|other| is_equal(value, other));
+            one.len() == other.len() && one.iter().all(has_equal)
+        }
+        _ => one == other,
+    }
+}
+
+/// The container of a place, and its name or number there.
+fn parent<'a>(object: &'a mut Value, path: &str) -> Option<(&'a mut Value, String)> {
+    let (parent, last) = path.rsplit_once('/')?;
+    Some((object.pointer_mut(parent)?, last.replace("~1", "/").replace("~0", "~")))
+}
+
+fn add(object: &mut Value, path: &str, value: Value) -> Option<()> {
+    if path.is_empty() {
+        *object = value;
+        return Some(());
+    }
+    match parent(object, path)? {
+        (Value::Object(fields), name) => {
+            fields.insert(name, value);
+        }
+        (Value::Array(items), name) if name == "-" => items.push(value),
+        (Value::Array(items), name) => {
+            let at = list_index(&name).filter(|at| *at <= items.len())?;
+            items.insert(at, value);
+        }
+        _ => return None,
+    }
+    Some(())
+}
+
+/// A position in a list: digits without a sign, and without zeros before them.
+fn list_index(name: &str) -> Option<usize> {
+    let is_plain = name == "0" || name.starts_with(|char: char| matches!(char, '1'..='9'));
+    name.parse().ok().filter(|_| is_plain)
+}
+
+fn remove(object: &mut Value, path: &str) -> Option<Value> {
+    match parent(object, path)? {
+        (Value::Object(fields), name) => fields.remove(&name),
+        (Value::Array(items), name) => {
+            let at = list_index(&name).filter(|at| *at < items.len())?;
+            Some(items.remove(at))
+        }
+        _ => None,
+    }
+}
