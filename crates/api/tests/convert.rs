@@ -858,6 +858,17 @@ fn the_turns_of_a_containers_life_come_back() {
 }
 
 #[test]
+fn a_request_of_zero_below_a_limit_comes_back() {
+    let mut json = set_json();
+    let of_all = |amount| json!({"cpu": amount, "memory": amount, "ephemeral-storage": amount});
+    json["spec"]["template"]["spec"]["containers"][0]["resources"] =
+        json!({"requests": of_all("0"), "limits": of_all("2")});
+    let (key, _, _, spec) = set_from_wire(&read(&json)).unwrap();
+    let back = set_to_wire(&State::default(), &key, &Set { spec: spec.clone(), ..Set::default() });
+    assert!(spec.template.means_same(&set_from_wire(&back).unwrap().3.template), "{back:#?}");
+}
+
+#[test]
 fn turns_that_cannot_be_meant_are_refused_with_their_field() {
     let probe = json!({"exec": {"command": ["true"]}});
     let init = |extra: Value| {

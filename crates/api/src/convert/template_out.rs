@@ -115,10 +115,14 @@ fn lifecycle_to_wire(container: &Container) -> Option<v1::Lifecycle> {
 }
 
 fn resources_to_wire(container: &Container) -> Option<v1::ResourceRequirements> {
-    let wire = v1::ResourceRequirements {
+    let mut wire = v1::ResourceRequirements {
         requests: quantities(container.requests, container.storage_request_bytes),
         limits: quantities(container.limits, container.storage_limit_bytes),
     };
+    // A missing request would be read as the limit.
+    for name in wire.limits.keys() {
+        wire.requests.entry(name.clone()).or_insert_with(|| "0".to_owned());
+    }
     (wire != v1::ResourceRequirements::default()).then_some(wire)
 }
 
