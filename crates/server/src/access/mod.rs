@@ -181,7 +181,9 @@ impl Guard {
         let mut refused = None;
         // Servers send a token of each authority that they know.
         for sent in headers.get_all(AUTHORIZATION) {
-            let token = sent.to_str().ok().and_then(|text| text.strip_prefix(BEARER)).ok_or(NoToken);
+            let token = sent.to_str().ok().and_then(|text| text.split_at_checked(BEARER.len()));
+            let token =
+                token.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(BEARER)).map(|(_, token)| token).ok_or(NoToken);
             match token
                 .and_then(|text| text.trim().parse::<Token>())
                 .map(|token| (self.signer(token.fingerprint), token))

@@ -33,7 +33,7 @@ fn grant(role: Role, name: &str, number: u64) -> Grant {
 
 fn header(authority: &Authority, grant: &Grant) -> HeaderMap {
     let token = grant.sign(&authority.fingerprint(), authority.token_key());
-    HeaderMap::from_iter([(AUTHORIZATION, format!("{BEARER}{token}").parse().unwrap())])
+    HeaderMap::from_iter([(AUTHORIZATION, format!("{}{token}", BEARER.to_lowercase()).parse().unwrap())])
 }
 
 /// The name of the caller, or the reason of the refusal.
