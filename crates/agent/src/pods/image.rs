@@ -7,6 +7,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use api::manifest::settings;
 use serde::Deserialize;
 use thiserror::Error;
 
@@ -57,13 +58,16 @@ enum Kind {
     HostCommand,
 }
 
+/// A larger catalogue is refused.
+const CATALOGUE_MEBIBYTES_MAX: u64 = 16;
+
 /// The error for a catalogue that cannot be used.
 #[derive(Debug, Error)]
 pub enum CatalogueError {
     #[error("reading the image catalogue {}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("parsing the image catalogue")]
-    Parse { source: Box<serde_saphyr::Error> },
+    #[error("parsing the image catalogue: {reason}")]
+    Parse { reason: String },
     #[error("image catalogue: an entry for {pattern:?} needs exactly one of host, builtin, hostCommand per candidate")]
     Candidate { pattern: String },
     #[error("image catalogue: a file name of {pattern:?} is not a plain name: {name:?}")]
@@ -141,17 +145,13 @@ impl Catalogue {
 
     /// The catalogue in a file.
     pub fn load(path: &Path) -> Result<Self, CatalogueError> {
-        let text = fs::read(path).and_then(|bytes| {
-            // The encodings and line ends are those of manifests.
-            api::manifest::decode(bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
-        });
+        let text = fs::File::open(path).and_then(|file| settings::read_text(file, CATALOGUE_MEBIBYTES_MAX));
         Self::parse(&text.map_err(|source| CatalogueError::Read { path: path.to_owned(), source })?)
     }
 
     /// The catalogue in a text.
     pub fn parse(text: &str) -> Result<Self, CatalogueError> {
-        let file: CatalogueFile =
-            serde_saphyr::from_str(text).map_err(|source| CatalogueError::Parse { source: Box::new(source) })?;
+        let file: CatalogueFile = settings::parse_as(text).map_err(|reason| CatalogueError::Parse { reason })?;
         let entries = file.images.into_iter().map(Entry::try_from).collect::<Result<_, _>>()?;
         Ok(Self { entries, stand_ins: file.stand_in })
     }

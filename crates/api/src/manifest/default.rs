@@ -43,7 +43,14 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
     ),
     ("PodSecurityContext", &[("fsGroupChangePolicy", Text("OnRootMismatch"))]),
     ("SecurityContext", &[("procMount", Text("Default"))]),
-    ("VolumeMount", &[("mountPropagation", Text("None")), ("recursiveReadOnly", Text("Disabled"))]),
+    (
+        "VolumeMount",
+        &[
+            ("mountPropagation", Text("None")),
+            ("mountPropagation", Text("HostToContainer")),
+            ("recursiveReadOnly", Text("Disabled")),
+        ],
+    ),
     ("PersistentVolumeClaimSpec", &[("volumeMode", Text("Filesystem"))]),
     ("PersistentVolumeSpec", &[("volumeMode", Text("Filesystem"))]),
     (

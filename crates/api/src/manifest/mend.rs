@@ -126,7 +126,7 @@ impl Suspect<'_> {
             guesses.push((mended, "the line is indented with a tab: YAML takes only spaces".to_owned()));
         }
         if line.contains(is_blank_of_web_pages) {
-            let message = "the line has a no-break space: YAML takes only ordinary spaces".to_owned();
+            let message = super::syntax::NO_BREAK_SPACE.to_owned();
             guesses.push((line.replace(is_blank_of_web_pages, " "), message));
         }
         let opens_block = self.next.is_some_and(|next| {

@@ -12,6 +12,7 @@ mod mend;
 mod node;
 mod object;
 mod reader;
+pub mod settings;
 mod syntax;
 mod unsupported;
 mod value;
@@ -198,9 +199,10 @@ impl Found {
             let message = format!("`kind` must be a string, not {}", kind_node.describe());
             return self.note(kind_node, "kind", message);
         };
-        if kind.strip_suffix("List").is_some_and(|item| item.is_empty() || KINDS.iter().any(|known| known.kind == item))
+        if let Some(item_kind) = kind.strip_suffix("List")
+            && (item_kind.is_empty() || KINDS.iter().any(|known| known.kind == item_kind))
         {
-            return self.read_list(node, entries);
+            return self.read_list(node, entries, item_kind);
         }
         if known::is_foreign(node.text("apiVersion").unwrap_or_default(), kind) {
             return self.leave_out(node, kind);
@@ -267,7 +269,8 @@ impl Found {
         false
     }
 
-    fn read_list(&mut self, node: &Node, entries: &[(Node, Node)]) {
+    /// `item_kind` is empty for a list of any objects.
+    fn read_list(&mut self, node: &Node, entries: &[(Node, Node)], item_kind: &str) {
         for (key, _) in entries {
             let name = key.as_key();
             if !["apiVersion", "kind", "metadata", "items"].contains(&name.as_str()) {
@@ -275,7 +278,15 @@ impl Found {
             }
         }
         match node.entry("items") {
-            Some((_, Node { value: Value::List(items), .. })) => items.iter().for_each(|item| self.read(item)),
+            Some((_, Node { value: Value::List(items), .. })) if item_kind.is_empty() => {
+                items.iter().for_each(|item| self.read(item));
+            }
+            Some((_, Node { value: Value::List(items), .. })) => {
+                let version = node.text("apiVersion").unwrap_or_default();
+                for item in items {
+                    self.read(&item.clone().or_text("kind", item_kind).or_text("apiVersion", version));
+                }
+            }
             Some((_, items)) if !items.is_null() => {
                 self.note(items, "items", format!("`items` must be a list, not {}", items.describe()));
             }

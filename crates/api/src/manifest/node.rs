@@ -4,6 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::options::DuplicateKeyPolicy;
 use serde_saphyr::{Location, Options, Spanned};
 
@@ -47,7 +48,15 @@ pub(super) enum Value {
 impl Node {
     /// Reads one document.
     pub(super) fn parse(text: &str) -> Result<Self, serde_saphyr::Error> {
-        serde_saphyr::from_str_with_options(text, options(text.len()))
+        let parse = |depth_max| serde_saphyr::from_str_with_options(text, options(text.len(), depth_max));
+        match parse(DEPTH_USUAL) {
+            Err(error) if is_too_deep(&error) => std::thread::scope(|scope| {
+                let thread = std::thread::Builder::new().stack_size(DEEP_STACK_BYTES);
+                let parsing = thread.spawn_scoped(scope, || parse(DEPTH_MAX)).map_err(Error::custom);
+                parsing.and_then(|parsing| parsing.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            }),
+            parsed => parsed,
+        }
     }
 
     /// The same value, without places.
@@ -92,6 +101,15 @@ impl Node {
         entries.iter().find(|(name, _)| name.as_key() == key).map(|(name, value)| (name, value))
     }
 
+    /// The same map, with this entry if it has none of that name.
+    pub(super) fn or_text(mut self, key: &str, value: &str) -> Self {
+        let (is_missing, place) = (self.entry(key).is_none(), self.place);
+        if let (true, Value::Map(entries)) = (is_missing, &mut self.value) {
+            entries.push([key, value].map(|text| Self { value: Value::Text(text.to_owned()), place }).into());
+        }
+        self
+    }
+
     /// Whether it holds nothing.
     pub(super) const fn is_null(&self) -> bool {
         matches!(self.value, Value::Null)
@@ -133,16 +151,23 @@ impl Node {
     }
 }
 
-/// How deeply values can be nested, three times as deeply as in any object. A level takes up to 32 KiB of the stack.
-pub(super) const DEPTH_MAX: usize = 32;
+/// How deeply values can be nested. The definitions of custom resources of operators have up to 40 levels.
+pub(super) const DEPTH_MAX: usize = 100;
+/// A level takes up to 32 KiB of the stack. So many fit into that of any thread; a deeper document gets a thread of its own.
+const DEPTH_USUAL: usize = 32;
+const DEEP_STACK_BYTES: usize = 8 << 20;
 /// How many values can come from aliases.
 const ALIASED_VALUES_MAX: usize = 50_000;
 /// How much text can come from aliases.
 const ALIASED_BYTES_MAX: usize = 16 << 20;
 
+pub(super) fn is_too_deep(error: &serde_saphyr::Error) -> bool {
+    matches!(error.without_snippet(), serde_saphyr::Error::Budget { breach: BudgetBreach::Depth { .. }, .. })
+}
+
 /// `yes` and `no` are words, `0644` is octal, and a doubled key is for the reader to see. Written values need no limit,
 /// because the text has one. Aliases do, because each can repeat much text.
-fn options(text_len: usize) -> Options {
+fn options(text_len: usize, depth_max: usize) -> Options {
     serde_saphyr::options! {
         strict_booleans: true,
         legacy_octal_numbers: true,
@@ -150,7 +175,7 @@ fn options(text_len: usize) -> Options {
         duplicate_keys: DuplicateKeyPolicy::PassThrough,
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: ALIASED_VALUES_MAX },
         budget: serde_saphyr::budget! {
-            max_depth: DEPTH_MAX,
+            max_depth: depth_max,
             max_nodes: usize::MAX,
             max_events: usize::MAX,
             max_merge_keys: usize::MAX,
@@ -308,7 +333,7 @@ mod tests {
     fn only_aliases_make_a_document_too_large() {
         let often = format!("a: &a {{x: y}}\nb: [{}]\n{}", vec!["*a"; 500].join(", "), "# a comment\n".repeat(100));
         assert!(Node::parse(&often).is_ok());
-        let budget = options(1 << 30).budget.unwrap();
+        let budget = options(1 << 30, DEPTH_MAX).budget.unwrap();
         assert!(1 << 30 < budget.max_nodes.min(budget.max_events).min(budget.max_total_scalar_bytes));
     }
 }

@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
                 None => format!("`{name}` is known to Kubernetes, not supported here"),
             }
         } else if name.contains(super::mend::is_blank_of_web_pages) {
-            "the line has a no-break space: YAML takes only ordinary spaces".to_owned()
+            super::syntax::NO_BREAK_SPACE.to_owned()
         } else {
             match closest(name, fields.iter().copied()) {
                 Some(meant) => format!("unknown field `{}`, did you mean `{meant}`?", shown(name)),
@@ -127,18 +127,25 @@ impl<'a> Reader<'a> {
 
     /// An integer within bounds, or 0 with a note.
     fn integer(&self, min: i128, max: i128) -> i128 {
-        match &self.node.value {
-            Value::Integer(number) if (min..=max).contains(number) => *number,
-            Value::Integer(number) => {
-                let message = format!("{} must be between {min} and {max}, not {number}", field_of(&self.path));
-                self.note(self.node.place, self.path.clone(), message, None);
-                0
+        let number = match self.node.value {
+            Value::Integer(number) => number,
+            // Templates print a large number with an exponent.
+            Value::Float(number) if number.fract() == 0.0 => number as i128,
+            Value::Float(_) => {
+                self.note_wrong_type("a whole number");
+                return 0;
             }
             _ => {
                 self.note_wrong_type("a number");
-                0
+                return 0;
             }
+        };
+        if (min..=max).contains(&number) {
+            return number;
         }
+        let message = format!("{} must be between {min} and {max}, not {number}", field_of(&self.path));
+        self.note(self.node.place, self.path.clone(), message, None);
+        0
     }
 
     /// The entries of a map; with a note if it is none.
@@ -294,6 +301,10 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let mut entries = self.distinct_entries();
+        // Beside a name, the request for a generated one asks for nothing.
+        if name == "ObjectMeta" && self.node.text("name").is_some_and(|name| !name.is_empty()) {
+            entries.retain(|entry| entry.name != "generateName");
+        }
         entries.retain(|entry| {
             let is_known = fields.contains(&entry.name.as_str());
             if !is_known && !is_harmless(name, &entry.name, entry.value) {

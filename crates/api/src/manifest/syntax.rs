@@ -2,15 +2,15 @@
 //! that are neither.
 
 use serde_saphyr::Error;
-use serde_saphyr::budget::BudgetBreach;
 
 use super::json;
 use super::mend::Tests;
-use super::node::{DEPTH_MAX, Node, Place};
+use super::node::{DEPTH_MAX, Node, Place, is_too_deep};
 use super::reader::Finding;
 
 /// How many mistakes of syntax are looked for in one document.
 const MENDS_MAX: usize = 16;
+pub(super) const NO_BREAK_SPACE: &str = "the line has a no-break space: YAML takes only ordinary spaces";
 
 /// One document of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ pub(super) fn read(text: &str) -> (Vec<Node>, Vec<Finding>) {
 fn explain(error: &Error) -> String {
     let too_deep = || format!("values are nested too deeply: at most {DEPTH_MAX} levels are allowed");
     match error.without_snippet() {
-        Error::Budget { breach: BudgetBreach::Depth { .. }, .. } => too_deep(),
+        _ if is_too_deep(error) => too_deep(),
         Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } | Error::AliasError { .. } => {
             "the aliases (*NAME) of the document repeat too much text: write it several times, or in several documents"
                 .to_owned()
@@ -178,7 +178,7 @@ mod tests {
         for part in ["[", "- ", "{\"a\":", "{a: "] {
             let (_, findings) = read(&part.repeat(10_000));
             let messages: Vec<_> = findings.iter().map(|finding| finding.message.as_str()).collect();
-            assert_eq!(messages, ["values are nested too deeply: at most 32 levels are allowed"], "{part}");
+            assert_eq!(messages, ["values are nested too deeply: at most 100 levels are allowed"], "{part}");
         }
     }
 

@@ -199,7 +199,7 @@ const MISTAKES: [(&str, &str, &str); 23] = [
     ("replicas: 3", "replica: 3", "f.yaml:7:3: unknown field `replica`, did you mean `replicas`? (in spec)"),
     ("replicas: 3", "colour: red", "f.yaml:7:3: unknown field `colour` (in spec)"),
     ("replicas: 3", "replicas: three", "f.yaml:7:13: `replicas` must be a number, not the string \"three\" (in spec)"),
-    ("replicas: 3", "replicas: 3.5", "f.yaml:7:13: `replicas` must be a number, not the number 3.5 (in spec)"),
+    ("replicas: 3", "replicas: 3.5", "f.yaml:7:13: `replicas` must be a whole number, not the number 3.5 (in spec)"),
     (
         "replicas: 3",
         "replicas: 3000000000",
@@ -358,6 +358,29 @@ fn places_are_found_again() {
     for (path, (line, column)) in table {
         assert_eq!(document.place(path), Place { line, column }, "{path}");
     }
+}
+
+#[test]
+fn what_tools_and_servers_write_is_read() {
+    let pod = "apiVersion: v1\nkind: PodList\nitems:\n- metadata: {name: a-x7k2p, generateName: a-}\n  spec:
+    securityContext: {runAsUser: 1.00068e+09}
+    containers: [{name: a, volumeMounts: [{name: a, mountPath: /a, mountPropagation: HostToContainer}]}]\n";
+    let Object::Pod(read) = parse("f", pod).unwrap().remove(0).object else { panic!("a pod") };
+    assert_eq!(read.spec.unwrap().security_context.unwrap().run_as_user, Some(1_000_680_000));
+    for (right, wrong, expected) in
+        [("1.00068e+09", "2.5", "must be a whole number"), ("name: a-x7k2p, ", "", "give the object a name")]
+    {
+        let errors = errors(&pod.replace(right, wrong));
+        assert!(errors[0].contains(expected), "{errors:?}");
+    }
+}
+
+#[test]
+fn a_deep_definition_is_skipped() {
+    let deep = format!("{}1{}", "{a: ".repeat(node::DEPTH_MAX - 2), "}".repeat(node::DEPTH_MAX - 2));
+    let content =
+        read("f", &format!("apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec: {deep}"));
+    assert_eq!((content.mistakes, content.skipped.len()), (Vec::new(), 1));
 }
 
 #[test]

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read as _};
 use std::path::Path;
 
+use api::manifest::settings;
 use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::Value;
 use serde_saphyr::Spanned;
@@ -15,18 +15,19 @@ use serde_saphyr::options::{DuplicateKeyPolicy, NonFiniteFloatPolicy};
 use super::{CONFIG, Options};
 
 /// The maximum size of the file.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+const FILE_MEBIBYTES_MAX: u64 = 1;
 const EXPECTED: &str = "lines of the form `option: value`";
 
 /// Adds the settings and the mistakes of a file.
 pub(super) fn read(path: &Path, options: &mut Options) {
-    let text = match text_of(path) {
+    let text = match File::open(path).and_then(|file| settings::read_text(file, FILE_MEBIBYTES_MAX)) {
         Ok(text) => text,
         Err(error) => return options.mistakes.push(format!("cannot read options from {}: {error}", path.display())),
     };
     if let Err(error) = parse(path, &text, options) {
         let line = error.location().map_or(1, |location| location.line());
-        options.mistakes.push(format!("{}:{line}: expected {EXPECTED}: {error}", path.display()));
+        let (line, cause) = settings::explain(&text, &error).unwrap_or_else(|| (line, error.to_string()));
+        options.mistakes.push(format!("{}:{line}: expected {EXPECTED}: {cause}", path.display()));
         // The error about a broken file belongs in the log, too, so its format is needed without a parser.
         if text.lines().filter_map(|line| line.strip_prefix("log-format:")).any(is_json) {
             let place = path.display().to_string();
@@ -37,14 +38,6 @@ pub(super) fn read(path: &Path, options: &mut Options) {
 
 fn is_json(value: &str) -> bool {
     value.trim_start_matches([' ', '"', '\'']).starts_with("json")
-}
-
-fn text_of(path: &Path) -> io::Result<String> {
-    let mut text = String::new();
-    if FILE_BYTES_MAX < File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)? as u64 {
-        return Err(io::Error::other("the file is larger than 1 MiB"));
-    }
-    Ok(text)
 }
 
 /// Reads the text twice: first for the shape of each value, then for its exact text.
@@ -109,8 +102,12 @@ impl<'de> Visitor<'de> for Entries<'_> {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             }
-            let values: Vec<Spanned<String>> =
+            let mut values: Vec<Spanned<String>> =
                 if shape.is_array() { map.next_value()? } else { vec![map.next_value()?] };
+            // YAML has several spellings for true and false.
+            if shape.is_boolean() && !self.options.flags[name].get_action().takes_values() {
+                values[0].value = shape.to_string();
+            }
             let values = values.into_iter().map(|text| (place(&text), text.value.into())).collect();
             self.options.add(name, place(&key), values);
         }

@@ -77,6 +77,15 @@ fn values_stay_as_they_are_written() {
 }
 
 #[test]
+fn a_file_is_read_as_a_manifest_is() {
+    let utf16: String = "name: north\n".chars().flat_map(|letter| [letter, '\0']).collect();
+    assert_eq!(added("agent --config FILE", &[], &utf16), "--name=north");
+    assert_eq!(added("agent --config FILE", &[], "stand-in: True"), "--stand-in");
+    let mistakes = gather("agent --config FILE", &[], "name:\u{a0}north\nstand-in: true").mistakes;
+    assert!(mistakes[0].starts_with("FILE:1: ") && mistakes[0].contains("no-break space"), "{mistakes:?}");
+}
+
+#[test]
 fn mistakes_are_refused_with_place_and_reason() {
     let table = [
         ("data_dir: x", "FILE:2: unknown option \"data_dir\" of holdfast agent; did you mean data-dir?"),

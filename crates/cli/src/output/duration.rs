@@ -77,18 +77,18 @@ const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3
 /// The same with those of long times.
 const LONG_UNITS: [(&str, u64); 4] = [("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
-/// Reads a length of time: 500ms, 60s, 2m, 1h, 1m30s, or plain seconds.
+/// Reads a length of time: 500ms, 0.5s, 60s, 2m, 1h, 1m30s, or plain seconds.
 pub fn parse_ms(text: &str) -> Result<u64, String> {
     parse(text, &UNITS, "500ms, 60s, 2m or 1h")
 }
 
-/// The same, and seconds with a fraction, as reports write them: 2.5s.
-pub fn parse_fraction_ms(text: &str) -> Result<u64, String> {
-    let seconds =
-        text.strip_suffix('s').filter(|number| number.contains('.')).and_then(|number| number.parse::<f64>().ok());
-    seconds
-        .filter(|seconds| (0.0..1e9).contains(seconds))
-        .map_or_else(|| parse_ms(text), |seconds| Ok((seconds * 1_000.0).round() as u64))
+/// The same for a time that is usually short. A plain number still means seconds, and a warning says so.
+pub(crate) fn parse_short_ms(text: &str) -> Result<u64, String> {
+    static WARNING: Once = Once::new();
+    if text.parse::<u64>().is_ok_and(|seconds| 0 < seconds) {
+        WARNING.call_once(|| print::note(format!("warning: {text} means seconds; for milliseconds, write {text}ms")));
+    }
+    parse_ms(text)
 }
 
 /// Reads a long time: 60s, 12h, 90d, or plain seconds.
@@ -103,13 +103,20 @@ fn parse(text: &str, units: &[(&str, u64)], examples: &str) -> Result<u64, Strin
     }
     let (mut rest, mut total) = (text, 0u64);
     while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-        let count: u64 = rest[..digits].parse().map_err(|_| wrong())?;
-        rest = &rest[digits..];
-        let unit = &rest[..rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len())];
-        rest = &rest[unit.len()..];
+        let is_of_number = |c: char| c.is_ascii_digit() || c == '.';
+        let (number, after) = rest.split_at(rest.find(|c| !is_of_number(c)).ok_or_else(wrong)?);
+        let (unit, after) = after.split_at(after.find(is_of_number).unwrap_or(after.len()));
+        rest = after;
         let (_, unit_ms) = units.iter().find(|(name, _)| *name == unit).ok_or_else(wrong)?;
-        total = count.checked_mul(*unit_ms).and_then(|ms| total.checked_add(ms)).ok_or_else(wrong)?;
+        let ms = match number.contains('.') {
+            true => number
+                .parse::<f64>()
+                .ok()
+                .filter(|count| *count < 1e9)
+                .map(|count| (count * *unit_ms as f64).round() as u64),
+            false => number.parse::<u64>().ok().and_then(|count| count.checked_mul(*unit_ms)),
+        };
+        total = ms.and_then(|ms| total.checked_add(ms)).ok_or_else(wrong)?;
     }
     if text.is_empty() { Err(wrong()) } else { Ok(total) }
 }
@@ -143,11 +150,19 @@ mod tests {
 
     #[test]
     fn durations_are_read() {
-        let good = [("5", 5_000), ("500ms", 500), ("60s", 60_000), ("1m30s", 90_000), ("1h", 3_600_000)];
+        let good = [
+            ("5", 5_000),
+            ("500ms", 500),
+            ("60s", 60_000),
+            ("1m30s", 90_000),
+            ("1h", 3_600_000),
+            ("0.5s", 500),
+            ("1.5m2s", 92_000),
+        ];
         for (text, ms) in good {
             assert_eq!(parse_ms(text), Ok(ms), "{text}");
         }
-        for text in ["", "s", "5x", "-1s", "1.5s", "m5"] {
+        for text in ["", "s", "5x", "-1s", "1.5", "1.5.2s", ".s", "m5"] {
             assert!(parse_ms(text).is_err(), "{text}");
         }
     }

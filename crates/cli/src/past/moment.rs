@@ -26,8 +26,8 @@ impl FromStr for Moment {
     fn from_str(text: &str) -> Result<Self, String> {
         let of_day = || api::time::parse_ms(&format!("1970-01-01T{text}Z")).ok().map(Self::OfDay);
         let moment = match text.split_at_checked(1) {
-            Some(("+", time)) => duration::parse_fraction_ms(time).ok().map(Self::AfterBeginning),
-            Some(("-", time)) => duration::parse_fraction_ms(time).ok().map(Self::BeforeEnd),
+            Some(("+", time)) => duration::parse_ms(time).ok().map(Self::AfterBeginning),
+            Some(("-", time)) => duration::parse_ms(time).ok().map(Self::BeforeEnd),
             _ => text
                 .parse()
                 .ok()

@@ -37,14 +37,13 @@ struct FileRule {
 
 /// Reads a file of rules.
 pub(crate) fn parse(text: &str) -> Result<Vec<Rule>, String> {
-    let options = serde_saphyr::options! { with_snippet: false };
-    let rules: Vec<FileRule> = serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
+    let rules: Vec<FileRule> = api::manifest::settings::parse_as(text)?;
     if RULES_MAX < rules.len() {
         return Err(format!("a file has at most {RULES_MAX} rules"));
     }
     let rule = |(index, rule): (usize, FileRule)| {
         let lost_after_ms =
-            duration::parse_fraction_ms(&rule.lost_after).map_err(|error| format!("[{index}]: lostAfter: {error}"))?;
+            duration::parse_ms(&rule.lost_after).map_err(|error| format!("[{index}]: lostAfter: {error}"))?;
         Ok(Rule { name: rule.name, replaces_after_ms: rule.replace.then_some(lost_after_ms), source: rule.source })
     };
     rules.into_iter().enumerate().map(rule).collect()

@@ -209,8 +209,7 @@ impl FileExpectation {
         }
         if let Some(text) = self.during.as_ref().map(|text| reader.fill(text)) {
             let time = |text: &str| {
-                duration::parse_fraction_ms(text.trim_start_matches('+'))
-                    .map_err(|_| "during: expected faults, 4s..10s or 30s")
+                duration::parse_ms(text.trim_start_matches('+')).map_err(|_| "during: expected faults, 4s..10s or 30s")
             };
             let (mode, when) = match text.split_once("..") {
                 None if text == "faults" => (Mode::DuringFaults, "during the faults".to_owned()),
@@ -285,7 +284,7 @@ impl Claim {
             }
         };
         let bound = match measure {
-            Measure::Quantile { .. } | Measure::TwoAtOnce => duration::parse_fraction_ms(bound)?,
+            Measure::Quantile { .. } | Measure::TwoAtOnce => duration::parse_ms(bound)?,
             _ => bound.parse().map_err(|_| format!("expected a number, not {bound:?}"))?,
         };
         Ok(Self::Measure { measure, comparison: comparison.unwrap_or(Comparison::Equal), bound })

@@ -203,9 +203,7 @@ impl Reader<'_> {
 
     /// The length of time in a field, if it is given.
     pub(super) fn time(&self, field: &str, text: Option<&String>) -> Result<Option<u64>, String> {
-        text.map(|text| duration::parse_fraction_ms(&self.fill(text)))
-            .transpose()
-            .map_err(|error| format!("{field}: {error}"))
+        text.map(|text| duration::parse_ms(&self.fill(text))).transpose().map_err(|error| format!("{field}: {error}"))
     }
 
     pub(super) fn words(&self, text: &str) -> Result<Vec<String>, String> {
@@ -242,9 +240,7 @@ impl Scenario {
         if source.text.len() as u64 > FILE_BYTES_MAX {
             return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024));
         }
-        let options = serde_saphyr::options! { with_snippet: false };
-        let file: File =
-            serde_saphyr::from_str_with_options(&source.text, options).map_err(|error| error.to_string())?;
+        let file: File = api::manifest::settings::parse_as(&source.text)?;
         file.check_counts()?;
         let mut values = Values::new(file.with, &source.with)?;
         let picks = read_picks(file.pick, picked, &mut values)?;

@@ -1,9 +1,9 @@
 //! Reads the text of a scenario, and fills in its parameters.
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
 use std::path::Path;
 
+use api::manifest::settings;
 use clap::Args;
 use cli::error::CliError;
 use cli::past::source::Source;
@@ -35,9 +35,8 @@ pub(crate) fn open_source(path: &Path, parameters: &Parameters) -> Result<Source
     match built_in::find(path).filter(|_| !path.is_file()) {
         Some(text) => text.clone_into(&mut source.text),
         None => {
-            let read = std::fs::File::open(path)
-                .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut source.text));
-            read.map_err(|error| source.refusal(error).hint("holdfast fault scenarios"))?;
+            let read = std::fs::File::open(path).and_then(|file| settings::read_text(file, FILE_BYTES_MAX >> 20));
+            source.text = read.map_err(|error| source.refusal(error).hint("holdfast fault scenarios"))?;
         }
     }
     Ok(source)

@@ -35,7 +35,7 @@ pub(super) fn shrink(script: &Script, seed: u64) -> Result<(String, usize), CliE
     let wanted =
         failure(script).ok_or_else(|| CliError::refused("the scenario does not fail, so it cannot be shrunk"))?;
     let mut file: Map<String, Value> =
-        serde_saphyr::from_str(&script.source.text).map_err(|error| script.source.refusal(error))?;
+        api::manifest::settings::parse_as(&script.source.text).map_err(|error| script.source.refusal(error))?;
     file.remove("repeat");
     file.insert("seed".to_owned(), seed.into());
     for (name, value) in &script.source.with {
