@@ -345,9 +345,11 @@ fn the_mounts_of_users_stay_when_a_cluster_ends() {
     cluster.ok(&["down"]);
     cluster.up_again();
     assert!(cluster.ok(&["get", "sts", "-o", "name"]).contains("kept"), "the disk of the server was there");
+    let launcher = cluster.description()["launcher"]["pid"].to_string().parse().expect("it is a number");
     let refused = cluster.refused(&["down", "--purge"]);
     let unmounted = Command::new("umount").arg(&disk).status().expect("there is umount");
     assert!(refused.contains("is still mounted") && unmounted.success(), "{refused}");
+    assert!(eventually(PATIENCE, || !procs::is_running(launcher)), "the launcher of a stopped cluster goes on");
     cluster.ok(&["down", "--purge"]);
 }
 

@@ -65,6 +65,13 @@ impl Selector {
             let is_whole = !namespace.is_empty() && !name.is_empty();
             is_whole.then(|| Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() })
         };
+        let process = |word: &str| match word.split_once('/') {
+            None => word.parse().ok(),
+            Some((kind, name)) => {
+                let sort = if kind == "no" { Some(Sort::Node) } else { Sort::of_word(kind) };
+                name.parse().ok().filter(|name| sort == Some(Sort::of(*name)))
+            }
+        };
         let any = |count: Option<usize>, sort| {
             Some(Self::Any { count: count.filter(|count| 0 < *count)?, sort: Sort::of_word(sort)? })
         };
@@ -77,7 +84,7 @@ impl Selector {
             ["any", sort] => any(Some(1), sort),
             ["any", count, sort] => any(count.parse().ok(), sort),
             ["node", "of", word] => pod(word).map(Self::NodeOf),
-            [word] => pod(word).or_else(|| word.parse().ok().map(Endpoint::Process)).map(Self::Named),
+            [word] => pod(word).or_else(|| process(word).map(Endpoint::Process)).map(Self::Named),
             _ => None,
         };
         selector.ok_or_else(|| CliError::usage(format!("invalid name {text:?}: {EXPECTED}")).hint("holdfast status"))

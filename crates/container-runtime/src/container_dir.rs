@@ -15,6 +15,7 @@
 //! | `start-error` | `container-init` | first, and empty; filled if the command cannot be run | the shim |
 //! | `layers/`, `rootfs/` | `container-init` | while it builds a sandbox | the container; then the agent removes them |
 //! | `shim.json` | the shim | once the container's process exists and its sandbox is built | the agent, `container-exec`, `down` |
+//! | `out-of-memory` | the launcher | before `fault memory` kills the container | the shim |
 //! | `exit.json` | the shim | once nothing of the container is left | the agent |
 //! | | the agent | if the shim was killed, or never began | the next agent |
 //!
@@ -59,6 +60,8 @@ pub(crate) const LOCK_FILE: &str = "lock";
 pub(crate) const SHIM_LOG_FILE: &str = "shim.log";
 /// Why the command could not be executed; empty if it was.
 pub(crate) const START_ERROR_FILE: &str = "start-error";
+/// The container was killed for its memory, and not by the kernel.
+pub(crate) const OUT_OF_MEMORY_FILE: &str = "out-of-memory";
 /// The pipe with the input of clients for the container.
 pub(crate) const STDIN_FILE: &str = "stdin";
 /// The socket at which clients attach.

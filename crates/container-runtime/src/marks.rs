@@ -10,7 +10,7 @@ use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use crate::processes::{Identity, Stat, kill_each, pids, processes};
+use crate::processes::{Identity, Stat, descendants_of_all, kill_each, pids, processes};
 
 /// Names the directory of the container, which is that of its shim.
 pub const CONTAINER_DIR_VARIABLE: &str = "HOLDFAST_CONTAINER_DIR";
@@ -36,6 +36,15 @@ pub fn kill_under(dir: &Path) -> usize {
     let found: Vec<Identity> =
         pids().filter(|&pid| pid != own && belongs_under(pid, dir)).filter_map(Identity::of).collect();
     kill_each(&found)
+}
+
+/// All processes of the container in `dir`, with those of probes, hooks and `exec`, and without its shim.
+pub fn processes_of(dir: &Path, shim: Identity) -> Vec<Identity> {
+    let marked = pids().filter(|&pid| pid != shim.pid && belongs_under(pid, dir));
+    let mut found: Vec<Identity> = marked.filter_map(Identity::of).collect();
+    let roots = found.iter().chain(shim.is_alive().then_some(&shim)).map(|root| root.pid).collect();
+    found.extend(descendants_of_all(roots));
+    found
 }
 
 /// The processes of a node that its next agent cannot go on with.

@@ -180,13 +180,18 @@ fn has_signal(status: &str, field: &str, signal: Signal) -> Option<bool> {
 
 /// The living descendants of `root`, itself not included; processes with sessions of their own are among them.
 pub fn descendants(root: i32) -> Vec<Identity> {
+    descendants_of_all(vec![root])
+}
+
+/// The same for several roots.
+pub(crate) fn descendants_of_all(roots: Vec<i32>) -> Vec<Identity> {
     let mut children: BTreeMap<i32, Vec<Stat>> = BTreeMap::new();
     for stat in processes() {
         children.entry(stat.parent).or_default().push(stat);
     }
     let mut found = Vec::new();
-    let mut seen = BTreeSet::from([root]);
-    let mut todo = vec![root];
+    let mut seen: BTreeSet<i32> = roots.iter().copied().collect();
+    let mut todo = roots;
     while let Some(parent) = todo.pop() {
         for stat in children.get(&parent).into_iter().flatten() {
             if !seen.insert(stat.process.pid) {

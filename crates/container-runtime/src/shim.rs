@@ -23,7 +23,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use crate::container_dir::{
-    EXIT_FILE, ExitStatus, KILLED_CODE, LOCK_FILE, RunFile, SHIM_FILE, START_ERROR_FILE, ShimFile,
+    EXIT_FILE, ExitStatus, KILLED_CODE, LOCK_FILE, OUT_OF_MEMORY_FILE, RunFile, SHIM_FILE, START_ERROR_FILE, ShimFile,
 };
 use crate::environment;
 use crate::errors::{FAILED_CODE, complain};
@@ -140,7 +140,7 @@ async fn supervise(dir: &Path, run: &RunFile) -> io::Result<ExitStatus> {
     // Only a process outside of the container that has received the pipe could keep it open.
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, drained).await;
     output.finish().await;
-    let has_memory_kills = 0 < run.groups.memory_kills();
+    let has_memory_kills = 0 < run.groups.memory_kills() || dir.join(OUT_OF_MEMORY_FILE).exists();
     // Groups that cannot be removed now are removed by the agent.
     let _ = run.groups.remove();
     let message = fs::read_to_string(dir.join(START_ERROR_FILE)).ok().filter(|message| !message.is_empty());

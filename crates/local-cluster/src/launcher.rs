@@ -5,6 +5,7 @@ mod faults;
 mod link_faults;
 mod pod_faults;
 mod process_faults;
+mod undo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -106,6 +107,7 @@ struct Exit {
 impl Launcher {
     /// Opens ports and links. No process is started yet.
     pub(crate) async fn new(mut parts: Parts) -> anyhow::Result<Self> {
+        undo::Undo::carry_out(&parts.layout).context("ending the faults that an earlier launcher has left")?;
         let mut held_ports = BTreeMap::new();
         for (&id, address) in &mut parts.file.servers {
             let port = match parts.held_ports.remove(&id) {
@@ -277,13 +279,12 @@ impl Launcher {
                 () = self.scarcity.next_turn() => self.impose_scarcity(),
                 Some(Asked { request, by, answer }) = asked.recv() => {
                     self.faults.by = by;
-                    let may_end = matches!(request, Request::Down { .. });
                     let result = self.on_request(request).await;
                     self.record_ends();
-                    let is_end = may_end && result.is_ok();
                     // The client may have disconnected. Its request is carried out all the same.
                     let _ = answer.send(result.unwrap_or_else(refusal));
-                    if is_end {
+                    // The cluster is stopped, even if its data could not be removed.
+                    if self.parts.file.launcher.is_none() {
                         break;
                     }
                 }
@@ -445,15 +446,13 @@ impl Launcher {
             slot.is_ending = true;
         }
         let (layout, mut file) = (self.parts.layout.clone(), self.parts.file.clone());
-        self.parts.file = tokio::task::spawn_blocking(move || -> anyhow::Result<ClusterFile> {
-            stop::end_cluster(&layout, &mut file)?;
-            if purge {
-                stop::purge(&layout, &file)?;
-            }
-            Ok(file)
-        })
-        .await??;
+        let ending = move || stop::end_cluster(&layout, &mut file).map(|()| file);
+        self.parts.file = tokio::task::spawn_blocking(ending).await??;
         self.faults.end(|_| true);
+        if purge {
+            let (layout, file) = (self.parts.layout.clone(), self.parts.file.clone());
+            tokio::task::spawn_blocking(move || stop::purge(&layout, &file)).await??;
+        }
         Ok("the cluster is stopped".into())
     }
 

@@ -1,9 +1,11 @@
 //! Selectors, and the faults of disks, clocks, processors, memory and narrow links.
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::harness::SMALL;
+use crate::harness::{Follower, SMALL};
+use crate::procs;
 
 fn faults(cluster: &Cluster) -> Vec<Value> {
     serde_json::from_str(&ok(cluster, "fault list -o json")).expect("it is a list")
@@ -29,7 +31,11 @@ fn selectors_are_resolved_and_faults_are_listed_with_their_times_and_their_autho
     assert_eq!(ok(&cluster, "fault restart stopped").lines().count(), 2);
     assert_eq!(ok(&cluster, "fault split s3,n1,n2"), "the cluster is split: s3, n1, n2 | s1, s2, n3\n");
     assert_eq!(faults(&cluster).len(), 2);
-    ok(&cluster, "fault clear");
+    ok(&cluster, "fault kill node/n2");
+    assert!(cluster.run(&["fault", "kill", "pod/ledger-0"]).stderr.contains("fault crash"));
+    assert!(ok(&cluster, "fault delay server/s1 0.5s").contains("500 ms"));
+    assert!(cluster.run(&["fault", "delay", "n3", "200"]).stderr.starts_with("warning: 200 means seconds"));
+    assert!(ok(&cluster, "fault clear --all").ends_with("all faults are ended\n"));
     assert_eq!(ok(&cluster, "fault pause n3 --for 10ms --every 500ms --times 3"), "n3 is paused\n".repeat(3));
     cluster.wait("the last pause ends", || faults(&cluster).is_empty());
 }
@@ -75,6 +81,10 @@ fn a_narrow_link_passes_no_more_than_it_should() {
     assert!(Duration::from_millis(600) <= began.elapsed());
 }
 
+fn is_stopped(pid: i32) -> bool {
+    std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process is there").contains(") T ")
+}
+
 /// How the last container of a pod has ended.
 fn last_end(cluster: &Cluster, pod: &str) -> Value {
     cluster.field("pod", pod, "/status/containerStatuses/0/lastState/terminated").unwrap_or_default()
@@ -84,8 +94,8 @@ fn last_end(cluster: &Cluster, pod: &str) -> Value {
 fn a_pod_can_be_throttled_and_killed() {
     let cluster = Cluster::up_with(&SMALL);
     apply_ledger(&cluster);
-    let stat = format!("/proc/{}/stat", cluster.process_of("ledger-0"));
-    let is_stopped = || std::fs::read_to_string(&stat).unwrap().contains(") T ");
+    let first = cluster.process_of("ledger-0");
+    let is_stopped = || is_stopped(first);
     ok(&cluster, "fault cpu pod/ledger-0 50%");
     cluster.wait("it stands still", is_stopped);
     cluster.wait("it runs", || !is_stopped());
@@ -102,6 +112,44 @@ fn a_pod_can_be_throttled_and_killed() {
 }
 
 #[test]
+fn a_throttled_pod_has_no_free_process_and_goes_on_after_the_death_of_its_launcher() {
+    let cluster = Cluster::up_with(&SMALL);
+    apply_ledger(&cluster);
+    let command = Follower::start(&cluster, &["exec", "ledger-0", "--", "sh", "-c", "echo begun; exec sleep 4321"]);
+    command.expect("begun");
+    let mut found = None;
+    cluster.wait("the command sleeps", || {
+        found = sleeper(&cluster);
+        found.is_some()
+    });
+    ok(&cluster, "fault cpu pod/ledger-0 1%");
+    cluster.wait("the command stands still", || found.is_some_and(is_stopped));
+
+    let first = cluster.process_of("ledger-0");
+    let launcher = cluster.description()["launcher"]["pid"].to_string();
+    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &launcher]).status().unwrap().success());
+    cluster.wait("the launcher is gone", || !procs::is_running(launcher.parse().unwrap()));
+    // The launcher may have died in the moment in which the pod runs.
+    assert!(Command::new("sh").args(["-c", "kill -STOP $0", &first.to_string()]).status().unwrap().success());
+    cluster.up_again();
+    assert_eq!(cluster.process_of("ledger-0"), first);
+    assert!(!is_stopped(first));
+}
+
+/// The process `sleep 4321` in a pod of the cluster.
+fn sleeper(cluster: &Cluster) -> Option<i32> {
+    let pids = std::fs::read_dir("/proc")
+        .expect("there is /proc")
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    pids.into_iter().find(|pid: &i32| {
+        let has = |file, part: &str| {
+            std::fs::read(format!("/proc/{pid}/{file}")).is_ok_and(|all| String::from_utf8_lossy(&all).contains(part))
+        };
+        has("cmdline", "sleep\u{0}4321") && has("environ", &cluster.data_dir())
+    })
+}
+
+#[test]
 #[ignore = "needs root and control groups"]
 fn a_pod_can_be_squeezed() {
     let cluster = Cluster::up_with(&SMALL);
@@ -110,6 +158,7 @@ fn a_pod_can_be_squeezed() {
     assert!(!said.stderr.contains("no control group bounds"), "this test needs root and control groups: {said:#?}");
     assert_eq!(said.code, Some(0), "{said:#?}");
     cluster.wait("it was killed", || last_end(&cluster, "ledger-2")["exitCode"] == 137);
+    assert_eq!(last_end(&cluster, "ledger-2")["reason"], "OOMKilled");
     ok(&cluster, "fault heal");
     cluster.wait_ready(&["ledger-2"]);
 }

@@ -203,3 +203,13 @@ os.kill(os.getpid(), 9)
     while os.path.exists(directory):
         assert time.monotonic() < deadline
         time.sleep(0.05)
+
+
+@small
+def test_a_partition_ends_alone(cluster: LocalCluster) -> None:
+    cluster.run("fault", "delay", "n1", "50ms")
+    with cluster.partition("n1"):
+        assert "partitioned" in cluster.run("fault", "list")
+    left = cluster.run("fault", "list")
+    assert "delayed" in left
+    assert "partitioned" not in left

@@ -17,6 +17,8 @@ use serde::{Deserialize, Serialize};
 
 pub use machine::{CGROUP_ROOT, Machine};
 
+use crate::container_dir::OUT_OF_MEMORY_FILE;
+
 /// How the names of our control groups begin.
 const NAME_PREFIX: &str = "holdfast-";
 /// The maximum number of processes and threads of a container. Beyond it, new ones fail to start.
@@ -125,23 +127,28 @@ impl Groups {
         self.memory.is_some()
     }
 
-    /// Lowers the limit of the memory. Returns how to restore it; `None` if no group bounds the memory.
-    pub fn squeeze(&self, bytes: u64) -> io::Result<Option<FormerLimit>> {
+    /// The present limit of the memory; `None` if no group bounds it.
+    pub fn memory_limit(&self) -> io::Result<Option<FormerLimit>> {
         let Some((dir, version)) = &self.memory else { return Ok(None) };
         let path = dir.join(match version {
             Version::One => "memory.limit_in_bytes",
             Version::Two => "memory.max",
         });
-        let text = fs::read_to_string(&path)?;
-        if text.trim().parse().is_ok_and(|former: u64| former <= bytes) {
-            return Ok(Some(FormerLimit { path, text }));
+        Ok(Some(FormerLimit { text: fs::read_to_string(&path)?, path }))
+    }
+
+    /// Lowers the limit of the memory of the container in `dir`, unless it is lower already.
+    pub fn squeeze(&self, dir: &Path, former: &FormerLimit, bytes: u64) -> io::Result<()> {
+        if former.text.trim().parse().is_ok_and(|former: u64| former <= bytes) {
+            return Ok(());
         }
-        match write(&path, &bytes.to_string()) {
+        match write(&former.path, &bytes.to_string()) {
             // The container uses more. Version 2 kills it for that, and version 1 only refuses the limit.
-            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => self.kill_all(),
-            written => written?,
+            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => {
+                fs::write(dir.join(OUT_OF_MEMORY_FILE), "").map(|()| self.kill_all())
+            }
+            written => written,
         }
-        Ok(Some(FormerLimit { path, text }))
     }
 
     /// How many processes the kernel has killed because the container used more memory than it may.
@@ -172,7 +179,7 @@ impl Groups {
 }
 
 /// The limit of a container's memory before it was lowered.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FormerLimit {
     path: PathBuf,
     text: String,

@@ -258,7 +258,11 @@ impl Player {
         let seed = Step::seed(place.index, round, self.stage.scenario.setup.seed);
         let mut sight = self.look(&injection.selectors(NAMESPACE).map_err(refused)?, seed)?;
         self.stage.faults.by = format!("{}, line {}", self.name, place.line);
-        for request in injection.requests(NAMESPACE, &mut |selector| sight.resolve(selector)).map_err(refused)? {
+        let mut requests = injection.requests(NAMESPACE, &mut |selector| sight.resolve(selector)).map_err(refused)?;
+        if injection.restarts_all() {
+            requests.splice(..0, cli::commands::fault::restarts(&self.stage.faults.list()));
+        }
+        for request in requests {
             self.stage.request(&request).map_err(Failed::Step)?;
         }
         Ok(sight.resolved)

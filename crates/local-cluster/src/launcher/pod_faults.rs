@@ -9,12 +9,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use container_runtime::cgroups::FormerLimit;
 use container_runtime::container_dir::{RunFile, ShimFile};
-use container_runtime::processes::{self, Identity};
+use container_runtime::marks;
+use container_runtime::processes::Identity;
 use instruments::{FACTS, Observation};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
 use super::Launcher;
+use super::undo::Undo;
 use crate::{Endpoint, FaultKind, Notice, Refused};
 
 const PERIOD: Duration = Duration::from_millis(100);
@@ -31,7 +33,8 @@ pub(super) struct Scarcity {
     /// The beginning of the first period.
     began_at: Option<Instant>,
     searched_at: Option<Instant>,
-    containers: Vec<Container>,
+    /// The containers that may be stopped.
+    throttled: Vec<Container>,
     stopped: Vec<Identity>,
     /// By the directory of the container, and the limit of the fault.
     squeezed: BTreeMap<(PathBuf, u64), FormerLimit>,
@@ -44,6 +47,7 @@ struct Container {
     name: String,
     dir: PathBuf,
     process: Identity,
+    shim: Identity,
 }
 
 impl Scarcity {
@@ -65,7 +69,7 @@ impl Launcher {
             let pod = pod.filter(|pod| pods.contains(pod))?;
             let file = ShimFile::read(&dir).ok()??;
             let is_alive = file.boot_id == self.parts.file.host_boot_id && file.container.is_alive();
-            is_alive.then_some(Container { pod, name: container, dir, process: file.container })
+            is_alive.then_some(Container { pod, name: container, dir, process: file.container, shim: file.shim })
         };
         let facts =
             instruments::read_all(&self.parts.layout.records(), FACTS).context("reading the records of the agents")?;
@@ -109,17 +113,20 @@ impl Launcher {
         let is_search_due = self.scarcity.searched_at.is_none_or(|at| at + SEARCH_PAUSE <= now) && !faults.is_empty();
         if faults != self.scarcity.faults || is_search_due {
             (self.scarcity.faults, self.scarcity.searched_at) = (faults, Some(now));
-            if let Err(error) = self.limit_memory() {
+            // Containers whose fault has ended go on before they leave the record.
+            self.throttle(now);
+            if let Err(error) = self.follow_containers() {
                 self.notify(Notice::Failed { message: format!("imposing a fault on a pod: {error:#}") });
             }
         }
         self.throttle(now);
     }
 
-    fn limit_memory(&mut self) -> anyhow::Result<()> {
+    /// Finds the containers of the faults, and limits their memory.
+    fn follow_containers(&mut self) -> anyhow::Result<()> {
         let pods: Vec<Endpoint> = self.scarcity.faults.iter().flat_map(FaultKind::targets).collect();
-        self.scarcity.containers = self.containers_of(&pods)?;
-        let Scarcity { faults, containers, squeezed, .. } = &mut self.scarcity;
+        let mut containers = self.containers_of(&pods)?;
+        let Scarcity { faults, throttled, squeezed, .. } = &mut self.scarcity;
         let limit_of = |container: &Container| {
             faults.iter().find_map(|fault| match fault {
                 FaultKind::Memory { target, bytes } if *target == container.pod => {
@@ -129,17 +136,28 @@ impl Launcher {
             })
         };
         let wanted: Vec<(PathBuf, u64)> = containers.iter().filter_map(limit_of).collect();
-        let (kept, freed): (_, BTreeMap<_, _>) =
-            std::mem::take(squeezed).into_iter().partition(|(key, _)| wanted.contains(key));
-        *squeezed = kept;
-        freed.values().try_for_each(FormerLimit::restore)?;
-        for key in wanted {
-            if !squeezed.contains_key(&key)
-                && let Some(run) = RunFile::read(&key.0)?
-                && let Some(former) = run.groups.squeeze(key.1)?
+        squeezed.iter().filter(|(key, _)| !wanted.contains(key)).try_for_each(|(_, former)| former.restore())?;
+        squeezed.retain(|key, _| wanted.contains(key));
+        let mut new = Vec::new();
+        for key in wanted.into_iter().filter(|key| !squeezed.contains_key(key)) {
+            if let Some(run) = RunFile::read(&key.0)?
+                && let Some(former) = run.groups.memory_limit()?
             {
-                squeezed.insert(key, former);
+                new.push((key, run.groups, former));
             }
+        }
+        containers.retain(|one| {
+            faults.iter().any(|fault| matches!(fault, FaultKind::Cpu { target, .. } if *target == one.pod))
+        });
+        let undo = Undo {
+            throttled: containers.iter().map(|container| container.dir.clone()).collect(),
+            limits: squeezed.values().chain(new.iter().map(|(.., former)| former)).cloned().collect(),
+        };
+        undo.save(&self.parts.layout).context("saving how to undo it")?;
+        *throttled = containers;
+        for (key, groups, former) in new {
+            groups.squeeze(&key.0, &former, key.1)?;
+            squeezed.insert(key, former);
         }
         Ok(())
     }
@@ -158,9 +176,8 @@ impl Launcher {
                 continue;
             }
             stopped.extend(target.process().and_then(|name| self.slots.get(&name)?.process));
-            for container in self.scarcity.containers.iter().filter(|container| container.pod == *target) {
-                stopped.push(container.process);
-                stopped.extend(processes::descendants(container.process.pid));
+            for container in self.scarcity.throttled.iter().filter(|container| container.pod == *target) {
+                stopped.extend(marks::processes_of(&container.dir, container.shim));
             }
         }
         let paused = self.slots.iter().filter(|(name, _)| self.faults.is_paused(**name));

@@ -30,10 +30,10 @@ pub enum Injection {
         #[command(flatten)]
         links: Links,
         /// Time by which everything arrives later.
-        #[arg(value_name = "TIME", value_parser = duration::parse_ms)]
+        #[arg(value_name = "TIME", value_parser = duration::parse_short_ms)]
         by: u64,
         /// Make each delay shorter or longer by up to this time. Packets of pods then overtake each other.
-        #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
+        #[arg(long, value_name = "TIME", value_parser = duration::parse_short_ms)]
         jitter: Option<u64>,
     },
     /// Lose packets of a server, a node or a pod: fault loss pod/web-0 10%. It replaces an earlier loss of the same links.
@@ -70,7 +70,7 @@ pub enum Injection {
         #[arg(value_enum)]
         state: DiskState,
         /// Time by which each sync of a slow disk takes longer.
-        #[arg(value_name = "TIME", value_parser = duration::parse_ms, required_if_eq("state", "slow"))]
+        #[arg(value_name = "TIME", value_parser = duration::parse_short_ms, required_if_eq("state", "slow"))]
         sync_ms: Option<u64>,
     },
     /// Set the wall clock of a server or an agent wrong: fault clock s2 +1h.
@@ -141,7 +141,11 @@ pub enum Injection {
         target: String,
     },
     /// End all faults except for kills and shutdowns.
-    Clear,
+    Clear {
+        /// End those, too: start the servers and nodes again.
+        #[arg(long)]
+        all: bool,
+    },
 }
 
 /// The links that a fault affects.
@@ -223,7 +227,12 @@ impl Names<'_, '_> {
     }
 
     fn processes(&mut self, text: &str) -> Result<Vec<ProcessName>, CliError> {
-        let wrong = |name: &Endpoint| CliError::usage(format!("invalid name \"{name}\": expected a server or a node"));
+        let wrong = |name: &Endpoint| {
+            let error = format!(
+                "invalid name \"{name}\": expected a server or a node; `fault crash` kills the containers of a pod"
+            );
+            CliError::usage(error)
+        };
         self.any(text)?.iter().map(|name| name.process().ok_or_else(|| wrong(name))).collect()
     }
 
@@ -277,13 +286,18 @@ impl Injection {
             Self::Reset { repetition, .. } | Self::Crash { repetition, .. } | Self::Restart { repetition, .. } => {
                 (None, *repetition)
             }
-            Self::Heal { .. } | Self::Resume { .. } | Self::Clear => (None, Repetition::default()),
+            Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } => (None, Repetition::default()),
         }
     }
 
     /// How often the command is carried out.
     pub fn timing(&self) -> Repetition {
         self.for_and_repetition().1
+    }
+
+    /// Whether the command ends all kills and shutdowns before its requests.
+    pub const fn restarts_all(&self) -> bool {
+        matches!(self, Self::Clear { all: true })
     }
 
     /// All selectors of the command.
@@ -309,7 +323,7 @@ impl Injection {
             Self::Resume { target } => {
                 names.processes(target)?.into_iter().map(|target| Request::Resume { target }).collect()
             }
-            Self::Clear => vec![Request::Clear],
+            Self::Clear { .. } => vec![Request::Clear],
             _ => self
                 .faults(&mut names)?
                 .into_iter()
@@ -377,7 +391,7 @@ impl Injection {
             Self::Restart { ref target, new_boot, .. } => {
                 names.each(target, |target| FaultKind::Restart { target, new_boot })
             }
-            Self::Heal { .. } | Self::Resume { .. } | Self::Clear => Ok(Vec::new()),
+            Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } => Ok(Vec::new()),
         }
     }
 }

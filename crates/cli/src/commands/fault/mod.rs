@@ -85,7 +85,11 @@ impl Injector<'_> {
         let client = Client::new(&ClusterAddress::Directory(self.dir.to_owned()));
         let mut control = Control::connect(self.dir).await?.by(self.by);
         let mut sight = sight::look(&client, &control.status().await?, &selectors, seed).await?;
-        let requests = injection.requests(self.namespace, &mut |selector| sight.resolve(selector))?;
+        let mut requests = injection.requests(self.namespace, &mut |selector| sight.resolve(selector))?;
+        if injection.restarts_all() {
+            // Starts come first, so that the answer to the last request is that all faults are ended.
+            requests.splice(..0, restarts(&control.status().await?.faults));
+        }
         let mut injected = Injected { resolved: sight.resolved, messages: Vec::new() };
         for request in requests {
             let done = send(&client, &mut control, request).await;
@@ -133,6 +137,11 @@ async fn check_pods(client: &Client, request: &Request) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// The requests that end the kills and shutdowns among these faults.
+pub fn restarts(faults: &[local_cluster::Fault]) -> Vec<Request> {
+    faults.iter().filter(|fault| fault.kind.needs_restart()).map(end_request).collect()
 }
 
 /// The request that ends a fault. A process that does not run is started; a node that was shut down boots.

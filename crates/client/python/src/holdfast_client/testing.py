@@ -1,5 +1,6 @@
 """Local clusters for tests. They need the program `holdfast`: that of HOLDFAST_PROGRAM, or else the one in PATH."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -17,6 +18,11 @@ __all__ = ["LocalCluster"]
 
 # Waits for the end of its input, and then removes the cluster. So that happens even if the test is killed.
 JANITOR = 'read -r _; [ ! -e "$1/cluster.json" ] || "$0" down --purge --data-dir "$1" && rm -rf "$2"'
+
+
+def _targets(said: str) -> list[str]:
+    """The names in the answer of `holdfast fault`."""
+    return [line.partition(" is ")[0] for line in said.splitlines() if " is " in line]
 
 
 class LocalCluster(Client):
@@ -74,9 +80,23 @@ class LocalCluster(Client):
         file, text = ("-", manifest) if isinstance(manifest, str) else (os.fspath(manifest), "")
         self.run("apply", "-n", self.namespace, "-f", file, input=text)
 
-    def partition(self, target: str) -> AbstractContextManager[str]:
-        """Cuts a server, a node or a pod off, within `with`. That gives the name of the target, which may be a selector."""
-        return self._fault("partition", target, "heal")
+    @contextmanager
+    def partition(self, target: str) -> Iterator[str]:
+        """Cuts a server, a node or a pod off, within `with`. That gives the name of the target, which may be a selector.
+
+        Other faults of the target go on afterwards.
+        """
+        said = self.run("fault", "-n", self.namespace, "partition", target)
+        texts = [line.partition(";")[0] for line in said.splitlines()]
+        own = [number for number, text in self._faults().items() if text in texts]
+        try:
+            yield " ".join(_targets(said))
+        finally:
+            for number in self._faults().keys() & own:
+                self.run("fault", "heal", str(number))
+
+    def _faults(self) -> dict[int, str]:
+        return {fault["id"]: fault["text"] for fault in json.loads(self.run("fault", "list", "-o", "json"))}
 
     def kill(self, target: str) -> AbstractContextManager[str]:
         """Kills a server, or the agent of a node. It is started again at the end of `with`."""
@@ -88,9 +108,8 @@ class LocalCluster(Client):
 
     @contextmanager
     def _fault(self, kind: str, target: str, ending: str) -> Iterator[str]:
-        said = self.run("fault", "-n", self.namespace, kind, target)
         # A selector may mean another target by the time that the fault ends.
-        targets = [line.partition(" is ")[0] for line in said.splitlines() if " is " in line]
+        targets = _targets(self.run("fault", "-n", self.namespace, kind, target))
         try:
             yield " ".join(targets)
         finally:
