@@ -51,18 +51,27 @@ pub(crate) fn forward_size<Q: Send + 'static>(requests: &mpsc::Sender<Q>, reques
     });
 }
 
-/// Waits for a signal that asks this program to end. Returns the exit code for it.
-pub async fn wait_for_signal() -> u8 {
-    let wait = async |kind: SignalKind| match signal(kind) {
-        Ok(mut signals) => drop(signals.recv().await),
-        Err(_) => std::future::pending().await,
+/// Waits for a signal that asks this program to end, and catches them from this call on. Returns the exit code for it.
+pub fn wait_for_signal() -> impl Future<Output = u8> {
+    let wait = |kind: SignalKind| {
+        let signals = signal(kind);
+        async move {
+            match signals {
+                Ok(mut signals) => drop(signals.recv().await),
+                Err(_) => std::future::pending().await,
+            }
+            u8::try_from(SIGNAL_BASE + kind.as_raw_value()).unwrap_or(u8::MAX)
+        }
     };
-    let kind = tokio::select! {
-        () = wait(SignalKind::terminate()) => SignalKind::terminate(),
-        () = wait(SignalKind::hangup()) => SignalKind::hangup(),
-        () = wait(SignalKind::interrupt()) => SignalKind::interrupt(),
-    };
-    u8::try_from(SIGNAL_BASE + kind.as_raw_value()).unwrap_or(u8::MAX)
+    let [terminate, hangup, interrupt] =
+        [SignalKind::terminate(), SignalKind::hangup(), SignalKind::interrupt()].map(wait);
+    async {
+        tokio::select! {
+            code = terminate => code,
+            code = hangup => code,
+            code = interrupt => code,
+        }
+    }
 }
 
 /// The terminal in raw mode, in which it passes on every key. Dropping this restores the former mode.

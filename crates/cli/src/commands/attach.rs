@@ -77,7 +77,11 @@ pub(super) async fn run_noting_output(
     // The channel is empty, so the first message fits.
     let _ = requests.try_send(request(Content::Start(start)));
     let call = |channel| async move { PodsClient::new(channel).attach(ReceiverStream::new(stream)).await };
-    let mut replies = client.once(call).await?;
+    let mut signalled = std::pin::pin!(terminal::wait_for_signal());
+    let mut replies = tokio::select! {
+        replies = client.once(call) => replies?,
+        code = &mut signalled => return Ok(code),
+    };
     let _raw = if has_terminal { RawMode::begin() } else { None };
     if has_terminal {
         // The terminal is in raw mode, in which a line end alone does not return to the first column.
@@ -92,7 +96,7 @@ pub(super) async fn run_noting_output(
     tokio::select! {
         ended = print_replies(&mut replies, has_output) => ended.map(|()| 0),
         // Returning restores the terminal, which a signal that ends the process would not.
-        code = terminal::wait_for_signal() => Ok(code),
+        code = signalled => Ok(code),
     }
 }
 

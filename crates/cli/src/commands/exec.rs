@@ -54,7 +54,11 @@ pub(crate) async fn run(client: &Client, args: &Exec, namespace: &str) -> Result
     // The channel is empty, so the first message fits.
     let _ = requests.try_send(request(Content::Start(start)));
     let call = |channel| async move { PodsClient::new(channel).exec(ReceiverStream::new(stream)).await };
-    let mut replies = client.once(call).await?;
+    let mut signalled = std::pin::pin!(terminal::wait_for_signal());
+    let mut replies = tokio::select! {
+        replies = client.once(call) => replies?,
+        code = &mut signalled => return Ok(code),
+    };
 
     let _raw = if has_terminal && args.stdin { RawMode::begin() } else { None };
     if has_terminal {
@@ -68,7 +72,7 @@ pub(crate) async fn run(client: &Client, args: &Exec, namespace: &str) -> Result
     tokio::select! {
         ended = print_replies(&mut replies) => ended,
         // Returning restores the terminal, which a signal that ends the process would not.
-        code = terminal::wait_for_signal() => Ok(code),
+        code = signalled => Ok(code),
     }
 }
 
