@@ -59,8 +59,9 @@ spec:
           # With the lock, what a predecessor left to say that it runs is not true.
           rm -f data/postmaster.pid
           # Each pod listens only on its own address, so this works with --network=host, too.
+          # Without wal_keep_size, the copy for a new standby removes the log that a slow standby still needs.
           $as_nobody postgres -D data -c listen_addresses="$POD_IP" -c unix_socket_directories= \
-            -c shared_buffers=16MB -c dynamic_shared_memory_type=mmap &
+            -c shared_buffers=16MB -c dynamic_shared_memory_type=mmap -c wal_keep_size=128MB &
           # Asked to stop, it does not wait for its clients.
           trap 'kill -INT $!' TERM
           wait $! || wait $!
@@ -74,6 +75,7 @@ spec:
             - -c
             - pg_isready --quiet --host="$POD_IP" --username=postgres
           periodSeconds: 1
+          timeoutSeconds: 5
         volumeMounts:
         - name: data
           mountPath: /var/lib/postgresql

@@ -201,6 +201,23 @@ fn postgresql_standbys_stream_from_their_primary_whatever_happens() {
     goes_through_everything(&POSTGRESQL);
 }
 
+#[test]
+#[ignore = "needs PostgreSQL, and root or user namespaces"]
+fn a_postgresql_standby_catches_up_after_checkpoints_that_it_has_missed() {
+    POSTGRESQL.assert_installed();
+    let mut scenario = POSTGRESQL.start(sandboxes_with(&SHORT_LEASE), &POSTGRESQL.example());
+    scenario.cluster.ok(&["scale", &scenario.set(), "--replicas=2"]);
+    scenario.wait("the last member is not gone", || scenario.cluster.get("pod", "postgresql-2").is_none());
+    // A copy for another standby does the same.
+    let checkpoint = "psql -h $POD_IP -U postgres -c 'select pg_switch_wal()' -c checkpoint";
+    for _ in 0..2 {
+        scenario.writes(0);
+        assert!(scenario.client("postgresql-0", checkpoint, &[]).is_some());
+    }
+    scenario.cluster.ok(&["scale", &scenario.set(), "--replicas=3"]);
+    scenario.is_whole();
+}
+
 impl Program {
     fn assert_installed(&self) {
         needs::program("bash");
@@ -297,7 +314,9 @@ impl Scenario {
             seen.as_ref().is_some_and(|seen| seen.split_whitespace().eq(wanted.iter().copied()))
         };
         let is_there = eventually(PATIENCE, is_there);
-        assert!(is_there, "{member} has not {wanted:?}: {seen:?}\n{}", self.cluster.ok(&["get", "pods", "-o", "wide"]));
+        let pods = || self.cluster.ok(&["get", "pods", "-o", "wide"]);
+        let log = || self.cluster.run(&["logs", member, "--tail=30"]).stdout;
+        assert!(is_there, "{member} has not {wanted:?}: {seen:?}\n{}{}", pods(), log());
     }
 
     /// All members are ready, and have what is written now as well as what was written before.

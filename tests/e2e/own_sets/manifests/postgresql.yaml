@@ -35,7 +35,8 @@ spec:
       containers:
       - name: postgres
         image: postgres
-        args: [postgres, -c, shared_buffers=16MB, -c, wal_receiver_timeout=4s, -c, wal_retrieve_retry_interval=1s]
+        args: [postgres, -c, shared_buffers=16MB, -c, wal_keep_size=128MB,
+          -c, wal_receiver_timeout=4s, -c, wal_retrieve_retry_interval=1s]
         env: [{name: POSTGRES_HOST_AUTH_METHOD, value: trust}]
         readinessProbe:
           exec: {command: [pg_isready]}
