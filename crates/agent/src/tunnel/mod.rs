@@ -11,6 +11,7 @@ mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use access::dial::Connector;
 use api::internal::agents_client::AgentsClient;
@@ -28,6 +29,8 @@ pub(crate) use logs::delete_removed_pod;
 
 /// The maximum number of tunnels at the same time; another one is refused.
 const TUNNELS_MAX: usize = 256;
+/// How long a further one waits for a place: its client may just have closed another.
+const PLACE_WAIT: Duration = Duration::from_secs(2);
 /// How many frames may wait to be sent. A sender with more frames waits.
 const FRAMES_MAX: usize = 16;
 
@@ -110,7 +113,7 @@ async fn serve(
     let Some(TunnelFrame { frame: Some(Frame::Request(request)) }) = incoming.message().await? else {
         return Err(Status::invalid_argument("the first frame is not the request"));
     };
-    let end = match permits.try_acquire() {
+    let end = match tokio::time::timeout(PLACE_WAIT, permits.acquire()).await {
         Ok(_permit) => match work(context, request, &outgoing, &mut incoming).await {
             Some(end) => end,
             // The client is gone.

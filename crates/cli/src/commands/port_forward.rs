@@ -1,6 +1,8 @@
 //! `port-forward`: forwards local ports to ports of a pod until Ctrl-C. Each connection is a call of its own, so it
 //! fails alone.
 
+mod abandoned;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -17,12 +19,13 @@ use client::{Client, read};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Mutex, Semaphore, mpsc};
+use tokio::sync::{Mutex, Notify, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
+use self::abandoned::{Abandoned, KEPT_MAX};
 use crate::commands::why;
 use crate::error::CliError;
 use crate::output::columns;
@@ -141,11 +144,12 @@ pub(crate) async fn run(client: Client, args: &PortForward, namespace: &str) -> 
     }
     let mut listening = JoinSet::new();
     let (client, permits) = (Arc::new(client), Arc::new(Semaphore::new(CONNECTIONS_MAX)));
+    let abandoned = Arc::new(Abandoned::default());
     for (address, listener, port) in listeners {
         let (namespace, pod, answered_at) = (namespace.to_owned(), name.clone(), Arc::default());
         let pod_port = PodPort { namespace, pod, port, answered_at };
         print::line(format!("Forwarding from {address} -> {port}"));
-        listening.spawn(serve(listener, Arc::clone(&client), Arc::clone(&permits), pod_port));
+        listening.spawn(serve(listener, Arc::clone(&client), Arc::clone(&permits), Arc::clone(&abandoned), pod_port));
     }
     while listening.join_next().await.is_some() {}
     Ok(())
@@ -269,7 +273,13 @@ fn local_address(listener: &TcpListener) -> Result<SocketAddr, CliError> {
         .map_err(|error| CliError::refused(format!("cannot read the address of the local port: {error}")))
 }
 
-async fn serve(listener: TcpListener, client: Arc<Client>, permits: Arc<Semaphore>, pod_port: PodPort) {
+async fn serve(
+    listener: TcpListener,
+    client: Arc<Client>,
+    permits: Arc<Semaphore>,
+    abandoned: Arc<Abandoned>,
+    pod_port: PodPort,
+) {
     let local = listener.local_addr().map_or(0, |address| address.port());
     let mut connections = JoinSet::new();
     loop {
@@ -284,10 +294,10 @@ async fn serve(listener: TcpListener, client: Arc<Client>, permits: Arc<Semaphor
         };
         while connections.try_join_next().is_some() {}
         print::line(format!("Handling connection for {local}"));
-        let (client, pod_port) = (Arc::clone(&client), pod_port.clone());
+        let (client, abandoned, pod_port) = (Arc::clone(&client), Arc::clone(&abandoned), pod_port.clone());
         connections.spawn(async move {
             // The reason is printed before the connection is closed, so it is there when the client notices.
-            if let Err(error) = connect(&client, &pod_port, &mut stream).await {
+            if let Err(error) = connect(&client, &pod_port, &mut stream, &abandoned).await {
                 print::error(&CliError { message: format!("connection on port {local}: {}", error.message), ..error });
             }
             drop((stream, permit));
@@ -295,7 +305,12 @@ async fn serve(listener: TcpListener, client: Arc<Client>, permits: Arc<Semaphor
     }
 }
 
-async fn connect(client: &Client, pod_port: &PodPort, stream: &mut TcpStream) -> Result<(), CliError> {
+async fn connect(
+    client: &Client,
+    pod_port: &PodPort,
+    stream: &mut TcpStream,
+    abandoned: &Abandoned,
+) -> Result<(), CliError> {
     pod_port.find_server(client).await?;
     let (requests, outgoing) = mpsc::channel(PIECES_MAX);
     let (namespace, name) = (pod_port.namespace.clone(), pod_port.pod.clone());
@@ -307,17 +322,36 @@ async fn connect(client: &Client, pod_port: &PodPort, stream: &mut TcpStream) ->
     // Small messages are sent at once.
     let _ = stream.set_nodelay(true);
     keep_alive(stream);
-    let (reader, writer) = stream.split();
+    let ((mut reader, writer), heard) = (stream.split(), Notify::new());
+    let sending = async {
+        if !send_all(&mut reader, requests).await {
+            return Ok(());
+        }
+        // The pod may still answer.
+        tokio::select! {
+            () = until_broken(&reader) => Ok(()),
+            () = abandoned.until_displaced(&heard) => {
+                // A client that still waits must not take the end for that of the answer. If this fails, it is gone.
+                let _ = rustix::net::sockopt::set_socket_linger(reader.as_ref(), Some(Duration::ZERO));
+                Err(CliError::refused(format!("reset: the pod does not answer it and {KEPT_MAX} later ones, whose clients have ended")))
+            }
+        }
+    };
     tokio::select! {
-        heard = receive(replies, writer) => heard,
-        () = send_all(reader, requests) => Ok(()),
+        received = receive(replies, writer, &heard) => received,
+        sent = sending => sent,
     }
 }
 
 /// Writes the data of the pod to the client. After the end of that data the pod may still read, so the connection stays
 /// open.
-async fn receive(mut replies: Streaming<v1::PortForwardReply>, mut writer: WriteHalf<'_>) -> Result<(), CliError> {
+async fn receive(
+    mut replies: Streaming<v1::PortForwardReply>,
+    mut writer: WriteHalf<'_>,
+    heard: &Notify,
+) -> Result<(), CliError> {
     while let Some(reply) = replies.message().await? {
+        heard.notify_one();
         let written = match reply.content {
             Some(Reply::Data(data)) => writer.write_all(&data).await,
             Some(Reply::DataEnd(_)) => writer.shutdown().await,
@@ -345,30 +379,27 @@ fn keep_alive(stream: &TcpStream) {
     let _ = set();
 }
 
-/// Sends the data of the client to the pod. Returns only when the client is gone.
-async fn send_all(mut reader: ReadHalf<'_>, requests: mpsc::Sender<v1::PortForwardRequest>) {
+/// Sends the data of the client to the pod, until either has ended. Returns false if the client is gone.
+async fn send_all(reader: &mut ReadHalf<'_>, requests: mpsc::Sender<v1::PortForwardRequest>) -> bool {
     let mut buffer = vec![0; PIECE_BYTES_MAX];
     loop {
         match reader.read(&mut buffer).await {
-            Ok(0) => break,
+            Ok(0) => return true,
             Ok(count) => {
                 let content = Some(Content::Data(buffer[..count].to_vec()));
                 // A pod that reads nothing may keep this waiting.
                 let sent = tokio::select! {
                     sent = requests.send(v1::PortForwardRequest { content }) => sent,
-                    () = until_broken(&reader) => return,
+                    () = until_broken(reader) => return false,
                 };
                 if sent.is_err() {
-                    break;
+                    return true;
                 }
             }
             // The connection was reset.
-            Err(_) => return,
+            Err(_) => return false,
         }
     }
-    drop(requests);
-    // The pod may still answer.
-    until_broken(&reader).await;
 }
 
 /// Waits until the connection was reset, or the client does not answer any more.
