@@ -104,6 +104,18 @@ impl Server {
         sign(&Authority::load_or_create(&self.authority()).expect("the authority is there"), role, name, expires_at_s)
     }
 
+    /// A token that counts. The state must list it, unless it is that of a server or an agent.
+    fn valid_token(&self, role: Role, name: &str) -> String {
+        let flag = match role {
+            Role::Node | Role::Server => return self.token(role, name, 0),
+            Role::Admin | Role::View => format!("--role={}", role.word()),
+            Role::JoinNode | Role::JoinServer => format!("--{}", role.word().replace('-', "=")),
+        };
+        let made = self.run(&[], &["token", "create", name, &flag]);
+        assert_eq!(made.code, Some(0), "{made:#?}");
+        made.stdout.trim().to_owned()
+    }
+
     /// Runs the binary for this server, by way of other programs.
     fn run(&self, wrapper: &[&str], arguments: &[&str]) -> Said {
         let mut line = wrapper.iter().copied().chain([PRESENT]).chain(arguments.iter().copied());
@@ -226,7 +238,7 @@ async fn each_call_is_served_to_those_with_the_right_to_it_alone() {
     assert_stream_ends_with_token(&server).await;
     let foreign = Authority::generate().expect("an authority");
     let damaged = server.token(Role::Admin, "anna", 0).replace(".anna.", ".bob.");
-    let holder = |role, name| (ELSEWHERE, Some(server.token(role, name, 0)), rights_of(role), api::reason::ROLE);
+    let holder = |role, name| (ELSEWHERE, Some(server.valid_token(role, name)), rights_of(role), api::reason::ROLE);
     let refused = |token, reason| (ELSEWHERE, token, &[][..], reason);
     let all = &[Right::View, Right::Admin, Right::Node, Right::Server, Right::Join][..];
     let every: Vec<&str> = described.keys().map(String::as_str).chain(["/holdfast.v1.Pods/Unheard"]).collect();
@@ -239,6 +251,7 @@ async fn each_call_is_served_to_those_with_the_right_to_it_alone() {
             refused(Some(sign(&foreign, Role::Admin, "anna", 0)), api::reason::OTHER_AUTHORITY),
         ),
         ("expired", some, refused(Some(server.token(Role::Admin, "anna", 1)), api::reason::EXPIRED)),
+        ("not listed", some, refused(Some(server.token(Role::Admin, "max", 0)), api::reason::REVOKED)),
         ("damaged", some, refused(Some(damaged), api::reason::BAD_TOKEN)),
         ("no token", some, refused(Some("secret".to_owned()), api::reason::BAD_TOKEN)),
         ("viewer", every, holder(Role::View, "grafana")),
@@ -250,7 +263,7 @@ async fn each_call_is_served_to_those_with_the_right_to_it_alone() {
         (
             "a view token on the owner's machine",
             some,
-            (OWN, Some(server.token(Role::View, "x", 0)), rights_of(Role::View), api::reason::ROLE),
+            (OWN, Some(server.valid_token(Role::View, "x")), rights_of(Role::View), api::reason::ROLE),
         ),
         ("owner", every, (OWN, None, all, "")),
         ("owner with another cluster's", some, (OWN, Some(sign(&foreign, Role::View, "x", 0)), all, "")),

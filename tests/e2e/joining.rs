@@ -95,7 +95,7 @@ impl Port {
 pub(crate) struct Process {
     arguments: Vec<String>,
     pub(crate) port: Port,
-    data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     log: PathBuf,
     child: Option<Child>,
 }
@@ -363,7 +363,7 @@ fn a_token_of_another_cluster_or_time_adds_nobody() {
 }
 
 /// The authority that has signed the token of an agent.
-fn signer(agent: &Process) -> Option<String> {
+pub(crate) fn signer(agent: &Process) -> Option<String> {
     let token: Token = read(&agent.data_dir.join("token")).parse().ok()?;
     Some(token.fingerprint.to_string())
 }
@@ -414,6 +414,8 @@ fn an_open_cluster_is_closed_without_a_word_to_its_servers_and_agents() {
     two.start(&["--name=s2", &join], None);
     let mut agent = place.agent("n1", &[&one]);
     agent.start(&[], None);
+    let is_refused = || one.run(None, &["token", "require"]).stderr.contains("no administrator has a token");
+    one.wait("nobody closes the cluster without a way back in", is_refused);
     let anna = || one.run(None, &["token", "create", "anna", "--role=admin"]);
     let mut token = String::new();
     one.wait("there is an administrator", || {

@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ use tonic::{Request, Status};
 use tower::ServiceExt as _;
 
 use crate::authority::{Authority, Fingerprint, SERVER_NAME, crypto};
+use crate::liveness::{KeepAlive, PING_TIMEOUT, Watched};
 use crate::same_machine;
 use crate::token::{Grant, NoToken, Token};
 
@@ -37,6 +39,8 @@ use crate::token::{Grant, NoToken, Token};
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The endpoint also limits the time, with an error that says less, and should not be first.
 const MORE_PATIENCE: Duration = Duration::from_secs(60);
+/// When a silent connection ends, if the caller does not say it.
+const KEEP_ALIVE: KeepAlive = KeepAlive { interval: Duration::from_secs(5), timeout: Duration::from_secs(5) };
 
 /// A connection that sends the caller's token with each call.
 pub type Channel = InterceptedService<tonic::transport::Channel, Credentials>;
@@ -44,7 +48,7 @@ pub type Channel = InterceptedService<tonic::transport::Channel, Credentials>;
 /// A connection, with TLS or without.
 type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// The tokens that are sent with each call: none, one, or those of a server, one for each authority that it knows.
+/// The tokens that are sent with each call: none, one, or those of a server or an agent, one for each authority.
 #[derive(Clone, Default)]
 pub struct Credentials {
     tokens: Arc<[MetadataValue<Ascii>]>,
@@ -158,9 +162,17 @@ impl Dialer {
     /// # Errors
     /// If the text is no token.
     pub fn new(token: Option<&str>) -> Result<Self, NoToken> {
-        let Some(text) = token.map(str::trim) else { return Ok(Self::default()) };
-        let token: Token = text.parse()?;
-        Ok(Self { credentials: Credentials::new([text])?, authorities: [token.fingerprint].into(), listeners: None })
+        Self::with_tokens(token.as_slice())
+    }
+
+    /// Connections for the holder of tokens of several authorities. A server takes the first one whose authority it knows.
+    ///
+    /// # Errors
+    /// If a text is no token.
+    pub fn with_tokens(tokens: &[impl AsRef<str>]) -> Result<Self, NoToken> {
+        let texts = || tokens.iter().map(|text| text.as_ref().trim());
+        let authorities = texts().map(|text| Ok(text.parse::<Token>()?.fingerprint)).collect::<Result<_, _>>()?;
+        Ok(Self { credentials: Credentials::new(texts())?, authorities, listeners: None })
     }
 
     /// Connections of a server to the others. It makes a token with each authority that it knows: while the authority is
@@ -169,9 +181,7 @@ impl Dialer {
     pub fn of_server(server: u64, authorities: &[Authority]) -> Self {
         let grant = Grant { role: Role::Server, name: format!("s{server}"), number: 0, expires_at_s: 0 };
         let signed = authorities.iter().map(|authority| grant.sign(&authority.fingerprint(), authority.token_key()));
-        let signed: Vec<String> = signed.collect();
-        let credentials = Credentials::new(signed.iter().map(String::as_str)).expect("invariant: a token is ASCII");
-        Self { credentials, authorities: authorities.iter().map(Authority::fingerprint).collect(), listeners: None }
+        Self::with_tokens(&signed.collect::<Vec<_>>()).expect("invariant: a signed grant is a token")
     }
 
     /// Sends this metadata with each call, once it has a value.
@@ -193,7 +203,7 @@ impl Dialer {
     /// machine, or if the address begins with `https://`, as for a server behind a forwarded port.
     #[must_use]
     pub fn to(&self, endpoint: Endpoint) -> Connector {
-        Connector { endpoint, dialer: self.clone() }
+        Connector { endpoint, dialer: self.clone(), keep_alive: KEEP_ALIVE, received: Arc::default() }
     }
 }
 
@@ -202,6 +212,8 @@ impl Dialer {
 pub struct Connector {
     endpoint: Endpoint,
     dialer: Dialer,
+    keep_alive: KeepAlive,
+    received: Arc<AtomicU64>,
 }
 
 impl Connector {
@@ -228,10 +240,27 @@ impl Connector {
         Self { endpoint: change(self.endpoint), ..self }
     }
 
+    /// The same way, with another time after which a silent connection ends.
+    #[must_use]
+    pub fn with_keep_alive(self, keep_alive: KeepAlive) -> Self {
+        Self { keep_alive, ..self }
+    }
+
+    /// How many bytes have arrived over all connections of this way.
+    #[must_use]
+    pub fn received_bytes(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
+    }
+
     fn parts(&self) -> (Endpoint, StreamConnector) {
-        let patience = self.endpoint.get_connect_timeout().unwrap_or(PATIENCE);
-        let endpoint = self.endpoint.clone().connect_timeout(patience + MORE_PATIENCE);
-        (endpoint, StreamConnector { dialer: self.dialer.clone(), patience })
+        let Self { endpoint, dialer, keep_alive, received } = self.clone();
+        let patience = endpoint.get_connect_timeout().unwrap_or(PATIENCE);
+        let endpoint = endpoint
+            .connect_timeout(patience + MORE_PATIENCE)
+            .http2_keep_alive_interval(keep_alive.interval)
+            .keep_alive_timeout(PING_TIMEOUT)
+            .keep_alive_while_idle(true);
+        (endpoint, StreamConnector { dialer, patience, keep_alive, received })
     }
 }
 
@@ -240,13 +269,15 @@ impl Connector {
 struct StreamConnector {
     dialer: Dialer,
     patience: Duration,
+    keep_alive: KeepAlive,
+    received: Arc<AtomicU64>,
 }
 
 /// Either a [`DialError`], or the error of the system.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 impl tower::Service<Uri> for StreamConnector {
-    type Response = TokioIo<Stream>;
+    type Response = TokioIo<Watched<Stream>>;
     type Error = Failure;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Failure>> + Send>>;
 
@@ -258,9 +289,9 @@ impl tower::Service<Uri> for StreamConnector {
         let connector = self.clone();
         Box::pin(async move {
             let address = uri.authority().map(ToString::to_string).unwrap_or_default();
-            let connecting = connector.connect(uri, &address);
-            match tokio::time::timeout(connector.patience, connecting).await {
-                Ok(outcome) => outcome.map(TokioIo::new),
+            let connected = tokio::time::timeout(connector.patience, connector.connect(uri, &address)).await;
+            match connected {
+                Ok(stream) => Ok(TokioIo::new(Watched::of_client(stream?, connector.keep_alive, connector.received))),
                 Err(_) => Err(DialError::Silent { address }.into()),
             }
         })
@@ -399,9 +430,7 @@ mod tests {
     use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
     use super::*;
-
-    /// The first bytes of every client of HTTP/2.
-    const PREFACE: &[u8] = b"PRI * HTTP/2.0";
+    use crate::frames::PREFACE;
 
     /// A server with TLS on loopback. It reports for each connection whether a client trusted it enough to send something.
     async fn serve(authority: &Authority, former: &[Authority]) -> (SocketAddr, mpsc::UnboundedReceiver<bool>) {

@@ -2,10 +2,13 @@
 //!
 //! On the machine of a local cluster, the kernel says which user has opened a connection ([`same_machine`]). All other
 //! callers send a token ([`token`]) over TLS ([`authority`], [`dial`]). [`rights`] is the one table of calls and callers.
+//! [`liveness`] ends the connections between them that have fallen silent.
 
 pub mod authority;
 pub mod caller;
 pub mod dial;
+pub mod frames;
+pub mod liveness;
 pub mod private_file;
 pub mod rights;
 pub mod same_machine;

@@ -150,6 +150,13 @@ impl AgentCore {
             Input::Tick => {}
             Input::SessionOpened => self.session = SessionState::Open,
             Input::SessionClosed => self.session = SessionState::Closed,
+            Input::Receiving => {
+                if let SessionState::Registering { last_message_at_ms }
+                | SessionState::Registered { last_message_at_ms, .. } = &mut self.session
+                {
+                    *last_message_at_ms = now_ms;
+                }
+            }
             Input::ShutDown { grace_ms } => self.on_shut_down(now_ms, grace_ms, &mut out),
             Input::FromServer(message) => self.on_server(now_ms, message, &mut out),
             Input::VolumeRemoved { volume, result } => self.on_volume_removed(now_ms, volume, result, &mut out),

@@ -176,6 +176,8 @@ pub enum Input {
     SessionOpened,
     /// The connection has ended.
     SessionClosed,
+    /// A long message of the server is arriving. That counts as a sign of life.
+    Receiving,
     /// The server sent a message.
     FromServer(ToAgent),
     /// The result of [`Output::AttachVolume`]. On success, the size of the volume's file system; 0 if it can only grow

@@ -242,6 +242,7 @@ impl Pod {
             Input::Tick
             | Input::SessionOpened
             | Input::SessionClosed
+            | Input::Receiving
             | Input::ShutDown { .. }
             | Input::FromServer(_)
             | Input::AttachDone { .. }

@@ -147,7 +147,7 @@ impl<'a> ValueSources<'a> {
             "spec.nodeName" => self.config.node.to_string(),
             "spec.serviceAccountName" => "default".to_owned(),
             "status.podIP" | "status.podIPs" => ip_of(pod.address).to_string(),
-            "status.hostIP" => {
+            "status.hostIP" | "status.hostIPs" => {
                 let known = self.config.registration.info.get(&Name::new(Node::INFO_ADDRESS));
                 known.map_or_else(|| Ipv4Addr::LOCALHOST.to_string(), Name::to_string)
             }

@@ -37,9 +37,9 @@ use crate::network::services;
 use crate::node_context::NodeContext;
 use crate::pods::{PodAction, Pods, Runtime};
 use crate::privacy;
-use crate::session::joining::Renewal;
 use crate::session::lookout::Lookout;
 use crate::session::membership::{Membership, Saved};
+use crate::session::renewal::Renewal;
 use crate::session::{self, Closing, Endings, Session, SessionConfig, SessionEvent};
 use crate::tunnel::Tunnels;
 use crate::volume::VolumeHandle;
@@ -113,6 +113,7 @@ pub async fn run(
         renewal: Renewal::of(&config),
         monitor: config.monitor.clone(),
     };
+    let _joining = JoinSet::from_iter([session::joining::join_later(config.clone())]);
     let shutdown_grace_ms = config.shutdown_grace_ms;
     let going_down = async move {
         shut_down.await;
@@ -267,6 +268,7 @@ impl<R: Runtime> Node<R> {
                 log_received(&message);
                 Input::FromServer(*message)
             }
+            SessionEvent::Receiving => Input::Receiving,
             SessionEvent::Closed => {
                 self.session = None;
                 Input::SessionClosed

@@ -18,8 +18,8 @@ use crate::machine;
 use crate::node::{self, INPUTS_MAX};
 use crate::pods::{PodAction, Runtime};
 use crate::session::SessionConfig;
-use crate::session::joining::Renewal;
 use crate::session::membership::Membership;
+use crate::session::renewal::Renewal;
 use crate::tunnel::Tunnels;
 
 /// The resources of a simulated node: more than any pod can request.

@@ -112,7 +112,7 @@ reasons! {
         WOULD_LOSE_QUORUM = "WouldLoseQuorum",
         /// The other server has not become the leader.
         NOT_TAKEN_OVER = "NotTakenOver",
-        /// Servers or agents would be refused after the change.
+        /// Servers, agents or all administrators would be refused after the change.
         WOULD_LOCK_OUT = "WouldLockOut",
         /// The authority is being replaced.
         ROTATING = "Rotating",
@@ -188,6 +188,8 @@ reasons! {
     Unimplemented {
         /// The server has no such call.
         UNKNOWN_CALL = "UnknownCall",
+        /// The request is compressed.
+        UNKNOWN_ENCODING = "UnknownEncoding",
         /// The agent has no containers.
         SIMULATED = "Simulated",
         /// The agent is of an older version.

@@ -93,7 +93,8 @@ impl Own {
 
     /// Connections for an administrator of this cluster.
     fn dialer(&self) -> Result<Dialer, NoToken> {
-        let grant = Grant { role: Role::Admin, name: "bench".to_owned(), number: 0, expires_at_s: 0 };
+        let grant =
+            Grant { role: Role::Admin, name: domain::access::ADMINISTRATOR.to_owned(), number: 0, expires_at_s: 0 };
         Dialer::new(Some(&grant.sign(&self.authority.fingerprint(), self.authority.token_key())))
     }
 }

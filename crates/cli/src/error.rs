@@ -122,6 +122,9 @@ impl std::error::Error for CliError {}
 
 impl From<Status> for CliError {
     fn from(status: Status) -> Self {
+        if let Some(silence) = access::liveness::silence_behind(&status) {
+            return Self::unreachable(format!("the server does not answer: {silence}")).hint("holdfast status");
+        }
         let message = if status.message().is_empty() { status.code().description() } else { status.message() };
         match status.code() {
             Code::NotFound if api::reason::of(&status) == api::reason::NOT_FOUND => Self::not_found(message),

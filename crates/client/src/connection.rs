@@ -9,6 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use access::dial::{Connector, DialError};
+use access::liveness::silence_behind;
 use access::{Channel, Dialer};
 use api::reason;
 use tokio::time::Instant;
@@ -41,9 +42,8 @@ const CONNECT_MS_MAX: u64 = 1_000;
 /// How long a server may take to say that it knows no leader. No change is sent so late that this answer could not come in time:
 /// its outcome would be unknown.
 const NO_LEADER_ANSWER_MAX: Duration = Duration::from_millis(4_500);
-/// How often an open connection is checked, and how long the answer may take: a stream from a server that fell silent would
-/// wait for ever otherwise.
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// Whenever so many bytes have arrived, a long answer is under way, and the time of a read begins again.
+const PROGRESS_BYTES_MIN: u64 = 64 << 10;
 /// The pause between two rounds through all servers.
 pub(crate) const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
@@ -79,6 +79,9 @@ impl Server {
     }
 
     fn named_in(&self, status: &Status) -> Status {
+        if silence_behind(status).is_some() {
+            return self.silent();
+        }
         Status::with_metadata(
             status.code(),
             format!("{}: {}", self.address, status.message()),
@@ -105,11 +108,7 @@ impl Caller {
         let scheme = if self.wants_tls { "https" } else { "http" };
         let uri = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
         let endpoint = Endpoint::from_shared(uri).map_err(|_| Error::Address(address.to_owned()))?;
-        let endpoint = endpoint
-            .connect_timeout(Duration::from_millis(CONNECT_MS_MAX))
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE);
+        let endpoint = endpoint.connect_timeout(Duration::from_millis(CONNECT_MS_MAX)).tcp_nodelay(true);
         Ok(self.dialer.to(endpoint))
     }
 }
@@ -138,6 +137,27 @@ impl Attempts<'_> {
 
     fn are_answered(&self) -> bool {
         self.0.iter().all(Option::is_none)
+    }
+}
+
+/// The bytes that have arrived from some servers.
+struct Progress<'a> {
+    servers: &'a [Server],
+    received_bytes: u64,
+}
+
+impl<'a> Progress<'a> {
+    fn of(servers: &'a [Server]) -> Self {
+        Self { servers, received_bytes: servers.iter().map(|server| server.connector.received_bytes()).sum() }
+    }
+
+    /// A new end for the time of a read, if a long answer is under way.
+    fn later_deadline(&mut self) -> Option<Instant> {
+        let now = Self::of(self.servers);
+        (self.received_bytes + PROGRESS_BYTES_MIN <= now.received_bytes).then(|| {
+            *self = now;
+            Instant::now() + Duration::from_millis(ANSWER_MS_MAX)
+        })
     }
 }
 
@@ -402,7 +422,10 @@ impl Client {
         within_ms: u64,
         is_change: bool,
     ) -> Result<(), Unanswered> {
-        let deadline = Instant::now() + Duration::from_millis(within_ms);
+        let mut deadline = Instant::now() + Duration::from_millis(within_ms);
+        // A caller that has set a time of its own means it.
+        let mut progress =
+            (!is_change && !self.is_lasting() && within_ms == ANSWER_MS_MAX).then(|| Progress::of(servers));
         let mut patience = Duration::from_millis(FIRST_ATTEMPT_MS_MAX);
         let starting_until = deadline.min(Instant::now() + patience);
         let (mut is_first_round, mut is_any_running, mut may_be_done) = (true, false, false);
@@ -446,6 +469,7 @@ impl Client {
                         if reason::of(&last).is_empty() { server.silent() } else { last }
                     }
                 };
+                deadline = progress.as_mut().and_then(Progress::later_deadline).unwrap_or(deadline);
                 self.inner.preferred.store(index + 1, Ordering::Relaxed);
                 if let Some(health) = health {
                     health.note_failure(index);
@@ -456,11 +480,8 @@ impl Client {
             }
             if servers.len() <= other_count {
                 // There are no servers, or all belong to another cluster.
-                return Err(if may_be_done || servers.is_empty() {
-                    Unanswered::Status(last)
-                } else {
-                    Unanswered::NotDone(last)
-                });
+                let is_not_done = !may_be_done && !servers.is_empty();
+                return Err(if is_not_done { Unanswered::NotDone(last) } else { Unanswered::Status(last) });
             }
             if !is_any_running && starting_until <= Instant::now() && !health.is_some_and(HealthTracker::was_answered) {
                 // Every connection was refused: no server runs, and waiting would not start one.

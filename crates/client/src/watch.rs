@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::connection::{Client, ROUND_PAUSE, is_worth_another_try};
 use crate::error::Error;
+use crate::outage::resuming;
 use crate::read;
 
 /// Servers send a bookmark at least every three seconds. One that is silent for so long is frozen, or cut off.
@@ -34,7 +35,7 @@ pub async fn past_events(client: &Client, request: v1::WatchRequest) -> Result<V
 }
 
 /// Events as they happen. When a server ends or falls silent, the watch goes on at another one, after the last revision
-/// that it has seen: no event is missed, and none comes twice.
+/// that it has seen: no event is missed, and none comes twice. If no server takes over at once, it [warns](crate::report_outages).
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
@@ -103,7 +104,8 @@ impl Watch {
         }
         self.client.prefer_next();
         tokio::time::sleep(ROUND_PAUSE).await;
-        self.stream = read!(self.client, HistoryClient.watch(self.request.clone()))?;
+        let (client, request) = (&self.client, &self.request);
+        self.stream = resuming(&status, async { read!(client, HistoryClient.watch(request.clone())) }).await?;
         self.waiting_since = None;
         Ok(())
     }

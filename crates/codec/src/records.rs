@@ -197,7 +197,7 @@ variants! {
         80: AddAuthority { 1: fingerprint, 2: pem } since 1,
         81: RemoveAuthority { 1: fingerprint } since 1,
         82: CreateToken { 1: token, 2: role, 3: expires_at_ms } since 1,
-        83: RevokeToken { 1: token } since 1,
+        83: RevokeToken { 1: token, 2: by since 2 } since 1,
         84: UseToken { 1: token, 2: number } since 1,
         85: RequireTokens since 1,
 
@@ -225,7 +225,7 @@ variants! {
 
     UpdateStrategy { 1: RollingUpdate { 1: partition, 2: max_unavailable }, 2: OnDelete }
     Amount { 1: Count(1: count), 2: Percent(1: percent) }
-    BudgetBound { 1: MinAvailable(1: amount), 2: MaxUnavailable(1: amount) }
+    BudgetBound { 1: MinAvailable(1: amount), 2: MaxUnavailable(1: amount), 3: Unset since 2 }
     TargetPort { 1: Number(1: number), 2: Named(1: name) }
     EnvValue {
         1: Text(1: text),
@@ -317,7 +317,7 @@ record! {
     }
     ServiceSpec { 1: selector, 2: ports, 3: publish_not_ready, 4: has_address, 5: exposure since 1, 6: kept since 1 }
     ServicePort { 1: name, 2: port, 3: protocol, 4: target, 5: node_port since 1 }
-    BudgetSpec { 1: selector, 2: bound, 3: evicts_unready }
+    BudgetSpec { 1: selector, 2: bound, 3: evicts_unready, 4: conditions since 2 }
 }
 
 // The objects in the state.

@@ -1,5 +1,6 @@
-//! The tokens of callers, and the authorities that sign them. A token is signed, so the state only has to know which ones are
-//! refused. `access::rights` says what each role may do.
+//! The tokens of callers, and the authorities that sign them. The token of a person or a program counts only while the state
+//! lists it. Those of servers and agents count until they are revoked, so that they outlast a restore. `access::rights` says what
+//! each role may do.
 //!
 //! The key of a token is the name that it was made for, such as `anna`, or `node/n7` and `server/s2` for those of agents and
 //! servers. Servers and launchers sign tokens of their own without asking the state. These have the number 0, and only keys of
@@ -7,6 +8,7 @@
 
 use crate::id::{Name, Revision};
 use imbl::OrdMap;
+use mutants::{Mutant, is_on};
 use std::sync::Arc;
 
 /// The key of the token that a new cluster has for the user who started it.
@@ -95,7 +97,12 @@ pub(crate) fn role_of_key(key: &str) -> Role {
 
 /// Whether servers and launchers sign tokens with this key without asking the state.
 pub(crate) fn has_tokens_without_record(key: &str) -> bool {
-    key.starts_with(NODE) || key.starts_with(SERVER) || key == ADMINISTRATOR
+    is_of_process(key) || key == ADMINISTRATOR
+}
+
+/// Whether the tokens with this key are those of an agent or a server.
+fn is_of_process(key: &str) -> bool {
+    key.starts_with(NODE) || key.starts_with(SERVER)
 }
 
 /// The tokens of a cluster.
@@ -188,6 +195,37 @@ pub enum Refusal {
     Unknown,
 }
 
+/// How new the state is with which a server checks a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// No leader has confirmed it since the server started. It may lack all changes of the time in which the server was down.
+    Unconfirmed,
+    /// The server follows the log, and may lack the newest changes.
+    Recent,
+    /// It has every change that was acknowledged before the call arrived.
+    Present,
+}
+
+/// The result of the check of a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Its holder may call.
+    Counts,
+    /// Its holder may not.
+    Refused(Refusal),
+    /// Only the [present](Freshness::Present) state can tell.
+    Undecided,
+}
+
+/// The tokens that an agent should have, by the fingerprints of their authorities.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AgentTokens {
+    /// The authority that signs.
+    pub newest: Name,
+    /// The others of which it has a token, and which still count. A restore may bring back a state that knows only these.
+    pub former: Vec<Name>,
+}
+
 impl Access {
     /// The authority that signed the token with this number, if it still counts. The tokens of servers and launchers have no
     /// number that says it.
@@ -196,21 +234,82 @@ impl Access {
         self.authorities.iter().find(|authority| authority.since <= number)
     }
 
-    /// Why the token with this key and number is refused; `None` if it counts. The signature and the time of a token say the
-    /// rest. A server that has not applied the event yet which made the token accepts it, too.
+    /// Whether the holder can still use a token: it ends with the authority that signed it, too.
+    #[must_use]
+    pub fn is_usable(&self, token: &Token, now_ms: u64) -> bool {
+        token.is_valid(now_ms) && (self.authorities.is_empty() || self.signer(token.number).is_some())
+    }
+
+    /// The keys of the listed tokens with which somebody can change the cluster.
+    pub fn administrators(&self, now_ms: u64) -> impl Iterator<Item = &Name> {
+        let is_administrator = move |token: &Token| token.role == Role::Admin && self.is_usable(token, now_ms);
+        self.tokens.iter().filter(move |(_, token)| is_administrator(token)).map(|(key, _)| key)
+    }
+
+    /// Whether no administrator would be left after the holder of the token `caller` has revoked `key`. The caller's own token
+    /// need not be listed.
+    #[must_use]
+    pub fn is_last_administrator(&self, key: &Name, caller: &Name, now_ms: u64) -> bool {
+        let caller_stays = caller != key && !self.tokens.get(caller).is_some_and(|token| token.is_revoked());
+        let is_administrator = key.as_str() == ADMINISTRATOR || self.administrators(now_ms).any(|known| known == key);
+        is_administrator && !caller_stays && self.administrators(now_ms).all(|known| known == key)
+    }
+
+    /// Whether the token of a node was revoked, and its agent has not joined again since.
+    #[must_use]
+    pub fn is_node_revoked(&self, node: &str) -> bool {
+        self.revocation_of(node).is_some() && !self.has_joined_again(node)
+    }
+
+    /// Whether the token with this key is the one with which a node has joined after a revocation.
+    pub(crate) fn has_joined_again(&self, key: &str) -> bool {
+        let used = self.tokens.get(&Name::new(key)).filter(|token| token.is_used);
+        used.is_some_and(|token| self.revocation_of(key).is_some_and(|revoked| revoked < token.number))
+    }
+
+    fn revocation_of(&self, node: &str) -> Option<Revision> {
+        self.tokens.get(&Role::Node.key(node)).filter(|token| token.is_revoked()).map(|token| token.revoked)
+    }
+
+    /// Why this state refuses the token with this key and number; `None` if it counts. The signature and the time of a token say
+    /// the rest.
     #[must_use]
     pub fn refusal(&self, key: &str, number: u64) -> Option<Refusal> {
-        let number = Revision(number);
-        let Some(record) = self.tokens.get(&Name::new(key)) else {
-            let is_forgotten = !has_tokens_without_record(key) && number != Revision(0) && number <= self.latest;
-            return is_forgotten.then_some(Refusal::Unknown);
-        };
-        if record.revoked != Revision(0) && number <= record.revoked {
-            return Some(Refusal::Revoked);
+        let (number, record) = (Revision(number), self.tokens.get(&Name::new(key)));
+        match record {
+            Some(record) if record.revoked != Revision(0) && number <= record.revoked => Some(Refusal::Revoked),
+            _ if is_of_process(key) || (key == ADMINISTRATOR && number == Revision(0)) => None,
+            Some(record) if number == record.number => record.is_used.then_some(Refusal::Used),
+            Some(record) if number < record.number && key != ADMINISTRATOR => Some(Refusal::Replaced),
+            _ => Some(Refusal::Unknown),
         }
-        if number == record.number && record.is_used {
-            return Some(Refusal::Used);
+    }
+
+    /// Checks the token of a call. A token that is newer than this state was either made a moment ago, or in changes that are
+    /// lost. Servers and agents are never kept waiting: without them, there would be no leader to ask.
+    #[must_use]
+    pub fn verdict(&self, key: &str, number: u64, freshness: Freshness) -> Verdict {
+        let is_newer = self.latest < Revision(number);
+        let may_be_revoked = freshness == Freshness::Unconfirmed && !is_on(Mutant::OldStateChecksTokens);
+        match self.refusal(key, number) {
+            Some(Refusal::Unknown) if is_newer && is_on(Mutant::UnlistedTokenBelieved) => Verdict::Counts,
+            Some(Refusal::Unknown) if is_newer && freshness != Freshness::Present => Verdict::Undecided,
+            Some(Refusal::Used) | None if may_be_revoked && !is_of_process(key) => Verdict::Undecided,
+            // The call that uses a token may be repeated. The decision about it compares the ids of the requests.
+            Some(Refusal::Used) | None => Verdict::Counts,
+            Some(why) => Verdict::Refused(why),
         }
-        (number < record.number && !has_tokens_without_record(key)).then_some(Refusal::Replaced)
+    }
+
+    /// The tokens that an agent should have in place of those of these authorities, of which it shows the first. `None` if it
+    /// has the right ones.
+    #[must_use]
+    pub fn renewal(&self, held: &[Name]) -> Option<AgentTokens> {
+        let (newest, older) = self.authorities.split_first()?;
+        let older = older.iter().map(|authority| &authority.fingerprint);
+        let former: Vec<Name> =
+            older.filter(|known| held.contains(known) && !is_on(Mutant::FormerTokenDropped)).cloned().collect();
+        let is_right = held.first() == Some(&newest.fingerprint) && held.len() == 1 + former.len();
+        (!is_right).then(|| AgentTokens { newest: newest.fingerprint.clone(), former })
     }
 }

@@ -1,8 +1,8 @@
 //! Disruption budgets: which pods they cover, and how many of these may go now. Never ends a pod.
 
-use crate::id::Key;
+use crate::id::{Key, Name};
 use crate::object::{Budget, Pod};
-use crate::spec::{Amount, BudgetBound, Labels};
+use crate::spec::{Amount, BudgetBound, BudgetSpec};
 use crate::state::State;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,14 +26,13 @@ pub(crate) fn budgets_of<'a>(
     key: &'a Key,
     pod: &'a Pod,
 ) -> impl Iterator<Item = (&'a Key, &'a Arc<Budget>)> {
-    state
-        .budgets
-        .iter()
-        .filter(move |(budget, record)| budget.namespace == key.namespace && covers(&record.spec.selector, pod))
+    state.budgets.iter().filter(move |(budget, record)| budget.namespace == key.namespace && covers(&record.spec, pod))
 }
 
-fn covers(selector: &Labels, pod: &Pod) -> bool {
-    selector.iter().all(|(label, value)| pod.meta.labels.get(label) == Some(value))
+fn covers(budget: &BudgetSpec, pod: &Pod) -> bool {
+    let labels = &pod.meta.labels;
+    budget.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
+        && budget.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
 }
 
 /// How a budget stands now.
@@ -42,7 +41,7 @@ pub fn budget_state(state: &State, key: &Key, budget: &Budget) -> BudgetState {
     let pods: Vec<_> = state
         .pods
         .iter()
-        .filter(|(pod_key, pod)| pod_key.namespace == key.namespace && covers(&budget.spec.selector, pod))
+        .filter(|(pod_key, pod)| pod_key.namespace == key.namespace && covers(&budget.spec, pod))
         .collect();
     let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     let healthy = count(pods.iter().filter(|(_, pod)| pod.is_ready() && pod.deletion.is_none()).count());
@@ -52,6 +51,7 @@ pub fn budget_state(state: &State, key: &Key, budget: &Budget) -> BudgetState {
     let wanted: u32 = sets.iter().filter_map(|set| state.sets.get(set)).map(|set| set.spec.replicas).sum();
     let orphans = count(pods.iter().filter(|(_, pod)| pod.owner.is_none()).count());
     let (expected, desired) = match budget.spec.bound {
+        BudgetBound::Unset => return BudgetState { healthy, ..BudgetState::default() },
         BudgetBound::MinAvailable(Amount::Count(desired)) => (count(pods.len()), desired),
         BudgetBound::MinAvailable(share) => (wanted + orphans, share.rounded_up(wanted + orphans)),
         BudgetBound::MaxUnavailable(share) => {

@@ -128,8 +128,8 @@ pub enum Command {
     RemoveAuthority { fingerprint: Name },
     /// Allow a new token. Its number is then `State.access.tokens[token].number`.
     CreateToken { token: Name, role: Role, expires_at_ms: u64 },
-    /// Refuse the tokens that were made under this key until now.
-    RevokeToken { token: Name },
+    /// Refuse the tokens that were made under this key until now. `by` is the key of the caller's token, if it has no other way in.
+    RevokeToken { token: Name, by: Name },
     /// Use a token that works once.
     UseToken { token: Name, number: Revision },
     /// Refuse callers without a token, on every server.
@@ -207,6 +207,9 @@ pub enum Rejection {
         "pod \"{pod}\" cannot be evicted: disruption budget {budget} needs {desired} healthy pods and has {healthy}"
     )]
     BudgetExhausted { pod: String, budget: String, healthy: u32, desired: u32 },
+    /// The budget of a pod lets none go.
+    #[error("pod \"{pod}\" cannot be evicted: disruption budget {budget} has neither minAvailable nor maxUnavailable")]
+    BudgetHasNoBound { pod: String, budget: String },
     /// Several budgets cover the pod, and it is not clear which one counts.
     #[error("pod \"{pod}\" cannot be evicted: disruption budgets {budgets} both cover it")]
     BudgetsOverlap { pod: String, budgets: String },
@@ -261,6 +264,17 @@ pub enum Rejection {
         server.name()
     )]
     WouldLoseQuorum { server: ServerId, remaining: usize, alive: usize, needed: usize },
+    /// Nobody could change the cluster any more.
+    #[error(
+        "token \"{token}\" is that of the last administrator: make another one first (holdfast token create NAME --role admin)"
+    )]
+    AdministratorIsLast { token: String },
+    /// The servers whose tokens count would be no majority.
+    #[error(
+        "without the token of server {0}, the others would have no majority: replace the server (holdfast member remove {0})",
+        server.name()
+    )]
+    ServerIsNeeded { server: ServerId },
     /// A token that works once cannot be used.
     #[error("the token \"{token}\" cannot be used: {why}")]
     TokenRefused { token: String, why: Refusal },

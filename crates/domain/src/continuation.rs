@@ -1,5 +1,6 @@
 //! Lets a state go on with one server: after most servers have lost their data, from a backup, or in a copy of the data.
 
+use crate::access::ADMINISTRATOR;
 use crate::command::{Command, Rejection, Request};
 use crate::decide::readdress_service;
 use crate::draft::Draft;
@@ -43,6 +44,14 @@ impl State {
             )?;
         }
         Ok((server, draft.state().clone()))
+    }
+
+    /// Whether version 0.2.0 may have made this token in the last restore: it gave the administrator one that no event lists.
+    /// The numbers of lost changes are lower.
+    #[must_use]
+    pub fn is_token_of_restore(&self, key: &str, number: Revision) -> bool {
+        let roll_call = self.past.roll_call.as_ref();
+        key == ADMINISTRATOR && roll_call.is_some_and(|call| (call.since..=self.revision).contains(&number))
     }
 
     /// Makes a server the only one of a cluster in which no pod runs. `nodes` are those that exist, because the state may

@@ -1,7 +1,7 @@
 //! The specifications of sets, templates, claims, volumes and classes. They are plain data, which the crate `api` has
 //! checked.
 
-use crate::affinity::{NodeTerm, PodTerm};
+use crate::affinity::{NodeTerm, PodTerm, Requirement};
 use crate::config::ConfigRef;
 use crate::id::{ClassName, Key, Name, NodeName, Ordinal};
 pub use crate::labels::Labels;
@@ -912,6 +912,8 @@ pub enum TargetPort {
 pub struct BudgetSpec {
     /// Labels of its pods.
     pub selector: Labels,
+    /// Further conditions on their labels.
+    pub conditions: Vec<Requirement>,
     /// How many.
     pub bound: BudgetBound,
     /// Whether pods that are not ready may always be evicted.
@@ -920,7 +922,12 @@ pub struct BudgetSpec {
 
 impl Default for BudgetSpec {
     fn default() -> Self {
-        Self { selector: Labels::new(), bound: BudgetBound::MaxUnavailable(Amount::Count(1)), evicts_unready: false }
+        Self {
+            selector: Labels::new(),
+            conditions: Vec::new(),
+            bound: BudgetBound::MaxUnavailable(Amount::Count(1)),
+            evicts_unready: false,
+        }
     }
 }
 
@@ -931,4 +938,6 @@ pub enum BudgetBound {
     MinAvailable(Amount),
     /// So many may be away.
     MaxUnavailable(Amount),
+    /// None is given. As in Kubernetes, no pod may go.
+    Unset,
 }

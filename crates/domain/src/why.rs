@@ -6,6 +6,7 @@ mod node;
 mod pod;
 mod problems;
 mod reason;
+mod revoked;
 mod roll_call;
 mod set;
 mod volume;
@@ -49,6 +50,8 @@ pub enum Exit {
     Heal(NodeName),
     /// The node is heard again, and its agent ends the former copies of pods.
     EndFormerCopies(NodeName),
+    /// The agent of the node gets a token in place of its revoked one, and is heard again.
+    JoinAgain(NodeName),
     /// The pod that is in the way is stopped.
     DeletePod(Key),
     /// The node takes pods again.
@@ -74,6 +77,7 @@ impl Exit {
         match self {
             Self::RemoveNode(node) => Some(format!("holdfast delete node {node}")),
             Self::ForceDelete(key) => Some(format!("{} --force --grace-period=0", pod("delete pod", key))),
+            Self::JoinAgain(node) => Some(format!("holdfast token create --join node {node}")),
             Self::DeletePod(key) => Some(pod("delete pod", key)),
             Self::EndRollCall => Some("holdfast backup resume".to_owned()),
             Self::Uncordon(node) => Some(format!("holdfast uncordon {node}")),
@@ -111,6 +115,7 @@ impl Exit {
                      holdfast fault heal {node})"
                 )
             }
+            Self::JoinAgain(node) => format!("restart the agent of {node} with this token"),
             Self::EndRollCall => {
                 "you assert that no machine runs a pod that the cluster does not show there".to_owned()
             }
@@ -123,7 +128,7 @@ impl Exit {
 /// Explains an object, if it exists and is of a kind that has explanations.
 #[must_use]
 pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation> {
-    match kind {
+    let found = match kind {
         ObjectKind::Pod => match state.pods.get(key) {
             Some(pod) => Some(pod::with_former_copies(state, key, pod, pod::explain(state, key, pod))),
             None => set::explain_owed_pod(state, key),
@@ -140,7 +145,8 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         | ObjectKind::Service
         | ObjectKind::StorageClass
         | ObjectKind::Token => None,
-    }
+    };
+    found.map(|found| revoked::with_revoked_tokens(state, found))
 }
 
 fn listed(names: &[Name]) -> String {

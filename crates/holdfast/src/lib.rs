@@ -152,6 +152,7 @@ fn workers_of(verb: &Verb) -> usize {
 /// Executes one verb. The exit code is 0, or that of the command that `exec` ran.
 async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
     globals.use_token_file();
+    client::report_outages(|warning| print::note(format!("warning: {warning}")));
     match verb {
         Verb::Cluster(verb) => Box::pin(cli::verb::run(verb, &globals)).await,
         Verb::Experiment(verb) => Box::pin(lab::experiment::run(&verb, &globals)).await.map(|()| 0),

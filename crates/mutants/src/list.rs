@@ -174,6 +174,14 @@ mutants! {
     LateClassOverlooked = "late-class-overlooked",
     /// A token for joining can be used again.
     TokenUsedTwice = "token-used-twice",
+    /// A token that is newer than the state counts, also if it was made in changes that are lost.
+    UnlistedTokenBelieved = "unlisted-token-believed",
+    /// A server that has just started accepts tokens that were revoked while it was down.
+    OldStateChecksTokens = "old-state-checks-tokens",
+    /// The token of the last administrator can be revoked.
+    LastAdministratorRevoked = "last-administrator-revoked",
+    /// An agent drops its token as soon as it has one of a new authority.
+    FormerTokenDropped = "former-token-dropped",
     /// Pods get nodes before all nodes have answered the roll call.
     PlacedDuringRollCall = "placed-during-roll-call",
     /// Servers with old directories ignore that an agent remembers more.

@@ -48,6 +48,14 @@ pub enum ServerError {
         #[source]
         source: std::io::Error,
     },
+    /// The directory has a part of a restore.
+    #[error(
+        "the restore of a backup into {path} has not ended: empty the directory, and repeat `holdfast backup restore`"
+    )]
+    RestoreInterrupted {
+        /// The directory.
+        path: PathBuf,
+    },
     /// This server has run before, and its journal is not there.
     #[error(
         "{path} holds no journal, although this server has run before: if it was moved away, put it back; otherwise \
@@ -218,6 +226,7 @@ impl ServerError {
             | Self::Record(_)
             | Self::CoreStopped => EXIT_DISK,
             Self::OtherOwner { .. }
+            | Self::RestoreInterrupted { .. }
             | Self::OtherFounders { .. }
             | Self::Unnamed { .. }
             | Self::Listen { .. }

@@ -12,7 +12,7 @@ use crate::cluster::bootstrap::member_id::Start;
 use crate::cluster::joining::JoiningService;
 use crate::cluster::membership;
 use crate::cluster::peers;
-use crate::cluster::peers::{Channels, KEEPALIVE, PeerService};
+use crate::cluster::peers::{Channels, KEEP_ALIVE, PeerService};
 use crate::engine::core::{Core, CoreMessage, INPUTS_MAX, Latest};
 use crate::engine::forward::Forward;
 use crate::engine::{Engine, Opened};
@@ -157,6 +157,7 @@ async fn answer(
     let answering = answer_names(config, core, names.clone()).await?;
     let naming = membership::keep(config, addresses.clone(), forward.clone());
     let keeping_authority = guard.clone().keep_authority(forward.clone());
+    let catching_up = guard.catch_up_at_start(forward.clone());
     let files = OpenFiles::of_process(TUNNELS_MAX);
     let tunnels = Tunnels::new(config.id, core.clone(), channels.clone(), files.tunnels);
     let peer = PeerServer::new(PeerService::new(
@@ -169,7 +170,7 @@ async fn answer(
     let agents = AgentsServer::new(AgentService::new(addresses, core.clone(), guard.clone(), tunnels.clone(), names))
         .max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
     let monitor = Monitor::new(config, core.clone(), channels.clone());
-    let api = Api::new(Arc::clone(config), forward, channels, tunnels);
+    let api = Api::new(Arc::clone(config), forward.clone(), channels, tunnels);
     let handing_out = api.registry().clone().run();
     let joining = JoiningServer::new(JoiningService::new(api.clone(), guard.clone()));
     let routes = Routes::new(health_service).add_service(peer).add_service(agents).add_service(joining);
@@ -177,7 +178,7 @@ async fn answer(
     let routes = grpc::add_all(routes, &api, guard)
         .add_service(reflection_builder().build_v1().expect(reflection))
         .add_service(reflection_builder().build_v1alpha().expect(reflection));
-    let routes = Guarded::new(http::with_monitoring(routes, &monitor).prepare(), guard.clone());
+    let routes = Guarded::new(http::with_monitoring(routes, &monitor).prepare(), guard.clone(), forward);
     let routes = Enveloped::new(routes, core.clone(), config.cluster_id.clone());
     let (accepted, incoming) = mpsc::channel(ACCEPTED_MAX);
     let authorities = guard.clone();
@@ -191,8 +192,8 @@ async fn answer(
         .max_frame_size(Some(peers::FRAME_BYTES_MAX))
         // Monitoring does not speak HTTP/2.
         .accept_http1(true)
-        .http2_keepalive_interval(Some(KEEPALIVE))
-        .http2_keepalive_timeout(Some(KEEPALIVE))
+        .http2_keepalive_interval(Some(KEEP_ALIVE.interval))
+        .http2_keepalive_timeout(Some(::access::liveness::PING_TIMEOUT))
         .serve_with_incoming(Counted::new(routes, Arc::clone(&monitor)), incoming);
     tokio::select! {
         outcome = serving => outcome.map_err(ServerError::Transport),
@@ -201,6 +202,7 @@ async fn answer(
         () = answering => Ok(()),
         () = naming => Ok(()),
         () = keeping_authority => Ok(()),
+        () = catching_up => Ok(()),
         () = handing_out => Ok(()),
         () = monitor.run() => Ok(()),
     }

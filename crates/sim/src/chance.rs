@@ -62,6 +62,8 @@ pub enum Stream {
     Options,
     /// When backups are saved and restored.
     Backups,
+    /// The requests of administrators.
+    Administrators,
 }
 
 /// One stream.

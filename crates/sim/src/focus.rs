@@ -5,7 +5,9 @@ mod directories;
 
 use crate::chance::{Chance, Stream};
 use crate::generate;
-use crate::scenario::{Action, Direction, Namesake, NamesakeKind, Network, Operation, Process, Scenario, Setup, Step};
+use crate::scenario::{
+    Action, Direction, Namesake, NamesakeKind, Network, Operation, Process, Scenario, Setup, Step, TokenChange,
+};
 
 pub use directories::{copies, unmounts};
 
@@ -243,6 +245,24 @@ pub fn tokens(seed: u64) -> Scenario {
     let setup = Setup { clients: 4, ..Setup::plain(seed) };
     let steps = generate::tokens::tokens(seed, &setup);
     Scenario { setup, steps }
+}
+
+/// Administrators come and go, and replace the authority, while servers are down for a while and a backup is restored.
+#[must_use]
+pub fn administrators(seed: u64) -> Scenario {
+    let mut focus = Focus::new(Setup { clients: 3, faults_ms: 60_000, ..Setup::plain(seed) }, Stream::Tokens);
+    focus.steps.extend(generate::tokens::administrators(seed, &focus.setup));
+    for (server, at_ms) in (1..=focus.setup.servers).zip([5_000, 15_000, 25_000]) {
+        let (target, back_at_ms) = (Process::Server(server), at_ms + focus.chance.between(3_000..=7_000));
+        focus.put(at_ms, Action::Kill { target });
+        focus.put(back_at_ms, Action::Restart { target, new_boot: false });
+        focus.put(back_at_ms + 5, Action::ShowTokens);
+    }
+    focus.put(35_000, Action::SaveBackup);
+    focus.ask(36_000, Operation::ChangeToken(TokenChange::Rotate { name: 1 }));
+    let restored_at_ms = focus.chance.between(38_000..=45_000);
+    focus.put(restored_at_ms, Action::RestoreBackup);
+    focus.done()
 }
 
 /// Servers that lose their power for a moment around elections.

@@ -84,6 +84,9 @@ pub fn scenario(seed: u64) -> Scenario {
     if tokens::has_tokens(seed) {
         steps.extend(tokens::tokens(seed, &setup));
     }
+    if tokens::has_administrators(seed) {
+        steps.extend(tokens::administrators(seed, &setup));
+    }
     backups::add(&mut setup, &mut steps);
     // The sort is stable, so steps with the same time keep their order.
     steps.sort_by_key(|step| step.at_ms);

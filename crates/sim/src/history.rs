@@ -83,6 +83,28 @@ pub enum What {
         /// What others notice of it: messages, writes, and changes of the server's status. Not the refusal.
         effects: Vec<String>,
     },
+    /// A server has checked the token of a person.
+    TokenChecked {
+        /// The server's number.
+        server: u64,
+        /// The key of the token.
+        token: Name,
+        /// Its number.
+        number: Revision,
+        /// When the call arrived.
+        asked_at_ms: u64,
+        /// Whether the caller was let in.
+        counts: bool,
+    },
+    /// A server has checked the tokens of an agent.
+    AgentChecked {
+        /// The server's number.
+        server: u64,
+        /// The agent's node.
+        node: NodeName,
+        /// Whether the agent was let in.
+        counts: bool,
+    },
     /// A server told an agent that its report is committed.
     ReportAccepted {
         /// The server's number.

@@ -60,6 +60,10 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         Mutant::LateClassOverlooked => judged(&focus::late_changes(seed), |_| {}).ended,
         Mutant::OptionsOverruleData => judged(&focus::wrong_options(seed), |_| {}).ended,
         Mutant::TokenUsedTwice => judged(&focus::tokens(seed), |_| {}).ended,
+        Mutant::UnlistedTokenBelieved
+        | Mutant::OldStateChecksTokens
+        | Mutant::LastAdministratorRevoked
+        | Mutant::FormerTokenDropped => judged(&focus::administrators(seed), |_| {}).ended,
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,
         Mutant::SenderNotCompared | Mutant::AnyNumberAccepted | Mutant::AnyNodeRegistered => {

@@ -250,6 +250,8 @@ pub enum Action {
     /// A program sends a server everything that agents and servers send, in the name of others. `pick` selects whose token it
     /// has, and in whose name it speaks.
     Impersonate { server: u64, pick: u64 },
+    /// Everybody who ever had the token of an administrator calls every server with it.
+    ShowTokens,
     /// From its next start on, the options of a server name these peers.
     ChangeOptions { server: u64, peers: Vec<u64> },
     /// A client is to make a change, or to look.
@@ -288,7 +290,9 @@ impl Action {
             Self::FailProbes => "failing probes",
             Self::Impersonate { .. } => "stranger",
             Self::ChangeOptions { .. } => "wrong options",
+            Self::Operate { operation: Operation::ChangeToken(TokenChange::Rotate { .. }), .. } => "rotation",
             Self::MendProbes
+            | Self::ShowTokens
             | Self::Steady { .. }
             | Self::Count { .. }
             | Self::Heal { .. }
@@ -374,11 +378,11 @@ pub enum Operation {
     Read { stale: bool },
     /// Change something that other objects may wait for.
     ChangeLate(LateChange),
-    /// Make, use or revoke a token for joining.
+    /// Make, use or revoke a token, or replace the authority.
     ChangeToken(TokenChange),
 }
 
-/// A request about the token for joining of the node with this number.
+/// A request about tokens. `token` is the number of the node that a token for joining is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TokenChange {
     /// Make it.
@@ -387,6 +391,12 @@ pub enum TokenChange {
     Use { token: u64 },
     /// Revoke it.
     Revoke { token: u64 },
+    /// Make the token of an administrator.
+    Appoint { person: u64 },
+    /// Revoke it, with the token of `by`.
+    Dismiss { person: u64, by: u64 },
+    /// Add an authority with this name; or remove the former one, if all agents have a token of the newest.
+    Rotate { name: u64 },
 }
 
 /// Something that comes after the objects that wait for it.

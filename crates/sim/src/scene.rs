@@ -160,6 +160,8 @@ impl Scene {
             | What::WatchCompacted { .. }
             | What::DiskLost { .. }
             | What::Impersonated { .. }
+            | What::TokenChecked { .. }
+            | What::AgentChecked { .. }
             | What::Rest => {}
         }
     }

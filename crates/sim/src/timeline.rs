@@ -71,7 +71,12 @@ fn words(what: &What) -> Option<String> {
         What::Impersonated { server, caller, message, effects } if !effects.is_empty() => {
             format!("s{server} heeds {caller}, which sent {message}: {}", effects.join(", "))
         }
+        What::TokenChecked { server, token, number, counts, .. } => {
+            format!("s{server} {} token {token} {number}", if *counts { "accepts" } else { "refuses" })
+        }
+        What::AgentChecked { server, node, counts: false } => format!("s{server} refuses the tokens of {node}"),
         What::Shown { .. }
+        | What::AgentChecked { .. }
         | What::Impersonated { .. }
         | What::ReportAccepted { .. }
         | What::Wrote { .. }

@@ -68,6 +68,17 @@ fn agents_that_use_the_name_of_a_node_never_get_its_pods() {
 }
 
 #[test]
+fn administrators_and_agents_keep_their_way_in_through_rotations_and_a_restore() {
+    for seed in 1..=4 {
+        let judged = judged(&focus::administrators(seed), |_| {});
+        assert_eq!(judged.ended.violation, None, "seed {seed} of the administrators");
+        for tally in ["rotation", "token renewed", "backup restored"] {
+            assert!(judged.ended.tallies.contains_key(tally), "seed {seed} has no {tally}");
+        }
+    }
+}
+
+#[test]
 fn a_token_for_joining_lets_one_of_many_callers_in() {
     for seed in 1..=4 {
         let mut used_count = 0;

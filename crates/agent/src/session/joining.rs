@@ -1,21 +1,21 @@
-//! The token of the node. A new agent exchanges a join token for it, and keeps it in a file. When another authority signs the
-//! tokens of the cluster, the agent gets a new one over its connection.
+//! The first token of a node: a new agent exchanges a join token for it.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use access::dial::DialError;
-use access::{Channel, Dialer, Role, Token, private_file};
-use api::internal::agents_client::AgentsClient;
+use access::{Dialer, Role, Token, private_file};
+use api::internal::JoinNodeRequest;
 use api::internal::joining_client::JoiningClient;
-use api::internal::{JoinNodeRequest, RenewTokenRequest};
+use container_runtime::errors::with_causes;
 use tonic::{Code, Status};
 
 use crate::config::{AgentConfig, AgentError};
 use crate::machine;
-use crate::session::endpoint;
 use crate::session::membership::Saved;
+use crate::session::retry::Retry;
+use crate::session::{endpoint, token_file};
 
 /// The file with the token of the node, in the data directory.
 const TOKEN: &str = "token";
@@ -23,8 +23,6 @@ const TOKEN: &str = "token";
 const REQUEST: &str = "joining";
 /// How long one server may take to answer.
 const ATTEMPT: Duration = Duration::from_secs(10);
-/// The pause after no server has answered.
-const PAUSE: Duration = Duration::from_secs(1);
 
 /// Whether the data directory of an agent has the token of its node.
 #[must_use]
@@ -33,13 +31,16 @@ pub fn has_token(config: &AgentConfig) -> bool {
 }
 
 /// Puts the token of the node into its file, if the agent was given one. A join token is exchanged for it first, which waits for a
-/// server that answers.
+/// server that answers. An agent that has a token already does not wait, because its pods need it: the join token stays in the
+/// configuration, for [`join_later`].
 ///
 /// # Errors
 /// If the given token is of no use, and there is no other one.
 pub async fn join(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
     let path = config.token_file.get_or_insert_with(|| config.data_dir.join(TOKEN)).clone();
-    let mut saved = load(&path)?;
+    let saved = token_file::load(&path).map_err(|source| AgentError::Directory { path: path.clone(), source })?;
+    // A damaged file counts as none.
+    let mut saved = saved.and_then(|text| text.parse::<Token>().ok());
     let other = saved.take_if(|token| token.grant.name != config.node);
     // A person may have put the join token itself there.
     let saved = saved.filter(|token| token.grant.role == Role::Node);
@@ -52,21 +53,32 @@ pub async fn join(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
         return Ok(config);
     };
     Saved::load(&mut config)?;
-    match take(&config, &given, saved.as_ref()).await {
-        Ok(Some(token)) => {
-            save(&path, &token)?;
-            tracing::info!(path = %path.display(), "this agent has the token of its node");
-        }
-        Ok(None) => {}
-        // A former start may have used the same token.
+    let outcome = match role_of(&config, &given, saved.as_ref()) {
+        Ok(None) => Ok(()),
+        Ok(Some(Role::JoinNode)) if saved.is_some() => return Ok(AgentConfig { given_token: Some(given), ..config }),
+        Ok(Some(Role::JoinNode)) => exchange(&config, &given, &path).await,
+        Ok(Some(_)) => save(&path, given.trim()),
+        Err(reason) => Err(reason),
+    };
+    match outcome {
+        Ok(()) => {}
         Err(reason) if saved.is_some() => tracing::warn!(reason, "the agent goes on with the token that it has"),
         Err(reason) => return Err(AgentError::Token { reason, node: config.node }),
     }
     Ok(config)
 }
 
-/// The token of the node that follows from a given one. `None` if the saved one is as new.
-async fn take(config: &AgentConfig, given: &str, saved: Option<&Token>) -> Result<Option<String>, String> {
+/// Exchanges the join token that [`join`] has left, while the agent runs.
+pub(crate) async fn join_later(config: AgentConfig) {
+    let (Some(given), Some(path)) = (&config.given_token, &config.token_file) else { return };
+    // A former start may have used the same token.
+    if let Err(reason) = exchange(&config, given, path).await {
+        tracing::warn!(reason, "the agent goes on with the token that it has");
+    }
+}
+
+/// The role of a given token, which is that of this node or adds it. `None` if the saved token is as new.
+fn role_of(config: &AgentConfig, given: &str, saved: Option<&Token>) -> Result<Option<Role>, String> {
     let token: Token = given.trim().parse().map_err(|error: access::token::NoToken| error.to_string())?;
     let grant = &token.grant;
     if ![Role::Node, Role::JoinNode].contains(&grant.role) {
@@ -77,42 +89,52 @@ async fn take(config: &AgentConfig, given: &str, saved: Option<&Token>) -> Resul
     }
     // The token of a node has the number of the join token that it was exchanged for.
     let is_as_new = |saved: &Token| saved.fingerprint == token.fingerprint && grant.number <= saved.grant.number;
-    match grant.role {
-        _ if saved.is_some_and(is_as_new) => Ok(None),
-        Role::JoinNode => exchange(config, given, saved.is_some()).await.map(Some),
-        _ => Ok(Some(given.trim().to_owned())),
+    Ok((!saved.is_some_and(is_as_new)).then_some(grant.role))
+}
+
+/// Exchanges a join token for that of the node, and saves it. Tries until that is done, or the cluster refuses the token.
+async fn exchange(config: &AgentConfig, given: &str, path: &Path) -> Result<(), String> {
+    let dialer = Dialer::new(Some(given)).map_err(|error| error.to_string())?;
+    let mut retry = Retry::default();
+    loop {
+        match ask_all(config, &dialer).await.and_then(|token| save(path, &token).map_err(Failure::Passing)) {
+            Ok(()) => return Ok(()),
+            Err(Failure::Refused(reason)) => return Err(reason),
+            Err(Failure::Passing(reason)) => retry.after("no server has taken the join token yet", &reason).await,
+        }
     }
 }
 
-/// Exchanges a join token. Asks one server after another, and again until one answers, unless the agent has another token.
-async fn exchange(config: &AgentConfig, given: &str, has_other: bool) -> Result<String, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("using the join token: {error}");
-    fs::create_dir_all(&config.data_dir).map_err(|error| failed(&error))?;
+/// Why a join token was not exchanged.
+enum Failure {
+    /// Another attempt would end in the same way.
+    Refused(String),
+    Passing(String),
+}
+
+/// Asks one server after another. A refusal counts only if no other server takes the token: the first may be behind.
+async fn ask_all(config: &AgentConfig, dialer: &Dialer) -> Result<String, Failure> {
     let draw = || machine::random_id().map_err(std::io::Error::other);
-    let request_id = private_file::load_or_create(&config.data_dir.join(REQUEST), draw);
-    let request_id = request_id.map_err(|error| failed(&error))?;
-    let dialer = Dialer::new(Some(given)).map_err(|error| failed(&error))?;
-    let mut is_logged = false;
-    loop {
-        let mut last = "no server is known".to_owned();
-        for address in config.server_addresses().all().values() {
-            match ask(&dialer, address, &request_id).await {
-                Ok(token) => return Ok(token),
-                Err(status) => match final_reason(&status) {
-                    Some(reason) => return Err(reason),
-                    None => last = format!("{address}: {}", with_causes(&status)),
-                },
+    let request_id = fs::create_dir_all(&config.data_dir)
+        .and_then(|()| private_file::load_or_create(&config.data_dir.join(REQUEST), draw))
+        .map_err(|error| Failure::Passing(format!("writing to {}: {error}", config.data_dir.display())))?;
+    let (mut refusal, mut last) = (None, "no server is known".to_owned());
+    for address in config.server_addresses().all().values() {
+        match ask(dialer, address, &request_id).await {
+            Ok(token) => return Ok(token),
+            Err(status) => {
+                refusal = refusal.or_else(|| final_reason(&status));
+                last = format!("{address}: {}", with_causes(&status));
             }
         }
-        if has_other {
-            return Err(last);
-        }
-        if !is_logged {
-            is_logged = true;
-            tracing::warn!(reason = last, "no server has taken the join token yet");
-        }
-        tokio::time::sleep(PAUSE).await;
     }
+    Err(refusal.map_or(Failure::Passing(last), Failure::Refused))
+}
+
+fn save(path: &Path, token: &str) -> Result<(), String> {
+    token_file::save(path, token, &[]).map_err(|error| format!("writing {}: {error}", path.display()))?;
+    tracing::info!(path = %path.display(), "this agent has the token of its node");
+    Ok(())
 }
 
 async fn ask(dialer: &Dialer, address: &str, request_id: &str) -> Result<String, Status> {
@@ -134,62 +156,10 @@ fn final_reason(status: &Status) -> Option<String> {
     is_final.then(|| status.message().to_owned())
 }
 
-fn with_causes(status: &Status) -> String {
-    container_runtime::errors::with_causes(status)
-}
-
-/// Keeps the token of a node up to date.
-#[derive(Clone, Debug)]
-pub(crate) struct Renewal {
-    node: String,
-    /// The file with the token. `None` for a node that keeps none.
-    path: Option<PathBuf>,
-}
-
-impl Renewal {
-    pub(crate) fn of(config: &AgentConfig) -> Self {
-        Self { node: config.node.clone(), path: config.token_file.clone() }
-    }
-
-    /// Returns when the node has a newer token: the agent then connects again, to show it. The servers answer when another
-    /// authority signs tokens than the one that has signed the present one.
-    pub(crate) async fn run(self, channel: Channel) {
-        let Some(path) = &self.path else { return std::future::pending().await };
-        match renew(path, &self.node, channel).await {
-            Ok(()) => tracing::info!(path = %path.display(), "the node has a new token"),
-            Err(error) => {
-                tracing::debug!(error, "the token of the node is not renewed over this connection");
-                std::future::pending().await
-            }
-        }
-    }
-}
-
-async fn renew(path: &Path, node: &str, channel: Channel) -> Result<(), String> {
-    let saved = load(path).map_err(|error| error.to_string())?;
-    let fingerprint = saved.map(|token| token.fingerprint.to_string()).unwrap_or_default();
-    let request = RenewTokenRequest { node: node.to_owned(), fingerprint };
-    let reply = AgentsClient::new(channel).renew_token(request).await.map_err(|status| status.to_string())?;
-    save(path, &reply.into_inner().token).map_err(|error| error.to_string())
-}
-
-fn load(path: &Path) -> Result<Option<Token>, AgentError> {
-    let read = private_file::load(path).map_err(|source| AgentError::Directory { path: path.to_owned(), source })?;
-    // A damaged file counts as none.
-    Ok(read.and_then(|text| text.trim().parse().ok()))
-}
-
-fn save(path: &Path, token: &str) -> Result<(), AgentError> {
-    let save = || {
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        private_file::save(path, token)
-    };
-    save().map_err(|source| AgentError::Directory { path: path.to_owned(), source })
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+    use std::path::PathBuf;
 
     use access::{Authority, Grant};
 

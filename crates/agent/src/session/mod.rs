@@ -4,14 +4,18 @@
 pub(crate) mod joining;
 pub(crate) mod lookout;
 pub(crate) mod membership;
+pub(crate) mod renewal;
+mod retry;
 pub(crate) mod server_addresses;
+mod token_file;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use access::dial::{Connector, DialError};
-use access::{Channel, Dialer, private_file};
+use access::liveness::KeepAlive;
+use access::{Channel, Dialer};
 use agent_core::LeaderSearch;
 use api::internal::agents_client::AgentsClient;
 use api::internal::{AgentFrame, ServerFrame};
@@ -21,15 +25,16 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status, Streaming};
 
-use self::joining::Renewal;
 use self::membership::Membership;
+use self::renewal::Renewal;
 use crate::monitor::Monitor;
 use crate::network::names::NamesReceiver;
 use crate::tunnel::Tunnels;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+const KEEP_ALIVE: KeepAlive = KeepAlive { interval: Duration::from_secs(2), timeout: Duration::from_secs(3) };
+/// If so many bytes arrive in so much time, a long message is under way. Pings are far smaller.
+const TRANSFER: (u64, Duration) = (4_096, Duration::from_secs(1));
 /// The maximum size of a message: it must have room for an assignment in which every pod has several large config maps.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 
@@ -40,6 +45,8 @@ pub(crate) enum SessionEvent {
     Opened(Session),
     /// The server sent a message.
     Received(Box<ToAgent>),
+    /// A long message is arriving, and the next ones wait behind it.
+    Receiving,
     /// The connection has ended.
     Closed,
 }
@@ -196,6 +203,7 @@ async fn run_session(
         () = receiving_messages => None,
         () = receiving_names => None,
         () = comparing_clocks => None,
+        () = report_transfers(&way, events) => None,
         () = search.find_other(&mut endings.leaders) => None,
         leader = wait_for_close(number, &mut endings.closings) => leader,
     };
@@ -204,6 +212,18 @@ async fn run_session(
     }
     let _ = events.send(SessionEvent::Closed).await;
     Ok(())
+}
+
+/// Tells the core while a long message arrives, which may take longer than it waits for one.
+async fn report_transfers(way: &Connector, events: &mpsc::Sender<SessionEvent>) {
+    let (bytes_min, pause) = TRANSFER;
+    loop {
+        let before = way.received_bytes();
+        tokio::time::sleep(pause).await;
+        if before + bytes_min <= way.received_bytes() && events.send(SessionEvent::Receiving).await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Receives names, and newer tokens of the node, only after the agent is registered: a server that refuses the agent need not
@@ -294,24 +314,17 @@ async fn wait_for_close(number: u64, closings: &mut mpsc::UnboundedReceiver<Clos
 
 /// The way to a server, with the present token of the node.
 pub(crate) fn connector(address: &str, token_file: Option<&Path>) -> Result<Connector, tonic::transport::Error> {
-    let token = token_file.map(private_file::load).transpose().unwrap_or_else(|error| {
-        tracing::warn!(%error, "the token of the node cannot be read");
-        None
-    });
     // Without a token, the agent can call open servers, and get another one.
-    let dialer = Dialer::new(token.flatten().as_deref()).unwrap_or_else(|error| {
-        tracing::warn!(%error, "the file with the token of the node is damaged");
-        Dialer::default()
+    let held = token_file.map_or(Ok(Vec::new()), token_file::load_all).unwrap_or_else(|error| {
+        tracing::warn!(%error, "the token of the node cannot be read");
+        Vec::new()
     });
-    Ok(dialer.to(endpoint(address)?))
+    let tokens: Vec<String> = held.into_iter().map(|(_, token)| token).collect();
+    let dialer = Dialer::with_tokens(&tokens).expect("invariant: only tokens are loaded");
+    Ok(dialer.to(endpoint(address)?).with_keep_alive(KEEP_ALIVE))
 }
 
 pub(crate) fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
     let uri = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
-    Ok(Endpoint::from_shared(uri)?
-        .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
-        .keep_alive_while_idle(true))
+    Ok(Endpoint::from_shared(uri)?.connect_timeout(CONNECT_TIMEOUT).tcp_nodelay(true))
 }

@@ -6,7 +6,7 @@ use super::template::selector_from_wire;
 use crate::name::{check_label, check_label_key};
 use crate::v1;
 use domain::affinity::{HOSTNAME, NodeTerm, Operator, PodTerm, Requirement};
-use domain::spec::{AntiAffinity, Template};
+use domain::spec::{AntiAffinity, Labels, Template};
 
 /// More terms than this in one rule, or conditions in one term, are refused: each is compared with every node, for every pod.
 const TERMS_MAX: usize = 64;
@@ -104,16 +104,10 @@ fn pod_term_from_wire(wire: &v1::PodAffinityTerm, at: At<'_>) -> Result<PodTerm,
             .refuse("must be empty, because namespaces have no labels: use namespaces"));
     }
     at.to("namespaces").at_most(VALUES_MAX, wire.namespaces.len())?;
-    let selector_at = at.to("labelSelector");
-    let selector = selector_at.required(wire.label_selector.as_ref())?;
+    let (labels, conditions) = label_selector_from_wire(wire.label_selector.as_ref(), at.to("labelSelector"))?;
     Ok(PodTerm {
-        labels: selector_at.to("matchLabels").labels(&selector.match_labels)?,
-        conditions: conditions_from_wire(
-            &selector.match_expressions,
-            &OPERATORS[..4],
-            "matchExpressions",
-            selector_at,
-        )?,
+        labels,
+        conditions,
         namespaces: wire
             .namespaces
             .iter()
@@ -123,6 +117,16 @@ fn pod_term_from_wire(wire: &v1::PodAffinityTerm, at: At<'_>) -> Result<PodTerm,
         topology: at.to("topologyKey").name(&wire.topology_key, check_label_key)?,
         ..PodTerm::default()
     })
+}
+
+/// Reads the labels and the conditions of a selector. An empty one selects everything.
+pub(super) fn label_selector_from_wire(
+    wire: Option<&v1::LabelSelector>,
+    at: At<'_>,
+) -> Result<(Labels, Vec<Requirement>), FieldError> {
+    let wire = at.required(wire)?;
+    let labels = at.to("matchLabels").labels(&wire.match_labels)?;
+    Ok((labels, conditions_from_wire(&wire.match_expressions, &OPERATORS[..4], "matchExpressions", at)?))
 }
 
 /// Reads the terms of which a node must meet one.
@@ -234,13 +238,16 @@ fn node_term_to_wire(term: &NodeTerm) -> v1::NodeSelectorTerm {
 }
 
 fn pod_term_to_wire(term: &PodTerm) -> v1::PodAffinityTerm {
-    let (match_labels, match_expressions) = (labels_to_wire(&term.labels), conditions_to_wire(&term.conditions));
     v1::PodAffinityTerm {
-        label_selector: Some(v1::LabelSelector { match_labels, match_expressions }),
+        label_selector: Some(label_selector_to_wire(&term.labels, &term.conditions)),
         topology_key: term.topology.to_string(),
         namespaces: term.namespaces.iter().map(ToString::to_string).collect(),
         namespace_selector: term.is_in_all_namespaces.then(v1::LabelSelector::default),
     }
+}
+
+pub(super) fn label_selector_to_wire(labels: &Labels, conditions: &[Requirement]) -> v1::LabelSelector {
+    v1::LabelSelector { match_labels: labels_to_wire(labels), match_expressions: conditions_to_wire(conditions) }
 }
 
 fn conditions_to_wire(conditions: &[Requirement]) -> Vec<v1::LabelSelectorRequirement> {

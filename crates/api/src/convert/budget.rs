@@ -1,9 +1,9 @@
 //! Disruption budgets: reads them with their rules, and writes them with their status.
 
-use super::check::{At, FieldError, labels_to_wire};
+use super::affinity::{label_selector_from_wire, label_selector_to_wire};
+use super::check::{At, FieldError};
 use super::meta::{Marks, marks_from_wire, meta_to_wire};
 use super::set::{amount_text, number, parse_amount};
-use super::template::selector_from_wire;
 use crate::name::check_subdomain;
 use crate::v1;
 use domain::State;
@@ -23,11 +23,13 @@ pub fn budget_from_wire(wire: &v1::PodDisruptionBudget) -> Result<(Key, Labels, 
         (Some(_), Some(_)) => return Err(at.to("maxUnavailable").refuse("cannot be combined with minAvailable")),
         (Some(text), None) => BudgetBound::MinAvailable(amount_from_wire(text, at.to("minAvailable"))?),
         (None, Some(text)) => BudgetBound::MaxUnavailable(amount_from_wire(text, at.to("maxUnavailable"))?),
-        (None, None) => return Err(at.to("minAvailable").refuse("or maxUnavailable is required")),
+        (None, None) => BudgetBound::Unset,
     };
     let policies = [("IfHealthyBudget", false), ("AlwaysAllow", true)];
+    let (selector, conditions) = label_selector_from_wire(spec.selector.as_ref(), at.to("selector"))?;
     let spec = BudgetSpec {
-        selector: selector_from_wire(spec.selector.as_ref(), at.to("selector"))?,
+        selector,
+        conditions,
         bound,
         evicts_unready: at.to("unhealthyPodEvictionPolicy").word(&spec.unhealthy_pod_eviction_policy, &policies)?,
     };
@@ -45,6 +47,7 @@ pub fn budget_to_wire(state: &State, key: &Key, budget: &Budget) -> v1::PodDisru
     let (min_available, max_unavailable) = match budget.spec.bound {
         BudgetBound::MinAvailable(amount) => (Some(amount_text(amount)), None),
         BudgetBound::MaxUnavailable(amount) => (None, Some(amount_text(amount))),
+        BudgetBound::Unset => (None, None),
     };
     let policy = if budget.spec.evicts_unready { "AlwaysAllow" } else { "IfHealthyBudget" };
     v1::PodDisruptionBudget {
@@ -54,10 +57,7 @@ pub fn budget_to_wire(state: &State, key: &Key, budget: &Budget) -> v1::PodDisru
         spec: Some(v1::PodDisruptionBudgetSpec {
             min_available,
             max_unavailable,
-            selector: Some(v1::LabelSelector {
-                match_labels: labels_to_wire(&budget.spec.selector),
-                ..v1::LabelSelector::default()
-            }),
+            selector: Some(label_selector_to_wire(&budget.spec.selector, &budget.spec.conditions)),
             unhealthy_pod_eviction_policy: policy.to_owned(),
         }),
         status: Some(v1::PodDisruptionBudgetStatus {

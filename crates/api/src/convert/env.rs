@@ -10,7 +10,7 @@ use domain::id::Name;
 use domain::spec::{EnvFrom, EnvValue, EnvVar};
 
 /// Fields of the pod that the environment may show, beside single labels and annotations.
-const ENV_FIELDS: [&str; 8] = [
+const ENV_FIELDS: [&str; 9] = [
     "metadata.name",
     "metadata.namespace",
     "metadata.uid",
@@ -19,6 +19,7 @@ const ENV_FIELDS: [&str; 8] = [
     "status.podIP",
     "status.podIPs",
     "status.hostIP",
+    "status.hostIPs",
 ];
 /// Fields of the pod that files may show, beside single labels and annotations.
 const FILE_FIELDS: [&str; 5] =

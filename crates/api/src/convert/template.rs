@@ -422,6 +422,9 @@ pub(super) fn selector_from_wire(wire: Option<&v1::LabelSelector>, at: At<'_>) -
             return Err(at.refuse("must be \"In\" with one value: other expressions are not supported"));
         };
         let one = BTreeMap::from([(condition.key.clone(), value.clone())]);
+        if labels.get(&condition.key.as_str().into()).is_some_and(|known| known.as_str() != value) {
+            return Err(at.refuse(format_args!("contradicts another condition on {}", condition.key)));
+        }
         labels.extend(at.labels(&one)?);
     }
     if labels.is_empty() { Err(at.refuse("must not be empty")) } else { Ok(labels) }

@@ -50,7 +50,7 @@ pub(super) fn exit_to_wire(exit: &Exit) -> v1::Exit {
         Exit::RemoveNode(_) => "NodeRemoved",
         Exit::ForceDelete(_) => "PodForceDeleted",
         Exit::RestartNode(_) => "NodeRestarted",
-        Exit::Heal(_) | Exit::EndFormerCopies(_) => "NodeReturned",
+        Exit::Heal(_) | Exit::EndFormerCopies(_) | Exit::JoinAgain(_) => "NodeReturned",
         Exit::EndRollCall => "RollCallEnded",
         Exit::DeletePod(_)
         | Exit::Uncordon(_)

@@ -30,6 +30,8 @@ pub enum Token {
         output: Option<Output>,
     },
     /// Refuse all tokens with these names from now on.
+    ///
+    /// The last administrator cannot revoke their own token: make another one first.
     Revoke {
         /// The names, as `token list` shows them.
         #[arg(required = true, value_name = "NAME")]
@@ -43,7 +45,7 @@ pub enum Token {
         /// Remove the old authority. Its tokens are refused from then on.
         #[arg(long)]
         finish: bool,
-        /// Do so even if agents still use the old one.
+        /// Do so even if a server cannot be reached, or if agents still use the old one.
         #[arg(long)]
         force: bool,
     },

@@ -175,6 +175,17 @@ def test_a_token_is_sent_only_to_its_own_cluster(cluster: LocalCluster, monkeypa
         Client(addresses(cluster), token="secret")
 
 
+@small
+def test_a_token_counts_until_its_authority_is_removed(cluster: LocalCluster) -> None:
+    token = cluster.run("token", "create", "viewer")
+    cluster.run("token", "rotate")
+    with Client(addresses(cluster), token=token) as viewer:
+        assert len(viewer.list(v1.Node)) == 1
+    cluster.run("token", "rotate", "--finish", "--force")
+    with Client(addresses(cluster), token=token) as viewer, pytest.raises(NoCluster, match="has replaced"):
+        viewer.list(v1.Node)
+
+
 def test_the_nearest_cluster_is_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     below = tmp_path / "a" / "b"
     below.mkdir(parents=True)
@@ -213,3 +224,12 @@ def test_a_partition_ends_alone(cluster: LocalCluster) -> None:
     left = cluster.run("fault", "list")
     assert "delayed" in left
     assert "partitioned" not in left
+
+
+@small
+def test_a_cache_warns_of_a_frozen_server(cluster: LocalCluster, caplog: pytest.LogCaptureFixture) -> None:
+    with cluster.cache(v1.Node), cluster.freeze("s1"):
+        deadline = time.monotonic() + 60
+        while "the server of a watch is lost" not in caplog.text:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)

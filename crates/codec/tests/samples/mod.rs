@@ -290,6 +290,7 @@ fn spec_with_names() -> SetSpec {
 fn budget_spec() -> BudgetSpec {
     BudgetSpec {
         selector: labels(&[("app", "web")]),
+        conditions: Vec::new(),
         bound: BudgetBound::MinAvailable(Amount::Percent(50)),
         evicts_unready: true,
     }
@@ -662,7 +663,7 @@ fn access_commands() -> Vec<Command> {
     let mut commands = vec![
         Command::AddAuthority { fingerprint: "Zm9v".into(), pem: "-----BEGIN PRIVATE KEY-----".into() },
         Command::RemoveAuthority { fingerprint: "Zm9v".into() },
-        Command::RevokeToken { token: "node/n7".into() },
+        Command::RevokeToken { token: "node/n7".into(), by: "".into() },
         Command::UseToken { token: "n8".into(), number: Revision(7) },
         Command::RequireTokens,
         Command::NameServer { server: ServerId(1), name: "alpha".into() },

@@ -6,18 +6,23 @@ use crate::access::{
 };
 use crate::command::{Command, Rejection};
 use crate::event::Event;
-use crate::id::{Name, Revision};
+use crate::id::{Name, Revision, ServerId};
+use crate::state::State;
 use mutants::{Mutant, is_on};
 
 /// The longest name of a token: that of an object.
 const NAME_LEN_MAX: usize = 253;
 
-pub(super) fn decide(access: &Access, command: &Command, now_ms: u64) -> Decision {
+pub(super) fn decide(state: &State, command: &Command, now_ms: u64) -> Decision {
+    let access = &*state.access;
     match command {
         Command::AddAuthority { fingerprint, pem } => add_authority(access, fingerprint, pem),
         Command::RemoveAuthority { fingerprint } => remove_authority(access, fingerprint),
         Command::CreateToken { token, role, expires_at_ms } => create(access, token, *role, *expires_at_ms, now_ms),
-        Command::RevokeToken { token } => revoke(access, token, now_ms),
+        Command::RevokeToken { token, by } => {
+            check_nobody_is_locked_out(state, token, by, now_ms)?;
+            revoke(access, token, now_ms)
+        }
         Command::UseToken { token, number } => use_once(access, token, *number, now_ms),
         Command::RequireTokens => require(access),
         _ => unreachable!("decide sends only commands about tokens and authorities here"),
@@ -54,7 +59,7 @@ fn create(access: &Access, key: &Name, role: Role, expires_at_ms: u64, now_ms: u
     if expires_at_ms != 0 && expires_at_ms <= now_ms {
         return Err(invalid("token", key, "expires_at_ms", "must be in the future".to_owned()));
     }
-    if access.tokens.get(key).is_some_and(|known| is_usable(access, known, now_ms)) {
+    if access.tokens.get(key).is_some_and(|known| access.is_usable(known, now_ms)) {
         return Err(Rejection::AlreadyExists { kind: "token", name: key.to_string() });
     }
     let mut events = make_room(access, key, now_ms)?;
@@ -62,9 +67,21 @@ fn create(access: &Access, key: &Name, role: Role, expires_at_ms: u64, now_ms: u
     Ok(events)
 }
 
-/// Whether the holder can still use a token: it ends with the authority that signed it, too.
-fn is_usable(access: &Access, record: &Token, now_ms: u64) -> bool {
-    record.is_valid(now_ms) && (access.authorities.is_empty() || access.signer(record.number).is_some())
+/// Refuses a revocation after which nobody could change the cluster.
+fn check_nobody_is_locked_out(state: &State, key: &Name, by: &Name, now_ms: u64) -> Result<(), Rejection> {
+    let is_last = !by.as_str().is_empty() && state.access.is_last_administrator(key, by, now_ms);
+    if is_last && !is_on(Mutant::LastAdministratorRevoked) {
+        return Err(Rejection::AdministratorIsLast { token: key.to_string() });
+    }
+    let voters = || state.servers.iter().filter(|(_, server)| server.is_voter).map(|(id, _)| *id);
+    let key_of = |server: ServerId| Role::Server.key(&server.name());
+    let Some(server) = voters().find(|server| key_of(*server) == *key) else { return Ok(()) };
+    let others =
+        voters().filter(|other| *other != server && state.access.refusal(key_of(*other).as_str(), 0).is_none());
+    if 2 * others.count() <= voters().count() {
+        return Err(Rejection::ServerIsNeeded { server });
+    }
+    Ok(())
 }
 
 /// Tokens of agents, of servers and of the administrator may exist without a record, and newer ones than the record says.
@@ -108,11 +125,12 @@ fn make_room(access: &Access, key: &Name, now_ms: u64) -> Decision {
     let revokes_others =
         |(key, record): &(&Name, &Token)| record.revoked != Revision(0) && has_tokens_without_record(key.as_str());
     let others = || access.tokens.iter().map(|(key, record)| (key, &**record)).filter(|(other, _)| *other != key);
-    let removable = || others().filter(|record| !revokes_others(record));
+    // Without the join token that has followed a revocation, `why` would take the node for refused.
+    let removable = || others().filter(|record| !revokes_others(record) && !access.has_joined_again(record.0.as_str()));
     let mut forgotten: Vec<&Name> =
         removable().filter(|(_, record)| record.has_expired(now_ms)).map(|(key, _)| key).collect();
     if TOKENS_MAX <= others().count() - forgotten.len() {
-        let over = removable().filter(|(_, record)| !is_usable(access, record, now_ms));
+        let over = removable().filter(|(_, record)| !access.is_usable(record, now_ms));
         let Some((oldest, _)) = over.min_by_key(|(_, record)| record.number) else {
             let rule = format!("the cluster already has the maximum of {TOKENS_MAX} tokens: revoke one first");
             return Err(invalid("token", key, "name", rule));

@@ -107,7 +107,7 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
         | Command::CreateToken { .. }
         | Command::RevokeToken { .. }
         | Command::UseToken { .. }
-        | Command::RequireTokens => access::decide(&state.access, &request.command, state.at_ms.max(at_ms)),
+        | Command::RequireTokens => access::decide(state, &request.command, state.at_ms.max(at_ms)),
     }
 }
 

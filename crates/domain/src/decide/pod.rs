@@ -6,7 +6,7 @@ use crate::command::Rejection;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
 use crate::object::{Phase, Pod};
-use crate::spec::{Labels, Template};
+use crate::spec::{BudgetBound, Labels, Template};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::sync::Arc;
@@ -88,6 +88,9 @@ fn check_budget(state: &State, key: &Key, pod: &Pod) -> Result<(), Rejection> {
         if pod.is_ready() { 0 < now.allowed } else { budget.spec.evicts_unready || now.desired <= now.healthy };
     if may_go {
         return Ok(());
+    }
+    if budget.spec.bound == BudgetBound::Unset {
+        return Err(Rejection::BudgetHasNoBound { pod: key.name.to_string(), budget: budget_key.name.to_string() });
     }
     Err(Rejection::BudgetExhausted {
         pod: key.name.to_string(),

@@ -1,9 +1,10 @@
 //! Tokens and the authorities that sign them: which ones count, and which commands are refused.
 
 use crate::story::{Story, key, set};
-use domain::access::{ADMINISTRATOR, AUTHORITIES_MAX, PEM_BYTES_MAX, Refusal, Role, TOKENS_MAX};
-use domain::id::{Name, Revision};
-use domain::{Command, Draft, Event, Outcome, Rejection, Request, State};
+use domain::access::{ADMINISTRATOR, AUTHORITIES_MAX, Freshness, PEM_BYTES_MAX, Refusal, Role, TOKENS_MAX, Verdict};
+use domain::id::{Key, Name, Revision, ServerId};
+use domain::why::Exit;
+use domain::{Command, Draft, Event, ObjectKind, Outcome, Rejection, Request, State};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -13,7 +14,7 @@ fn create(story: &mut Story, token: &str, role: Role, expires_at_ms: u64) -> Res
 }
 
 fn revoke(story: &mut Story, token: &str) -> Result<Outcome, Rejection> {
-    story.submit(Command::RevokeToken { token: token.into() })
+    story.submit(Command::RevokeToken { token: token.into(), by: Name::default() })
 }
 
 fn use_once(story: &mut Story, token: &str, number: u64) -> Result<Outcome, Rejection> {
@@ -40,7 +41,7 @@ fn is_invalid(outcome: Result<impl std::fmt::Debug, Rejection>, expected: &str) 
 fn a_revoked_token_stays_refused_and_its_name_can_be_used_again() {
     let mut story = Story::default();
     let first = create(&mut story, "anna", Role::Admin, 0).unwrap();
-    assert_eq!((refusal(&story, "anna", first), refusal(&story, "anna", first + 1)), (None, None));
+    assert_eq!((refusal(&story, "anna", first), refusal(&story, "anna", first + 1)), (None, Some(Refusal::Unknown)));
     let again = create(&mut story, "anna", Role::View, 0);
     assert!(matches!(again, Err(Rejection::AlreadyExists { kind: "token", .. })), "{again:?}");
 
@@ -55,7 +56,7 @@ fn a_revoked_token_stays_refused_and_its_name_can_be_used_again() {
 
 #[test]
 fn tokens_without_a_record_can_be_revoked_again_and_again() {
-    for token in ["node/n7", "server/s2", ADMINISTRATOR] {
+    for token in ["node/n7", "server/s2"] {
         let mut story = Story::default();
         assert_eq!(refusal(&story, token, 0), None);
         revoke(&mut story, token).unwrap();
@@ -217,4 +218,119 @@ fn the_caller_is_recorded_for_the_events_of_its_request_alone() {
     let callers: Vec<_> = (0..batch.events.len()).map(|index| batch.called_by(index)).collect();
     assert_eq!((callers[0], callers[callers.len() - 1]), ("token/anna", ""), "{batch:#?}");
     assert_eq!(callers.iter().filter(|caller| caller.is_empty()).count(), batch.planned as usize);
+}
+
+#[test]
+fn only_listed_tokens_of_people_count_and_an_old_state_decides_nothing() {
+    use Verdict::{Counts, Refused, Undecided};
+    let mut story = Story::default();
+    let anna = create(&mut story, "anna", Role::Admin, 0).unwrap();
+    let eve = create(&mut story, "eve", Role::Admin, 0).unwrap();
+    revoke(&mut story, "eve").unwrap();
+    let (later, unknown) = (story.draft.state().revision.0 + 1, Refused(Refusal::Unknown));
+    // The verdicts of an unconfirmed, a recent and the present state.
+    let table = [
+        ("anna", anna, [Undecided, Counts, Counts]),
+        ("eve", eve, [Refused(Refusal::Revoked); 3]),
+        ("eve", later, [Undecided, Undecided, unknown]),
+        ("max", later, [Undecided, Undecided, unknown]),
+        ("max", anna, [unknown; 3]),
+        ("max", 0, [unknown; 3]),
+        (ADMINISTRATOR, 0, [Undecided, Counts, Counts]),
+        (ADMINISTRATOR, later, [Undecided, Undecided, unknown]),
+        ("node/n7", later, [Counts; 3]),
+        ("server/s2", 0, [Counts; 3]),
+    ];
+    for (key, number, expected) in table {
+        let verdict = |freshness| story.draft.state().access.verdict(key, number, freshness);
+        let found = [Freshness::Unconfirmed, Freshness::Recent, Freshness::Present].map(verdict);
+        assert_eq!(found, expected, "{key} {number}");
+    }
+}
+
+#[test]
+fn the_unlisted_token_of_a_restore_is_told_from_those_of_lost_changes() {
+    let saved = Story::with_nodes(1).draft.state().clone();
+    let lost = Revision(saved.revision.0 + 1);
+    let (_, restored) = saved.restored(None, 10).unwrap();
+    assert!(restored.is_token_of_restore(ADMINISTRATOR, restored.revision));
+    assert!(
+        !restored.is_token_of_restore(ADMINISTRATOR, lost) && !restored.is_token_of_restore("eve", restored.revision)
+    );
+}
+
+#[test]
+fn an_administrator_is_always_left() {
+    let mut story = Story::default();
+    let revoke_by = |story: &mut Story, token: &str, by: &str| match story
+        .submit(Command::RevokeToken { token: token.into(), by: by.into() })
+    {
+        Err(Rejection::AdministratorIsLast { .. }) => false,
+        outcome => outcome.map(|_| true).unwrap(),
+    };
+    assert!(!revoke_by(&mut story, ADMINISTRATOR, ADMINISTRATOR));
+    create(&mut story, "anna", Role::Admin, 0).unwrap();
+    assert!(revoke_by(&mut story, "anna", ADMINISTRATOR), "the caller stays, though no event lists it");
+    for (token, role) in [("anna", Role::Admin), ("max", Role::Admin), ("eve", Role::View)] {
+        create(&mut story, token, role, 0).unwrap();
+    }
+    create(&mut story, "brief", Role::Admin, HOUR_MS).unwrap();
+    story.now_ms = HOUR_MS;
+    assert!(revoke_by(&mut story, ADMINISTRATOR, ADMINISTRATOR));
+    // Both have called at the same moment.
+    assert!(revoke_by(&mut story, "max", "anna") && !revoke_by(&mut story, "anna", "max"));
+    assert!(!revoke_by(&mut story, "anna", "anna") && revoke_by(&mut story, "eve", "anna"));
+    assert!(revoke_by(&mut story, "anna", ""), "the caller needs no token");
+}
+
+#[test]
+fn the_tokens_of_a_majority_of_the_servers_stay() {
+    let mut state = State::default();
+    state.apply(&Event::ServersFounded { servers: [1, 2, 3].map(ServerId).into() });
+    let mut story = Story { draft: Draft::new(state), ..Story::default() };
+    revoke(&mut story, "server/s1").unwrap();
+    assert_eq!(revoke(&mut story, "server/s2").unwrap_err(), Rejection::ServerIsNeeded { server: ServerId(2) });
+    revoke(&mut story, "server/s9").unwrap();
+}
+
+#[test]
+fn an_agent_keeps_its_former_token_while_that_authority_counts() {
+    let mut story = Story::default();
+    let renewal = |story: &Story, held: &[&str]| {
+        let tokens = story.draft.state().access.renewal(&held.iter().copied().map(Name::new).collect::<Vec<_>>())?;
+        Some([vec![tokens.newest], tokens.former].concat().iter().map(Name::as_str).collect::<Vec<_>>().join(" "))
+    };
+    assert_eq!(renewal(&story, &[]), None);
+    add_authority(&mut story, "old", "x").unwrap();
+    assert_eq!(renewal(&story, &["lost", "old"]).unwrap(), "old", "as after a restore");
+    add_authority(&mut story, "new", "x").unwrap();
+    assert_eq!([&["old"][..], &[]].map(|held| renewal(&story, held).unwrap()), ["new old", "new"]);
+    assert_eq!([&["new", "old"][..], &["new"]].map(|held| renewal(&story, held)), [None, None]);
+    story.ask(Command::RemoveAuthority { fingerprint: "old".into() });
+    assert_eq!(renewal(&story, &["new", "old"]).unwrap(), "new");
+}
+
+#[test]
+fn why_names_the_revoked_token_of_a_node_until_it_has_joined_again() {
+    let mut story = Story::with_nodes(1);
+    story.apply("web", set(1));
+    story.partition("n1");
+    let blames_token = |story: &Story| {
+        [(ObjectKind::Pod, key("web-0")), (ObjectKind::Node, Key::cluster_wide("n1"))].map(|(kind, key)| {
+            let why = domain::explain(story.draft.state(), kind, &key).unwrap();
+            let is_blamed = why.evidence.iter().any(|line| line.contains("the token of node n1 was revoked"));
+            assert_eq!(why.exits.contains(&Exit::JoinAgain("n1".into())), is_blamed, "{why:?}");
+            assert_eq!(why.exits.contains(&Exit::Heal("n1".into())), !is_blamed, "{why:?}");
+            is_blamed
+        })
+    };
+    assert_eq!(blames_token(&story), [false; 2]);
+    revoke(&mut story, "node/n1").unwrap();
+    let number = create(&mut story, "n1", Role::JoinNode, HOUR_MS).unwrap();
+    assert_eq!(blames_token(&story), [true; 2]);
+    use_once(&mut story, "n1", number).unwrap();
+    // Expired tokens are forgotten now.
+    story.now_ms = HOUR_MS;
+    create(&mut story, "eve", Role::View, 0).unwrap();
+    assert_eq!(blames_token(&story), [false; 2]);
 }

@@ -1,6 +1,7 @@
 //! Evictions and disruption budgets.
 
 use crate::story::{Story, key, labels, set, template};
+use domain::affinity::{Operator, Requirement};
 use domain::spec::{Amount, BudgetBound, BudgetSpec, Labels};
 use domain::{Command, Rejection};
 
@@ -50,6 +51,7 @@ fn shares_are_of_what_the_set_wants_and_rounded_up() {
         (BudgetBound::MaxUnavailable(Amount::Count(1)), 1),
         (BudgetBound::MaxUnavailable(Amount::Count(0)), 0),
         (BudgetBound::MinAvailable(Amount::Count(0)), 3),
+        (BudgetBound::Unset, 0),
     ];
     for (bound, allowed) in table {
         let mut story = running(3);
@@ -97,4 +99,26 @@ fn deletions_and_rollouts_do_not_ask_a_budget() {
     story.apply("web", domain::spec::SetSpec { template: template("b"), ..set(2) });
     story.settle();
     assert_eq!(story.removed(), ["web-0", "web-1", "web-0"]);
+}
+
+#[test]
+fn a_budget_covers_the_pods_that_meet_all_its_conditions() {
+    let table = [
+        ("app", Operator::In, &["db", "web"][..], true),
+        ("app", Operator::In, &["db"], false),
+        ("task", Operator::NotIn, &["repair"], true),
+        ("app", Operator::NotIn, &["web"], false),
+        ("app", Operator::Exists, &[], true),
+        ("task", Operator::Exists, &[], false),
+        ("task", Operator::DoesNotExist, &[], true),
+        ("app", Operator::DoesNotExist, &[], false),
+    ];
+    for (label, operator, values, is_covered) in table {
+        let mut story = running(1);
+        let values = values.iter().map(|value| (*value).into()).collect();
+        let conditions = vec![Requirement { key: label.into(), operator, values }];
+        budget(&mut story, "web", BudgetSpec { conditions, bound: BudgetBound::Unset, ..BudgetSpec::default() });
+        let is_refused = matches!(story.submit(evict("web-0")), Err(Rejection::BudgetHasNoBound { .. }));
+        assert_eq!(is_refused, is_covered, "{label} {operator:?}");
+    }
 }

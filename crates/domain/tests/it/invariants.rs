@@ -871,7 +871,7 @@ impl World {
                     self.submit(Command::UseToken { token, number: Revision(number) });
                 }
             }
-            TokenChange::Revoke => self.submit(Command::RevokeToken { token }),
+            TokenChange::Revoke => self.submit(Command::RevokeToken { token, by: Name::default() }),
         }
     }
 

@@ -1,9 +1,11 @@
 //! The callers of this server, and their rights. The [`Guard`] is asked about each request before any service sees it.
 
+mod authority;
 mod connected;
 mod ending;
 pub(crate) mod own_tokens;
 mod refusal;
+mod signing;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests;
@@ -14,12 +16,12 @@ use crate::net::connections::Origin;
 use crate::{AccessConfig, ServerConfig, ServerError};
 use ::access::rights::{is_stream, needed_for};
 use ::access::token::NoToken;
-use ::access::{Authority, Caller, Fingerprint, Right, Token, private_file, same_machine};
+use ::access::{Authority, Caller, Fingerprint, Right, Token, same_machine};
 use api::ApiError;
-use domain::access::{Access, Refusal, Role};
-use domain::id::{Name, ServerId};
-use domain::{Command, EventLevel};
+use domain::access::{Freshness, Refusal, Verdict};
+use domain::id::{Name, Revision};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
@@ -28,13 +30,14 @@ use tonic::codegen::http::{HeaderMap, header::AUTHORIZATION};
 pub(crate) use connected::{Arrival, Connected, Proof};
 pub(crate) use ending::Ending;
 pub(crate) use refusal::{of_other_name, of_role};
+pub(crate) use signing::sign;
 
-/// The events about authorities have this level.
-const AUTHORITIES_SINCE: EventLevel = EventLevel(1);
-/// How long one attempt to record the authority may take.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// The pause after a failed attempt.
-const PAUSE: Duration = Duration::from_millis(500);
+/// How long one attempt to get the present state may take.
+const CATCH_UP_MAX: Duration = Duration::from_secs(10);
+/// The pause after a failed one.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
+/// The calls that show why there is no leader. A server that has just started answers them by the tokens that it knows.
+const DIAGNOSES: [&str; 2] = ["/holdfast.v1.Cluster/Status", "/holdfast.v1.Cluster/ListMembers"];
 /// The file that says that the cluster was closed. It is in the data directory.
 const CLOSED: &str = "tokens-required";
 /// The start of the header with a token.
@@ -58,6 +61,8 @@ struct Shared {
     /// The authorities of the state that were used before.
     read: Mutex<Vec<Authority>>,
     connected: Connected,
+    /// Whether this server has had the present state since its start.
+    has_caught_up: AtomicBool,
 }
 
 /// A request that may be served.
@@ -111,6 +116,7 @@ impl Guard {
                 own,
                 read: Mutex::default(),
                 connected: Connected::default(),
+                has_caught_up: AtomicBool::new(false),
             }),
         }
     }
@@ -148,14 +154,47 @@ impl Guard {
         }
     }
 
-    /// Finds the caller of a request, and refuses calls that it may not make.
-    pub(crate) fn admit(&self, path: &str, headers: &HeaderMap, origin: Option<&Origin>) -> Result<Admitted, ApiError> {
+    /// How new the state of this server is, for a call that has just arrived.
+    pub(crate) fn freshness(&self, path: &str) -> Freshness {
+        let is_recent = self.shared.has_caught_up.load(Ordering::Acquire) || DIAGNOSES.contains(&path);
+        if is_recent { Freshness::Recent } else { Freshness::Unconfirmed }
+    }
+
+    /// Waits until this server has the [present](Freshness::Present) state.
+    pub(crate) async fn catch_up(&self, forward: &Forward) -> Result<(), ApiError> {
+        let present = forward.read(false, Instant::now() + CATCH_UP_MAX).await.map_err(refusal::of_unchecked_token)?;
+        self.shared.core.state_at(present.revision).await?;
+        self.shared.has_caught_up.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    /// Catches up as soon as there is a leader, so that a later partition keeps no holder of a token out. Never returns.
+    pub(crate) async fn catch_up_at_start(&self, forward: Forward) {
+        let mut topology = self.shared.core.topology();
+        while topology.wait_for(|topology| topology.leader.is_some()).await.is_ok()
+            && let Err(error) = self.catch_up(&forward).await
+        {
+            tracing::debug!(reason = error.message(), "this server does not have the present state yet");
+            tokio::time::sleep(CATCH_UP_PAUSE).await;
+        }
+        std::future::pending().await
+    }
+
+    /// Finds the caller of a request, and refuses calls that it may not make. After an error with the reason `BEHIND`, the
+    /// server has to [catch up](Self::catch_up) and ask again.
+    pub(crate) fn admit(
+        &self,
+        path: &str,
+        headers: &HeaderMap,
+        origin: Option<&Origin>,
+        freshness: Freshness,
+    ) -> Result<Admitted, ApiError> {
         let Some(needed) = needed_for(path) else {
             return Err(ApiError::new(api::reason::UNKNOWN_CALL, format!("this server has no call {path}")));
         };
         let unknown = Origin::default();
         let origin = origin.unwrap_or(&unknown);
-        let (caller, token) = match self.find_caller(headers, origin) {
+        let (caller, token) = match self.find_caller(headers, origin, freshness) {
             Ok(found) => found,
             Err(_) if needed == Right::Anybody => (Caller::Unknown { user: origin.user }, None),
             Err(refused) => return Err(refused),
@@ -172,14 +211,19 @@ impl Guard {
     }
 
     /// The caller, and its token if that is why it may call.
-    fn find_caller(&self, headers: &HeaderMap, origin: &Origin) -> Result<(Caller, Option<Token>), ApiError> {
+    fn find_caller(
+        &self,
+        headers: &HeaderMap,
+        origin: &Origin,
+        freshness: Freshness,
+    ) -> Result<(Caller, Option<Token>), ApiError> {
         let user = origin.user;
         let is_plain = !origin.encryption.is_on() && !origin.is_loopback();
         if is_plain && self.is_closed() {
             return Err(refusal::of_plain_call(headers.contains_key(AUTHORIZATION)));
         }
         let mut refused = None;
-        // Servers send a token of each authority that they know.
+        // Servers and agents send a token of each authority that they know.
         for sent in headers.get_all(AUTHORIZATION) {
             let token = sent.to_str().ok().and_then(|text| text.split_at_checked(BEARER.len()));
             let token =
@@ -189,7 +233,7 @@ impl Guard {
                 .map(|token| (self.signer(token.fingerprint), token))
             {
                 Ok((Some(signer), token)) => {
-                    self.check_signed(&token, &signer)?;
+                    self.check_signed(&token, &signer, freshness)?;
                     return Ok((Caller::Holder(token.grant.clone()), Some(token)));
                 }
                 // Programs may send the token of another cluster, or a password for something else. Callers who need no token are
@@ -216,14 +260,14 @@ impl Guard {
         self.asks_for_users() && (user == 0 || self.shared.config.trusted_users.contains(&user))
     }
 
-    /// Refuses a token that this cluster has not made, or that does not count any more.
+    /// Refuses a token that was admitted, and does not count any more.
     fn check(&self, token: &Token) -> Result<(), ApiError> {
         let signer = self.signer(token.fingerprint).ok_or_else(refusal::of_other_cluster)?;
-        self.check_signed(token, &signer)
+        self.check_signed(token, &signer, Freshness::Present)
     }
 
-    /// The same for a token that names this authority.
-    fn check_signed(&self, token: &Token, signer: &Authority) -> Result<(), ApiError> {
+    /// Refuses a token that names this authority, and does not count.
+    fn check_signed(&self, token: &Token, signer: &Authority, freshness: Freshness) -> Result<(), ApiError> {
         if !token.is_signed_with(signer.token_key()) {
             return Err(refusal::of_changed_token());
         }
@@ -234,10 +278,12 @@ impl Guard {
         }
         let access = self.shared.core.access();
         let key = grant.role.key(&grant.name);
-        match access.refusal(key.as_str(), grant.number) {
-            // The call that uses it may be repeated. The decision about it compares the ids of the requests.
-            Some(Refusal::Used) | None => Ok(()),
-            Some(why) => {
+        let is_of_restore = || self.shared.core.state().is_token_of_restore(key.as_str(), Revision(grant.number));
+        match access.verdict(key.as_str(), grant.number, freshness) {
+            Verdict::Counts => Ok(()),
+            Verdict::Undecided => Err(ApiError::new(api::reason::BEHIND, "this server may lack the newest tokens")),
+            Verdict::Refused(Refusal::Unknown) if is_of_restore() => Ok(()),
+            Verdict::Refused(why) => {
                 let since_ms = access.tokens.get(&key).map_or(0, |record| record.revoked_at_ms);
                 Err(refusal::of_token(grant, why, since_ms, now))
             }
@@ -317,86 +363,6 @@ impl Guard {
                 "programs of this machine need a token, too, because the kernel does not say whose they are: `holdfast token create \
                  NAME` makes one"
             );
-        }
-    }
-
-    /// Keeps the authority in the state, and in the file of this server, together with the news that the cluster was closed.
-    pub(crate) async fn keep_authority(self, forward: Forward) {
-        tokio::join!(self.clone().record_authority(forward), self.clone().note_closure(), self.keep_file());
-        std::future::pending::<()>().await;
-    }
-
-    /// Gives the state the authority of this server's file, or a new one, if this server leads and the state has none.
-    async fn record_authority(self, forward: Forward) {
-        let core = &self.shared.core;
-        let mut own = self.shared.own.clone();
-        let has_one = |access: &Arc<Access>| !access.authorities.is_empty();
-        let caller = Role::Server.key(&ServerId(self.shared.id).name());
-        let (mut access, mut topology, mut states) = (core.access_changes(), core.topology(), core.states());
-        // A channel that is closed ends with the process.
-        let recorded = async { drop(access.wait_for(has_one).await) };
-        let recording = async {
-            let _ = states.wait_for(|state| AUTHORITIES_SINCE <= state.event_level).await;
-            drop(states);
-            loop {
-                let _ = topology.wait_for(|topology| topology.leader == Some(self.shared.id)).await;
-                let own = match own.take().map_or_else(Authority::generate, Ok) {
-                    Ok(authority) => &*own.insert(authority),
-                    Err(error) => {
-                        let error = &error as &dyn std::error::Error;
-                        tracing::error!(error, "the cluster has no authority, because none can be made");
-                        return std::future::pending().await;
-                    }
-                };
-                let (fingerprint, pem) = (own.fingerprint().to_string().into(), own.to_pem().into());
-                let command = Command::AddAuthority { fingerprint, pem };
-                let (actor, caller) = (caller.clone(), caller.clone());
-                let request = domain::Request { actor, caller, id: None, expected: None, command };
-                if let Err(error) = forward.change(Box::new(request), Instant::now() + PATIENCE).await {
-                    tracing::warn!(reason = error.message(), "the cluster does not have its authority yet");
-                }
-                tokio::time::sleep(PAUSE).await;
-            }
-        };
-        tokio::select! {
-            () = recorded => {}
-            () = recording => {}
-        }
-    }
-
-    /// Notes that the cluster was closed. When the server starts again, its state may lack the newest events at first, and it would be
-    /// open until it has them.
-    async fn note_closure(self) {
-        let mut changes = self.shared.core.access_changes();
-        let is_closed = changes.wait_for(|access| access.is_required).await.is_ok();
-        if is_closed
-            && !self.shared.config.requires_tokens
-            && let Err(error) = private_file::save(&self.shared.closed, "Callers of this server need a token.\n")
-        {
-            let error = &error as &dyn std::error::Error;
-            tracing::error!(error, "this server may be open for a moment when it starts again");
-        }
-    }
-
-    /// Writes the file anew whenever another authority signs.
-    async fn keep_file(self) {
-        let Some(path) = &self.shared.config.authority else { return };
-        let mut changes = self.shared.core.access_changes();
-        let mut written = self.shared.own.as_ref().map(|own| own.to_pem().to_owned()).unwrap_or_default();
-        loop {
-            changes.mark_unchanged();
-            if let Some(newest) = self.authority().filter(|newest| newest.to_pem() != written) {
-                match private_file::save(path, newest.to_pem()) {
-                    Ok(()) => newest.to_pem().clone_into(&mut written),
-                    Err(error) => {
-                        let error = &error as &dyn std::error::Error;
-                        tracing::error!(error, "the new authority could not be written to its file");
-                    }
-                }
-            }
-            if changes.changed().await.is_err() {
-                return;
-            }
         }
     }
 }

@@ -34,6 +34,15 @@ pub(super) fn of_other_cluster() -> ApiError {
     ApiError::new(reason::OTHER_AUTHORITY, text)
 }
 
+/// This server could not get the state that says whether a token counts.
+pub(super) fn of_unchecked_token(why: ApiError) -> ApiError {
+    if why.code() != tonic::Code::Unavailable {
+        return why;
+    }
+    let text = "this server cannot check the token without a leader: it has just started, or the token is newer than its state";
+    ApiError::new(reason::NO_LEADER, text)
+}
+
 /// The call came unencrypted from another machine.
 pub(super) fn of_plain_call(has_token: bool) -> ApiError {
     let text = "this cluster accepts calls from other machines over TLS only";
@@ -49,7 +58,9 @@ pub(super) fn of_token(grant: &Grant, why: Refusal, since_ms: u64, now: Duration
         Refusal::Expired => (reason::EXPIRED, format!("expired {} ago", roughly(age))),
         Refusal::Replaced => (reason::REVOKED, "was replaced by a newer one of the same name".to_owned()),
         Refusal::Used => (reason::USED, "works only once, and was used already".to_owned()),
-        Refusal::Unknown => (reason::REVOKED, "is not known to this cluster any more".to_owned()),
+        Refusal::Unknown => {
+            (reason::REVOKED, "is not known to this cluster: it has ended, or was lost in a restore".to_owned())
+        }
     };
     ApiError::new(reason, format!("{} {text}", name(grant)))
 }

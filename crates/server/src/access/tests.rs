@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 
 const OWNER: u32 = 1_000;
+const PATIENCE: Duration = Duration::from_secs(5);
 const CALL: &str = "/holdfast.v1.Pods/Delete";
 
 fn guard(access: AccessConfig, own: &Authority) -> Guard {
@@ -45,7 +46,7 @@ fn outcome(admitted: Result<Admitted, ApiError>) -> String {
 fn callers_need_a_token_unless_they_are_trusted_and_tls_from_other_machines() {
     let own = Authority::generate().unwrap();
     let (closed, open) = (closed(&own), guard(AccessConfig::default(), &own));
-    let (none, anna) = (HeaderMap::new(), header(&own, &grant(Role::Admin, "anna", 0)));
+    let (none, admin) = (HeaderMap::new(), header(&own, &grant(Role::Admin, "admin", 0)));
     let from = |address: [u8; 4], user, is_encrypted| Origin {
         address: Some(address.into()),
         user,
@@ -58,24 +59,28 @@ fn callers_need_a_token_unless_they_are_trusted_and_tls_from_other_machines() {
         (from(here, Some(OWNER), plain), &none, "user/1000", "user/1000"),
         (from(here, Some(0), plain), &none, "user/0", "user/0"),
         (from(here, Some(7), plain), &none, reason::NOT_OWNER, "user/7"),
-        (from(here, Some(7), plain), &anna, "token/anna", "token/anna"),
+        (from(here, Some(7), plain), &admin, "token/admin", "token/admin"),
         (from([127, 0, 0, 2], None, plain), &none, reason::NO_TOKEN, ""),
-        (from([127, 0, 0, 2], None, plain), &anna, "token/anna", "token/anna"),
+        (from([127, 0, 0, 2], None, plain), &admin, "token/admin", "token/admin"),
         (from(elsewhere, None, plain), &none, reason::PLAIN_TEXT, ""),
-        (from(elsewhere, None, plain), &anna, reason::PLAIN_TEXT, "token/anna"),
+        (from(elsewhere, None, plain), &admin, reason::PLAIN_TEXT, "token/admin"),
         (from(elsewhere, None, tls), &none, reason::NO_TOKEN, ""),
-        (from(elsewhere, None, tls), &anna, "token/anna", "token/anna"),
+        (from(elsewhere, None, tls), &admin, "token/admin", "token/admin"),
     ];
     for (origin, headers, if_closed, if_open) in table {
-        let found = [&closed, &open].map(|guard| outcome(guard.admit(CALL, headers, Some(&origin))));
+        let found = [&closed, &open].map(|guard| outcome(guard.admit(CALL, headers, Some(&origin), Freshness::Recent)));
         assert_eq!(found, [if_closed, if_open], "{origin:?} {headers:?}");
         for guard in [&closed, &open] {
-            assert!(guard.admit("/grpc.health.v1.Health/Check", headers, Some(&origin)).is_ok(), "{origin:?}");
-            let unknown = guard.admit("/holdfast.v1.Pods/Unheard", headers, Some(&origin)).unwrap_err();
+            assert!(
+                guard.admit("/grpc.health.v1.Health/Check", headers, Some(&origin), Freshness::Recent).is_ok(),
+                "{origin:?}"
+            );
+            let unknown =
+                guard.admit("/holdfast.v1.Pods/Unheard", headers, Some(&origin), Freshness::Recent).unwrap_err();
             assert_eq!(unknown.code(), tonic::Code::Unimplemented);
         }
     }
-    let leaked = closed.admit(CALL, &anna, Some(&from(elsewhere, None, plain))).unwrap_err();
+    let leaked = closed.admit(CALL, &admin, Some(&from(elsewhere, None, plain)), Freshness::Recent).unwrap_err();
     assert!(leaked.message().contains("revoke it"), "{leaked}");
 }
 
@@ -84,11 +89,11 @@ async fn a_revoked_token_ends_the_streams_of_its_holder() {
     let own = Authority::generate().unwrap();
     let guard = closed(&own);
     let headers = header(&own, &grant(Role::View, "anna", 2));
-    let admit = || guard.admit("/holdfast.v1.History/Watch", &headers, None);
+    let admit = || guard.admit("/holdfast.v1.History/Watch", &headers, None, Freshness::Recent);
     assert_eq!(outcome(admit()), reason::PLAIN_TEXT, "an unknown origin may be anywhere");
     let origin = Origin { address: Some([127, 0, 0, 2].into()), ..Origin::default() };
-    let admit = || guard.admit("/holdfast.v1.History/Watch", &headers, Some(&origin));
-    let end = tokio::spawn(guard.clone().end_of(admit().unwrap().basis.unwrap()));
+    let admit = || guard.admit("/holdfast.v1.History/Watch", &headers, Some(&origin), Freshness::Recent);
+    assert_eq!(outcome(admit()), reason::BEHIND, "the token is newer than the state");
 
     let mut state = State::default();
     let publish = |state: &State| guard.shared.core.publish_state(Arc::new(state.clone()));
@@ -97,6 +102,7 @@ async fn a_revoked_token_ends_the_streams_of_its_holder() {
     state.apply(&Event::TokenCreated { token: "anna".into(), role: Role::View, expires_at_ms: 0 });
     publish(&state);
     assert_eq!(outcome(admit()), "token/anna");
+    let end = tokio::spawn(guard.clone().end_of(admit().unwrap().basis.unwrap()));
     state.apply(&Event::TokenRevoked { token: "anna".into() });
     publish(&state);
     assert_eq!(outcome(admit()), reason::REVOKED);
@@ -108,7 +114,7 @@ async fn a_revoked_token_ends_the_streams_of_its_holder() {
 async fn the_streams_of_strangers_end_when_an_open_cluster_is_closed() {
     let own = Authority::generate().unwrap();
     let guard = guard(AccessConfig::default(), &own);
-    let admit = |path| guard.admit(path, &HeaderMap::new(), None);
+    let admit = |path| guard.admit(path, &HeaderMap::new(), None, Freshness::Recent);
     assert!(admit(CALL).unwrap().basis.is_none(), "a short call costs no more than before");
     let end = tokio::spawn(guard.clone().end_of(admit("/holdfast.v1.History/Watch").unwrap().basis.unwrap()));
     let mut state = State::default();

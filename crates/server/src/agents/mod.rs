@@ -117,7 +117,7 @@ impl Agents for AgentService {
     }
 
     async fn renew_token(&self, request: Request<RenewTokenRequest>) -> Result<Response<RenewTokenReply>, Status> {
-        renew_token(&self.core, &self.guard, request).await.map(Response::new)
+        renew_token(&self.core, request).await.map(Response::new)
     }
 
     async fn tunnel(&self, request: Request<Streaming<TunnelFrame>>) -> Result<Response<Self::TunnelStream>, Status> {

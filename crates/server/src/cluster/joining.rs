@@ -2,7 +2,7 @@
 //! so a caller that did not get the answer can repeat the call, and nobody else can use the token again.
 
 use crate::access::{self, Guard};
-use crate::engine::core::Core;
+use crate::engine::core::{Core, CoreResponse};
 use crate::engine::forward::deadline;
 use crate::grpc::Api;
 use ::access::{Authority, Caller, Grant, Role};
@@ -87,31 +87,32 @@ impl Joining for JoiningService {
     }
 }
 
-/// Waits until another authority signs tokens than the one that has signed the agent's. Returns a token of that one.
-pub(crate) async fn renew_token(
-    core: &Core,
-    guard: &Guard,
-    request: Request<RenewTokenRequest>,
-) -> Result<RenewTokenReply, Status> {
+/// Waits until the agent should have other tokens: a new authority signs, or a former one is removed.
+pub(crate) async fn renew_token(core: &Core, request: Request<RenewTokenRequest>) -> Result<RenewTokenReply, Status> {
     let caller = access::caller(&request);
-    let RenewTokenRequest { node, fingerprint } = request.into_inner();
+    let RenewTokenRequest { node, fingerprint, former } = request.into_inner();
     if !caller.may_speak_for_node(&node) {
         return Err(access::of_other_name(&caller, &format!("node {node}")).into());
     }
+    let held: Vec<Name> = [fingerprint].into_iter().chain(former).map(Name::from).collect();
     let mut changes = core.access_changes();
-    loop {
-        changes.mark_unchanged();
-        let newest = guard.authority().filter(|newest| newest.fingerprint().to_string() != fingerprint);
-        if let Some(newest) = newest {
-            // A token that was revoked stays so. The agent of an open cluster may have none yet.
-            let number = match &caller {
-                Caller::Holder(grant) => grant.number,
-                _ => core.state().revision.0,
-            };
-            return Ok(RenewTokenReply { token: node_token(&newest, &node, number) });
-        }
-        changes.changed().await.map_err(|_| ApiError::stopping())?;
-    }
+    changes.wait_for(|access| access.renewal(&held).is_some()).await.map_err(|_| ApiError::stopping())?;
+    // A former leader would take away the token of an authority that it has not heard of.
+    let CoreResponse::State(state) = core.read(false).await.map_err(ApiError::from)? else {
+        return Err(ApiError::no_leader().into());
+    };
+    let (Some(renewal), Some(newest)) = (state.access.renewal(&held), state.access.authorities.first()) else {
+        return Err(ApiError::not_leader(None).into());
+    };
+    let newest = Authority::from_pem(newest.pem.as_str());
+    let newest = newest.map_err(|error| ApiError::internal(format!("reading the authority: {error}")))?;
+    // A token that was revoked stays so. The agent of an open cluster may have none yet.
+    let number = match &caller {
+        Caller::Holder(grant) => grant.number,
+        _ => state.revision.0,
+    };
+    let former = renewal.former.iter().map(ToString::to_string).collect();
+    Ok(RenewTokenReply { token: node_token(&newest, &node, number), former })
 }
 
 /// A token for the agent of a node.

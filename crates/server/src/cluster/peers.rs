@@ -11,6 +11,7 @@ use crate::engine::forward::{Forward, deadline, encode_reply};
 use crate::engine::long_work::at_low_priority;
 use crate::storage::snapshots::Snapshots;
 use ::access::dial::{Connector, DialError};
+use ::access::liveness::KeepAlive;
 use ::access::{Caller, Channel, Dialer};
 use api::ApiError;
 use api::cluster::Detail;
@@ -57,8 +58,9 @@ const OPEN_AFTER: Duration = Duration::from_secs(3);
 const RECONNECT_AFTER: Duration = Duration::from_millis(100);
 /// How long an unencrypted stream lasts, for which the peer had no certificate. Then TLS is tried again.
 const IN_CLEAR_MAX: Duration = Duration::from_secs(10);
-/// How often a connection is checked, and the timeout of that check.
-pub(crate) const KEEPALIVE: Duration = Duration::from_secs(2);
+/// When a silent connection ends: one to another server, and one that this server has accepted.
+pub(crate) const KEEP_ALIVE: KeepAlive =
+    KeepAlive { interval: Duration::from_secs(2), timeout: Duration::from_secs(2) };
 
 /// Connections to all servers, opened when they are first needed.
 #[derive(Clone, Debug)]
@@ -79,7 +81,7 @@ struct PeerConnection {
 
 impl PeerConnection {
     fn new(address: String, dialer: Arc<Dialer>) -> Result<Self, tonic::transport::Error> {
-        let connector = dialer.to(endpoint(&address)?);
+        let connector = dialer.to(endpoint(&address)?).with_keep_alive(KEEP_ALIVE);
         Ok(Self { address, dialer, channel: connector.connect_lazy(), connector })
     }
 
@@ -126,12 +128,7 @@ impl Channels {
 
 fn endpoint(address: &str) -> Result<Endpoint, tonic::transport::Error> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
-    Ok(endpoint
-        .connect_timeout(Duration::from_secs(1))
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(KEEPALIVE)
-        .keep_alive_timeout(KEEPALIVE)
-        .keep_alive_while_idle(true))
+    Ok(endpoint.connect_timeout(Duration::from_secs(1)).tcp_nodelay(true))
 }
 
 /// The queues of messages for all peers.
@@ -322,7 +319,7 @@ impl Link {
         }
         // Only here does a stream end while its call goes on. So the peer knows that this process still runs.
         drop(batches);
-        match tokio::time::timeout(KEEPALIVE, call).await {
+        match tokio::time::timeout(KEEP_ALIVE.timeout, call).await {
             Ok(outcome) => outcome.map(drop),
             Err(_) => Err(Status::deadline_exceeded("the peer does not end its stream")),
         }

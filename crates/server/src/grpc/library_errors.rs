@@ -4,13 +4,15 @@
 use api::ApiError;
 use api::reason;
 use tonic::body::Body;
-use tonic::codegen::http::Response;
+use tonic::codegen::http::{HeaderName, Response};
 use tonic::{Code, Status};
 
 /// The beginning of the library's message, which then has the size of the request and the limit.
 const TOO_LARGE: &str = "Error, decoded message length too large";
 /// The beginning of the library's message about bytes that are no request.
 const UNDECODABLE: &str = "failed to decode Protobuf message";
+/// The header with which the library refuses a compressed request.
+static ENCODINGS: HeaderName = HeaderName::from_static("grpc-accept-encoding");
 
 /// Replaces an answer that is such an error.
 pub(crate) fn explain(response: Response<Body>) -> Response<Body> {
@@ -18,14 +20,16 @@ pub(crate) fn explain(response: Response<Body>) -> Response<Body> {
     if !headers.contains_key(Status::GRPC_STATUS) || headers.contains_key(reason::METADATA) {
         return response;
     }
-    Status::from_header_map(headers)
-        .and_then(|found| named(&found))
-        .map_or(response, |error| Status::from(error).into_http())
+    let Some(error) = Status::from_header_map(headers).and_then(|found| named(&found)) else { return response };
+    let mut explained = Status::from(error).into_http();
+    explained.headers_mut().extend(headers.get(&ENCODINGS).map(|accepted| (ENCODINGS.clone(), accepted.clone())));
+    explained
 }
 
 fn named(found: &Status) -> Option<ApiError> {
     let reason = match found.code() {
         Code::Internal => reason::INTERNAL,
+        Code::Unimplemented if found.metadata().contains_key(ENCODINGS.as_str()) => reason::UNKNOWN_ENCODING,
         Code::Unimplemented => reason::UNKNOWN_CALL,
         Code::DeadlineExceeded => reason::DEADLINE_EXCEEDED,
         _ => return of_request(found),
@@ -62,5 +66,14 @@ mod tests {
             let found = Status::from_header_map(explain(given.into_http()).headers()).expect("it is an error");
             assert_eq!((found.code(), reason::of(&found), found.message()), (code, reason, message));
         }
+    }
+
+    #[test]
+    fn the_refusal_of_a_compressed_request_names_the_encodings() {
+        let mut given = Status::unimplemented("gzip").into_http();
+        given.headers_mut().insert(&ENCODINGS, tonic::codegen::http::HeaderValue::from_static("identity"));
+        let found = explain(given);
+        assert_eq!(found.headers()[&ENCODINGS], "identity");
+        assert_eq!(found.headers()[reason::METADATA], reason::UNKNOWN_ENCODING);
     }
 }

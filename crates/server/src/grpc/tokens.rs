@@ -2,10 +2,10 @@
 //! names.
 
 use super::Api;
-use crate::access::{Guard, Proof, caller_name};
+use crate::access::{Guard, Proof, caller, caller_name, sign};
 use crate::engine::forward::{Backoff, deadline};
 use crate::registry::{Committed, name_of};
-use ::access::{Authority, Fingerprint, Grant};
+use ::access::{Authority, Caller, Fingerprint};
 use api::ApiError;
 use api::reason;
 use api::v1::tokens_client::TokensClient;
@@ -16,7 +16,7 @@ use api::v1::{
 };
 use domain::access::{Access, Role, Token};
 use domain::id::{Name, RequestId, Revision};
-use domain::{Command, EventLevel, State};
+use domain::{Command, EventLevel, Rejection, State};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, timeout_at};
@@ -32,6 +32,8 @@ const EXPIRES_SECONDS_MAX: u64 = 100 * 365 * 24 * 3_600;
 const AUTHORITY_WAIT: Duration = Duration::from_secs(5);
 /// The events about tokens have this level.
 const TOKENS_SINCE: EventLevel = EventLevel(1);
+/// From this level on, the leader knows who revokes a token.
+const REVOKERS_SINCE: EventLevel = EventLevel(2);
 /// How many names an error lists.
 const NAMES_MAX: usize = 10;
 
@@ -108,6 +110,53 @@ impl Tokens {
         refuse_if_any(&absent, "these servers cannot be reached, so start or remove them first")
     }
 
+    /// The key of the caller's token, if nobody could get in without a token.
+    fn only_way_in(&self, caller: &Caller) -> Option<Name> {
+        let Caller::Holder(grant) = caller else { return None };
+        (self.guard.is_closed() && !self.guard.asks_for_users()).then(|| grant.role.key(&grant.name))
+    }
+
+    /// The command that revokes a token. The leader refuses it if no administrator would be left; during an upgrade, this server
+    /// does.
+    async fn revocation(&self, token: Name, by: Option<Name>, until: Instant) -> Result<Command, ApiError> {
+        self.check_majority_without(&token, until).await?;
+        let Some(by) = by else { return Ok(Command::RevokeToken { token, by: Name::default() }) };
+        let state = self.api.read(false, until).await?;
+        if REVOKERS_SINCE <= state.event_level {
+            return Ok(Command::RevokeToken { token, by });
+        }
+        if state.access.is_last_administrator(&token, &by, now_ms()) {
+            return Err(Rejection::AdministratorIsLast { token: token.to_string() }.into());
+        }
+        Ok(Command::RevokeToken { token, by: Name::default() })
+    }
+
+    /// Refuses to revoke the token of a server that the reachable ones need for their majority.
+    async fn check_majority_without(&self, token: &Name, until: Instant) -> Result<(), ApiError> {
+        let Some(name) = token.as_str().strip_prefix("server/") else { return Ok(()) };
+        let members = self.api.list_members(false, until).await?.members;
+        let voters = || members.iter().filter(|member| !member.learner);
+        let other_count = voters().filter(|voter| voter.reachable && voter.name != name).count();
+        match voters().find(|voter| voter.name == name) {
+            Some(voter) if 2 * other_count <= voters().count() => {
+                Err(Rejection::ServerIsNeeded { server: domain::id::ServerId(voter.id) }.into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses to close a cluster for a caller without a token, while no administrator has one.
+    async fn check_administrator(&self, until: Instant) -> Result<(), ApiError> {
+        if self.guard.asks_for_users()
+            || self.api.read(false, until).await?.access.administrators(now_ms()).next().is_some()
+        {
+            return Ok(());
+        }
+        let text = "no administrator has a token, so nobody could change the cluster any more: make one first (holdfast token \
+                    create NAME --role admin)";
+        Err(ApiError::new(reason::WOULD_LOCK_OUT, text))
+    }
+
     /// Removes all authorities but the newest.
     async fn finish_rotation(
         &self,
@@ -160,6 +209,9 @@ impl Tokens {
             let text = "an authority is being replaced already: `holdfast token rotate --finish` ends that";
             return Err(ApiError::new(api::reason::ROTATING, text));
         }
+        if !is_repeated && !request.force {
+            self.check_servers(until).await?;
+        }
         let authority =
             Authority::generate().map_err(|error| ApiError::internal(format!("making an authority: {error}")))?;
         let (fingerprint, pem) = (authority.fingerprint().to_string().into(), authority.to_pem().into());
@@ -210,29 +262,11 @@ fn role_of(word: &str) -> Result<Role, ApiError> {
     role.ok_or_else(|| ApiError::invalid("role", &format!("must be one of {}", ROLES.map(Role::word).join(", "))))
 }
 
-/// The name that a token was made for, without the part of its key that says its role.
-fn plain_name(key: &Name) -> &str {
-    key.as_str().rsplit_once('/').map_or(key.as_str(), |(_, name)| name)
-}
-
-/// The text of the newest token with this key.
-fn sign(access: &Access, key: &Name, token: &Token) -> Result<String, ApiError> {
-    let signer = access.signer(token.number).map(|authority| Authority::from_pem(authority.pem.as_str()));
-    let signer = match signer {
-        Some(Ok(signer)) => signer,
-        Some(Err(error)) => return Err(ApiError::internal(format!("reading the authority: {error}"))),
-        None => return Err(ApiError::not_found("token", key.as_str())),
-    };
-    let (name, number) = (plain_name(key).to_owned(), token.number.0);
-    let grant = Grant { role: token.role, name, number, expires_at_s: token.expires_at_ms / 1_000 };
-    Ok(grant.sign(&signer.fingerprint(), signer.token_key()))
-}
-
 fn token_to_wire(access: &Access, key: &Name, token: &Token, now_ms: u64) -> v1::Token {
     let signer = access.signer(token.number);
     // Tokens without a record of their making have no number.
     let is_made = token.number != Revision(0);
-    let status = if token.is_revoked() || (is_made && signer.is_none()) {
+    let status = if token.is_revoked() || (is_made && signer.is_none() && !token.is_used) {
         "Revoked"
     } else if token.is_used {
         "Used"
@@ -301,15 +335,20 @@ impl tokens_server::Tokens for Tokens {
     }
 
     async fn revoke(&self, request: Request<RevokeTokenRequest>) -> Result<Response<RevokeTokenReply>, Status> {
+        let by = self.only_way_in(&caller(&request));
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
-        let command = Command::RevokeToken { token: name_of(&request.name)?.into() };
+        let command = self.revocation(name_of(&request.name)?.into(), by, until).await?;
         let done = self.api.registry.submit(&request.request_id, command, caller, until).await?;
         Ok(Response::new(RevokeTokenReply { revision: done.revision.0 }))
     }
 
     async fn require(&self, request: Request<RequireTokensRequest>) -> Result<Response<RequireTokensReply>, Status> {
+        let has_token = matches!(caller(&request), Caller::Holder(_));
         let (caller, until, request) = (caller_name(&request), deadline(&request), request.into_inner());
         if !request.force {
+            if !has_token {
+                self.check_administrator(until).await?;
+            }
             self.check_servers(until).await?;
             let without = self.connections(until).await?.into_iter();
             let without = without.filter(|connection| connection.authority.is_empty() && !connection.trusted);
@@ -334,8 +373,10 @@ impl tokens_server::Tokens for Tokens {
     }
 
     async fn get_authority(&self, _: Request<GetAuthorityRequest>) -> Result<Response<GetAuthorityReply>, Status> {
-        let authority = self.guard.authority().ok_or_else(no_authority)?;
-        Ok(Response::new(GetAuthorityReply { object: Some(authority_to_wire(&authority)) }))
+        let authorities = self.guard.authorities();
+        let (newest, former) = authorities.split_first().ok_or_else(no_authority)?;
+        let (object, former) = (Some(authority_to_wire(newest)), former.iter().map(authority_to_wire).collect());
+        Ok(Response::new(GetAuthorityReply { object, former }))
     }
 }
 

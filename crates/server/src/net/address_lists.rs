@@ -5,13 +5,8 @@
 //! as they arrive. Its length stays, because both ends count it in their tables of headers. That library sends the header as plain
 //! text, with its name; connections whose first request has no such list are not looked at any further.
 
-/// The first bytes of a connection with HTTP/2.
-pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-pub(crate) const FRAME_HEADER_BYTES: usize = 9;
-/// The types of the frames with headers.
-pub(crate) const HEADERS: [u8; 2] = [1, 9];
-/// The flag of the last frame with the headers of a request.
-const END_HEADERS: u8 = 4;
+use ::access::frames::{END_HEADERS, FIELD_BLOCKS, HEADER_BYTES, PREFACE};
+
 /// The name of the header, after its length.
 const NAME: &[u8] = b"\x0a:authority";
 /// A length from this on continues in further bytes. A higher first byte announces a compressed value.
@@ -32,7 +27,7 @@ enum Frame {
         read: usize,
     },
     Start {
-        bytes: [u8; FRAME_HEADER_BYTES],
+        bytes: [u8; HEADER_BYTES],
         read: usize,
     },
     Content {
@@ -68,7 +63,7 @@ impl Default for Header {
 impl AddressLists {
     /// Mends the next bytes.
     pub(crate) fn mend(&mut self, mut bytes: &mut [u8]) {
-        const NEXT: Frame = Frame::Start { bytes: [0; FRAME_HEADER_BYTES], read: 0 };
+        const NEXT: Frame = Frame::Start { bytes: [0; HEADER_BYTES], read: 0 };
         while let Some(&first) = bytes.first() {
             let mut taken = 1;
             self.frame = match self.frame {
@@ -80,9 +75,9 @@ impl AddressLists {
                     start[read] = first;
                     let [high, middle, low, kind, flags, ..] = start;
                     let (left, has_headers) =
-                        (u32::from_be_bytes([0, high, middle, low]) as usize, HEADERS.contains(&kind));
+                        (u32::from_be_bytes([0, high, middle, low]) as usize, FIELD_BLOCKS.contains(&kind));
                     match read + 1 {
-                        FRAME_HEADER_BYTES => {
+                        HEADER_BYTES => {
                             Frame::Content { left, has_headers, ends_headers: has_headers && flags & END_HEADERS != 0 }
                         }
                         read => Frame::Start { bytes: start, read },

@@ -3,10 +3,11 @@
 //! that have been silent for longest. A connection over HTTP/2 is never silent, because it answers the pings of the
 //! server.
 
-use crate::cluster::peers::KEEPALIVE;
+use crate::cluster::peers::KEEP_ALIVE;
 use crate::net::address_lists::AddressLists;
 use crate::net::intake::Intake;
 use crate::net::transport::{Certificates, Encryption, Transport};
+use ::access::liveness::Watched;
 use ::access::same_machine;
 use std::collections::BTreeMap;
 use std::io;
@@ -26,7 +27,7 @@ const CONNECTIONS_MAX: usize = 32_768;
 /// The open files that a server keeps back: for its journal, its snapshots and its DNS server.
 const OWN_FILES: usize = 384;
 /// A connection that was silent for so long may be closed for another one.
-const SILENCE: Duration = KEEPALIVE.saturating_mul(5);
+const SILENCE: Duration = KEEP_ALIVE.interval.saturating_mul(5);
 /// When all connections are taken, this part of them is closed at once, because the search looks at each.
 const CLOSED_PART: usize = 16;
 /// How long a new connection waits for the end of one that is being closed.
@@ -188,7 +189,7 @@ impl Connections {
         let stream = Transport::new(stream, self.certificates.clone());
         let origin = Origin { encryption: stream.encryption(), ..origin };
         Connection {
-            stream,
+            stream: Watched::of_server(stream, KEEP_ALIVE),
             origin,
             lists: AddressLists::default(),
             intake: Intake::default(),
@@ -241,7 +242,7 @@ impl Open {
 /// An accepted connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    stream: Transport,
+    stream: Watched<Transport>,
     origin: Origin,
     lists: AddressLists,
     intake: Intake,

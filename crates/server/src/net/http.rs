@@ -4,20 +4,22 @@
 //! them are refused here, too.
 
 use crate::access::{Admitted, Basis, Ending, Guard};
+use crate::engine::forward::Forward;
 use crate::monitor::Monitor;
 use crate::monitor::metrics;
 use crate::net::connections::Origin;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response as AxumResponse};
 use axum::routing::get;
+use domain::access::Freshness;
 use monitoring::Format;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::body::Body;
-use tonic::codegen::Service;
 use tonic::codegen::http::header::{CONTENT_TYPE, VARY};
 use tonic::codegen::http::{HeaderMap, Method, Request, Response, Version};
+use tonic::codegen::{BoxFuture, Service};
 use tonic::service::Routes;
 
 /// Whether the process works.
@@ -52,28 +54,23 @@ fn verdict(outcome: Result<(), String>) -> AxumResponse {
 pub(crate) struct Guarded<S> {
     routes: S,
     guard: Guard,
-}
-
-impl<S> Guarded<S> {
-    pub(crate) const fn new(routes: S, guard: Guard) -> Self {
-        Self { routes, guard }
-    }
+    forward: Forward,
 }
 
 impl<S> Service<Request<Body>> for Guarded<S>
 where
-    S: Service<Request<Body>, Response = Response<Body>>,
-    S::Future: Unpin,
+    S: Service<Request<Body>, Response = Response<Body>> + Clone + Send + 'static,
+    S::Future: Unpin + Send,
 {
     type Response = Response<Body>;
     type Error = S::Error;
-    type Future = ResponseFuture<S::Future>;
+    type Future = ResponseFuture<S::Future, S::Error>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.routes.poll_ready(context)
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
         let path = request.uri().path();
         if is_monitoring(path) {
             return ResponseFuture::Served { answer: self.routes.call(request), ending: None };
@@ -81,9 +78,29 @@ where
         if let Some(refusal) = refusal(request.method(), request.version(), request.headers()) {
             return ResponseFuture::Refused(Some(refusal.into_response().map(Body::new)));
         }
+        let freshness = self.guard.freshness(path);
+        self.admit(request, freshness)
+    }
+}
+
+impl<S> Guarded<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>> + Clone + Send + 'static,
+    S::Future: Unpin + Send,
+{
+    pub(crate) const fn new(routes: S, guard: Guard, forward: Forward) -> Self {
+        Self { routes, guard, forward }
+    }
+
+    /// Serves a call, if its caller may make it.
+    fn admit(&mut self, mut request: Request<Body>, freshness: Freshness) -> ResponseFuture<S::Future, S::Error> {
+        let origin = request.extensions().get::<Origin>();
         let Admitted { caller, basis } =
-            match self.guard.admit(path, request.headers(), request.extensions().get::<Origin>()) {
+            match self.guard.admit(request.uri().path(), request.headers(), origin, freshness) {
                 Ok(admitted) => admitted,
+                Err(refused) if refused.reason() == api::reason::BEHIND => {
+                    return ResponseFuture::Delayed(self.clone().admit_later(request));
+                }
                 Err(refused) => return ResponseFuture::Refused(Some(tonic::Status::from(refused).into_http())),
             };
         request.extensions_mut().insert(caller);
@@ -96,11 +113,24 @@ where
         }
         ResponseFuture::Served { answer: self.routes.call(request), ending }
     }
+
+    /// The same, once this server has the present state.
+    fn admit_later(mut self, request: Request<Body>) -> BoxFuture<Response<Body>, S::Error> {
+        Box::pin(async move {
+            let (guard, forward) = (self.guard.clone(), self.forward.clone());
+            if let Err(refused) = guard.catch_up(&forward).await {
+                return Ok(tonic::Status::from(refused).into_http());
+            }
+            std::future::poll_fn(|context| self.routes.poll_ready(context)).await?;
+            self.admit(request, Freshness::Present).await
+        })
+    }
 }
 
 /// The response to a request.
-#[derive(Debug)]
-pub(crate) enum ResponseFuture<F> {
+pub(crate) enum ResponseFuture<F, E> {
+    /// The token is not checked yet.
+    Delayed(BoxFuture<Response<Body>, E>),
     /// `None` once it was returned.
     Refused(Option<Response<Body>>),
     Served {
@@ -110,7 +140,7 @@ pub(crate) enum ResponseFuture<F> {
     },
 }
 
-impl<F, E> Future for ResponseFuture<F>
+impl<F, E> Future for ResponseFuture<F, E>
 where
     F: Future<Output = Result<Response<Body>, E>> + Unpin,
 {
@@ -122,6 +152,7 @@ where
                 Some(ending) => answer.map(|content| Ending::answer(content, ending.0, ending.1)),
                 None => answer,
             }),
+            Self::Delayed(answer) => answer.as_mut().poll(context),
             Self::Refused(refusal) => {
                 Poll::Ready(Ok(refusal.take().expect("invariant: a future is not polled after its end")))
             }

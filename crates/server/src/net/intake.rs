@@ -5,7 +5,7 @@
 //! calls, a connection lets all tasks that are ready go first. That needs nothing from the client, so it cannot block. The messages of
 //! a stream do not count: they make no tasks, and waiting between them would cost a third of their rate.
 
-use crate::net::address_lists::{FRAME_HEADER_BYTES, HEADERS, PREFACE};
+use ::access::frames::{FIELD_BLOCKS, Frames};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::task::JoinHandle;
@@ -18,10 +18,7 @@ const PORTION_CALLS: usize = 64;
 pub(crate) struct Intake {
     /// The calls since the last wait.
     calls: usize,
-    /// The bytes before the next frame: of the preface, or of the content of a frame.
-    skipped: usize,
-    /// What has been read of the header of that frame.
-    header: Vec<u8>,
+    frames: Frames,
     /// A task that ends after those that are ready. To yield once would not do, because the HTTP/2 layer tries to read again
     /// after each call that it passes on.
     last_in_line: Option<JoinHandle<()>>,
@@ -29,7 +26,7 @@ pub(crate) struct Intake {
 
 impl Default for Intake {
     fn default() -> Self {
-        Self { calls: 0, skipped: PREFACE.len(), header: Vec::new(), last_in_line: None }
+        Self { calls: 0, frames: Frames::of_client(), last_in_line: None }
     }
 }
 
@@ -46,17 +43,8 @@ impl Intake {
     }
 
     /// Counts the calls in the next bytes, by their frames with headers.
-    pub(crate) fn count(&mut self, mut bytes: &[u8]) {
-        while let Some((&byte, rest)) = bytes.get(self.skipped..).and_then(<[u8]>::split_first) {
-            (bytes, self.skipped) = (rest, 0);
-            self.header.push(byte);
-            if let Ok([high, middle, low, kind, ..]) = <[u8; FRAME_HEADER_BYTES]>::try_from(&self.header[..]) {
-                self.skipped = u32::from_be_bytes([0, high, middle, low]) as usize;
-                self.calls += usize::from(HEADERS.contains(&kind));
-                self.header.clear();
-            }
-        }
-        self.skipped -= bytes.len();
+    pub(crate) fn count(&mut self, bytes: &[u8]) {
+        self.frames.pass(bytes, |kind| self.calls += usize::from(FIELD_BLOCKS.contains(&kind)));
     }
 }
 
@@ -100,7 +88,7 @@ mod tests {
             frames in proptest::collection::vec((0..3_u8, proptest::collection::vec(0..3_u8, 0..300)), 0..20),
             cut in 1..400_usize,
         ) {
-            let mut bytes = PREFACE.to_vec();
+            let mut bytes = ::access::frames::PREFACE.to_vec();
             for (kind, content) in &frames {
                 let length = u32::try_from(content.len()).unwrap().to_be_bytes();
                 bytes.extend([&length[1..], &[*kind, 0, 0, 0, 0, 1], content].concat());

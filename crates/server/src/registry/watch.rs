@@ -27,7 +27,7 @@ const OBJECT_REPLIES_MAX: usize = 2;
 const BOOKMARK_AFTER: Duration = Duration::from_millis(2_500);
 /// A watcher without new events gets an error after so many checks without a leader. Not sooner, because a new leader
 /// may be elected soon.
-const LEADERLESS_LOOKS_MAX: u32 = 4;
+const LEADERLESS_LOOKS_MAX: u32 = 3;
 /// More events are split into several replies, because clients limit the size of a message.
 const EVENTS_PER_REPLY_MAX: usize = 1_000;
 /// So are more bytes of objects, unless it is one object.
@@ -62,7 +62,9 @@ impl Registry {
         let since = since.filter(|_| !from_oldest);
         let applied = core.ring().revision();
         // This server may be behind the one from which the client has its revision, or its objects.
-        let needs_present = until_now || filter.with_objects || since.is_some_and(|since| since > applied);
+        let may_be_behind = filter.with_objects || since.is_some_and(|since| since > applied);
+        // Without a leader it may be cut off, and the client should go to another one.
+        let needs_present = until_now || may_be_behind || core.status().leader.is_none();
         let now = if needs_present { self.forward.read(false, context.deadline).await?.revision } else { applied };
         let cursor = since.unwrap_or(now);
         if cursor > now {

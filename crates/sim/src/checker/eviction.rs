@@ -6,7 +6,7 @@ use crate::history::{Fact, Question, What};
 use crate::scene::Scene;
 use domain::id::{Key, RequestId};
 use domain::object::{Budget, Phase, Pod};
-use domain::spec::{BudgetBound, Labels};
+use domain::spec::BudgetBound;
 use domain::{Command, Event, State};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,10 +56,7 @@ fn judge(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
     if pod.status.phase != Phase::Running || pod.ready_at_ms == 0 {
         return Ok(());
     }
-    let covering = state
-        .budgets
-        .iter()
-        .filter(|(name, budget)| name.namespace == key.namespace && covers(&budget.spec.selector, pod));
+    let covering = state.budgets.iter().filter(|(name, budget)| name.namespace == key.namespace && covers(budget, pod));
     let covering: Vec<_> = covering.collect();
     match covering.as_slice() {
         [] => Ok(()),
@@ -69,14 +66,15 @@ fn judge(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
 }
 
 fn judge_budget(state: &State, key: &Key, pod: &Pod, name: &Key, budget: &Budget) -> Result<(), String> {
-    let covered: Vec<(&Key, &Arc<Pod>)> = state
-        .pods
-        .iter()
-        .filter(|(other, pod)| other.namespace == name.namespace && covers(&budget.spec.selector, pod))
-        .collect();
+    let covered: Vec<(&Key, &Arc<Pod>)> =
+        state.pods.iter().filter(|(other, pod)| other.namespace == name.namespace && covers(budget, pod)).collect();
     let healthy = covered.iter().filter(|(_, pod)| pod.is_ready() && pod.deletion.is_none()).count() as u64;
     let desired = desired(state, budget, &covered);
-    let is_allowed = if pod.is_ready() { desired < healthy } else { budget.spec.evicts_unready || desired <= healthy };
+    let is_allowed = if pod.is_ready() {
+        budget.spec.bound != BudgetBound::Unset && desired < healthy
+    } else {
+        budget.spec.evicts_unready || desired <= healthy
+    };
     if is_allowed {
         return Ok(());
     }
@@ -91,14 +89,17 @@ fn desired(state: &State, budget: &Budget, covered: &[(&Key, &Arc<Pod>)]) -> u64
     let orphan_count = covered.iter().filter(|(_, pod)| pod.owner.is_none()).count();
     let expected = wanted.saturating_add(u32::try_from(orphan_count).unwrap_or(u32::MAX));
     u64::from(match budget.spec.bound {
+        BudgetBound::Unset => 0,
         BudgetBound::MinAvailable(domain::spec::Amount::Count(count)) => count,
         BudgetBound::MinAvailable(share) => share.rounded_up(expected),
         BudgetBound::MaxUnavailable(share) => expected.saturating_sub(share.rounded_up(expected)),
     })
 }
 
-fn covers(selector: &Labels, pod: &Pod) -> bool {
-    selector.iter().all(|(label, value)| pod.meta.labels.get(label) == Some(value))
+fn covers(budget: &Budget, pod: &Pod) -> bool {
+    let label = |key| pod.meta.labels.get(key);
+    budget.spec.selector.iter().all(|(key, value)| label(key) == Some(value))
+        && budget.spec.conditions.iter().all(|one| one.accepts(label(&one.key).map(|value| value.as_str())))
 }
 
 #[cfg(test)]
@@ -106,7 +107,7 @@ mod tests {
     use super::*;
     use crate::checker::story::{Story, key};
     use domain::Request;
-    use domain::spec::BudgetSpec;
+    use domain::spec::{BudgetSpec, Labels};
 
     fn story() -> Story {
         let mut story = Story::judged_by(EvictionBudget::default());

@@ -2,6 +2,7 @@
 //! file. It reads facts and the log; it never looks into a process, and never calls the code that it judges.
 //! `docs/internals/checkers.md` lists them all.
 
+mod access;
 mod acknowledged_is_durable;
 mod at_rest;
 mod attachments;
@@ -39,6 +40,7 @@ mod watches;
 #[cfg(test)]
 pub(crate) mod story;
 
+pub use access::{NobodyLockedOut, TokenListed};
 pub use acknowledged_is_durable::AcknowledgedIsDurable;
 pub use at_rest::{Explained, Liveness, NothingLeaks};
 pub use attachments::Attachments;
@@ -126,6 +128,8 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<AcknowledgedIsDurable>::default(),
         Box::<RequestOnce>::default(),
         Box::<TokenOnce>::default(),
+        Box::<TokenListed>::default(),
+        Box::<NobodyLockedOut>::default(),
         Box::<StateEqualsFold>::default(),
         Box::<GaplessRevisions>::default(),
         Box::<Watches>::default(),

@@ -73,6 +73,7 @@ impl World<'_> {
             Action::FailProbes => self.do_probes_fail = true,
             Action::MendProbes => self.do_probes_fail = false,
             Action::Impersonate { server, pick } => self.invite_stranger(server, pick),
+            Action::ShowTokens => self.known_servers().into_iter().for_each(|server| self.show_tokens(server)),
             Action::ChangeOptions { server, peers } => self.change_options(server, peers),
             Action::Operate { client, operation } => self.operate(client, operation),
         }

@@ -89,6 +89,7 @@ impl World<'_> {
         let now_ms = self.servers.values().map(|server| server.clock.wall(self.now_ms)).max().unwrap_or_default();
         let now_ms = now_ms.max(self.backups.clock_offset_ms + self.now_ms);
         self.backups.clock_offset_ms = now_ms - self.now_ms;
+        self.tokens.help_after_restore(saved, &self.newest_ever);
         let (server, state) = saved.clone().restored(None, now_ms).expect("a roll call can always begin");
         let (disks, options) = (Disks::default(), Options { segment_bytes_max: self.setup.segment_bytes });
         let (mut store, _) = ServerStore::open(&disks, owner(server.0), options).expect("a new disk works");

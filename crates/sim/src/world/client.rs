@@ -134,6 +134,7 @@ impl World<'_> {
     fn truth(&self) -> Truth {
         let up = self.machines.values().filter(|machine| machine.is_up);
         Truth {
+            signer_of_agents: self.tokens.signer_of_agents(),
             lost_servers: self.servers.iter().filter(|(_, server)| server.is_gone).map(|(id, _)| *id).collect(),
             boots: up.map(|machine| (machine.name.clone(), machine.boot_id())).collect(),
         }

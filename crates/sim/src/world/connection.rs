@@ -134,6 +134,11 @@ impl World<'_> {
 
     pub(super) fn say_to_agent(&mut self, connection: u64, message: ToAgent) {
         self.backups.note(&message);
+        if let Some(&Connection { server, node, .. }) = self.connections.get(&connection)
+            && !matches!(message, ToAgent::Refused { .. } | ToAgent::Redirect { .. })
+        {
+            self.renew_token(server, node);
+        }
         if let ToAgent::ReportAcked { number } = &message {
             self.note_report(connection, *number);
         }
@@ -193,12 +198,13 @@ impl World<'_> {
         if !connection.is_open_at_server {
             return;
         }
-        let server = connection.server;
+        let (server, node) = (connection.server, connection.node);
         let knows_leader = self.running(server).is_some_and(|running| running.knows_leader());
-        if knows_leader {
+        if knows_leader && !self.admits_agent(server, node) {
+            self.close_server_end(number);
+        } else if knows_leader {
             let Some(connection) = self.connections.get_mut(&number) else { return };
             connection.is_accepted = true;
-            let node = connection.node;
             let early = std::mem::take(&mut connection.early);
             if let Some(running) = self.running(server) {
                 running.agents.insert(number);

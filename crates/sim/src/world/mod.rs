@@ -21,6 +21,7 @@ mod queue;
 mod server;
 mod storage;
 mod stranger;
+mod tokens;
 mod watcher;
 mod workload;
 
@@ -127,6 +128,7 @@ pub struct World<'w> {
     last_number: u64,
     storage: Storage,
     backups: backups::Backups,
+    tokens: tokens::Tokens,
     clients: BTreeMap<u64, Client>,
     /// The servers whose removal was requested, and for which no answer arrived.
     removals_given_up: BTreeSet<ServerId>,
@@ -184,6 +186,7 @@ impl<'w> World<'w> {
             last_number: 0,
             storage: Storage::default(),
             backups: backups::Backups::default(),
+            tokens: tokens::Tokens::default(),
             clients: BTreeMap::new(),
             removals_given_up: BTreeSet::new(),
             watchers: BTreeMap::new(),

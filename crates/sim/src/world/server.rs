@@ -156,6 +156,7 @@ pub(super) struct Running {
     answers: Vec<(u64, Outcome)>,
     pub(super) shown: Arc<State>,
     pub(super) ring: Ring,
+    pub(super) guard: super::tokens::Guard,
     /// Sessions that can be told something.
     pub(super) agents: BTreeSet<u64>,
     /// Executed changes whose answers wait until the state of this server contains them.
@@ -272,6 +273,7 @@ impl Server {
             tickets: BTreeMap::new(),
             answers: Vec::new(),
             shown,
+            guard: super::tokens::Guard::default(),
             agents: BTreeSet::new(),
             behind: Vec::new(),
             watches: BTreeMap::new(),
@@ -281,8 +283,13 @@ impl Server {
 
 impl Running {
     pub(super) fn issue(&mut self, asker: Asker) -> u64 {
+        let ticket = self.draw_ticket();
+        self.tickets.insert(ticket, asker);
+        ticket
+    }
+
+    pub(super) const fn draw_ticket(&mut self) -> u64 {
         self.last_ticket += 1;
-        self.tickets.insert(self.last_ticket, asker);
         self.last_ticket
     }
 
@@ -723,6 +730,7 @@ impl World<'_> {
         let Some(running) = self.running(number) else { return };
         running.shown = Arc::clone(&state);
         if self.newest_ever.revision < state.revision {
+            self.tokens.note(&state.access);
             self.newest_ever = Arc::clone(&state);
         }
         let revision = state.revision;
@@ -751,6 +759,7 @@ impl World<'_> {
     }
 
     fn answer_ticket(&mut self, number: u64, ticket: u64, outcome: Outcome) {
+        self.decide_tokens(number, ticket, &outcome);
         let Some(asker) = self.running(number).and_then(|running| running.tickets.remove(&ticket)) else { return };
         self.conclude(number, asker, outcome);
     }

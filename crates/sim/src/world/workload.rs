@@ -37,6 +37,8 @@ pub(super) struct Truth {
     pub(super) lost_servers: Vec<u64>,
     /// The present boots of the nodes that are up.
     pub(super) boots: BTreeMap<NodeName, BootId>,
+    /// The authority of which all agents have a token.
+    pub(super) signer_of_agents: Option<Name>,
 }
 
 /// The question of an operation, if there is anything to ask it about.
@@ -113,13 +115,14 @@ fn command(operation: &Operation, state: &State, truth: &Truth) -> Option<Comman
         }
         Operation::RemoveNamedServer { server } => Command::RemoveServer { server: ServerId(*server) },
         Operation::ChangeLate(change) => late_changes::command(change, state)?,
-        Operation::ChangeToken(change) => token_command(change, state)?,
+        Operation::ChangeToken(change) => token_command(change, state, truth)?,
         _ => return set_command(operation, state).or_else(|| pod_command(operation, state)),
     })
 }
 
 /// The command of a request about a token.
-fn token_command(change: &TokenChange, state: &State) -> Option<Command> {
+fn token_command(change: &TokenChange, state: &State, truth: &Truth) -> Option<Command> {
+    let person = |person: u64| Name::from(format!("p{person}"));
     let key = |token: u64| Role::JoinNode.key(&format!("n{token}"));
     Some(match change {
         TokenChange::Create { token, lasts_ms } => {
@@ -131,7 +134,21 @@ fn token_command(change: &TokenChange, state: &State) -> Option<Command> {
             let number = state.access.tokens.get(&token)?.number;
             Command::UseToken { token, number }
         }
-        TokenChange::Revoke { token } => Command::RevokeToken { token: key(*token) },
+        TokenChange::Revoke { token } => Command::RevokeToken { token: key(*token), by: Name::default() },
+        TokenChange::Appoint { person: number } => {
+            Command::CreateToken { token: person(*number), role: Role::Admin, expires_at_ms: 0 }
+        }
+        TokenChange::Dismiss { person: number, by } => {
+            let by = state.access.administrators(0).find(|known| **known == person(*by))?.clone();
+            Command::RevokeToken { token: person(*number), by }
+        }
+        TokenChange::Rotate { name } => match &state.access.authorities[..] {
+            [] | [_] => Command::AddAuthority { fingerprint: format!("a{name}").into(), pem: Name::default() },
+            [newest, .., oldest] => {
+                truth.signer_of_agents.as_ref().filter(|signer| **signer == newest.fingerprint)?;
+                Command::RemoveAuthority { fingerprint: oldest.fingerprint.clone() }
+            }
+        },
     })
 }
 

@@ -87,6 +87,11 @@ impl LogStream {
         if !is_connection || self.request.after.is_empty() {
             return Err(first.into());
         }
+        if client::resuming(&first, self.reopen(since)).await { Ok(()) } else { Err(first.into()) }
+    }
+
+    /// Returns false if no server goes on with the log in time.
+    async fn reopen(&mut self, since: Instant) -> bool {
         while since.elapsed() < RESUME_MAX {
             tokio::time::sleep(RESUME_PAUSE).await;
             let request = &self.request;
@@ -94,10 +99,10 @@ impl LogStream {
             let left = RESUME_MAX.saturating_sub(since.elapsed());
             if let Ok(replies) = self.client.read_within(u64::try_from(left.as_millis()).unwrap_or(0), logs).await {
                 (self.replies, self.repeated_bytes) = (replies, self.received_bytes);
-                return Ok(());
+                return true;
             }
         }
-        Err(first.into())
+        false
     }
 }
 

@@ -9,6 +9,7 @@ use crate::cluster::bootstrap::group;
 use crate::cluster::bootstrap::single::{self, ADMIN_TOKEN, BEGUN};
 use crate::cluster::peers::Channels;
 use crate::engine::forward::{Backoff, is_retryable, random_id};
+use crate::storage::backup;
 use crate::storage::data_dir::{founders, has_journal, open_dir, owner_of};
 use crate::{ServerConfig, ServerError};
 use access::dial::DialError;
@@ -66,6 +67,9 @@ pub fn has_number(data_dir: &Path) -> bool {
 
 /// Finds out the number of this server, and completes its configuration.
 pub(crate) async fn resolve_identity(config: ServerConfig) -> Result<(ServerConfig, Start), ServerError> {
+    if backup::is_interrupted(&config.data_dir) {
+        return Err(ServerError::RestoreInterrupted { path: config.data_dir });
+    }
     let (mut config, start) = find_number(config).await?;
     // An open cluster needs an authority, too, before it can require tokens.
     config.access.authority.get_or_insert_with(|| config.data_dir.join(authority::FILE));

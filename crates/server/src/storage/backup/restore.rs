@@ -1,13 +1,14 @@
 //! Makes the directory of a server from a backup.
 
 use super::{BackupError, unusable};
+use crate::access::sign;
 use crate::cluster::bootstrap::single::ADMIN_TOKEN;
-use crate::storage::data_dir::open_dir;
+use crate::storage::data_dir::{has_journal, open_dir};
 use crate::storage::stopped::{create_in_term, now_ms};
 use access::{Authority, Grant, Role, authority, private_file};
-use domain::State;
 use domain::access::ADMINISTRATOR;
-use domain::id::ServerId;
+use domain::id::{Name, ServerId};
+use domain::{Event, State};
 use server_store::OWNER_FILE;
 use std::fs::{self, File};
 use std::io;
@@ -22,14 +23,11 @@ const ASIDE: &str = ".restoring";
 /// If the directory has files or is in use, or the disk refuses it.
 pub fn restore(saved: State, data_dir: &Path) -> Result<ServerId, BackupError> {
     let now_ms = now_ms();
-    let (server, state) = saved.restored(None, now_ms).map_err(unusable)?;
+    let (server, mut state) = saved.restored(None, now_ms).map_err(unusable)?;
     let signer = state.access.authorities.first();
     let signer =
         signer.map_or_else(Authority::generate, |known| Authority::from_pem(known.pem.as_str())).map_err(unusable)?;
-    // A number above the revocation makes a new token, and leaves the revoked one refused.
-    let number = if state.access.refusal(ADMINISTRATOR, 0).is_some() { state.revision.0 } else { 0 };
-    let grant = Grant { role: Role::Admin, name: ADMINISTRATOR.to_owned(), number, expires_at_s: 0 };
-    let token = grant.sign(&signer.fingerprint(), signer.token_key());
+    let token = administrator_token(&mut state, &signer, now_ms)?;
 
     check_empty(data_dir)?;
     let _lock = open_dir(data_dir)?;
@@ -42,7 +40,7 @@ pub fn restore(saved: State, data_dir: &Path) -> Result<ServerId, BackupError> {
     create_in_term(&aside, server.0, state.cluster.as_str(), now_ms / 1_000, &state)?;
     private_file::save(&aside.join(authority::FILE), signer.to_pem())?;
     private_file::save(&aside.join(ADMIN_TOKEN), &format!("{token}\n"))?;
-    // A server refuses a directory with an owner and without a journal, so it never starts with a part of the files.
+    // Servers refuse the directory until it has its journal.
     let mut names = visible_names(&aside)?;
     names.sort_by_key(|name| (name != OWNER_FILE, name == "journal"));
     for name in names {
@@ -51,6 +49,25 @@ pub fn restore(saved: State, data_dir: &Path) -> Result<ServerId, BackupError> {
     }
     fs::remove_dir_all(&aside)?;
     Ok(server)
+}
+
+/// The token that the cluster began with. If that was revoked, the token that is listed under its name, which is made if there is
+/// none.
+fn administrator_token(state: &mut State, signer: &Authority, now_ms: u64) -> Result<String, BackupError> {
+    if state.access.refusal(ADMINISTRATOR, 0).is_none() {
+        let grant = Grant { role: Role::Admin, name: ADMINISTRATOR.to_owned(), number: 0, expires_at_s: 0 };
+        return Ok(grant.sign(&signer.fingerprint(), signer.token_key()));
+    }
+    let key = Name::new(ADMINISTRATOR);
+    if !state.access.administrators(now_ms).any(|known| *known == key) {
+        state.apply(&Event::TokenCreated { token: key.clone(), role: Role::Admin, expires_at_ms: 0 });
+    }
+    sign(&state.access, &key, &state.access.tokens[&key]).map_err(|error| unusable(error.message()))
+}
+
+/// Whether a restore into this directory has begun, and not ended. The journal is the last part that it puts in its place.
+pub(crate) fn is_interrupted(data_dir: &Path) -> bool {
+    data_dir.join(ASIDE).exists() && !has_journal(data_dir)
 }
 
 fn check_empty(data_dir: &Path) -> Result<(), BackupError> {

@@ -32,7 +32,7 @@ class Client:
 
     `cluster` is a data directory, or servers as "HOST:PORT,HOST:PORT". Without it, the cluster is that of the command
     line: HOLDFAST_CLUSTER, or the nearest .holdfast directory. `token` defaults to HOLDFAST_TOKEN or HOLDFAST_TOKEN_FILE.
-    The token names the certificate of the cluster, so `certificate` is needed only while that is being replaced.
+    The token names the certificate of the cluster, so `certificate` can be left out.
     """
 
     def __init__(

@@ -1,6 +1,7 @@
 """Calls the servers of one cluster in turn, and repeats what got no answer."""
 
 import itertools
+import logging
 import math
 import time
 import uuid
@@ -25,6 +26,10 @@ PAUSE = 0.1
 SUSPICION = 5.0
 # Servers send a bookmark at least every three seconds. One that is silent for so long is frozen, or cut off.
 SILENCE = 7.0
+# A watch that fails after so long without a reply logs a warning.
+QUIET = 3.5
+
+LOG = logging.getLogger("holdfast_client")
 
 
 class Stop:
@@ -107,7 +112,7 @@ class Servers:
 
     async def watch(self, request: v1.WatchRequest, timeout: float, stop: Stop) -> AsyncGenerator[v1.WatchReply, None]:
         """The replies of a watch that goes on from server to server. It fails after `timeout` without any reply."""
-        heard_at = time.monotonic()
+        heard_at, has_warned = time.monotonic(), False
         while not stop.is_set:
             reasons, last = set(), HoldfastError("the server ended the watch", grpc.StatusCode.UNAVAILABLE)
             for address in self._in_turn():
@@ -117,7 +122,7 @@ class Servers:
                         while not stop.is_set and (reply := await stream.read(SILENCE)) is not None:
                             request.since_revision, request.from_oldest = reply.revision, False
                             yield reply
-                            heard_at = time.monotonic()
+                            heard_at, has_warned = time.monotonic(), False
                     finally:
                         stream.cancel()
                     if request.until_now:
@@ -130,6 +135,9 @@ class Servers:
                     return
                 self._failed_at[address] = time.monotonic()
                 reasons.add(last.reason)
+                if not has_warned and heard_at + QUIET <= time.monotonic():
+                    has_warned = True
+                    LOG.warning("the server of a watch is lost (%s); still trying", last)
             if reasons == {"OtherCluster"}:
                 raise last
             if heard_at + timeout <= time.monotonic():
@@ -169,8 +177,9 @@ class Servers:
                 reply, _ = await plain.call(rpc.Tokens.GetAuthority, v1.GetAuthorityRequest(), timeout, ())
             finally:
                 await plain.close()
-            if not is_signer(reply.object.certificate, location.token):
-                message = f"the token is not of the cluster at {address}, or of an authority that it replaces"
+            certificates = [authority.certificate for authority in (reply.object, *reply.former)]
+            self._fetched_certificate = next((one for one in certificates if is_signer(one, location.token)), None)
+            if not self._fetched_certificate:
+                message = f"the token is not of the cluster at {address}, or of an authority that it has replaced"
                 raise NoCluster(message, facts={"reason": "OtherCluster"})
-            self._fetched_certificate = reply.object.certificate
         return self._fetched_certificate
