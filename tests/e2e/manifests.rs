@@ -240,3 +240,19 @@ fn corrected_the_third_manifest_starts_its_pods_at_the_same_time(cluster: &Clust
     let expected: Vec<_> = names.iter().map(|name| ("PodCreated", name.as_str())).collect();
     assert_eq!(order[..3], expected, "all are made before the first is heard of");
 }
+
+#[test]
+fn what_get_prints_is_applied_without_a_change() {
+    let cluster = Cluster::up_with(&crate::harness::SMALL);
+    cluster.apply(&cluster.file("web.yaml", &crate::sets::writers(1)));
+    let is_available = || cluster.field("sts", "web", "/status/availableReplicas").is_some_and(|count| count == 1);
+    cluster.wait("web-0 is available", is_available);
+    // The cluster has made all of them but the set, and has added to that.
+    let kinds = "sts,pvc,pv";
+    let shown = || cluster.ok(&["get", kinds, "-o", "jsonpath={.items[*].spec} {.items[*].status}"]);
+    let (before, uid) = (shown(), cluster.uid("web-0"));
+    assert!(before.contains("updateRevision") && before.contains("claimRef"), "{before}");
+    // As with kubectl, this adds the annotation in which `apply` remembers the manifest.
+    cluster.apply(&cluster.file("exported.yaml", &cluster.ok(&["get", kinds, "-o", "yaml"])));
+    assert_eq!((shown(), cluster.uid("web-0")), (before, uid));
+}

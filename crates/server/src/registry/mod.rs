@@ -16,6 +16,9 @@ mod patch;
 mod tests;
 mod watch;
 mod watchers;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+mod written_back;
 
 use crate::engine::forward::Forward;
 use access::Caller;
