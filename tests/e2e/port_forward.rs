@@ -293,22 +293,14 @@ fn connections_go_on_while_another_server_takes_the_lead() {
 #[test]
 fn connections_that_clients_have_closed_keep_nobody_out() {
     let (cluster, listener, port) = cluster_with_listener();
-    std::thread::spawn(move || {
-        let mut unanswered = Vec::new();
-        for mut stream in listener.incoming().flatten() {
-            let mut word = [0];
-            if stream.read_exact(&mut word).is_ok() && word == *b"q" {
-                stream.write_all(&word).expect("the client waits");
-            }
-            unanswered.push(stream);
-        }
-    });
+    let (accepted, arrivals) = std::sync::mpsc::channel();
+    std::thread::spawn(move || listener.incoming().flatten().try_for_each(|stream| accepted.send(stream)));
     let forward = Forward::start(&cluster, &["web-0", &format!(":{port}")]);
-    for _ in 0..260 {
-        forward.connect().write_all(b"w").expect("the connection takes it");
+    let mut unanswered = Vec::new();
+    for number in 0..300 {
+        drop(forward.connect());
+        // Less than the minute after which the kernel finds the first clients gone.
+        let arrived = arrivals.recv_timeout(Duration::from_secs(30));
+        unanswered.push(arrived.unwrap_or_else(|_| panic!("connection {number} does not reach the pod")));
     }
-    let mut last = forward.connect();
-    // The kernel finds the first clients gone after a minute.
-    last.set_read_timeout(Some(crate::harness::PATIENCE * 3 / 4)).expect("a timeout can be set");
-    assert_eq!(ask(&mut last, "q"), "q");
 }
