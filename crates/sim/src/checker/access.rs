@@ -1,12 +1,13 @@
 //! `token-listed`: the token of a person counts only if the present log has made it, and has not ended it before the server
-//! started. `nobody-locked-out`: an administrator is always left, and in the end the servers let every agent in.
+//! started. `nobody-locked-out`: a caller who needs a token always leaves an administrator, and in the end the servers let
+//! every agent in.
 
 use super::{Checker, Committed};
-use crate::history::{Fact, What};
+use crate::history::{Fact, Question, What};
 use crate::scene::Scene;
-use domain::Event;
 use domain::access::{Access, Role};
 use domain::id::{Name, NodeName, Revision};
+use domain::{Command, Event};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time in which the log lists a token.
@@ -80,6 +81,8 @@ impl Checker for TokenListed {
 #[derive(Debug, Default)]
 pub struct NobodyLockedOut {
     judged_count: u64,
+    /// The tokens that such callers have asked to revoke. The owner of a local cluster may revoke all.
+    guarded: BTreeSet<Name>,
     /// The nodes whose last attempt was refused.
     refused: BTreeSet<NodeName>,
 }
@@ -100,7 +103,8 @@ impl Checker for NobodyLockedOut {
         for step in committed.steps() {
             let Event::TokenRevoked { token } = step.event else { continue };
             self.judged_count += 1;
-            if has_administrator(&step.before.access) && !has_administrator(&step.after.access) {
+            let was_last = has_administrator(&step.before.access) && !has_administrator(&step.after.access);
+            if was_last && self.guarded.contains(token) {
                 return Err(format!("token {token} was revoked, and no administrator is left"));
             }
         }
@@ -109,6 +113,13 @@ impl Checker for NobodyLockedOut {
 
     fn on_fact(&mut self, _: &Scene, fact: &Fact) -> Result<(), String> {
         match &fact.what {
+            What::Asked { question: Question::Change(request), .. } => {
+                if let Command::RevokeToken { token, by } = &request.command
+                    && !by.as_str().is_empty()
+                {
+                    self.guarded.insert(token.clone());
+                }
+            }
             What::AgentChecked { node, counts: true, .. } => {
                 self.judged_count += 1;
                 self.refused.remove(node);
