@@ -21,6 +21,8 @@ mod durability;
 mod exec;
 mod experiments;
 mod finalizers;
+#[path = "../free_port.rs"]
+mod free_port;
 mod grpc;
 mod harness;
 mod identity;

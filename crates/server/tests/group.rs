@@ -1,6 +1,9 @@
 //! Three servers of one group, in this process, on loopback and real directories.
 #![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
+#[path = "../../../tests/free_port.rs"]
+mod free_port;
+
 use api::internal::agents_client::AgentsClient;
 use api::internal::peer_client::PeerClient;
 use api::internal::{AgentFrame, RaftBatch};
@@ -43,6 +46,10 @@ struct Group {
     event_level: EventLevel,
 }
 
+fn free_address() -> SocketAddr {
+    ([127, 0, 0, 1], free_port::free_port()).into()
+}
+
 impl Group {
     async fn start() -> Self {
         Self::start_at(EventLevel::NEWEST).await
@@ -57,14 +64,7 @@ impl Group {
 
     /// The same, and none is started yet.
     fn prepared(event_level: EventLevel) -> Self {
-        let mut addresses = BTreeMap::new();
-        let mut held = Vec::new();
-        for id in 1..=3 {
-            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            addresses.insert(id, listener.local_addr().unwrap());
-            held.push(listener);
-        }
-        drop(held);
+        let addresses: BTreeMap<_, _> = (1..=3).map(|id| (id, free_address())).collect();
         let channels = addresses.iter().map(|(id, address)| (*id, way_to(*address))).collect();
         let (directory, running) = (TempDir::new().unwrap(), BTreeMap::new());
         Self { directory, addresses, channels, running, event_level }
@@ -103,9 +103,7 @@ impl Group {
 
     /// A server with an empty directory, which asks the others to be added.
     fn join_server(&mut self, id: u64) {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let listen = listener.local_addr().unwrap();
-        drop(listener);
+        let listen = free_address();
         let join = self.addresses.values().map(SocketAddr::to_string).collect();
         self.addresses.insert(id, listen);
         self.channels.insert(id, way_to(listen));

@@ -1,8 +1,7 @@
 //! Features that containers expect of their node.
 
-use std::net::TcpListener;
-
 use super::*;
+use crate::free_port::free_port;
 use crate::harness::SMALL;
 use crate::pod_networks::{PEER, peer, peer_here};
 
@@ -70,8 +69,7 @@ fn containers_have_host_paths_projected_files_and_shared_processes() {
 #[ignore = "needs root, user namespaces and python3"]
 fn host_ports_node_ports_and_the_network_of_the_node_lead_to_pods() {
     as_user_and_root(&["--servers=1", "--agents=2"], |cluster| {
-        let free = || TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a free port").port();
-        let (port, command) = (free(), serde_json::json!([PYTHON, "-Sc", PEER, "serve"]));
+        let (port, command) = (free_port(), serde_json::json!([PYTHON, "-Sc", PEER, "serve"]));
         let pod = |ports: &str| {
             format!("      containers: [{{name: peer, image: python, command: {command}, ports: [{ports}]}}]\n")
         };

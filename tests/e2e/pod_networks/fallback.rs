@@ -1,8 +1,7 @@
 //! Machines that allow no networks for pods.
 
-use std::net::TcpListener;
-
 use super::*;
+use crate::free_port::free_port;
 use crate::harness::{PRESENT, SMALL};
 
 #[test]
@@ -34,7 +33,7 @@ fn up_names_the_cause_and_the_cure_and_uses_the_network_of_the_machine() {
 #[test]
 fn on_a_shared_network_why_names_a_taken_port_and_probes_count_only_their_own_pod() {
     let cluster = Cluster::up_with(&["--servers=1", "--agents=2", "--network=host"]);
-    let port = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a free port").port();
+    let port = free_port();
     let listens = format!("image: holdfast/httpd, args: [--addr, 0.0.0.0, --port, '{port}']");
     let probe = format!("readinessProbe: {{tcpSocket: {{port: {port}}}, periodSeconds: 1, failureThreshold: 1}}");
     let apply = |name, replicas, container: &str| {

@@ -85,8 +85,7 @@ fn delays_and_partitions_hold_through_services_and_node_ports() {
 #[ignore = "needs root, user namespaces and python3"]
 fn partitions_hold_for_host_ports_and_for_pods_in_the_network_of_their_node() {
     with_peers(|cluster| {
-        let free =
-            std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a free port").port();
+        let free = crate::free_port::free_port();
         let command = serde_json::json!([PYTHON, "-Sc", PEER, "serve"]);
         for (name, field, port) in
             [("port", "", format!(", hostPort: {free}")), ("on", "hostNetwork: true", String::new())]

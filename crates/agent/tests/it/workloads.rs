@@ -60,8 +60,7 @@ async fn check(probe: &Probe) -> Result<(), String> {
 async fn probes_see_a_web_server_come_and_go() {
     let dir = TempDir::new().unwrap();
     fs::write(dir.path().join("index.html"), "front").unwrap();
-    let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
-    let (ip, port) = (free.ip(), free.port());
+    let (ip, port) = (IpAddr::from(Ipv4Addr::LOCALHOST), crate::free_port::free_port());
     let root = dir.path().to_str().unwrap();
     let args = ["httpd", "--addr", &ip.to_string(), "--port", &port.to_string(), "--root", root];
     let mut server = Workload::start(&dir, &args);
