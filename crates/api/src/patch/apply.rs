@@ -37,12 +37,12 @@ fn merge(around: &str, last: &Value, new: &Value, live: &Value) -> Value {
 fn merge_list(name: &str, key: Key, last: &Value, new: &[Value], live: &[Value]) -> Value {
     // Of elements with one name, the first counts.
     let places = |list: &'_ [Value]| -> BTreeMap<String, usize> {
-        list.iter().enumerate().rev().map(|(at, element)| (key.name(element), at)).collect()
+        list.iter().enumerate().rev().map(|(at, element)| (key.whole_name(element), at)).collect()
     };
     let last = last.as_array().map(Vec::as_slice).unwrap_or_default();
     let (in_last, in_new, in_live) = (places(last), places(new), places(live));
     let merged = new.iter().map(|element| {
-        let own = key.name(element);
+        let own = key.whole_name(element);
         let Some(there) = in_live.get(&own) else { return element.clone() };
         let former = in_last.get(&own).map_or(&Value::Null, |at| &last[*at]);
         let mut merged = merge(name, former, element, &live[*there]);
@@ -55,7 +55,7 @@ fn merge_list(name: &str, key: Key, last: &Value, new: &[Value], live: &[Value])
         merged
     });
     let is_others = |element: &&Value| {
-        let own = key.name(element);
+        let own = key.whole_name(element);
         !in_new.contains_key(&own) && !in_last.contains_key(&own)
     };
     Value::Array(merged.chain(live.iter().filter(is_others).cloned()).collect())

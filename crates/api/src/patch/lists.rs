@@ -50,4 +50,14 @@ impl Key {
     pub(super) fn name(self, element: &Value) -> String {
         self.field().map_or(element, |field| &element[field]).to_string()
     }
+
+    /// The same, with the protocol of a port: one number may be there for TCP and for UDP.
+    pub(super) fn whole_name(self, element: &Value) -> String {
+        match self {
+            Self::Pair(_, second @ "protocol") => {
+                format!("{}/{}", self.name(element), element[second].as_str().unwrap_or("TCP"))
+            }
+            Self::Whole | Self::Field(_) | Self::Pair(..) => self.name(element),
+        }
+    }
 }

@@ -63,6 +63,12 @@ pub enum PatchError {
         /// Which of the list, from 0.
         index: usize,
     },
+    /// An operation that needs a value, and has none.
+    #[error("operation {index}: `value` is missing")]
+    NoValue {
+        /// Which of the list, from 0.
+        index: usize,
+    },
     /// A place that the object does not have.
     #[error("operation {index}: path {path:?} not found in the object")]
     NoSuchPlace {
@@ -74,6 +80,14 @@ pub enum PatchError {
     /// An unknown directive of a strategic patch.
     #[error("invalid patch: unknown directive {0:?}")]
     UnknownDirective(String),
+    /// A directive that cannot be carried out as it stands.
+    #[error("invalid patch: {directive}: {why}")]
+    MalformedDirective {
+        /// Its name.
+        directive: String,
+        /// What is wrong with it.
+        why: String,
+    },
     /// An element of a merged list without the field that names it.
     #[error("invalid patch: an element of `{list}` has no `{key}`")]
     NoKey {

@@ -20,6 +20,9 @@ pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), Patc
         let text = |field: &str| operation.get(field).and_then(Value::as_str);
         let (op, from) = (text("op").unwrap_or_default(), text("from").unwrap_or_default());
         let path = text("path").ok_or(PatchError::NoPath { index })?;
+        if matches!(op, "add" | "replace") && operation.get("value").is_none() {
+            return Err(PatchError::NoValue { index });
+        }
         let value = || operation.get("value").cloned().unwrap_or_default();
         let missing = |path: &str| PatchError::NoSuchPlace { index, path: path.to_owned() };
         // Returns the value if it is allowed at the path.
@@ -53,7 +56,7 @@ pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), Patc
                 let copied = check_depth(found.clone())?;
                 add(object, path, copied).ok_or_else(|| missing(path))?;
             }
-            "test" if object.pointer(path).is_some_and(|found| is_equal(found, &value())) => {}
+            "test" if is_equal(object.pointer(path).unwrap_or(&Value::Null), &value()) => {}
             "test" => return Err(PatchError::TestFailed { index, path: path.to_owned() }),
             _ => return Err(PatchError::UnknownOperation { index, op: op.to_owned() }),
         }

@@ -36,28 +36,65 @@ struct Element {
 
 impl Dialect {
     pub(super) fn apply(self, object: &mut Value, patch: &Value) -> Result<(), PatchError> {
-        self.check_directives(patch)?;
+        if directive(patch) == Some("delete") {
+            return Err(malformed(DIRECTIVE, "a patch cannot delete its object".to_owned()));
+        }
+        self.check_directives("", patch)?;
         self.merge("", object, patch)
     }
 
-    /// Refuses a directive that would be left out.
-    fn check_directives(self, patch: &Value) -> Result<(), PatchError> {
-        let is_known = |name: &str, value: &Value| match self {
-            _ if name == DIRECTIVE => ["delete", "replace", "merge"].iter().any(|word| value == word),
-            Self::Kubernetes => name == RETAIN || [DELETE_FROM, SET_ORDER].iter().any(|begin| name.starts_with(begin)),
-            Self::Kustomize { .. } => false,
-        };
-        match patch {
-            Value::Object(fields) => {
-                fields.iter().try_for_each(|(name, value)| match name.starts_with('$') && !is_known(name, value) {
-                    true if name == DIRECTIVE => Err(PatchError::UnknownDirective(format!("{name}: {value}"))),
-                    true => Err(PatchError::UnknownDirective(name.clone())),
-                    false => self.check_directives(value),
-                })
+    /// Refuses a directive that would be left out, or carried out in part. `around` is the field that has `patch`.
+    fn check_directives(self, around: &str, patch: &Value) -> Result<(), PatchError> {
+        let Value::Object(fields) = patch else { return Ok(()) };
+        for (name, value) in fields {
+            match value {
+                _ if name.starts_with('$') => self.check_directive(around, name, fields)?,
+                Value::Array(items) => {
+                    let is_merged = self.key(around, name).is_some();
+                    for item in items {
+                        match directive(item) {
+                            Some("delete") if !is_merged => {
+                                return Err(malformed(DIRECTIVE, format!("`{name}` is replaced as a whole")));
+                            }
+                            Some("merge") if self == Self::Kubernetes => {
+                                return Err(malformed(DIRECTIVE, format!("an element of `{name}` cannot say merge")));
+                            }
+                            _ => self.check_directives(name, item)?,
+                        }
+                    }
+                }
+                _ => self.check_directives(name, value)?,
             }
-            Value::Array(items) => items.iter().try_for_each(|item| self.check_directives(item)),
-            _ => Ok(()),
         }
+        Ok(())
+    }
+
+    /// Checks the directive `name` among the `fields` of a map.
+    fn check_directive(self, around: &str, name: &str, fields: &Map<String, Value>) -> Result<(), PatchError> {
+        let value = &fields[name];
+        if name == DIRECTIVE {
+            let is_known = ["delete", "replace", "merge"].iter().any(|word| value == word);
+            return if is_known { Ok(()) } else { Err(PatchError::UnknownDirective(format!("{name}: {value}"))) };
+        }
+        let is_known = name == RETAIN || [DELETE_FROM, SET_ORDER].iter().any(|begin| name.starts_with(begin));
+        if !is_known || self != Self::Kubernetes {
+            return Err(PatchError::UnknownDirective(name.to_owned()));
+        }
+        let listed = value.as_array().ok_or_else(|| malformed(name, "expected a list".to_owned()))?;
+        let missing = if let Some(list) = name.strip_prefix(SET_ORDER) {
+            let key = self.key(around, list).unwrap_or(Key::Whole);
+            let listed: BTreeSet<String> = listed.iter().map(|element| key.name(element)).collect();
+            let changes = fields.get(list).and_then(Value::as_array).into_iter().flatten();
+            let names = changes.filter(|change| directive(change).is_none()).map(|change| key.name(change));
+            names.filter(|_| !listed.is_empty()).find(|name| !listed.contains(name))
+        } else if name == RETAIN {
+            let listed: BTreeSet<&str> = listed.iter().filter_map(Value::as_str).collect();
+            let set = fields.iter().filter(|(field, value)| !field.starts_with('$') && !value.is_null());
+            set.map(|(field, _)| field).find(|field| !listed.contains(field.as_str())).cloned()
+        } else {
+            None
+        };
+        missing.map_or(Ok(()), |missing| Err(malformed(name, format!("it lacks {missing}, which the patch sets"))))
     }
 
     /// `around` is the field that has `target`.
@@ -230,6 +267,10 @@ fn remove_as_directed(target: &mut Map<String, Value>, patch: &Map<String, Value
             list.retain(|word| !deleted.contains(&word.to_string()));
         }
     }
+}
+
+fn malformed(directive: &str, why: String) -> PatchError {
+    PatchError::MalformedDirective { directive: directive.to_owned(), why }
 }
 
 fn directive(value: &Value) -> Option<&str> {

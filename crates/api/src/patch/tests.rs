@@ -130,6 +130,35 @@ fn directives_are_carried_out_or_refused() {
 }
 
 #[test]
+fn a_directive_that_cannot_be_carried_out_as_it_stands_is_refused() {
+    let object = json!({"tolerations": [{"key": "a"}], "env": [{"name": "A"}]});
+    for (change, expected) in [
+        (json!({"tolerations": [{"key": "b", "$patch": "delete"}]}), "`tolerations` is replaced as a whole"),
+        (json!({"env": [{"name": "A", "$retainKeys": ["name"], "value": "x"}]}), "it lacks value"),
+        (json!({"$retainKeys": "env"}), "expected a list"),
+        (json!({"$setElementOrder/env": "x"}), "expected a list"),
+        (json!({"$setElementOrder/env": [{"name": "A"}], "env": [{"name": "B"}]}), "it lacks \"B\""),
+        (json!({"env": [{"name": "A", "$patch": "merge"}]}), "cannot say merge"),
+        (json!({"$patch": "delete"}), "cannot delete its object"),
+    ] {
+        let refused = patch(&mut object.clone(), &change, PatchKind::Strategic).unwrap_err().to_string();
+        assert!(refused.contains(expected), "{change}: {refused}");
+    }
+    let misspelt = json!([{"op": "replace", "path": "/env", "vaule": []}]);
+    assert_eq!(patch(&mut object.clone(), &misspelt, PatchKind::Operations), Err(PatchError::NoValue { index: 0 }));
+    assert_patched(PatchKind::Operations, &object, &json!([{"op": "test", "path": "/args", "value": null}]), &object);
+}
+
+#[test]
+fn an_apply_tells_ports_apart_by_their_protocol() {
+    let manifest = json!({"spec": {"ports": [{"port": 53}, {"port": 53, "protocol": "UDP"}]}});
+    let ports =
+        [("TCP", 30_000), ("UDP", 30_001)].map(|(kind, node)| json!({"port": 53, "protocol": kind, "nodePort": node}));
+    let live = json!({"spec": {"ports": ports}});
+    assert_eq!(three_way(&manifest, &manifest, &live), live);
+}
+
+#[test]
 fn numbers_are_equal_in_any_form() {
     let test = |there: Value, value: Value| {
         let operations = json!([{"op": "test", "path": "/n", "value": value}]);

@@ -22,6 +22,9 @@ use resource::{Resource, refuse_duplicates};
 use crate::manifests::read_file;
 
 const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+/// The kind of a directory that changes its own objects, and of one that changes those of the directory that names it.
+const KUSTOMIZATION: &str = "Kustomization";
+const COMPONENT: &str = "Component";
 /// How deeply kustomizations may name others, and how many one build may read.
 const DEPTH_MAX: usize = 16;
 const DIRECTORIES_MAX: usize = 1_000;
@@ -35,11 +38,11 @@ const ADVICE: &str = "use `kustomize build DIR | holdfast apply -f -`";
 /// The objects of a directory, as YAML.
 pub(crate) fn build(dir: &Path) -> anyhow::Result<String> {
     let mut resources = Vec::new();
-    Directory::build(dir, &mut resources, 0, &mut 0)?;
+    Directory::build(dir, None, &mut resources, 0, &mut 0)?;
     for resource in resources.iter_mut().filter(|resource| resource.needs_suffix) {
         resource.set("name", &format!("{}-{}", resource.place.name, generate::name_suffix(&resource.object)))?;
     }
-    transform::follow_names(&mut resources);
+    transform::follow_names(&mut resources)?;
     resources.retain(|resource| !resource.is_local());
     // Pods find their configuration when they start.
     resources.sort_by_key(|resource| resource.object.pointer("/spec/template").is_some() || resource.kind() == "Pod");
@@ -74,8 +77,15 @@ struct Directory<'a> {
 }
 
 impl Directory<'_> {
-    /// Adds the objects of a directory, and changes all objects as it says. `count` is the number of directories read so far.
-    fn build(path: &Path, resources: &mut Vec<Resource>, depth: usize, count: &mut usize) -> anyhow::Result<()> {
+    /// Adds the objects of a directory, and changes all objects as it says. `kind` is the one that its file must have.
+    /// `count` is the number of directories read so far.
+    fn build(
+        path: &Path,
+        kind: Option<&str>,
+        resources: &mut Vec<Resource>,
+        depth: usize,
+        count: &mut usize,
+    ) -> anyhow::Result<()> {
         *count += 1;
         let number = *count;
         ensure!(
@@ -87,6 +97,10 @@ impl Directory<'_> {
         let mut build = || {
             let mut fields =
                 read_values(&file)?.pop().and_then(|value| value.as_object().cloned()).context("expected a map")?;
+            let own = fields.get("kind").and_then(Value::as_str).unwrap_or(KUSTOMIZATION);
+            let (kind, list) = (kind.unwrap_or(own), if own == COMPONENT { "components" } else { "resources" });
+            ensure!([KUSTOMIZATION, COMPONENT].contains(&own), "expected the kind {KUSTOMIZATION} or {COMPONENT}");
+            ensure!(own == kind, "it has the kind {own}: name its directory under `{list}`");
             fields.retain(|field, value| {
                 !value.is_null() && !["apiVersion", "kind", "metadata"].contains(&field.as_str())
             });
@@ -123,7 +137,7 @@ impl Directory<'_> {
             );
             if self.path.join(name).is_dir() {
                 let mut own = Vec::new();
-                Directory::build(&self.path.join(name), &mut own, depth + 1, count)?;
+                Directory::build(&self.path.join(name), Some(KUSTOMIZATION), &mut own, depth + 1, count)?;
                 resources.extend(own);
             } else {
                 for value in read_values(&self.find(name)?)? {
@@ -146,7 +160,7 @@ impl Directory<'_> {
         self.file
             .components
             .iter()
-            .try_for_each(|name| Directory::build(&self.path.join(name), resources, depth + 1, count))
+            .try_for_each(|name| Directory::build(&self.path.join(name), Some(COMPONENT), resources, depth + 1, count))
     }
 
     fn generate(&self, kind: &str, generator: &Generator, resources: &mut Vec<Resource>) -> anyhow::Result<()> {
@@ -226,7 +240,11 @@ impl Directory<'_> {
             file.labels.iter().chain([&common]).for_each(|labels| transform::add_labels(resource, labels));
             transform::add_annotations(&mut resource.object, &file.common_annotations);
         }
-        file.patches_json6902.iter().try_for_each(|patch| self.patch(patch, resources))?;
+        for patch in &file.patches_json6902 {
+            let is_named = patch.target.as_ref().is_some_and(|target| !target.name.is_empty());
+            ensure!(is_named, "patchesJson6902: a patch must have a `target` with a `name`");
+            self.patch(patch, resources)?;
+        }
         for replicas in &file.replicas {
             let is_it = |one: &&mut Resource| {
                 SCALED.contains(&one.kind()) && one.places().any(|place| place.name == replicas.name)
@@ -245,6 +263,10 @@ impl Directory<'_> {
             (None, Some(text)) => ("a patch", values("patch", text)?),
             _ => bail!("a patch must have one of `path` and `patch`"),
         };
+        ensure!(
+            documents.len() <= 1 || patch.target.is_none(),
+            "{name} has several patches, so it cannot have a `target`"
+        );
         let mut apply = |document| patch::apply(document, patch.target.as_ref(), resources);
         documents.into_iter().try_for_each(&mut apply).with_context(|| name.to_owned())
     }

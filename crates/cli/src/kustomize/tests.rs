@@ -77,6 +77,12 @@ fn a_reference_follows_the_object_of_its_own_base() {
     std::fs::write(dir.path().join("kustomization.yaml"), "resources: [a, b]").unwrap();
     let objects = values("built", &build(dir.path()).unwrap()).unwrap();
     assert_eq!([&objects[2]["spec"]["serviceName"], &objects[3]["spec"]["serviceName"]], ["a-db", "b-db"]);
+
+    let outsider = "{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: top}, spec: {serviceName: db}}";
+    std::fs::write(dir.path().join("top.yaml"), outsider).unwrap();
+    std::fs::write(dir.path().join("kustomization.yaml"), "resources: [a, b, top.yaml]").unwrap();
+    let refused = build(dir.path()).unwrap_err().to_string();
+    assert!(refused.contains("Service \"db\" may be \"a-db\" or \"b-db\""), "{refused}");
 }
 
 #[test]
@@ -149,6 +155,10 @@ fn mistakes_are_refused_with_their_file_and_their_cause() {
             "{resources: [../base], patches: [{target: {}, patch: '[{op: remove, path: /metadata}]'}]}",
             "no `metadata.name`",
         ),
+        ("components: [../base]", "it has the kind Kustomization: name its directory under `resources`"),
+        ("kind: Kustomisation", "expected the kind Kustomization or Component"),
+        ("patchesJson6902: [{target: {kind: Pod}, patch: '[]'}]", "must have a `target` with a `name`"),
+        ("patches: [{target: {kind: Pod}, patch: \"{a: b}\\n---\\n{a: c}\"}]", "has several patches"),
         ("{resources: [../base], replicas: [{name: web, count: 1}]}", "there is no set"),
     ] {
         let error = format!("{:#}", built(overlay).unwrap_err());

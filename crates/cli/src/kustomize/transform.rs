@@ -122,8 +122,8 @@ pub(super) fn set_image(resources: &mut [Resource], wanted: &Image) -> anyhow::R
     Ok(())
 }
 
-/// Lets the fields that name an object by a former name follow it.
-pub(super) fn follow_names(resources: &mut [Resource]) {
+/// Lets the fields that name an object by a former name follow it. Refuses a name that may mean several objects.
+pub(super) fn follow_names(resources: &mut [Resource]) -> anyhow::Result<()> {
     let names = |one: &Resource| one.places().map(|place| place.name.clone()).collect::<Vec<_>>();
     let known =
         |one: &Resource| (one.kind().to_owned(), one.place.namespace.clone(), names(one), one.directories.clone());
@@ -132,6 +132,7 @@ pub(super) fn follow_names(resources: &mut [Resource]) {
         let (own, passed) = (resource.place.namespace.clone(), &resource.directories);
         let more = resource.references.iter().map(|[around, field, kind]| (&**around, &**field, &**kind));
         let references: Vec<_> = REFERENCES.into_iter().chain(more).collect();
+        let mut unclear = None;
         each_map(&mut resource.object, "", &mut |around, map| {
             for (_, field, kind) in references.iter().filter(|(known, ..)| *known == around) {
                 let Some(Value::String(name)) = map.get_mut(*field) else { continue };
@@ -141,12 +142,22 @@ pub(super) fn follow_names(resources: &mut [Resource]) {
                 // Of the objects from the nearest kustomization, the one that had this name last.
                 let ranked = reached.filter_map(|(.., names, directories)| {
                     let age = names.iter().rev().position(|one| one == name)?;
-                    Some((passed.iter().position(|number| directories.contains(number)), age, names.last()?))
+                    Some(((passed.iter().position(|number| directories.contains(number)), age), names.last()?))
                 });
-                if let Some((.., present)) = ranked.min() {
-                    name.clone_from(present);
+                let mut ranked: Vec<_> = ranked.collect();
+                ranked.sort_unstable();
+                match ranked[..] {
+                    [(best, one), (next, other), ..] if best == next => {
+                        unclear = Some(format!("{kind} {name:?} may be {one:?} or {other:?}"));
+                    }
+                    [(_, present), ..] => name.clone_from(present),
+                    [] => {}
                 }
             }
         });
+        if let Some(unclear) = unclear {
+            anyhow::bail!("{resource}: {unclear}: give them different names");
+        }
     }
+    Ok(())
 }
