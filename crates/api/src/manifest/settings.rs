@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use serde::de::DeserializeOwned;
 use serde_saphyr::Error;
 
+use super::known::closest;
 use super::mend::is_blank_of_web_pages;
 use super::node::{Node, Place, Value};
 use super::reader::Finding;
@@ -40,20 +41,38 @@ pub fn parse_as<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 /// The line and the cause of an error of the parser, if more is known about them than the parser says.
 #[must_use]
 pub fn explain(text: &str, error: &Error) -> Option<(u64, String)> {
-    let found = syntax::damage_by_copying(text).or_else(|| misplaced_blank(text)).or_else(|| {
-        syntax::split(text).into_iter().find_map(|chunk| {
-            let (nodes, findings) = syntax::read(&chunk.text);
-            let line = error.location()?.line().saturating_sub(chunk.lines_before);
-            let is_null = matches!(error.without_snippet(), Error::NullIntoString { .. });
-            let empty = || nodes.iter().filter(|_| is_null).find_map(|node| last_empty_key(node, line));
-            let empty =
-                || empty().map(|key| Finding::at(key.place, format!("`{}` has no value", shown(&key.as_key()))));
-            let mut found = findings.into_iter().next().or_else(empty)?;
-            found.place.line += chunk.lines_before;
-            Some(found)
-        })
-    })?;
+    let found = syntax::damage_by_copying(text).or_else(|| reworded(error)).or_else(|| misplaced_blank(text)).or_else(
+        || {
+            syntax::split(text).into_iter().find_map(|chunk| {
+                let (nodes, findings) = syntax::read(&chunk.text);
+                let line = error.location()?.line().saturating_sub(chunk.lines_before);
+                let is_null = matches!(error.without_snippet(), Error::NullIntoString { .. });
+                let empty = || nodes.iter().filter(|_| is_null).find_map(|node| last_empty_key(node, line));
+                let empty =
+                    || empty().map(|key| Finding::at(key.place, format!("`{}` has no value", shown(&key.as_key()))));
+                let mut found = findings.into_iter().next().or_else(empty)?;
+                found.place.line += chunk.lines_before;
+                Some(found)
+            })
+        },
+    )?;
     Some((found.place.line, found.message))
+}
+
+/// The mistakes for which the parser has no advice, or advice for programmers.
+fn reworded(error: &Error) -> Option<Finding> {
+    let message = match error.without_snippet() {
+        Error::MultipleDocuments { .. } => "another document begins here, and the file can have only one".to_owned(),
+        Error::DuplicateMappingKey { key: Some(key), .. } => format!("duplicate field `{}`", shown(key)),
+        Error::SerdeUnknownField { field, expected, .. } if !field.contains(is_blank_of_web_pages) => {
+            match closest(field, expected.iter().copied()) {
+                Some(meant) => format!("unknown field `{}`, did you mean `{meant}`?", shown(field)),
+                None => format!("unknown field `{}`, expected one of {}", shown(field), expected.join(", ")),
+            }
+        }
+        _ => return None,
+    };
+    Some(Finding::at(error.location()?.into(), message))
 }
 
 /// A no-break space in the indentation of a line, or after its first colon. The parser takes it for a part of a word.
@@ -92,10 +111,24 @@ mod tests {
             ("# note\n---\na:\n  b:\n  c: d\n", "line 4: `b` has no value"),
             ("a:\n\tb: c\n", "line 2: the line is indented with a tab"),
             ("a: [b]\n", "at line 1"),
+            ("a: {}\na: {}\n", "line 2: duplicate field `a`"),
+            ("a: {}\n---\nb: {}\n", "the file can have only one"),
         ] {
             let error = parse_as::<BTreeMap<String, BTreeMap<String, String>>>(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn a_misspelt_field_is_named_with_the_right_one() {
+        #[derive(Debug, serde::Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Settings {
+            #[serde(rename = "about")]
+            _about: String,
+        }
+        let error = parse_as::<Settings>("about: |\n  a:\u{a0}b\nabuot: x\n").unwrap_err();
+        assert_eq!(error, "line 3: unknown field `abuot`, did you mean `about`?");
     }
 
     #[test]

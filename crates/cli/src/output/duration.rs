@@ -112,7 +112,8 @@ fn parse(text: &str, units: &[(&str, u64)], examples: &str) -> Result<u64, Strin
             true => number
                 .parse::<f64>()
                 .ok()
-                .filter(|count| *count < 1e9)
+                // A fraction of a millisecond would be taken for no time at all.
+                .filter(|count| *count == 0.0 || (0.5 / *unit_ms as f64..1e9).contains(count))
                 .map(|count| (count * *unit_ms as f64).round() as u64),
             false => number.parse::<u64>().ok().and_then(|count| count.checked_mul(*unit_ms)),
         };
@@ -162,7 +163,7 @@ mod tests {
         for (text, ms) in good {
             assert_eq!(parse_ms(text), Ok(ms), "{text}");
         }
-        for text in ["", "s", "5x", "-1s", "1.5", "1.5.2s", ".s", "m5"] {
+        for text in ["", "s", "5x", "-1s", "1.5", "1.5.2s", ".s", "m5", "0.0001s"] {
             assert!(parse_ms(text).is_err(), "{text}");
         }
     }

@@ -32,7 +32,7 @@ impl Undo {
 
     /// Ends the faults that an earlier launcher has left.
     pub(super) fn carry_out(layout: &Layout) -> io::Result<()> {
-        let Some(undo) = files::read_json::<Self>(&Self::path(layout))? else { return Ok(()) };
+        let Some(undo) = files::read_json_if_whole::<Self>(&Self::path(layout))? else { return Ok(()) };
         let boot_id = processes::boot_id()?;
         for dir in &undo.throttled {
             if let Some(file) = ShimFile::read(dir)?.filter(|file| file.boot_id == boot_id) {
