@@ -30,7 +30,7 @@ use tonic::codegen::http::{HeaderMap, header::AUTHORIZATION};
 pub(crate) use connected::{Arrival, Connected, Proof};
 pub(crate) use ending::Ending;
 pub(crate) use refusal::{of_other_name, of_role};
-pub(crate) use signing::sign;
+pub(crate) use signing::{sign, sign_with};
 
 /// How long one attempt to get the present state may take.
 const CATCH_UP_MAX: Duration = Duration::from_secs(10);

@@ -18,7 +18,12 @@ pub(crate) fn sign(access: &Access, key: &Name, token: &Token) -> Result<String,
         Some(Err(error)) => return Err(ApiError::internal(format!("reading the authority: {error}"))),
         None => return Err(ApiError::not_found("token", key.as_str())),
     };
+    Ok(sign_with(&signer, key, token))
+}
+
+/// The same, signed by this authority.
+pub(crate) fn sign_with(signer: &Authority, key: &Name, token: &Token) -> String {
     let (name, number) = (plain_name(key).to_owned(), token.number.0);
     let grant = Grant { role: token.role, name, number, expires_at_s: token.expires_at_ms / 1_000 };
-    Ok(grant.sign(&signer.fingerprint(), signer.token_key()))
+    grant.sign(&signer.fingerprint(), signer.token_key())
 }

@@ -142,9 +142,6 @@ mod tests {
     fn a_restore_needs_an_empty_directory_and_revives_no_revoked_token() {
         let (directory, mut state) = (tempfile::tempdir().unwrap(), state());
         let path = directory.path();
-        let authority = access::Authority::generate().unwrap();
-        let (fingerprint, pem) = (authority.fingerprint().to_string().into(), authority.to_pem().into());
-        state.apply(&Event::AuthorityAdded { fingerprint, pem });
         state.apply(&Event::TokenRevoked { token: "admin".into() });
         let server = restore(state.clone(), path).unwrap();
         assert!(matches!(restore(state, path), Err(BackupError::NotEmpty(_))));

@@ -1,7 +1,7 @@
 //! Makes the directory of a server from a backup.
 
 use super::{BackupError, unusable};
-use crate::access::sign;
+use crate::access::{sign, sign_with};
 use crate::cluster::bootstrap::single::ADMIN_TOKEN;
 use crate::storage::data_dir::{has_journal, open_dir};
 use crate::storage::stopped::{create_in_term, now_ms};
@@ -61,6 +61,10 @@ fn administrator_token(state: &mut State, signer: &Authority, now_ms: u64) -> Re
     let key = Name::new(ADMINISTRATOR);
     if !state.access.administrators(now_ms).any(|known| *known == key) {
         state.apply(&Event::TokenCreated { token: key.clone(), role: Role::Admin, expires_at_ms: 0 });
+    }
+    if state.access.authorities.is_empty() {
+        // The server gives the state the authority of its file.
+        return Ok(sign_with(signer, &key, &state.access.tokens[&key]));
     }
     sign(&state.access, &key, &state.access.tokens[&key]).map_err(|error| unusable(error.message()))
 }
