@@ -248,11 +248,20 @@ fn what_get_prints_is_applied_without_a_change() {
     let is_available = || cluster.field("sts", "web", "/status/availableReplicas").is_some_and(|count| count == 1);
     cluster.wait("web-0 is available", is_available);
     // The cluster has made all of them but the set, and has added to that.
-    let kinds = "sts,pvc,pv";
+    let kinds = "sts,pods,pvc,pv";
     let shown = || cluster.ok(&["get", kinds, "-o", "jsonpath={.items[*].spec} {.items[*].status}"]);
     let (before, uid) = (shown(), cluster.uid("web-0"));
     assert!(before.contains("updateRevision") && before.contains("claimRef"), "{before}");
     // As with kubectl, this adds the annotation in which `apply` remembers the manifest.
     cluster.apply(&cluster.file("exported.yaml", &cluster.ok(&["get", kinds, "-o", "yaml"])));
     assert_eq!((shown(), cluster.uid("web-0")), (before, uid));
+
+    // Agents make nodes, so these are written back by `label` and `annotate` alone.
+    let node =
+        || cluster.ok(&["get", "node", "n1", "-o", "jsonpath={.metadata.labels} {.metadata.annotations} {.spec}"]);
+    let before = node();
+    for (verb, change) in [("label", "a=b"), ("annotate", "a=b"), ("label", "a-"), ("annotate", "a-")] {
+        cluster.ok(&[verb, "node", "n1", change]);
+    }
+    assert_eq!(node(), before);
 }

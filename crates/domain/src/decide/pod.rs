@@ -5,8 +5,8 @@ use crate::budget::{budget_state, budgets_of};
 use crate::command::Rejection;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
-use crate::object::{Phase, Pod};
-use crate::spec::{BudgetBound, Labels, Template};
+use crate::object::{Phase, Pod, PodClaim};
+use crate::spec::{BudgetBound, Labels, NamedClaim, Template};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::sync::Arc;
@@ -23,18 +23,21 @@ fn find<'a>(state: &'a State, key: &Key, uid: Option<&Name>) -> Result<&'a Arc<P
     }
 }
 
-/// Creates a bare pod. Of an existing one, only labels, annotations and finalizers can change.
+/// Creates a bare pod. Of an existing pod, only labels, annotations and finalizers can change.
 pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decision {
     let Some(pod) = state.pods.get(key) else {
         return Ok(vec![Event::BarePodCreated { pod: key.clone(), template: Arc::clone(template) }]);
     };
     let invalid = |field, rule| Err(Rejection::Invalid { kind: "pod", name: key.name.to_string(), field, rule });
-    if !pod.is_bare() {
-        return invalid("metadata.name", format!("is that of a pod of statefulset {}", pod.set));
-    }
-    let Template { labels, annotations, finalizers, .. } = (*pod.template).clone();
-    if !pod.template.means_same(&Template { labels, annotations, finalizers, ..(**template).clone() }) {
-        return invalid("spec", "may not be changed: delete the pod and make it anew".to_owned());
+    // A pod is shown with its claims in place of the volumes of its template.
+    let claim = |own: &PodClaim| NamedClaim { volume: own.volume.clone(), claim: own.claim.name.clone() };
+    let shown = Template { volumes: pod.claims.iter().map(claim).collect(), ..(*pod.template).clone() };
+    let Template { labels, annotations, finalizers, .. } = shown.clone();
+    if !shown.means_same(&Template { labels, annotations, finalizers, ..(**template).clone() }) {
+        return match pod.is_bare() {
+            true => invalid("spec", "may not be changed: delete the pod and make it anew".to_owned()),
+            false => invalid("metadata.name", format!("is that of a pod of statefulset {}", pod.set)),
+        };
     }
     mark(state, key, &template.labels, &template.annotations, &template.finalizers)
 }
