@@ -9,7 +9,7 @@ use crate::users::{STRANGER, as_stranger};
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 
@@ -168,6 +168,10 @@ fn a_cluster_that_was_started_with_sudo_obeys_the_user_who_typed_it() {
     assert_eq!(as_anna(&["exec", "set-0", "--", "sh", "-c", "echo $POD_NAME"]), "set-0\n");
     as_anna(&["fault", "restart", "n1"]);
     as_anna(&["status"]);
+    as_anna(&["token", "rotate"]);
+    let kubeconfig = fs::metadata(cluster.path("kubeconfig")).expect("up has written it");
+    assert_eq!((kubeconfig.uid(), kubeconfig.mode() & 0o777), (ANNA, 0o600));
+    assert!(as_anna(&["kubeconfig"]).contains("local-kubeconfig"));
     let directory = fs::canonicalize(&data_dir).expect("the directory is there").display().to_string();
     assert!(as_anna(&["clusters", "-o", "name"]).lines().any(|line| line == directory));
     assert_eq!(cluster.ok(&["get", "pods", "-o", "name"]), "pod/set-0\n", "root is served, too");

@@ -22,14 +22,18 @@ pub(crate) struct Console {
 
 impl Console {
     /// Starts the binary at a terminal of this size.
-    pub(crate) fn start(cluster: &Cluster, arguments: &[&str], [rows, columns]: [u16; 2]) -> Self {
+    pub(crate) fn start(cluster: &Cluster, arguments: &[&str], size: [u16; 2]) -> Self {
+        Self::of(cluster.command(arguments), size)
+    }
+
+    /// Starts any program in that way.
+    pub(crate) fn of(mut command: std::process::Command, [rows, columns]: [u16; 2]) -> Self {
         let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
         let own = rustix::pty::openpt(flags).expect("there are terminals");
         rustix::pty::unlockpt(&own).expect("a new terminal can be opened");
         let other = File::from(rustix::pty::ioctl_tiocgptpeer(&own, flags).expect("a terminal has two sides"));
         rustix::termios::tcsetwinsize(&own, size(rows, columns)).expect("a terminal has a size");
         let side = || other.try_clone().expect("a terminal can be handed on");
-        let mut command = cluster.command(arguments);
         let child = command.stdin(side()).stdout(side()).stderr(side()).spawn().expect("the binary starts");
         let before = rustix::termios::tcgetattr(&other).expect("a terminal has attributes");
         let own = File::from(own);

@@ -455,7 +455,11 @@ pub(crate) struct Follower {
 
 impl Follower {
     pub(crate) fn start(cluster: &Cluster, arguments: &[&str]) -> Self {
-        let mut command = cluster.command(arguments);
+        Self::of(cluster.command(arguments))
+    }
+
+    /// Starts any program.
+    pub(crate) fn of(mut command: Command) -> Self {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary starts");
         let stdout = BufReader::new(child.stdout.take().expect("stdout is a pipe"));
         let (sender, lines) = mpsc::channel();

@@ -27,6 +27,8 @@ mod grpc;
 mod harness;
 mod identity;
 mod joining;
+mod kubeconfig;
+mod kubernetes;
 mod lifecycle;
 mod limits;
 mod links;

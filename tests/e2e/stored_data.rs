@@ -168,7 +168,9 @@ fn has_every_token(cluster: &Cluster) {
     }
     let listed = values(&cluster.ok(&["token", "list", "-o", "json"]));
     let listed = listed[0]["items"].as_array().expect("a list has items");
-    let valid = listed.iter().filter(|token| token["status"] == "Valid").cloned().collect();
+    // `up` has made the token of the kubeconfig.
+    let is_recorded = |token: &&Value| token["status"] == "Valid" && token["name"] != "local-kubeconfig";
+    let valid = listed.iter().filter(is_recorded).cloned().collect();
     assert_eq!(differences_of("tokens", &recorded["valid"], &valid), [""; 0]);
 }
 

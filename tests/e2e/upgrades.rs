@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::harness::{Cluster, PRESENT, SERVERS, SMALL};
+use crate::kubernetes::Kubectl;
 use crate::local::kill_launcher;
 use crate::needs::released_program;
 use crate::nodes::{goes_on, life};
@@ -72,13 +73,13 @@ fn stop_and_start(released: &Path) {
 }
 
 #[test]
-#[ignore = "needs HOLDFAST_RELEASED"]
+#[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn a_running_cluster_of_the_latest_release_is_upgraded_under_its_pods() {
     upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 1));
 }
 
 #[test]
-#[ignore = "needs HOLDFAST_RELEASED_2180A53"]
+#[ignore = "needs HOLDFAST_RELEASED_2180A53 and kubectl"]
 fn a_running_cluster_of_the_first_release_is_upgraded_under_its_pods() {
     upgrade_process_by_process(&first_release(), |cluster| {
         assert_eq!(event_level(cluster, "s1"), 0);
@@ -124,6 +125,11 @@ fn upgrade_process_by_process(released: &Path, check_mixed: impl Fn(&Cluster)) {
     kill_launcher(&cluster);
     cluster.up_again();
     PODS.iter().zip(&before).for_each(|(pod, before)| goes_on(&cluster, pod, before));
+    // The objects from before have their statuses and their namespace in the Kubernetes API.
+    let kubectl = Kubectl::newest(&cluster);
+    kubectl.ok("wait --for=jsonpath={.status.readyReplicas}=3 sts/web");
+    assert_eq!(kubectl.ok("get pod web-1 -o jsonpath={.metadata.uid}"), before[1].0);
+    kubectl.ok("describe namespace/default statefulset/web persistentvolumeclaim/data-web-1");
     assert_eq!(cluster.ok(&["exec", "web-1", "--", "sh", "-c", "echo $POD_UID"]).trim_end(), before[1].0);
     cluster.ok(&["delete", "pod", "web-1"]);
     cluster.wait("web-1 is made anew", || cluster.is_replaced("web-1", &before[1].0));

@@ -28,6 +28,23 @@ fn a_watch_goes_on_at_another_server_and_misses_nothing() {
 }
 
 #[test]
+fn notes_are_printed_only_when_their_type_is_asked_for() {
+    let cluster = Cluster::up_with(&SMALL);
+    cluster.apply(&cluster.file("set.yaml", &idle("set", 1, "")));
+    cluster.wait_ready(&["set-0"]);
+    for command in [&["events", "-A"][..], &["get", "events", "-A"], &["describe", "sts", "set"]] {
+        let text = cluster.ok(command);
+        assert!(text.contains("SetCreated"), "{text}");
+        assert!(!text.contains("StatusNoted") && !text.contains("NamespaceCreated"), "{text}");
+    }
+    let all = cluster.ok(&["events", "-A", "--type", "*", "-o", "json"]);
+    assert!(all.contains("StatusNoted") && all.contains("NamespaceCreated"), "{all}");
+    for (line, revision) in all.lines().zip(1_u64..) {
+        assert_eq!(Event::read(line).revision, revision, "{line}");
+    }
+}
+
+#[test]
 fn get_prints_an_object_again_when_it_or_its_pods_change() {
     let cluster = Cluster::up();
     cluster.apply(&cluster.file("set.yaml", &idle("set", 0, "")));

@@ -1,8 +1,8 @@
 //! The table of kinds: the names, the scope, the verbs and the readers of each kind of object, and where the state keeps its objects.
 
-use crate::record::Store;
 use domain::ObjectKind;
 use domain::config::ConfigKind;
+use domain::record::Store;
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::LazyLock;

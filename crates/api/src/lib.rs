@@ -42,7 +42,6 @@ pub mod name;
 pub mod patch;
 pub mod quantity;
 pub mod reason;
-pub mod record;
 pub mod rollout;
 pub mod routes;
 pub mod selector;

@@ -4,6 +4,7 @@ use crate::name::{check_label_key, check_label_value};
 use crate::text::quoted;
 use domain::id::Name;
 use domain::spec::Labels;
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 /// How many conditions a selector can have. A server tries each of them on every object of a list.
@@ -24,10 +25,12 @@ enum Term {
     NotIn(Name, BTreeSet<Name>),
     Has(Name),
     HasNot(Name),
+    /// A whole number that compares so with this one.
+    Compares(Name, Ordering, i64),
 }
 
 impl Selector {
-    /// Reads `key=value,key!=value,key in (a, b),key notin (a),key,!key`.
+    /// Reads `key=value,key!=value,key in (a, b),key notin (a),key,!key,key>1,key<1`.
     ///
     /// # Errors
     /// A sentence about the first term that is none.
@@ -53,6 +56,10 @@ impl Selector {
             Term::NotIn(key, values) => labels.get(key).is_none_or(|value| !values.contains(value)),
             Term::Has(key) => labels.contains_key(key),
             Term::HasNot(key) => !labels.contains_key(key),
+            Term::Compares(key, order, bound) => {
+                let number = labels.get(key).and_then(|value| value.as_str().parse::<i64>().ok());
+                number.is_some_and(|number| number.cmp(bound) == *order)
+            }
         })
     }
 }
@@ -81,6 +88,11 @@ fn parse_term(text: &str) -> Result<Term, String> {
             (key, Term::NotIn, vec![value])
         } else if let Some((key, value)) = text.split_once('=') {
             (key, Term::In, vec![value.strip_prefix('=').unwrap_or(value)])
+        } else if let Some((key, bound)) = text.split_once(['<', '>']) {
+            let order = if text.contains('<') { Ordering::Less } else { Ordering::Greater };
+            let bound = bound.trim().parse().map_err(|_| refuse("expected a whole number"))?;
+            check_label_key(key.trim()).map_err(|error| refuse(&error.to_string()))?;
+            return Ok(Term::Compares(key.trim().into(), order, bound));
         } else {
             let key = text.trim_start_matches('!').trim();
             check_label_key(key).map_err(|error| refuse(&error.to_string()))?;
@@ -96,6 +108,10 @@ fn parse_term(text: &str) -> Result<Term, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::test_runner::{Config as ProptestConfig, RngSeed};
+
+    /// Texts of which many are selectors.
+    const SELECTOR: &str = "!?[abé]( ?(=|==|!=|<|>| in \\(| notin \\()[12,]{0,2}\\)?)?";
 
     #[test]
     fn labels_are_selected_by_values_and_presence() {
@@ -119,6 +135,26 @@ mod tests {
         ];
         for (selector, expected) in table {
             assert_eq!(Selector::parse(selector).unwrap().selects(&labels), expected, "{selector}");
+        }
+    }
+
+    proptest::proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_number_is_less_equal_or_greater(number in 0..20_u8, bound in 0..20_u8) {
+            let labels: Labels = [("n".into(), number.to_string().into())].into();
+            let selected = ["<", "=", ">"].map(|sign| Selector::parse(&format!("n {sign} {bound}")).unwrap().selects(&labels));
+            assert_eq!(selected, [number < bound, number == bound, number > bound]);
+        }
+
+        #[test]
+        fn two_selectors_together_select_what_both_do(one in SELECTOR, other in SELECTOR) {
+            let labels: Labels = [("a".into(), "1".into())].into();
+            let selects = |text: &str| Selector::parse(text).map(|selector| selector.selects(&labels));
+            if let (Ok(first), Ok(second)) = (selects(&one), selects(&other)) {
+                assert_eq!(selects(&format!("{one},{other}")), Ok(first && second));
+            }
         }
     }
 

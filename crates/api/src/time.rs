@@ -30,6 +30,29 @@ pub fn format_ms(ms_since_epoch: u64) -> String {
     if ms_since_epoch.is_multiple_of(1000) { format!("{timestamp:.0}") } else { format!("{timestamp:.3}") }
 }
 
+/// A length of time in two units at most, as kubectl writes it: 3m12s.
+#[must_use]
+pub fn format_duration_ms(ms: u64) -> String {
+    let pair = |big: u64, big_unit, small: u64, small_unit| match small {
+        0 => format!("{big}{big_unit}"),
+        _ => format!("{big}{big_unit}{small}{small_unit}"),
+    };
+    let seconds = ms / 1_000;
+    let (minutes, hours) = (seconds / 60, seconds / 3_600);
+    let (days, years) = (hours / 24, hours / 24 / 365);
+    match seconds {
+        0..120 => format!("{seconds}s"),
+        120..600 => pair(minutes, "m", seconds % 60, "s"),
+        600..10_800 => format!("{minutes}m"),
+        10_800..28_800 => pair(hours, "h", minutes % 60, "m"),
+        28_800..172_800 => format!("{hours}h"),
+        172_800..691_200 => pair(days, "d", hours % 24, "h"),
+        _ if years < 2 => format!("{days}d"),
+        _ if years < 8 => pair(years, "y", days % 365, "d"),
+        _ => format!("{years}y"),
+    }
+}
+
 /// Parses a time with any offset. Fractions of a millisecond are cut off.
 ///
 /// # Errors

@@ -5,9 +5,9 @@
 //! compares them with all objects of simulated clusters.
 
 use crate::kinds::{ApiResource, Kinds, Verb};
-use crate::record::Record;
 use crate::v1;
 use domain::id::{Key, Name, NodeName, Revision, VolumeName};
+use domain::record::Record;
 use domain::{Event, ObjectKind, State};
 use std::collections::BTreeSet;
 
@@ -31,11 +31,20 @@ pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Record> {
     Kinds::built_in().get(kind.as_str())?.store.find(state, key)
 }
 
+impl v1::Event {
+    /// Whether it only records a consequence of other events: a changed status, or a new namespace.
+    #[must_use]
+    pub fn is_note(&self) -> bool {
+        matches!(self.r#type.as_str(), "NamespaceCreated" | "StatusNoted")
+    }
+}
+
 impl v1::WatchedObject {
     /// An object as a state has it, or the news that it is gone.
     #[must_use]
     pub fn of(state: &State, kind: ObjectKind, key: &Key) -> Self {
-        let object = find(state, kind, key).and_then(|record| record.to_object(state).into_watched());
+        let object =
+            find(state, kind, key).and_then(|record| crate::convert::record_to_wire(state, &record).into_watched());
         let (namespace, name) = (key.namespace.to_string(), key.name.to_string());
         Self { kind: kind.to_string(), namespace, name, gone: object.is_none(), object }
     }
@@ -52,6 +61,7 @@ pub fn set_counting(event: &Event) -> Option<Key> {
             | Event::PodUnplaced { .. }
             | Event::PodMarked { .. }
             | Event::PodFinalizersChanged { .. }
+            | Event::StatusNoted { .. }
     );
     let (set, _) = pod.name.as_str().rsplit_once('-').filter(|_| kind == ObjectKind::Pod && is_counted)?;
     Some(Key { name: set.into(), namespace: pod.namespace })
@@ -68,6 +78,7 @@ pub const fn sources(kind: ObjectKind) -> &'static [ObjectKind] {
         PersistentVolumeClaim => &[Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass],
         ObjectKind::PodDisruptionBudget => &[Pod, StatefulSet],
         ObjectKind::ConfigMap
+        | ObjectKind::Namespace
         | ObjectKind::Secret
         | ObjectKind::Service
         | ObjectKind::Server
@@ -127,6 +138,7 @@ impl Changes<'_> {
             }
             ObjectKind::Cluster
             | ObjectKind::ConfigMap
+            | ObjectKind::Namespace
             | ObjectKind::Secret
             | ObjectKind::Server
             | ObjectKind::Service
@@ -137,7 +149,9 @@ impl Changes<'_> {
     }
 
     fn subjects(&self, kind: ObjectKind) -> BTreeSet<Key> {
-        self.events.iter().map(|event| event.object()).filter(|(of, _)| *of == kind).map(|(_, key)| key).collect()
+        // The objects of gRPC show no noted status.
+        let events = self.events.iter().filter(|event| !event.is_note());
+        events.map(|event| event.object()).filter(|(of, _)| *of == kind).map(|(_, key)| key).collect()
     }
 
     fn has(&self, kinds: &[ObjectKind]) -> bool {

@@ -576,7 +576,7 @@ fn a_service_is_headless_or_has_an_address() {
 fn the_pods_behind_a_service_are_shown_with_their_ports() {
     let mut state = samples::state();
     let key = Key::new("default", "web-svc");
-    let named = |state: &State| NamedService::of(state, &key, &state.services[&key]);
+    let named = |state: &State| NamedService::of(&state.pods, &key, &state.services[&key]);
     let shown = |state: &State| endpoints_to_wire(state, &key, &state.services[&key], &named(state));
     let pod = state.pods.iter().find(|(_, pod)| pod.binding.is_some()).map(|(pod, _)| pod.clone()).unwrap();
     // It is held, and its service names all of its pods.
@@ -595,9 +595,10 @@ fn the_pods_behind_a_service_are_shown_with_their_ports() {
 #[test]
 fn attachments_show_their_fence() {
     let state = samples::state();
-    let records = api::record::Store::Attachments.range(&state, &Default::default());
-    let attachments: Vec<v1::VolumeAttachment> =
-        records.map(|record| api::manifest::Typed::of(record.to_object(&state)).unwrap()).collect();
+    let records = domain::record::Store::Attachments.range(&state, &Default::default());
+    let attachments: Vec<v1::VolumeAttachment> = records
+        .map(|record| api::manifest::Typed::of(api::convert::record_to_wire(&state, &record)).unwrap())
+        .collect();
     assert_eq!(attachments.len(), 1);
     assert_eq!(attachments[0].metadata.as_ref().unwrap().name, "pv-1.n1");
     let status = attachments[0].status.as_ref().unwrap();
@@ -651,6 +652,14 @@ fn events_name_the_caller_that_asked_for_them() {
     assert_eq!(json["caller"], "token/anna");
     let hers = events_to_wire(&state.cluster, &batch, &subjects, |_, _, caller| caller == "token/anna");
     assert_eq!(hers, shown[..1]);
+}
+
+#[test]
+fn clients_can_tell_notes_from_other_events() {
+    let batch = Batch { events: samples::events(), ..Batch::default() };
+    for (event, shown) in batch.events.iter().zip(events_to_wire(&"c".into(), &batch, &[], |_, _, _| true)) {
+        assert_eq!(shown.is_note(), event.is_note(), "{}", shown.r#type);
+    }
 }
 
 #[test]

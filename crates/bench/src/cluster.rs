@@ -370,7 +370,7 @@ impl Cluster {
         let making = tokio::task::spawn_blocking(move || {
             [pods, 0].map(|pods| {
                 let mut state = TestCluster::in_cluster(&id, pods).follower;
-                (state.identity, state.event_level) = (Name::new(&identity), domain::EventLevel::NEWEST);
+                state.identity = Name::new(&identity);
                 codec::encode(&state)
             })
         });

@@ -3,6 +3,7 @@
 //!
 //! * `verb.rs` lists the verbs for objects and clusters, and `globals.rs` has the options that all verbs take.
 //! * `commands/` has a file for each verb, with its flags and the function that executes it.
+//! * `kubeconfig/` keeps the token in the kubeconfig of a local cluster, and edits the kubeconfigs of the user.
 //! * `output/` has the tables and the other forms of output.
 //! * `past/` reads the files that local clusters and runs of scenarios leave behind.
 
@@ -14,6 +15,7 @@ mod deletion;
 pub mod error;
 pub mod globals;
 pub mod kinds;
+mod kubeconfig;
 mod kustomize;
 pub mod local;
 pub mod manifests;

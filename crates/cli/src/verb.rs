@@ -21,6 +21,7 @@ use crate::commands::events::Events;
 use crate::commands::exec::Exec;
 use crate::commands::get::Get;
 use crate::commands::image::Image;
+use crate::commands::kubeconfig::Kubeconfig;
 use crate::commands::kustomize::Kustomize;
 use crate::commands::label::{Label, MetadataField};
 use crate::commands::logs::Logs;
@@ -139,6 +140,11 @@ pub enum Verb {
     /// Make, list and revoke tokens, and require them.
     #[command(subcommand)]
     Token(Token),
+    /// Print a kubeconfig for kubectl, or merge it into yours.
+    ///
+    /// It has the token of this command (HOLDFAST_TOKEN, --token-file), which needs the role admin or view. Without one, the
+    /// owner of a local cluster gets the token local-kubeconfig, which is made anew if it was revoked.
+    Kubeconfig(Kubeconfig),
 }
 
 /// Executes a verb. The exit code is 0, or that of the command that it ran in a container.
@@ -166,7 +172,8 @@ pub async fn run(verb: Verb, globals: &Globals) -> Result<u8, CliError> {
         Verb::Status(args) => commands::status::run(&address, &args).await,
         Verb::Member(verb) => commands::member::run(&address, &verb, id).await,
         Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
-        Verb::Token(verb) => commands::token::run(&Client::new(&address), &verb, id).await,
+        Verb::Token(verb) => commands::token::run(&address, &verb, id).await,
+        Verb::Kubeconfig(args) => Box::pin(commands::kubeconfig::run(&args, &address)).await,
         Verb::Apply(args) => commands::apply::run(&address, &args, given_namespace, id).await,
         Verb::Create(args) => commands::create::run(&address, &args, given_namespace, id).await,
         Verb::Kustomize(args) => commands::kustomize::run(&args),

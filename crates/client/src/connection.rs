@@ -245,6 +245,15 @@ impl Client {
         Ok(client)
     }
 
+    /// A client of this cluster that calls over TLS with the given token, in place of that of this process.
+    ///
+    /// # Errors
+    /// If the text is not a token, or there is no cluster at the address.
+    pub fn with_token(address: &ClusterAddress, token: &str) -> Result<Self, Error> {
+        let dialer = Dialer::new(Some(token)).map_err(|error| Error::Token(error.to_string()))?;
+        Ok(Self::with(Caller { dialer, wants_tls: true }, Ok(address.servers()?)))
+    }
+
     /// A client of a server that is reached through this channel, such as one in the same process. It is for calls that need
     /// no connection of their own.
     ///

@@ -4,7 +4,6 @@
 use super::table::{plain_enums, record, shared, variants};
 use super::wire::{Decoder, Encoder, Field, Value};
 use super::{CodecError, Record, Variants};
-use domain::AppliedBatch;
 use domain::access::{Access, Authority, Role, Token};
 use domain::address::AddressRange;
 use domain::affinity::{NodeTerm, Operator, PodTerm, Requirement};
@@ -18,9 +17,9 @@ use domain::event::{Batch, Event, Registration, RemovalCause};
 use domain::id::Key;
 use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::object::{
-    Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Node, Phase,
-    Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, TemplateRevision, Unplaced, Unreachable, Volume,
-    VolumePhase,
+    Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
+    Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, TemplateRevision, Unplaced,
+    Unreachable, Volume, VolumePhase,
 };
 use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
 use domain::security::{ContainerSecurity, PodSecurity};
@@ -31,6 +30,8 @@ use domain::spec::{
     Resources, RestartPolicy, Retention, ServicePort, ServiceSpec, SetSpec, Taint, TargetPort, Template, Toleration,
     UpdateStrategy, VolumeSpec,
 };
+use domain::status::{ClaimStatus, FormerCopy, Noted, PodSurroundings, SetStatus, Status};
+use domain::{AppliedBatch, BudgetState};
 use prost::encoding::WireType;
 
 record! {
@@ -115,6 +116,8 @@ variants! {
         95: BudgetRemoved { 1: budget },
         96: ConfigApplied { 1: kind, 2: config, 3: labels, 4: annotations, 5: spec },
         97: ConfigRemoved { 1: kind, 2: config },
+        98: NamespaceCreated { 1: namespace } since 2,
+        99: StatusNoted { 1: object, 2: status } since 2,
 
         100: NodeRegistered { 1: node, 2: incarnation, 3: registration },
         101: NodeUpdated { 1: node, 2: registration },
@@ -322,11 +325,12 @@ record! {
 
 // The objects in the state.
 record! {
-    Meta { 1: uid, 2: generation, 3: modified, 4: created_at_ms, 5: labels, 6: annotations }
+    Meta { 1: uid, 2: generation, 3: modified, 4: created_at_ms, 5: labels, 6: annotations, 7: noted since 2 }
+    Namespace { 1: meta }
     Set {
         1: meta, 2: spec, 3: revisions, 4: current_revision, 5: update_revision, 6: incarnations, 7: collision_count,
     }
-    TemplateRevision { 1: name, 2: number, 3: template, 4: uid, 5: created_at_ms, 6: cause }
+    TemplateRevision { 1: name, 2: number, 3: template, 4: uid, 5: created_at_ms, 6: cause, 7: modified since 2 }
     Pod {
         1: meta, 2: set, 3: owner, 4: ordinal, 5: incarnation, 6: template, 7: revision, 8: service_name, 9: claims,
         10: binding, 11: status, 12: ready_at_ms, 13: is_available, 14: deletion, 15: hold, 16: unplaced,
@@ -334,7 +338,7 @@ record! {
     }
     PodEnd { 1: cause, 2: at_ms, 3: node }
     PodClaim { 1: volume, 2: claim }
-    Binding { 1: node, 2: incarnation, 3: at_ms, 4: address }
+    Binding { 1: node, 2: incarnation, 3: at_ms, 4: address, 5: host_address since 2 }
     PodStatus { 1: phase, 2: is_ready, 3: reason, 4: message, 5: started_at_ms, 6: containers, 7: init_containers }
     ContainerStatus {
         1: name, 2: is_running, 3: is_ready, 4: restart_count, 5: pid, 6: runs, 7: last_exit, 8: reason, 9: is_starting,
@@ -347,7 +351,7 @@ record! {
     Claim { 1: meta, 2: spec, 3: volume, 4: is_lost, 5: deleting_at_ms, 6: finalizers }
     Volume { 1: meta, 2: spec, 3: claim, 4: phase, 5: fence, 6: attachments, 7: growth, 13: stored_fence since 1 }
     Growth { 1: from_bytes, 2: at_ms }
-    Attachment { 1: incarnation, 2: fence, 3: is_attached, 4: at_ms, 10: stored_fence since 1 }
+    Attachment { 1: incarnation, 2: fence, 3: is_attached, 4: at_ms, 10: stored_fence since 1, 11: modified since 2 }
     Class { 1: meta, 2: spec }
     Service { 1: meta, 2: spec, 3: address }
     Budget { 1: meta, 2: spec }
@@ -370,6 +374,23 @@ record! {
     Authority { 1: fingerprint, 2: pem, 3: since }
     Token {
         1: role, 2: number, 3: created_at_ms, 4: expires_at_ms, 5: revoked, 6: revoked_at_ms, 7: is_used,
+    }
+}
+
+// The noted statuses.
+record! {
+    Noted { 1: revision, 2: status }
+    SetStatus { 1: replicas, 2: ready, 3: available, 4: current, 5: updated, 6: held }
+    BudgetState { 1: expected, 2: healthy, 3: desired, 4: allowed }
+    ClaimStatus { 1: size_bytes, 2: access, 3: growth, 4: is_growing, 5: refusal }
+    PodSurroundings { 1: host_address, 2: former }
+    FormerCopy { 1: pod, 2: uid, 3: node, 4: at_ms }
+}
+
+variants! {
+    Status {
+        1: Endpoints, 2: Set(1: counts), 3: Budget(1: counts), 4: Claim(1: volume), 5: Volume(1: refusal), 6: Pod(1: surroundings),
+        7: Node(1: former),
     }
 }
 
@@ -399,4 +420,4 @@ record! {
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network }
 }
 
-shared! { Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }
+shared! { Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

@@ -40,6 +40,9 @@ const PAST: u32 = 23;
 /// The field number of the tokens and the authorities. There are none before event level 1.
 const ACCESS: u32 = 22;
 
+/// The field number of the namespaces. There are none before event level 2.
+const NAMESPACES: u32 = 29;
+
 /// The target size of a piece; a single object may make it larger.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 
@@ -100,6 +103,7 @@ fn encode<E>(
     state.past.write_field(PAST, out);
     state.left_behind.write_field(LEFT_BEHIND, out);
     state.access.write_field(ACCESS, out);
+    encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
     encode_map(&state.configs, 14, out, &mut written)?;
     for template in out.end_templates() {
         out.bytes(TEMPLATE, &template);
@@ -210,7 +214,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut classes, mut services, mut budgets, mut nodes) = (None, None, None, None);
     let (mut servers, mut founders, mut last_server) = (None, None, None);
     let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
-    let (mut event_level, mut left_behind, mut access) = (None, None, None);
+    let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
     while let Some((number, wire)) = input.key()? {
         match number {
             // They are decoded separately.
@@ -238,6 +242,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             PAST => Field::read_field(&mut past, wire, &mut input)?,
             LEFT_BEHIND => Field::read_field(&mut left_behind, wire, &mut input)?,
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
+            NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
             _ => input.unknown("State", number, wire)?,
         }
     }
@@ -264,6 +269,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.event_level = Field::finish(event_level)?;
     state.left_behind = Field::finish(left_behind)?;
     state.access = Field::finish(access)?;
+    state.namespaces = Field::finish(namespaces)?;
     Ok(state)
 }
 

@@ -9,7 +9,7 @@ use codec::{
     encode, encode_history, encode_with_level, state_digest, template_hash,
 };
 use domain::event::{Batch, Event, Registration};
-use domain::id::{Key, Ordinal, RequestId, Revision, Uid};
+use domain::id::{Fence, Key, Ordinal, RequestId, Revision, Uid};
 use domain::object::{LeftBehind, Node, Pod};
 use domain::spec::Template;
 use domain::{AppliedBatch, Command, EventLevel, Request, State};
@@ -195,6 +195,47 @@ fn a_snapshot_is_the_state_with_its_indexes() {
     let back: State = decode(&encode(&state)).unwrap();
     assert_eq!(format!("{state:#?}"), format!("{back:#?}"));
     assert_eq!(state_digest(&state), state_digest(&back));
+}
+
+/// The sample state at a level, after the events that fill in fields of level 2.
+fn state_at_level(level: EventLevel) -> State {
+    let mut state = samples::state();
+    let registration = Registration { info: [("address".into(), "10.0.0.1".into())].into(), ..Default::default() };
+    let (volume, fence) = ("pv-1".into(), Fence(7));
+    for event in [
+        raised(level.0, level.version()),
+        Event::NodeUpdated { node: "n1".into(), registration },
+        Event::PodBound { pod: Key::new("default", "web-3"), node: "n1".into(), address: 2 },
+        Event::VolumeAttached { volume, node: "n1".into(), fence },
+        Event::RevisionTargeted {
+            set: Key::new("default", "web"),
+            revision: "web-2".into(),
+            number: 2,
+            is_collision: false,
+        },
+    ] {
+        state.apply(&event);
+    }
+    state
+}
+
+#[test]
+fn a_snapshot_has_notes_and_the_other_fields_of_level_2() {
+    let mut state = state_at_level(EventLevel(2));
+    assert_eq!(encode_with_level(&state).1, EventLevel(2));
+    samples::notes().iter().for_each(|event| state.apply(event));
+    let back: State = decode_state(&encode(&state), EventLevel(2)).unwrap();
+    assert_eq!(format!("{state:#?}"), format!("{back:#?}"));
+}
+
+#[test]
+fn a_snapshot_at_level_1_has_no_field_of_level_2() {
+    assert!(encode_with_level(&state_at_level(EventLevel(1))).1 <= EventLevel(1));
+}
+
+#[test]
+fn notes_need_level_2() {
+    assert!(samples::notes().iter().all(|event| encode_with_level(event).1 == EventLevel(2)));
 }
 
 #[test]

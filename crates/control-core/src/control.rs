@@ -15,6 +15,7 @@ use crate::session::Sessions;
 use bytes::Bytes;
 use consensus::{Input as ReplicaInput, Output as ReplicaOutput, Replica, SnapshotMeta};
 use domain::agent::ToAgent;
+use domain::change::Pending;
 use domain::id::{Revision, ServerId};
 use domain::{AppliedBatch, Batch, Command, Event, EventLevel, Rejection, Request, Share, State, Touched};
 use mutants::{Mutant, is_on};
@@ -603,6 +604,7 @@ impl Control {
         if self.leader.is_some() {
             touched.note(&self.state, &batch);
         }
+        let pending = Pending::of(&self.state, &batch);
         self.shared_state = None;
         if !self.state.apply_batch(&batch) {
             self.skipped_batches += 1;
@@ -616,6 +618,8 @@ impl Control {
         if batch.events.iter().any(Event::is_of_servers) {
             self.out.push(Output::ServersChanged { servers: members::addresses(&self.state) });
         }
+        let changes = pending.map(|pending| pending.into_changes(&self.state));
+        self.out.push(Output::Changed { revision: self.state.revision, changes, log_bytes });
         self.out.push(Output::Published(Arc::new(AppliedBatch::new(batch, &self.state, log_bytes))));
         true
     }

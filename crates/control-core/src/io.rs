@@ -323,6 +323,15 @@ pub enum Output {
     },
     /// A batch was applied.
     Published(Arc<AppliedBatch>),
+    /// The batch that is published next has changed objects.
+    Changed {
+        /// The revision after the batch.
+        revision: Revision,
+        /// The changes. `None` if they cannot be listed: no watch of objects goes on from an earlier revision.
+        changes: Option<Vec<domain::change::Change>>,
+        /// The size of the batch in the log.
+        log_bytes: usize,
+    },
     /// The state was replaced by a snapshot. The batches in between are not known on this server.
     Restored {
         /// The new state.

@@ -190,7 +190,8 @@ impl Leader {
         let outcome = known.and_then(|request| draft.submit(&request, at_ms));
         if is_planning {
             self.planned_until = draft.state().revision;
-        } else if matches!((&waiter, &outcome), (Waiter::Call(_), Ok(Outcome::Committed(Batch { planned: 0, .. })))) {
+        } else if matches!((&waiter, &outcome), (Waiter::Call(_), Ok(Outcome::Committed(batch))) if !batch.has_plans())
+        {
             let sharing_ms = if draft.has_postponed() { SHARING_AFTER_MEETING_MS } else { SHARING_MS };
             self.sharing_until_ms = self.sharing_until_ms.max(at.now_ms + sharing_ms);
         }

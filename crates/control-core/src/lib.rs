@@ -5,6 +5,7 @@
 //! on one rule: the shell finishes an [`Output::Persist`] before it starts the next output.
 
 mod callers;
+pub mod changes;
 mod control;
 pub mod founding;
 mod heartbeats;

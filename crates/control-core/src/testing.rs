@@ -2,6 +2,7 @@
 //! on nodes whose agents report at once that every pod runs. For tests and benchmarks; never part of a server.
 
 use codec::{EntryWriter, decode_entry};
+use domain::change::Pending;
 use domain::command::PodReport;
 use domain::event::Registration;
 use domain::id::{Key, NodeName};
@@ -46,6 +47,7 @@ impl TestCluster {
     pub fn in_cluster(cluster: &str, pods: u32) -> Self {
         let mut test_cluster = Self::default();
         test_cluster.submit(Command::FormCluster { cluster: cluster.into() });
+        test_cluster.submit(Command::RaiseEventLevel { level: EventLevel::NEWEST });
         let spec =
             ClassSpec { provisioner: domain::driver::DRIVER_DIR.into(), is_default: true, ..ClassSpec::default() };
         let (labels, annotations) = (Labels::new(), Labels::new());
@@ -153,7 +155,10 @@ impl TestCluster {
         let bytes = entry.take().expect("it has a batch");
         self.log_bytes += bytes.len();
         for read in decode_entry(&bytes, EventLevel::NEWEST).expect("what was written can be read") {
+            let pending = Pending::of(&self.follower, &read);
             assert!(self.follower.apply_batch(&read), "batches follow each other");
+            // A server lists the changes of each batch, so that belongs to its cost.
+            drop(pending.map(|pending| pending.into_changes(&self.follower)));
         }
     }
 }

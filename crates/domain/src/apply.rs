@@ -3,11 +3,12 @@
 
 mod access;
 mod cluster;
+mod notes;
 mod roll_call;
 mod stored_fence;
 
 use crate::event::{Batch, Event, RemovalCause};
-use crate::id::{Fence, Incarnation, Key, Name, NodeName, Ordinal, RequestId, RevisionName, Uid, VolumeName};
+use crate::id::{Fence, Incarnation, Key, Name, NodeName, Ordinal, RequestId, Revision, RevisionName, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::{
     Attachment, Binding, Claim, Deletion, Growth, Hold, LeftBehind, Meta, Pod, PodClaim, PodEnd, PodStatus, Set,
@@ -15,6 +16,7 @@ use crate::object::{
 };
 use crate::spec::{Labels, NamedClaim, SetSpec, Template};
 use crate::state::{PodKeys, State};
+use crate::status::NOTED_SINCE;
 use mutants::{Mutant, is_on};
 use std::sync::{Arc, LazyLock};
 
@@ -132,6 +134,8 @@ impl State {
             | Event::NodeShutdownEnded { .. }
             | Event::NodeMarked { .. }
             | Event::NodeRemoved { .. } => self.apply_node(event),
+            Event::NamespaceCreated { namespace } => self.create_namespace(namespace),
+            Event::StatusNoted { object, status } => self.note_status(object, status),
             Event::RollCallBegan { .. } | Event::NodeAnswered { .. } | Event::RollCallEnded { .. } => {
                 self.apply_roll_call(event);
             }
@@ -159,7 +163,13 @@ impl State {
             created_at_ms: self.at_ms,
             labels: labels.clone(),
             annotations: annotations.clone(),
+            noted: None,
         }
+    }
+
+    /// The revision for a part of a record that has one of its own from event level 2 on.
+    fn modified_now(&self) -> Revision {
+        if NOTED_SINCE <= self.event_level { self.revision } else { Revision::default() }
     }
 
     fn apply_set(&mut self, event: &Event) {
@@ -179,9 +189,12 @@ impl State {
                 self.sets.remove(set);
             }
             Event::RevisionTargeted { set, revision, number, is_collision } => {
-                let (uid, created_at_ms) = (Uid(self.revision.0), self.at_ms);
+                let (uid, created_at_ms, modified) = (Uid(self.revision.0), self.at_ms, self.modified_now());
                 self.set_mut(set, |s| {
-                    s.target(revision, TemplateRevision { number: *number, uid, created_at_ms, ..Default::default() });
+                    s.target(
+                        revision,
+                        TemplateRevision { number: *number, uid, created_at_ms, modified, ..Default::default() },
+                    );
                     s.collision_count += u32::from(*is_collision);
                 });
             }
@@ -319,8 +332,10 @@ impl State {
     fn bind_pod(&mut self, key: &Key, node: &NodeName, address: u32) {
         let (node, incarnation) = self.node_and_incarnation(node);
         let node = &node;
+        let host_address = self.nodes.get(node).filter(|_| NOTED_SINCE <= self.event_level);
+        let host_address = host_address.and_then(|node| node.address()).cloned().unwrap_or_default();
         self.pod_mut(key, None, |p, at_ms| {
-            p.binding = Some(Binding { node: node.clone(), incarnation, at_ms, address });
+            p.binding = Some(Binding { node: node.clone(), incarnation, at_ms, address, host_address });
             p.unplaced = None;
         });
         let Some(requests) = self.pods.get(key).map(|p| p.template.requests()) else { return };
@@ -499,11 +514,12 @@ impl State {
 
     fn attach(&mut self, volume: &VolumeName, node: &NodeName, fence: Fence) {
         let (node, incarnation) = self.node_and_incarnation(node);
+        let modified = self.modified_now();
         self.volume_mut(volume, |v, at_ms| {
             v.fence = v.fence.max(fence);
             v.attachments.insert(
                 node,
-                Attachment { incarnation, fence, is_attached: false, stored_fence: v.stored_fence, at_ms },
+                Attachment { incarnation, fence, is_attached: false, stored_fence: v.stored_fence, at_ms, modified },
             );
         });
     }
@@ -533,6 +549,7 @@ impl Meta {
         self.uid = old.uid;
         self.created_at_ms = old.created_at_ms;
         self.generation = old.generation.next();
+        self.noted.clone_from(&old.noted);
     }
 }
 
@@ -548,7 +565,7 @@ impl Set {
         let known = self.revisions.iter().find(|r| r.name == *name).map(|r| (**r).clone());
         let made = TemplateRevision { name: name.clone(), template: Arc::clone(&self.spec.template), ..new };
         let mut revision = known.unwrap_or(made);
-        revision.number = new.number;
+        (revision.number, revision.modified) = (new.number, new.modified);
         revision.cause = self.meta.annotations.get(&ANNOTATION_CHANGE_CAUSE.into()).cloned().unwrap_or_default();
         self.revisions.retain(|r| r.name != *name);
         self.revisions.push(Arc::new(revision));

@@ -1,6 +1,7 @@
 //! Disruption budgets: which pods they cover, and how many of these may go now. Never ends a pod.
 
 use crate::id::{Key, Name};
+use crate::names::in_namespace;
 use crate::object::{Budget, Pod};
 use crate::spec::{Amount, BudgetBound, BudgetSpec};
 use crate::state::State;
@@ -20,6 +21,19 @@ pub struct BudgetState {
     pub allowed: u32,
 }
 
+impl BudgetState {
+    /// The same with another number of healthy pods.
+    pub(crate) fn with_healthy(self, budget: &BudgetSpec, healthy: u32) -> Self {
+        let allowed = if budget.bound == BudgetBound::Unset { 0 } else { healthy.saturating_sub(self.desired) };
+        Self { healthy, allowed, ..self }
+    }
+}
+
+/// Whether a pod is ready and stays.
+pub(crate) fn is_healthy(pod: &Pod) -> bool {
+    pod.is_ready() && pod.deletion.is_none()
+}
+
 /// The budgets that cover a pod.
 pub(crate) fn budgets_of<'a>(
     state: &'a State,
@@ -29,7 +43,7 @@ pub(crate) fn budgets_of<'a>(
     state.budgets.iter().filter(move |(budget, record)| budget.namespace == key.namespace && covers(&record.spec, pod))
 }
 
-fn covers(budget: &BudgetSpec, pod: &Pod) -> bool {
+pub(crate) fn covers(budget: &BudgetSpec, pod: &Pod) -> bool {
     let labels = &pod.meta.labels;
     budget.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
         && budget.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
@@ -38,25 +52,21 @@ fn covers(budget: &BudgetSpec, pod: &Pod) -> bool {
 /// How a budget stands now.
 #[must_use]
 pub fn budget_state(state: &State, key: &Key, budget: &Budget) -> BudgetState {
-    let pods: Vec<_> = state
-        .pods
-        .iter()
-        .filter(|(pod_key, pod)| pod_key.namespace == key.namespace && covers(&budget.spec, pod))
-        .collect();
+    let pods: Vec<_> = in_namespace(&state.pods, &key.namespace).filter(|(_, pod)| covers(&budget.spec, pod)).collect();
     let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    let healthy = count(pods.iter().filter(|(_, pod)| pod.is_ready() && pod.deletion.is_none()).count());
+    let healthy = count(pods.iter().filter(|(_, pod)| is_healthy(pod)).count());
     // The expected number is that of the wanted pods of their sets, so pods that are missing for a moment count, too.
     let sets: BTreeSet<Key> =
         pods.iter().filter(|(_, pod)| pod.owner.is_some()).map(|(pod_key, pod)| pod.set_key(pod_key)).collect();
     let wanted: u32 = sets.iter().filter_map(|set| state.sets.get(set)).map(|set| set.spec.replicas).sum();
     let orphans = count(pods.iter().filter(|(_, pod)| pod.owner.is_none()).count());
     let (expected, desired) = match budget.spec.bound {
-        BudgetBound::Unset => return BudgetState { healthy, ..BudgetState::default() },
+        BudgetBound::Unset => (0, 0),
         BudgetBound::MinAvailable(Amount::Count(desired)) => (count(pods.len()), desired),
         BudgetBound::MinAvailable(share) => (wanted + orphans, share.rounded_up(wanted + orphans)),
         BudgetBound::MaxUnavailable(share) => {
             (wanted + orphans, (wanted + orphans).saturating_sub(share.rounded_up(wanted + orphans)))
         }
     };
-    BudgetState { expected, healthy, desired, allowed: healthy.saturating_sub(desired) }
+    BudgetState { expected, desired, ..BudgetState::default() }.with_healthy(&budget.spec, healthy)
 }

@@ -5,6 +5,7 @@ use crate::command::{Rejection, Request};
 use crate::decide::decide;
 use crate::event::{Batch, Event};
 use crate::id::{ClassName, Key, Name, Revision, VolumeName};
+use crate::plan::notes::Unnoted;
 use crate::plan::placement::Memo;
 use crate::plan::stateful_set::Creating;
 use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, Share, Turn};
@@ -28,6 +29,8 @@ pub struct Draft {
     /// The changes of the current event that objects wait for. Empty between events; the allocation is kept.
     changes: Vec<Awaited>,
     pub(crate) dirty: Dirty,
+    /// What the current batch has touched.
+    unnoted: Unnoted,
     /// The objects that did not fit into earlier batches. The next `PassTime` plans them.
     postponed: Dirty,
     /// The objects that a former leader may have left unplanned. They are planned as time passes, or with the next command that
@@ -141,6 +144,7 @@ impl Draft {
         if self.events.is_empty() {
             return Ok(Outcome::Unchanged(base));
         }
+        self.note();
         if begins_term {
             self.begins_term = false;
             self.state.note_term(base, at_ms);
@@ -165,6 +169,7 @@ impl Draft {
     pub(crate) fn record(&mut self, event: Event) {
         plan::note_changes(&self.state, &event, &mut self.changes);
         self.memo.note(&event);
+        self.unnoted.see(&self.state, &event);
         self.count_work(EVENT_WORK);
         self.state.apply(&event);
         for changed in self.changes.drain(..) {
@@ -177,12 +182,22 @@ impl Draft {
         self.events.push(event);
     }
 
+    /// Ends a batch with its notes. No planner waits for them.
+    fn note(&mut self) {
+        for event in std::mem::take(&mut self.unnoted).into_events(&self.state) {
+            self.state.apply(&event);
+            self.events.push(event);
+        }
+    }
+
     /// The events that would follow if all objects were planned again: none, unless an object waits for something that is
     /// already there. Other reasons for the same wait, and the mere passing of time, do not count. Checks all objects; for
     /// tests.
     #[must_use]
     pub fn overlooked(&self) -> Vec<Event> {
         let mut again = self.clone();
+        again.unnoted = Unnoted::everything();
+        again.note();
         again.dirty = Dirty::all(&self.state);
         again.reconcile();
         again.events.retain(|event| !matches!(event, Event::PodUnplaced { .. }));

@@ -15,6 +15,7 @@ use crate::roll_call::Memory;
 use crate::spec::{
     BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, Template, VolumeSpec,
 };
+use crate::status::Status;
 use std::sync::Arc;
 
 /// The actor of the requests of users.
@@ -46,6 +47,12 @@ impl Batch {
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.events.iter().fold(self.base, |before, event| event.revision_after(before))
+    }
+
+    /// Whether planners have added more than [notes](Event::is_note).
+    #[must_use]
+    pub fn has_plans(&self) -> bool {
+        self.events.iter().rev().take(self.planned as usize).any(|event| !event.is_note())
     }
 
     /// The actor of the event at `index`: that of the request, or the planner.
@@ -180,6 +187,11 @@ pub enum Event {
     ConfigApplied { kind: ConfigKind, config: Key, labels: Labels, annotations: Labels, spec: Arc<ConfigSpec> },
     /// A config map or a secret is gone.
     ConfigRemoved { kind: ConfigKind, config: Key },
+
+    /// The first object in a namespace was made.
+    NamespaceCreated { namespace: Name },
+    /// The events before it in its batch have changed the status of another object than their own.
+    StatusNoted { object: Key, status: Status },
 
     /// A node came for the first time, after its removal, or with a new boot.
     NodeRegistered { node: NodeName, incarnation: Incarnation, registration: Registration },
@@ -317,6 +329,12 @@ impl Event {
         if let Self::RollCallBegan { since } = self { before.next().max(*since) } else { before.next() }
     }
 
+    /// Whether it only records a consequence of other events. People need not see such events.
+    #[must_use]
+    pub const fn is_note(&self) -> bool {
+        matches!(self, Self::NamespaceCreated { .. } | Self::StatusNoted { .. })
+    }
+
     /// Whether it is about the servers of the control plane.
     #[must_use]
     pub const fn is_of_servers(&self) -> bool {
@@ -411,6 +429,8 @@ impl Event {
             | Self::NodeShutdownBegan { node, .. }
             | Self::NodeShutdownEnded { node }
             | Self::NodeRemoved { node } => (Kind::Node, Key::cluster_wide(node.as_str())),
+            Self::NamespaceCreated { namespace } => (Kind::Namespace, Key::cluster_wide(namespace.as_str())),
+            Self::StatusNoted { object, status } => (status.kind(), object.clone()),
             Self::ServersFounded { .. } => (Kind::Server, Key::default()),
             Self::ServerAdded { server, .. }
             | Self::ServerPromoted { server }

@@ -6,9 +6,9 @@ use crate::small_map::{Iter, SmallMap};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-static NONE: SmallMap<Name, Name> = SmallMap::new();
+static NONE: LazyLock<SmallMap<Name, Name>> = LazyLock::new(SmallMap::new);
 
 /// Labels or annotations: to be read and changed like the map that they are.
 #[derive(Clone, Default)]
@@ -29,7 +29,7 @@ impl Deref for Labels {
     type Target = SmallMap<Name, Name>;
 
     fn deref(&self) -> &Self::Target {
-        self.0.as_deref().unwrap_or(&NONE)
+        self.0.as_deref().unwrap_or_else(|| &NONE)
     }
 }
 

@@ -8,6 +8,7 @@ mod endpoint;
 mod news;
 mod records;
 
+pub(crate) use endpoint::selects;
 pub use endpoint::{Endpoint, NamedPod, NamedService};
 pub use news::NamesUpdate;
 pub use records::{CLUSTER_DOMAIN, Found, Target, Wanted, pod_host, service_host};
@@ -224,7 +225,7 @@ impl Names {
     }
 }
 
-fn in_namespace<'a, V>(
+pub(crate) fn in_namespace<'a, V>(
     map: &'a OrdMap<Key, V>,
     namespace: &Name,
 ) -> impl Iterator<Item = (&'a Key, &'a V)> + use<'a, V> {

@@ -10,6 +10,7 @@ use crate::small_map::SmallMap;
 use crate::spec::{
     BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, Template, VolumeSpec,
 };
+use crate::status::Noted;
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,6 +30,15 @@ pub struct Meta {
     pub labels: Labels,
     /// Annotations.
     pub annotations: Labels,
+    /// Its status, as far as that follows from other objects.
+    pub noted: Option<Arc<Noted>>,
+}
+
+/// A namespace. It is made with the first object in it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Namespace {
+    /// Identity and labels.
+    pub meta: Meta,
 }
 
 /// A StatefulSet.
@@ -73,6 +83,8 @@ pub struct TemplateRevision {
     pub created_at_ms: u64,
     /// The cause of the change, from the annotation of the set at its last rollout; may be empty.
     pub cause: Name,
+    /// The last revision that touched it; 0 below event level 2.
+    pub modified: Revision,
 }
 
 /// One placed instance of an ordinal.
@@ -176,6 +188,8 @@ pub struct Binding {
     pub at_ms: u64,
     /// The pod's address, as a number.
     pub address: u32,
+    /// The address that the node had then; empty below event level 2.
+    pub host_address: Name,
 }
 
 /// The status of a pod, from its agent.
@@ -227,6 +241,19 @@ pub enum Phase {
     Succeeded,
     /// Ended badly, and does not come back by itself.
     Failed,
+}
+
+impl Phase {
+    /// Its name in Kubernetes.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Pending => "Pending",
+            Self::Running => "Running",
+            Self::Succeeded => "Succeeded",
+            Self::Failed => "Failed",
+        }
+    }
 }
 
 /// The status of a container, from its agent.
@@ -391,6 +418,8 @@ pub struct Attachment {
     pub stored_fence: Fence,
     /// Since when.
     pub at_ms: u64,
+    /// The last revision that touched it; 0 below event level 2.
+    pub modified: Revision,
 }
 
 /// A storage class.
@@ -476,6 +505,12 @@ pub struct Node {
 impl Node {
     /// The key of [`Self::info`] for the address that the node is reached at.
     pub const INFO_ADDRESS: &str = "address";
+
+    /// The address that it is reached at, if its agent has said one.
+    #[must_use]
+    pub fn address(&self) -> Option<&Name> {
+        self.info.iter().find(|(key, _)| key.as_str() == Self::INFO_ADDRESS).map(|(_, address)| address)
+    }
 
     /// Whether its agent is of version 0.1.0.
     #[must_use]

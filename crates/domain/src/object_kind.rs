@@ -31,6 +31,8 @@ object_kinds! {
     Cluster,
     /// A config map.
     ConfigMap,
+    /// A namespace.
+    Namespace,
     /// A machine that runs an agent.
     Node,
     /// A volume.

@@ -7,14 +7,14 @@ use std::ops::Index;
 /// The map. An insertion moves all later entries, so it is for few entries, or for entries that rarely change.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SmallMap<K, V> {
-    entries: Vec<(K, V)>,
+    entries: Box<[(K, V)]>,
 }
 
 impl<K, V> SmallMap<K, V> {
     /// Nothing at all.
     #[must_use]
-    pub const fn new() -> Self {
-        Self { entries: Vec::new() }
+    pub fn new() -> Self {
+        Self { entries: Box::default() }
     }
 
     /// How many entries there are.
@@ -46,7 +46,15 @@ impl<K, V> SmallMap<K, V> {
 
     /// Removes the entries for which `keep` returns false.
     pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
-        self.entries.retain_mut(|(key, value)| keep(key, value));
+        self.resize(|entries| entries.retain_mut(|(key, value)| keep(key, value)));
+    }
+
+    /// Adds or removes entries, and frees the spare room afterwards.
+    fn resize<T>(&mut self, change: impl FnOnce(&mut Vec<(K, V)>) -> T) -> T {
+        let mut entries = std::mem::take(&mut self.entries).into_vec();
+        let result = change(&mut entries);
+        self.entries = entries.into_boxed_slice();
+        result
     }
 }
 
@@ -77,8 +85,10 @@ impl<K: Ord, V> SmallMap<K, V> {
         match self.find(&key) {
             Ok(at) => Some(std::mem::replace(&mut self.entries[at].1, value)),
             Err(at) => {
-                self.entries.reserve_exact(1);
-                self.entries.insert(at, (key, value));
+                self.resize(|entries| {
+                    entries.reserve_exact(1);
+                    entries.insert(at, (key, value));
+                });
                 None
             }
         }
@@ -87,8 +97,7 @@ impl<K: Ord, V> SmallMap<K, V> {
     /// Takes a key away, and returns its value.
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let at = self.find(key).ok()?;
-        let (_, value) = self.entries.remove(at);
-        self.entries.shrink_to_fit();
+        let (_, value) = self.resize(|entries| entries.remove(at));
         Some(value)
     }
 }
@@ -114,18 +123,19 @@ impl<K: Ord, V> Index<&K> for SmallMap<K, V> {
 }
 
 impl<K: Ord, V> Extend<(K, V)> for SmallMap<K, V> {
-    fn extend<T: IntoIterator<Item = (K, V)>>(&mut self, entries: T) {
-        self.entries.extend(entries);
-        // Stable, so that of two values of one key the last is the last.
-        self.entries.sort_by(|(one, _), (other, _)| one.cmp(other));
-        self.entries.dedup_by(|later, kept| {
-            let is_same = later.0 == kept.0;
-            if is_same {
-                std::mem::swap(later, kept);
-            }
-            is_same
+    fn extend<T: IntoIterator<Item = (K, V)>>(&mut self, added: T) {
+        self.resize(|entries| {
+            entries.extend(added);
+            // Stable, so that of two values of one key the last is the last.
+            entries.sort_by(|(one, _), (other, _)| one.cmp(other));
+            entries.dedup_by(|later, kept| {
+                let is_same = later.0 == kept.0;
+                if is_same {
+                    std::mem::swap(later, kept);
+                }
+                is_same
+            });
         });
-        self.entries.shrink_to_fit();
     }
 }
 
@@ -143,7 +153,7 @@ impl<K, V> IntoIterator for SmallMap<K, V> {
     type IntoIter = std::vec::IntoIter<(K, V)>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.entries.into_iter()
+        self.entries.into_vec().into_iter()
     }
 }
 

@@ -826,11 +826,11 @@ pub struct VolumeSpec {
     /// The treatment of a volume after its claim was deleted.
     pub reclaim: Reclaim,
     /// The only nodes that reach it; empty is all.
-    pub nodes: Vec<NodeName>,
+    pub nodes: Box<[NodeName]>,
     /// The claim that it is kept for.
     pub claim: Option<Key>,
     /// The nodes on which pods may use it; empty is all.
-    pub node_affinity: Vec<NodeTerm>,
+    pub node_affinity: Box<[NodeTerm]>,
     /// Fields without effect.
     pub kept: KeptFields,
 }

@@ -5,7 +5,9 @@ use crate::access::Access;
 use crate::config::{Config, ConfigKind};
 use crate::id::{ClassName, Incarnation, Key, Name, NodeName, Revision, RevisionName, ServerId, Uid, VolumeName};
 use crate::level::EventLevel;
-use crate::object::{Budget, Claim, Class, LeftBehind, Node, Pod, Server, Service, Set, Volume, VolumePhase};
+use crate::object::{
+    Budget, Claim, Class, LeftBehind, Namespace, Node, Pod, Server, Service, Set, Volume, VolumePhase,
+};
 use crate::requests::Requests;
 use crate::roll_call::Past;
 use imbl::{OrdMap, OrdSet};
@@ -38,6 +40,8 @@ pub struct State {
     pub budgets: OrdMap<Key, Arc<Budget>>,
     /// Config maps and secrets.
     pub configs: OrdMap<(ConfigKind, Key), Arc<Config>>,
+    /// Namespaces; there are none below event level 2.
+    pub namespaces: OrdMap<Name, Arc<Namespace>>,
     /// Nodes.
     pub nodes: OrdMap<NodeName, Arc<Node>>,
     /// The last incarnation of every node that ever existed, so that no number is used twice.

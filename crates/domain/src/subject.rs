@@ -1,5 +1,6 @@
 //! Which object each event of a batch is about, by identity rather than by name. Never changes anything.
 
+use crate::change::store_of;
 use crate::event::{Batch, Event};
 use crate::id::{Revision, Uid};
 use crate::revisions_of;
@@ -32,6 +33,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::PodCreated { .. }
         | Event::BarePodCreated { .. }
         | Event::ClaimCreated { .. }
+        | Event::NamespaceCreated { .. }
         | Event::VolumeCreated { .. } => Some(Uid(revision.0)),
         Event::SetUpdated { set, .. }
         | Event::SetScaled { set, .. }
@@ -80,6 +82,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::NodeMarked { node, .. }
         | Event::NodeAnswered { node, .. }
         | Event::NodeRemoved { node } => state.nodes.get(node).map(|node| node.meta.uid),
+        Event::StatusNoted { object, status } => Some(store_of(status.kind())?.find(state, object)?.meta().uid),
         // Clusters, servers and tokens have no identity.
         Event::ClusterFormed { .. }
         | Event::EventLevelRaised { .. }

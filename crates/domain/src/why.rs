@@ -138,6 +138,7 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::Node => node::explain(state, &key.name.as_str().into()),
         ObjectKind::Cluster
         | ObjectKind::ConfigMap
+        | ObjectKind::Namespace
         | ObjectKind::PersistentVolume
         | ObjectKind::PodDisruptionBudget
         | ObjectKind::Secret

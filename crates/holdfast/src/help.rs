@@ -10,7 +10,20 @@ use crate::args::Cli;
 const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Cluster",
-        &["up", "down", "recover", "backup", "clusters", "status", "member", "token", "cordon", "uncordon", "drain"],
+        &[
+            "up",
+            "down",
+            "recover",
+            "backup",
+            "clusters",
+            "status",
+            "member",
+            "token",
+            "kubeconfig",
+            "cordon",
+            "uncordon",
+            "drain",
+        ],
     ),
     (
         "Objects",

@@ -8,7 +8,10 @@ const VERBS: &[(&str, &str)] = &[
     ("auth", "holdfast token list shows the roles of all tokens"),
     ("autoscale", "holdfast scale sts/NAME --replicas=COUNT"),
     ("cluster-info", "holdfast status"),
-    ("config", "holdfast clusters lists the local clusters; --cluster DIR or HOLDFAST_CLUSTER chooses one"),
+    (
+        "config",
+        "holdfast clusters lists the local clusters; --cluster DIR or HOLDFAST_CLUSTER chooses one; for kubectl: holdfast kubeconfig",
+    ),
     ("debug", "holdfast exec -it POD -- sh"),
     ("explain", "proto/holdfast/v1/objects.proto explains each field"),
     ("expose", "holdfast apply -f FILE, with a Service in it"),

@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use crate::fault::{Direction, Endpoint, Fault, FaultKind};
+use crate::kubeconfig::Credentials;
 use crate::layout::{ClusterFile, Layout, ProcessName};
 use crate::{Refused, access, shell_word};
 
@@ -149,6 +150,11 @@ pub enum Request {
         /// The process.
         target: ProcessName,
     },
+    /// Writes the kubeconfig in the data directory.
+    WriteKubeconfig {
+        /// Its certificates and its token.
+        credentials: Credentials,
+    },
     /// Stops the cluster.
     Down {
         /// Removes its data as well.
@@ -269,6 +275,9 @@ pub struct Status {
     /// A sentence about a part of the pods' networks that the machine does not allow.
     #[serde(default)]
     pub network_note: Option<String>,
+    /// A sentence about the lasting port, if the launcher had to take another one.
+    #[serde(default)]
+    pub port_note: Option<String>,
     /// Servers, then agents.
     pub processes: Vec<ProcessStatus>,
     /// Every active fault, oldest first.

@@ -29,6 +29,7 @@ use crate::control::{Asked, ControlSocket, ProcessState, ProcessStatus, Request,
 use crate::fault::{Fault, FaultKind};
 use crate::faults::Faults;
 use crate::held_port::{self, HeldPort};
+use crate::lasting_port::LastingPort;
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
 use crate::link::Link;
 use crate::network::Network;
@@ -36,7 +37,7 @@ use crate::pod_networks::PodNetworks;
 use crate::procfs::KILL_MS_MAX;
 use crate::record::FaultRecord;
 use crate::up::{Notice, SERVERS_MAX};
-use crate::{Refused, network, process, stop};
+use crate::{Refused, kubeconfig, network, process, stop};
 
 /// How many ended processes may wait to be handled.
 const EXITS_MAX: usize = 64;
@@ -75,6 +76,9 @@ pub(crate) struct Launcher {
     held_ports: BTreeMap<u64, HeldPort>,
     /// The same for the metrics of the agents.
     _metrics_ports: Vec<HeldPort>,
+    lasting_port: LastingPort,
+    /// A sentence for the user, if the lasting port has changed.
+    port_note: Option<String>,
     slots: BTreeMap<ProcessName, Slot>,
     /// The processes of version 0.1.0.
     without_token: BTreeSet<ProcessName>,
@@ -118,6 +122,7 @@ impl Launcher {
             held_ports.insert(id, port);
         }
         let metrics_ports = hold_metrics_ports(&mut parts).context("finding a free port")?;
+        let (lasting_port, port_note) = open_lasting_port(&mut parts.file).await?;
         let own = Identity::of_self().context("reading the entry of this process in /proc")?;
         parts.file.launcher = Some(own);
         parts.file.write(&parts.layout)?;
@@ -149,7 +154,7 @@ impl Launcher {
         let (exit_sender, exits) = mpsc::channel(EXITS_MAX);
         let (faults, clock) = (Faults::default(), Clock::start());
         let record = FaultRecord::open(&parts.layout, clock.now_ms()).context("opening the record of the faults")?;
-        let launcher = Self {
+        let mut launcher = Self {
             record,
             injected: BTreeMap::new(),
             scarcity: Scarcity::default(),
@@ -159,6 +164,8 @@ impl Launcher {
             network,
             held_ports,
             _metrics_ports: metrics_ports,
+            lasting_port,
+            port_note,
             slots,
             without_token: BTreeSet::new(),
             faults,
@@ -166,7 +173,7 @@ impl Launcher {
             exits,
             exit_sender,
         };
-        launcher.write_routes()?;
+        launcher.publish_servers()?;
         Ok(launcher)
     }
 
@@ -336,6 +343,10 @@ impl Launcher {
             Request::Clear => self.on_clear()?,
             Request::AddServer => return self.on_add_server().await,
             Request::RemoveServer { target } => self.on_remove_server(target).await?,
+            Request::WriteKubeconfig { credentials } => {
+                kubeconfig::update(&self.parts.layout, &self.parts.file, Some(credentials))?;
+                "the kubeconfig is written".to_owned()
+            }
             Request::Down { purge } => self.on_down(purge).await?,
         };
         Ok(Response::Done { message })
@@ -376,7 +387,7 @@ impl Launcher {
         }
         // A process that is partitioned from all others is partitioned from the new server, too.
         self.impose_faults()?;
-        self.write_routes()?;
+        self.publish_servers()?;
         self.start(name)?;
         Ok(Response::Added { name, log: self.parts.layout.log(name) })
     }
@@ -400,7 +411,7 @@ impl Launcher {
             self.parts.file.missing_servers += 1;
         }
         self.parts.file.write(&self.parts.layout)?;
-        self.write_routes()?;
+        self.publish_servers()?;
         let data_dir = self.parts.layout.process_dir(target);
         Ok(format!("{target} is stopped; its data in {} can be deleted", data_dir.display()))
     }
@@ -429,7 +440,13 @@ impl Launcher {
         self.links.iter().filter_map(to_server).collect()
     }
 
-    fn write_routes(&self) -> anyhow::Result<()> {
+    /// Passes the present list of servers on to the lasting port, the kubeconfig, and the routes of all processes.
+    fn publish_servers(&mut self) -> anyhow::Result<()> {
+        self.lasting_port.set_servers(&self.parts.file.servers);
+        // The cluster works without a kubeconfig.
+        if let Err(error) = kubeconfig::update(&self.parts.layout, &self.parts.file, None) {
+            self.notify(Notice::Failed { message: format!("updating the kubeconfig: {error:#}") });
+        }
         for &name in self.slots.keys() {
             process::write_routes(&self.parts.layout, name, &self.routes(name)).context("writing routes")?;
         }
@@ -555,10 +572,22 @@ impl Launcher {
             lost_servers: lost_servers.iter().map(|&id| ProcessName::Server(id)).collect(),
             missing_servers: file.missing_servers,
             network_note: file.network_note.clone(),
+            port_note: self.port_note.clone(),
             processes: self.slots.iter().map(process_status).collect(),
             faults: self.faults.list(),
         }
     }
+}
+
+/// Opens the lasting port, and records it in the description. Returns a sentence with it if the former port is taken.
+async fn open_lasting_port(file: &mut ClusterFile) -> anyhow::Result<(LastingPort, Option<String>)> {
+    let port = LastingPort::listen(file.kubernetes).await.context("opening the port for Kubernetes clients")?;
+    let address = port.address();
+    let taken = file.kubernetes.replace(address).filter(|former| *former != address);
+    let note = taken.map(|former| {
+        format!("another program uses {former}, so Kubernetes clients now reach the cluster at {address}")
+    });
+    Ok((port, note))
 }
 
 /// Gives each node an address for its metrics, unless the user passes `--metrics` to the agents.

@@ -17,7 +17,7 @@ use pod_network::addresses::Addresses;
 use serde::{Deserialize, Serialize};
 
 use crate::network::PodNetwork;
-use crate::{Refused, access};
+use crate::{Refused, access, kubeconfig};
 
 /// The longest path that fits into a socket address everywhere that we run, with its final zero.
 const SOCKET_PATH_BYTES_MAX: usize = 100;
@@ -144,6 +144,11 @@ impl Layout {
         self.root.join(::access::authority::FILE)
     }
 
+    /// The file with which Kubernetes clients reach the cluster.
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.root.join("kubeconfig")
+    }
+
     /// The file with the token of an agent.
     pub(crate) fn token(&self, node: ProcessName) -> PathBuf {
         self.process_dir(node).join("token")
@@ -226,7 +231,8 @@ impl Layout {
         let used_images = agent::layout::used_images_dir(&self.root);
         let files =
             [self.network(), used_images, self.root.join(SOCKET), self.authority(), self.aside(), self.cluster_file()];
-        self.shared_directories().into_iter().chain(processes).chain(locks).chain(files).collect()
+        let kubeconfig = kubeconfig::is_only_ours(self).then(|| self.kubeconfig());
+        self.shared_directories().into_iter().chain(processes).chain(kubeconfig).chain(locks).chain(files).collect()
     }
 
     /// The directories that belong to no single process.
@@ -277,6 +283,9 @@ pub struct ClusterFile {
     pub(crate) host_boot_id: String,
     /// The addresses of the servers themselves, without proxies, for clients.
     pub servers: BTreeMap<u64, SocketAddr>,
+    /// The lasting port, which leads Kubernetes clients to a ready server. `None` until a launcher that has one starts.
+    #[serde(default)]
+    pub kubernetes: Option<SocketAddr>,
     /// The servers that the control plane was founded with. Empty in a file that is older than this field: then all of
     /// `servers`.
     #[serde(default)]
@@ -329,6 +338,7 @@ impl ClusterFile {
             cluster_id,
             host_boot_id: processes::boot_id()?,
             servers: BTreeMap::new(),
+            kubernetes: None,
             founders: BTreeSet::new(),
             last_server: 0,
             missing_servers: 0,

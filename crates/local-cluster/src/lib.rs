@@ -8,6 +8,7 @@
 //! * [`Recovery`] continues a cluster from one server, after most of them have lost their data.
 //! * [`running_clusters`] finds those that run.
 //! * [`control`] has the requests that a running launcher answers: its state, faults, more servers.
+//! * [`kubeconfig`] has the file for Kubernetes clients.
 //! * [`layout`] has the files of the data directory.
 //! * [`process`] has the command lines of servers and agents.
 
@@ -17,6 +18,8 @@ mod data_loss;
 pub mod fault;
 mod faults;
 mod held_port;
+pub mod kubeconfig;
+mod lasting_port;
 mod launcher;
 pub mod layout;
 pub mod link;

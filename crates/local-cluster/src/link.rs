@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use crate::{access, held_port};
 
 /// The address from which links connect to servers.
-const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+pub(crate) const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// Beyond this, further connections of a link wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 512;
 /// How many pieces of one direction are buffered before the sender must wait.
@@ -153,7 +153,7 @@ async fn carry(dialer: TcpStream, way: Way) {
     );
 }
 
-async fn connect(source: Ipv4Addr, upstream: SocketAddr) -> io::Result<TcpStream> {
+pub(crate) async fn connect(source: Ipv4Addr, upstream: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.bind((source, 0).into())?;
     socket.connect(upstream).await

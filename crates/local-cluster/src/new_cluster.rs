@@ -11,7 +11,7 @@ use domain::id::{Name, NodeName, ServerId};
 
 use crate::data_loss::{Survey, Survivor, has_content};
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
-use crate::{Refused, shell_word, stop};
+use crate::{Refused, kubeconfig, shell_word, stop};
 
 /// Begins the new cluster. The caller must hold the launcher's lock.
 pub(crate) async fn begin(layout: &Layout, progress: &mut impl FnMut(&str)) -> anyhow::Result<()> {
@@ -114,6 +114,10 @@ fn begin_empty(layout: &Layout, file: &ClusterFile) -> anyhow::Result<String> {
 /// The new cluster gets an authority of its own. That of the original would accept the tokens of both, and nobody knows any more
 /// which tokens a lost cluster had revoked.
 fn forget_authority(layout: &Layout) -> anyhow::Result<()> {
+    if kubeconfig::is_only_ours(layout) {
+        // Its token is one of the former authority.
+        files::remove_entry(&layout.kubeconfig()).context("removing the kubeconfig of the former cluster")?;
+    }
     let path = layout.authority();
     files::remove_entry(&path).with_context(|| format!("removing {}", path.display()))
 }

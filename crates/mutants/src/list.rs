@@ -78,6 +78,14 @@ mutants! {
     AnswerUnconfirmed = "answer-unconfirmed",
     /// A watcher whose place is forgotten gets what is there, and misses the rest in silence.
     WatchSkipsOnCompaction = "watch-skips-on-compaction",
+    /// A pod that is replaced within a batch is shown to watchers as one pod that has changed.
+    ChangeKeyedByName = "change-keyed-by-name",
+    /// A watcher is not told when an object begins or ceases to match its selector.
+    SelectorIgnoresBefore = "selector-ignores-before",
+    /// Later pages of a list show the present objects, and not those of the first page's revision.
+    PageFromPresent = "page-from-present",
+    /// The noted status of a set does not count its held pods.
+    HoldNotNoted = "hold-not-noted",
     /// A leader calls nodes unreachable without waiting for their leases to end.
     ImpatientLeader = "impatient-leader",
     /// The event level is raised although a server that is down has not said which one it knows.

@@ -10,6 +10,7 @@ mod config;
 mod engine;
 mod error;
 mod grpc;
+mod kube;
 mod monitor;
 mod net;
 mod registry;

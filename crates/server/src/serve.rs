@@ -12,17 +12,18 @@ use crate::cluster::bootstrap::member_id::Start;
 use crate::cluster::joining::JoiningService;
 use crate::cluster::membership;
 use crate::cluster::peers;
-use crate::cluster::peers::{Channels, KEEP_ALIVE, PeerService};
+use crate::cluster::peers::{Channels, PeerService};
 use crate::engine::core::{Core, CoreMessage, INPUTS_MAX, Latest};
 use crate::engine::forward::Forward;
 use crate::engine::{Engine, Opened};
 use crate::grpc::envelope::Enveloped;
 use crate::grpc::{self, Api};
+use crate::kube::Kube;
 use crate::monitor::{Counted, Monitor};
-use crate::net::coalescing::CoalescingWriter;
 use crate::net::connections::{ACCEPTED_MAX, Connections, OpenFiles};
 use crate::net::http;
 use crate::net::http::Guarded;
+use crate::net::protocols;
 use crate::net::transport;
 use crate::net::transport::Certificates;
 use crate::{ServerConfig, ServerError, agents};
@@ -35,12 +36,11 @@ use std::future::Future;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::ReceiverStream;
+use tonic::body::Body;
 use tonic::service::Routes;
-use tonic::transport::Server;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
+use tower::ServiceExt as _;
 
 /// Runs a server until `shutdown` is ready or the disk fails. Connections that are open then end with the runtime: the
 /// process should exit.
@@ -171,6 +171,7 @@ async fn answer(
         .max_decoding_message_size(agents::MESSAGE_BYTES_MAX);
     let monitor = Monitor::new(config, core.clone(), channels.clone());
     let api = Api::new(Arc::clone(config), forward.clone(), channels, tunnels);
+    let kube = Kube::new(api.registry().clone(), guard.clone(), api.tunnels().clone());
     let handing_out = api.registry().clone().run();
     let joining = JoiningServer::new(JoiningService::new(api.clone(), guard.clone()));
     let routes = Routes::new(health_service).add_service(peer).add_service(agents).add_service(joining);
@@ -185,18 +186,9 @@ async fn answer(
     let certificates = Certificates::new(transport::names_of(config), move || authorities.authorities());
     let accepting =
         Connections::new(files.connections, guard.asks_for_users(), certificates).accept(listener, accepted);
-    let incoming = ReceiverStream::new(incoming).map(|accepted| accepted.map(CoalescingWriter::new));
-    let serving = Server::builder()
-        .initial_stream_window_size(Some(peers::STREAM_WINDOW_BYTES))
-        .initial_connection_window_size(Some(peers::CONNECTION_WINDOW_BYTES))
-        .max_frame_size(Some(peers::FRAME_BYTES_MAX))
-        // Monitoring does not speak HTTP/2.
-        .accept_http1(true)
-        .http2_keepalive_interval(Some(KEEP_ALIVE.interval))
-        .http2_keepalive_timeout(Some(::access::liveness::PING_TIMEOUT))
-        .serve_with_incoming(Counted::new(routes, Arc::clone(&monitor)), incoming);
+    let routes = Counted::new(routes, Arc::clone(&monitor)).map_response(|response| response.map(Body::new));
     tokio::select! {
-        outcome = serving => outcome.map_err(ServerError::Transport),
+        () = protocols::serve(incoming, kube.beside(routes)) => Ok(()),
         () = accepting => Ok(()),
         () = announcing => Ok(()),
         () = answering => Ok(()),

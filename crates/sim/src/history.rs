@@ -1,8 +1,10 @@
 //! The facts of a history, as an observer outside of the cluster sees them in their true order. They are the same for a
 //! simulated cluster and a real one.
 
+use domain::change::Seen;
 use domain::command::Request;
 use domain::id::{BootId, Fence, Incarnation, Key, Name, NodeName, Revision, Uid, VolumeName};
+use domain::record::{Record, Store, Value};
 use domain::{Batch, EventLevel, State};
 use std::sync::Arc;
 
@@ -13,6 +15,28 @@ pub struct Fact {
     pub at_ms: u64,
     /// The event.
     pub what: What,
+}
+
+/// The objects that an informer asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Selection {
+    /// All of a store.
+    All(Store),
+    /// The pods that are ready.
+    ReadyPods,
+}
+
+impl Selection {
+    pub(crate) const fn store(self) -> Store {
+        match self {
+            Self::All(store) => store,
+            Self::ReadyPods => Store::Pods,
+        }
+    }
+
+    pub(crate) fn selects(self, record: &Record) -> bool {
+        self != Self::ReadyPods || matches!(&record.value, Value::Pod(pod) if pod.is_ready())
+    }
 }
 
 /// An event that can be observed.
@@ -252,6 +276,33 @@ pub enum What {
         operation: u64,
         /// The answer.
         answer: Response,
+    },
+    /// An informer has the last page of a list.
+    ObjectsListed {
+        /// The informer.
+        selection: Selection,
+        /// The revision of the list.
+        revision: Revision,
+        /// The objects of all pages.
+        objects: Vec<Record>,
+    },
+    /// An informer got a change.
+    ObjectChanged {
+        /// The informer.
+        selection: Selection,
+        /// The revision of the change.
+        revision: Revision,
+        /// Its sort.
+        seen: Seen,
+        /// The object.
+        object: Record,
+    },
+    /// An informer was told that it has all changes up to a revision.
+    ObjectsBookmarked {
+        /// The informer.
+        selection: Selection,
+        /// The revision.
+        revision: Revision,
     },
     /// A watcher began to watch: the first time, or anew after its server was lost.
     WatchBegan {

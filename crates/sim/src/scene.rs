@@ -153,6 +153,9 @@ impl Scene {
             | What::StorageRemoved { .. }
             | What::Asked { .. }
             | What::Answered { .. }
+            | What::ObjectsListed { .. }
+            | What::ObjectChanged { .. }
+            | What::ObjectsBookmarked { .. }
             | What::WatchBegan { .. }
             | What::Watched { .. }
             | What::Bookmarked { .. }

@@ -59,6 +59,9 @@ fn words(what: &What) -> Option<String> {
         What::StorageRemoved { volume } => format!("the storage of {volume} is gone"),
         What::Asked { client, operation, question } => format!("c{client}-{operation} asks: {}", asked(question)),
         What::Answered { client, operation, answer } => format!("c{client}-{operation} hears: {}", heard(answer)),
+        What::ObjectsListed { selection, revision, objects } => {
+            format!("the informer of {selection:?} has listed {} objects at {revision}", objects.len())
+        }
         What::WatchBegan { watcher, after } => format!("w{watcher} watches after {after}"),
         What::WatchCompacted { watcher, floor } => format!("w{watcher} is too late: {floor} is the oldest place"),
         What::ShutDown { node, grace_ms } => format!("{node} is to go down, its pods within {grace_ms} ms"),
@@ -81,6 +84,8 @@ fn words(what: &What) -> Option<String> {
         | What::ReportAccepted { .. }
         | What::Wrote { .. }
         | What::Found { .. }
+        | What::ObjectChanged { .. }
+        | What::ObjectsBookmarked { .. }
         | What::Watched { .. }
         | What::Bookmarked { .. } => return None,
     })
@@ -88,7 +93,7 @@ fn words(what: &What) -> Option<String> {
 
 fn events(batch: &Batch) -> String {
     let mut text = String::new();
-    for event in &batch.events {
+    for event in batch.events.iter().filter(|event| !event.is_note()) {
         let name = format!("{event:?}");
         let kind = name.split([' ', '{', '(']).next().unwrap_or_default();
         let (_, key) = event.object();

@@ -34,7 +34,9 @@ fn objects(state: &State) -> BTreeMap<(ObjectKind, Key), Object> {
     let keys = keys.chain(state.services.keys()).chain(configs).cloned().chain(names);
     let kinds = kinds(Kinds::built_in());
     let found = keys.flat_map(|key| {
-        kinds.iter().filter_map(move |kind| Some(((*kind, key.clone()), find(state, *kind, &key)?.to_object(state))))
+        kinds.iter().filter_map(move |kind| {
+            Some(((*kind, key.clone()), api::convert::record_to_wire(state, &find(state, *kind, &key)?)))
+        })
     });
     found.filter(|((_, key), object)| key.namespace.as_str() == object.namespace()).collect()
 }
@@ -53,7 +55,7 @@ fn no_changed_object_is_missed() {
                 Changes { since: before.revision, had_former_copies: Some(&copies), events: events.clone(), state };
             let (old, new) = (&shown[from], &shown[to]);
             for object @ (kind, key) in old.keys().chain(new.keys()).filter(|key| old.get(key) != new.get(key)) {
-                if events.iter().any(|event| event.object() == *object) {
+                if events.iter().any(|event| !event.is_note() && event.object() == *object) {
                     continue;
                 }
                 indirect_count += 1;

@@ -8,7 +8,7 @@ use crate::v1;
 use codec::Variants as _;
 use domain::event::{Batch, Event, RemovalCause, USER};
 use domain::id::{Name, Revision, Uid};
-use domain::object::{Phase, PodStatus};
+use domain::object::PodStatus;
 use domain::{revisions_of, uid_text};
 use std::collections::BTreeMap;
 
@@ -148,6 +148,8 @@ pub fn sentence(event: &Event) -> String {
             "a user ended the roll call, and asserts that no unknown pod runs".to_owned()
         }
 
+        Event::NamespaceCreated { .. } => format!("namespace {name} was created"),
+        Event::StatusNoted { status, .. } => format!("the status of {} {name} has changed", status.kind()),
         Event::ServiceApplied { .. } => format!("service {name} was made or changed"),
         Event::ServiceRemoved { .. } => format!("service {name} is gone"),
         Event::BudgetApplied { .. } => format!("disruption budget {name} was made or changed"),
@@ -294,15 +296,6 @@ fn finalizers_text(finalizers: &[Name]) -> String {
     }
 }
 
-const fn phase_text(phase: Phase) -> &'static str {
-    match phase {
-        Phase::Pending => "Pending",
-        Phase::Running => "Running",
-        Phase::Succeeded => "Succeeded",
-        Phase::Failed => "Failed",
-    }
-}
-
 fn cause_sentence(cause: &RemovalCause) -> String {
     match cause {
         RemovalCause::Stopped => "the agent reported its end".to_owned(),
@@ -388,6 +381,8 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::BudgetRemoved { .. }
         | Event::ConfigApplied { .. }
         | Event::ConfigRemoved { .. }
+        | Event::NamespaceCreated { .. }
+        | Event::StatusNoted { .. }
         | Event::RollCallBegan { .. }
         | Event::NodeAnswered { .. }
         | Event::NodeMarked { .. }
@@ -458,7 +453,7 @@ fn report_sentence(name: &str, status: &PodStatus) -> String {
         "" => String::new(),
         message => format!(": {message}"),
     };
-    format!("pod {name} is {} and {ready}{reason}{message}", phase_text(status.phase))
+    format!("pod {name} is {} and {ready}{reason}{message}", status.phase.as_str())
 }
 
 fn server_sentence(name: &str, event: &Event) -> String {
@@ -537,7 +532,7 @@ fn pod_details(event: &Event) -> Vec<(&'static str, String)> {
         }
         Event::PodUnplaced { why, .. } => vec![("why", unplaced_message(why))],
         Event::PodReported { status, .. } => vec![
-            ("phase", phase_text(status.phase).to_owned()),
+            ("phase", status.phase.as_str().to_owned()),
             ("ready", status.is_ready.to_string()),
             ("reason", status.reason.to_string()),
         ],

@@ -48,13 +48,7 @@ pub fn pod_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
 }
 
 fn status_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::PodStatus {
-    let phase = match (&pod.hold, pod.status.phase) {
-        (Some(_), _) => "Unknown",
-        (None, Phase::Pending) => "Pending",
-        (None, Phase::Running) => "Running",
-        (None, Phase::Succeeded) => "Succeeded",
-        (None, Phase::Failed) => "Failed",
-    };
+    let phase = if pod.hold.is_some() { "Unknown" } else { pod.status.phase.as_str() };
     let (reason, message) = match &pod.hold {
         Some(hold) => ("Held".to_owned(), hold_message(key, hold)),
         None => (pod.status.reason.to_string(), pod.status.message.to_string()),

@@ -10,11 +10,12 @@ use crate::time::format_ms;
 use crate::v1;
 use codec::template_hash;
 use domain::State;
-use domain::id::{Key, Ordinal, RevisionName};
-use domain::object::{Pod, Set};
+use domain::id::{Key, Ordinal};
+use domain::object::Set;
 use domain::spec::{
     Amount, ClaimRetention, ClaimTemplate, Labels, PodManagement, Retention, SetSpec, Template, UpdateStrategy,
 };
+use domain::status::SetStatus;
 use domain::uid_text;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -269,20 +270,14 @@ fn update_to_wire(update: UpdateStrategy) -> v1::StatefulSetUpdateStrategy {
 }
 
 fn status_to_wire(state: &State, key: &Key, set: &Set) -> v1::StatefulSetStatus {
-    let members: Vec<_> = state.members(key).map(|(_, pod)| &**pod).collect();
-    let count = |is_counted: &dyn Fn(&Pod) -> bool| {
-        let counted = members.iter().filter(|pod| is_counted(pod)).count();
-        i32::try_from(counted).unwrap_or(i32::MAX)
-    };
-    // As in Kubernetes, a pod that is being deleted counts in `replicas` and `readyReplicas`, but for no revision.
-    let at_revision = |revision: &RevisionName| count(&|pod| pod.deletion.is_none() && pod.revision == *revision);
+    let counts = SetStatus::of(state, key, set);
     v1::StatefulSetStatus {
         observed_generation: i64::try_from(set.meta.generation.0).unwrap_or(i64::MAX),
-        replicas: count(&|_| true),
-        ready_replicas: count(&Pod::is_ready),
-        available_replicas: count(&|pod| pod.is_ready() && pod.is_available),
-        current_replicas: at_revision(&set.current_revision),
-        updated_replicas: at_revision(&set.update_revision),
+        replicas: number(counts.replicas),
+        ready_replicas: number(counts.ready),
+        available_replicas: number(counts.available),
+        current_replicas: number(counts.current),
+        updated_replicas: number(counts.updated),
         current_revision: set.current_revision.to_string(),
         update_revision: set.update_revision.to_string(),
         collision_count: Some(number(set.collision_count)),

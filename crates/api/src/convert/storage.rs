@@ -109,7 +109,9 @@ fn access_from_wire(wire: &[String], at: At<'_>) -> Result<AccessModes, FieldErr
     Ok(access)
 }
 
-fn access_to_wire(access: AccessModes) -> Vec<String> {
+/// Writes access modes.
+#[must_use]
+pub fn access_to_wire(access: AccessModes) -> Vec<String> {
     let modes = [
         (access.read_write_once, "ReadWriteOnce"),
         (access.read_only_many, "ReadOnlyMany"),
@@ -164,15 +166,10 @@ pub fn claim_to_wire(state: &State, key: &Key, claim: &Claim) -> v1::PersistentV
         status: Some(v1::PersistentVolumeClaimStatus {
             phase: phase.to_owned(),
             access_modes: volume.map(|volume| access_to_wire(volume.spec.access)).unwrap_or_default(),
-            capacity: volume.map(|volume| storage(size_of(volume))).unwrap_or_default(),
+            capacity: volume.map(|volume| storage(volume.size_bytes())).unwrap_or_default(),
             conditions: claim_condition(state, key, claim).into_iter().collect(),
         }),
     }
-}
-
-/// The size that its users have. While the volume grows, it is the old size.
-fn size_of(volume: &Volume) -> u64 {
-    volume.growth.as_ref().map_or(volume.spec.capacity_bytes, |growth| growth.from_bytes)
 }
 
 /// That a claim's file system is to grow: on the node that has it, or once one has it again.
@@ -234,7 +231,7 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<(VolumeName, Labe
     let (nodes, nodes_at) =
         (spec.node_affinity.as_ref().and_then(|nodes| nodes.required.as_ref()), at.to("nodeAffinity"));
     let spec = VolumeSpec {
-        node_affinity: nodes_from_wire(nodes, nodes_at.to("required"))?,
+        node_affinity: nodes_from_wire(nodes, nodes_at.to("required"))?.into(),
         kept: at.kept(&spec.kept_fields)?,
         capacity_bytes,
         access: access_from_wire(&spec.access_modes, at.to("accessModes"))?,
@@ -242,7 +239,7 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<(VolumeName, Labe
         driver,
         handle,
         reclaim: at.to("persistentVolumeReclaimPolicy").word(&spec.persistent_volume_reclaim_policy, &reclaims)?,
-        nodes: Vec::new(),
+        nodes: Box::default(),
         claim,
     };
     Ok((key.name.as_str().into(), labels, annotations, spec))

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use client::ClusterAddress;
-use local_cluster::Stopped;
+use local_cluster::{ClusterFile, Layout, Stopped};
 
+use crate::commands::kubeconfig::unmerge;
 use crate::commands::up::data_dir;
 use crate::error::CliError;
 use crate::output::print;
@@ -15,14 +16,23 @@ pub struct Down {
     /// Directory with the data of the cluster [default: that of --cluster, or .holdfast].
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Also remove the data of the cluster.
+    /// Also remove the data of the cluster, and the context that `kubeconfig --merge` has added.
     #[arg(long)]
     purge: bool,
 }
 
 /// Stops the local cluster.
 pub(crate) async fn run(args: &Down, address: &ClusterAddress) -> Result<(), CliError> {
-    let stopped = local_cluster::down(data_dir(args.data_dir.as_ref(), address)?, args.purge).await?;
+    let data_dir = data_dir(args.data_dir.as_ref(), address)?;
+    // Stopping the cluster reports a description that cannot be read.
+    let file = Layout::open(data_dir).ok().and_then(|layout| ClusterFile::read(&layout).ok().flatten());
+    let stopped = local_cluster::down(data_dir, args.purge).await?;
+    if args.purge
+        && let Some(file) = file
+        && let Err(error) = tokio::task::block_in_place(|| unmerge(&file.cluster_id))
+    {
+        print::note(format!("warning: the context of the cluster stays in your kubeconfig: {error}"));
+    }
     let what = match stopped {
         Stopped::NothingRan => "no cluster was running",
         Stopped::ByLauncher => "the cluster is stopped",

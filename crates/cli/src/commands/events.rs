@@ -33,7 +33,8 @@ pub struct Events {
     /// Print only the events between two moments, as --at takes them: +14s..+17s, 300..327.
     #[arg(long, value_name = "FROM..TO", allow_hyphen_values = true, conflicts_with_all = ["since", "watch"])]
     between: Option<Range>,
-    /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'.
+    /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'. StatusNoted and NamespaceCreated
+    /// are printed only with this option.
     #[arg(long = "type", value_name = "TYPES", value_delimiter = ',')]
     types: Vec<String>,
     /// Leave out the events of these kinds of objects, such as configmaps.
@@ -82,9 +83,13 @@ impl Events {
     }
 
     fn wants(&self, event: &v1::Event) -> bool {
+        let has_type = match self.types.as_slice() {
+            [] => !event.is_note(),
+            patterns => patterns.iter().any(|pattern| is_match(pattern, &event.r#type)),
+        };
         // Servers of older versions ignore the caller in the request.
         self.by.as_ref().is_none_or(|by| event.caller == *by)
-            && (self.types.is_empty() || self.types.iter().any(|pattern| is_match(pattern, &event.r#type)))
+            && has_type
             && self.left_out.iter().all(|resource| resource.kind() != event.kind)
     }
 }

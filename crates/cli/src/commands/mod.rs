@@ -21,6 +21,7 @@ pub(crate) mod exec;
 pub mod fault;
 pub(crate) mod get;
 pub mod image;
+pub(crate) mod kubeconfig;
 pub(crate) mod kustomize;
 pub(crate) mod label;
 pub mod launcher;

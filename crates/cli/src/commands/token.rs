@@ -5,10 +5,12 @@ use api::manifest;
 use api::v1;
 use api::v1::tokens_client::TokensClient;
 use clap::{Args, Subcommand, ValueEnum};
-use client::{ANSWER_MS_MAX, Client, change, objects, read, request_id_or_new};
+use client::{ANSWER_MS_MAX, Client, ClusterAddress, change, objects, read, request_id_or_new};
+use local_cluster::Layout;
 use tonic::Code;
 
 use crate::error::CliError;
+use crate::kubeconfig::local::{IfRevoked, refresh_or_warn};
 use crate::output::Output;
 use crate::output::duration;
 use crate::output::print::{self, Table};
@@ -118,12 +120,17 @@ impl Create {
 }
 
 /// Carries out a verb.
-pub(crate) async fn run(client: &Client, verb: &Token, request_id: Option<&String>) -> Result<(), CliError> {
+pub(crate) async fn run(address: &ClusterAddress, verb: &Token, request_id: Option<&String>) -> Result<(), CliError> {
+    let client = &Client::new(address);
     match verb {
         Token::Create(args) => create(client, args, request_id).await,
         Token::List { output } => list(client, *output).await,
         Token::Revoke { tokens } => revoke(client, tokens, request_id).await,
-        Token::Rotate { finish, force } => rotate(client, *finish, *force, request_id).await,
+        Token::Rotate { finish, force } => {
+            rotate(client, *finish, *force, request_id).await?;
+            update_kubeconfig(address, *finish).await;
+            Ok(())
+        }
         Token::Require { force } => {
             let request = v1::RequireTokensRequest { force: *force, request_id: request_id_or_new(request_id)? };
             change!(client, TokensClient.require(request)).map_err(hint_at_force)?;
@@ -282,6 +289,19 @@ async fn rotate(client: &Client, finish: bool, force: bool, request_id: Option<&
         print::note("then end the old authority: holdfast token rotate --finish");
     }
     Ok(())
+}
+
+/// Gives the kubeconfig of a local cluster the present authorities. Its token stays until the rotation is finished, so that
+/// copies of the file work as long as all other tokens of the old authority.
+async fn update_kubeconfig(address: &ClusterAddress, is_finished: bool) {
+    let ClusterAddress::Directory(data_dir) = address else { return };
+    if !Layout::open(data_dir).is_ok_and(|layout| layout.kubeconfig().exists()) {
+        return;
+    }
+    if let Some(path) = refresh_or_warn(data_dir, IfRevoked::Refuse).await {
+        let news = if is_finished { "has a token of the new authority" } else { "gets its new token with --finish" };
+        print::note(format!("{} {news}", path.display()));
+    }
 }
 
 /// Names the flag that lets a change lock somebody out.

@@ -15,13 +15,14 @@ use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
 use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
-use local_cluster::{ClusterFile, NetworkChoice, Request, Response, Running, Status, UpOptions, shell_word};
+use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Running, Status, UpOptions, shell_word};
 
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all};
 use crate::commands::readiness::Waiting;
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
+use crate::kubeconfig::local::{IfRevoked, refresh_or_warn};
 use crate::local::local_dir;
 use crate::manifests::{Manifest, STORAGE_CLASSES, Sources, read_classes};
 use crate::output::print;
@@ -158,7 +159,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         let status = local_cluster::up_detached(options, print_progress, READY_MS_MAX).await?;
         warn_of_ended_processes(&status);
         replace_lost_servers(data_dir, &status).await;
-        status.network_note.iter().for_each(print::note);
+        status.network_note.iter().chain(&status.port_note).for_each(print::note);
         let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
         set_up(&client, data_dir, &given).await.inspect_err(|_| print_still_running(data_dir))?;
         next_steps::print_down(data_dir);
@@ -175,7 +176,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         if let Response::Status(status) = running.ask(Request::Status).await? {
             warn_of_ended_processes(&status);
             replace_lost_servers(data_dir, &status).await;
-            status.network_note.iter().for_each(print::note);
+            status.network_note.iter().chain(&status.port_note).for_each(print::note);
         }
         set_up(&client, data_dir, &given).await
     };
@@ -214,18 +215,21 @@ async fn apply_to_running(args: &Up, data_dir: &Path, given: &[Manifest]) -> Res
     let client = Client::new(&ClusterAddress::Directory(data_dir.to_owned()));
     let sets = apply_manifests(&client, data_dir, given).await?;
     let (_, nodes) = objects::list(&client, Resource::Node, "", "").await?;
-    next_steps::print(&client, data_dir, &sets, &nodes).await?;
+    // The token is left as it is: the user may have revoked it.
+    let kubeconfig = Layout::open(data_dir).map(|layout| layout.kubeconfig()).ok().filter(|path| path.exists());
+    next_steps::print(&client, data_dir, &sets, &nodes, kubeconfig.as_deref()).await?;
     next_steps::print_down(data_dir);
     Ok(())
 }
 
-/// Prepares a cluster that has just started: describes how its pods run, creates the storage classes that are missing, and
-/// applies the manifests.
+/// Prepares a cluster that has just started: describes how its pods run, creates the storage classes that are missing, writes
+/// the kubeconfig, and applies the manifests.
 async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<(), CliError> {
     let nodes = create_classes(client).await?;
     describe_runtime(&nodes).iter().for_each(print::note);
+    let kubeconfig = refresh_or_warn(data_dir, IfRevoked::Replace).await;
     let sets = apply_manifests(client, data_dir, given).await?;
-    next_steps::print(client, data_dir, &sets, &nodes).await
+    next_steps::print(client, data_dir, &sets, &nodes, kubeconfig.as_deref()).await
 }
 
 /// Creates the built-in storage classes that are missing. Returns the nodes.

@@ -3,6 +3,8 @@
 use std::sync::{Once, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+pub use api::time::format_duration_ms as format_ms;
+
 use crate::output::print;
 
 /// A time may be this far in the future and still count as now.
@@ -48,28 +50,6 @@ pub(crate) fn age_at(at_ms: u64, now_ms: u64) -> String {
     let ahead = format_ms(at_ms - now_ms);
     WARNING.call_once(|| print::note(format!("warning: the cluster's time is {ahead} ahead of this machine's clock")));
     "<invalid>".to_owned()
-}
-
-/// A length of time in two units at most, as kubectl writes it: 3m12s.
-pub fn format_ms(ms: u64) -> String {
-    let pair = |big: u64, big_unit, small: u64, small_unit| match small {
-        0 => format!("{big}{big_unit}"),
-        _ => format!("{big}{big_unit}{small}{small_unit}"),
-    };
-    let seconds = ms / 1_000;
-    let (minutes, hours) = (seconds / 60, seconds / 3_600);
-    let (days, years) = (hours / 24, hours / 24 / 365);
-    match seconds {
-        0..120 => format!("{seconds}s"),
-        120..600 => pair(minutes, "m", seconds % 60, "s"),
-        600..10_800 => format!("{minutes}m"),
-        10_800..28_800 => pair(hours, "h", minutes % 60, "m"),
-        28_800..172_800 => format!("{hours}h"),
-        172_800..691_200 => pair(days, "d", hours % 24, "h"),
-        _ if years < 2 => format!("{days}d"),
-        _ if years < 8 => pair(years, "y", days % 365, "d"),
-        _ => format!("{years}y"),
-    }
 }
 
 /// The units of lengths of time, in milliseconds.

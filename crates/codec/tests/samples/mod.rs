@@ -11,7 +11,7 @@ use domain::command::{Command, PodReport, VolumeSize};
 use domain::config::{Blob, ConfigKind, ConfigRef, ConfigSpec};
 use domain::event::{Event, Registration, RemovalCause};
 use domain::id::{Fence, Incarnation, Key, Ordinal, Revision, ServerId, Uid};
-use domain::object::{ContainerStatus, Phase, PodClaim, PodStatus, Unplaced};
+use domain::object::{ContainerStatus, Growth, Phase, PodClaim, PodStatus, Unplaced};
 use domain::roll_call::{Inventory, Memory, Seen};
 use domain::security::{ContainerSecurity, PodSecurity};
 use domain::spec::{
@@ -21,7 +21,8 @@ use domain::spec::{
     SetSpec, Taint, TargetPort, Template, Toleration, UpdateStrategy, VolumeSpec,
 };
 use domain::spec::{Exposure, Header, HostAlias, HttpOptions, KeptFields, Projection, RestartPolicy};
-use domain::{EventLevel, State};
+use domain::status::{ClaimStatus, FormerCopy, PodSurroundings, SetStatus, Status};
+use domain::{BudgetState, EventLevel, State};
 use std::sync::Arc;
 
 /// The digest of [`template`], for ever.
@@ -215,13 +216,37 @@ fn level_one_events() -> Vec<Event> {
     let kept = labels(&[("mountOptions", "[\"hard\"]")]);
     let mut service = ServiceSpec { exposure: Exposure::NodePort, kept: kept.clone(), ..service_spec_with_address() };
     service.ports[0].node_port = 30_080;
-    let volume = VolumeSpec { node_affinity: vec![node_term()], kept: kept.clone(), ..volume_spec() };
+    let volume = VolumeSpec { node_affinity: [node_term()].into(), kept: kept.clone(), ..volume_spec() };
     let (labels, annotations) = (Labels::new(), Labels::new());
     vec![
         Event::BarePodCreated { pod: pod(), template: Arc::new(level_one_template()) },
         Event::VolumeCreated { volume: "pv-1".into(), labels: Labels::new(), spec: volume, annotations: Labels::new() },
         Event::ServiceApplied { service: set(), labels, annotations, spec: service, address: 0x7f70_0002 },
     ]
+}
+
+/// A new namespace, and a status for one object of each kind in [`state`].
+pub(crate) fn notes() -> Vec<Event> {
+    let former = vec![FormerCopy { pod: pod(), uid: Uid(7), node: "n1".into(), at_ms: 1_700_000_000_000 }];
+    let of_claim = ClaimStatus {
+        size_bytes: Some(1 << 30),
+        access: Some(AccessModes { read_write_once: true, ..AccessModes::default() }),
+        growth: Some(Growth { from_bytes: 1 << 30, at_ms: 1_700_000_000_000 }),
+        is_growing: true,
+        refusal: "no room".into(),
+    };
+    let statuses = [
+        (Key::new("default", "web-svc"), Status::Endpoints),
+        (set(), Status::Set(SetStatus { replicas: 6, ready: 5, available: 4, current: 3, updated: 2, held: 1 })),
+        (set(), Status::Set(SetStatus::default())),
+        (set(), Status::Budget(BudgetState { expected: 4, healthy: 3, desired: 2, allowed: 1 })),
+        (claim(), Status::Claim(of_claim)),
+        (Key::cluster_wide("pv-1"), Status::Volume("no room".into())),
+        (pod(), Status::Pod(PodSurroundings { host_address: "10.0.0.1".into(), former: former.clone() })),
+        (Key::cluster_wide("n1"), Status::Node(former)),
+    ];
+    let noted = statuses.map(|(object, status)| Event::StatusNoted { object, status });
+    [Event::NamespaceCreated { namespace: "default".into() }].into_iter().chain(noted).collect()
 }
 
 fn config_spec() -> ConfigSpec {
@@ -304,10 +329,10 @@ fn volume_spec() -> VolumeSpec {
         driver: "dir.holdfast".into(),
         handle: "pv-1".into(),
         reclaim: Reclaim::Retain,
-        nodes: vec!["n1".into()],
+        nodes: ["n1".into()].into(),
         claim: Some(Key::new("default", "www-web-2")),
         kept: KeptFields::new(),
-        node_affinity: Vec::new(),
+        node_affinity: Box::default(),
     }
 }
 
@@ -444,6 +469,7 @@ pub(crate) fn events() -> Vec<Event> {
         access_events(),
         roll_call_events(),
         level_one_events(),
+        notes(),
     ]
     .concat()
 }

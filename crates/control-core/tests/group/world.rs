@@ -246,6 +246,7 @@ impl World {
             Output::ServersChanged { .. }
             | Output::Compacted { .. }
             | Output::Applied { .. }
+            | Output::Changed { .. }
             | Output::Published(_)
             | Output::Role { .. } => {}
         }

@@ -14,10 +14,10 @@ const LOWEST: Fence = Fence(1);
 
 impl State {
     pub(super) fn note_attached(&mut self, volume: &VolumeName, node: &NodeName, fence: Fence) {
-        let is_kept = SINCE <= self.event_level;
+        let (is_kept, modified) = (SINCE <= self.event_level, self.modified_now());
         self.volume_mut(volume, |v, _| {
             if let Some(attachment) = v.attachments.get_mut(node).filter(|a| a.fence == fence) {
-                attachment.is_attached = true;
+                (attachment.is_attached, attachment.modified) = (true, modified);
                 if is_kept {
                     v.stored_fence = v.stored_fence.max(fence);
                 }

@@ -5,10 +5,11 @@ use crate::command::Rejection;
 use crate::draft::class_of;
 use crate::event::Event;
 use crate::id::{Key, Ordinal};
-use crate::object::{Pod, Set};
+use crate::object::{Pod, Set, TemplateRevision};
 use crate::plan::{claim_deletions, claims_after_scale_down};
 use crate::spec::{ClaimSpec, ClaimTemplate, Labels, Retention, SetSpec, Template};
 use crate::state::State;
+use crate::status::NOTED_SINCE;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -230,6 +231,12 @@ pub(super) fn delete(state: &State, key: &Key, orphan: bool) -> Decision {
     }
     if !orphan {
         events.extend(claims_of_deleted(state, key, set));
+    }
+    if NOTED_SINCE <= state.event_level {
+        // Watchers of revisions get an event with a number of its own for each.
+        let forget =
+            |one: &Arc<TemplateRevision>| Event::RevisionForgotten { set: key.clone(), revision: one.name.clone() };
+        events.extend(set.revisions.iter().map(forget));
     }
     events.push(Event::SetRemoved { set: key.clone() });
     Ok(events)

@@ -4,8 +4,8 @@ use super::in_namespace;
 use crate::id::{Key, Name, NodeName, Uid};
 use crate::object::{Deletion, Phase, Pod, Service};
 use crate::spec::{Labels, ServicePort, TargetPort};
-use crate::state::State;
 use imbl::OrdMap;
+use std::sync::Arc;
 
 /// A pod behind a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,14 +68,14 @@ pub struct NamedPod {
 
 /// Something that a service looks for in pods.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Feature {
+pub(crate) enum Feature {
     Label(Name, Name),
     PortName(Name),
 }
 
 impl NamedPod {
     /// A pod with the features that are asked for; `None` if it cannot be reached, or has no such label.
-    pub(super) fn of(pod: &Pod, is_asked: impl Fn(Feature) -> bool) -> Option<Self> {
+    pub(crate) fn of(pod: &Pod, is_asked: impl Fn(Feature) -> bool) -> Option<Self> {
         let binding = pod.binding.as_ref().filter(|_| !matches!(pod.status.phase, Phase::Failed | Phase::Succeeded))?;
         let labels = pod.meta.labels.iter().map(|(label, value)| (label.clone(), value.clone()));
         let labels: Labels =
@@ -117,6 +117,11 @@ impl NamedPod {
     }
 }
 
+/// Whether the selector of a service matches the labels of a pod. An empty one selects no pods.
+pub(crate) fn selects(selector: &Labels, labels: &Labels) -> bool {
+    !selector.is_empty() && selector.iter().all(|(label, value)| labels.get(label) == Some(value))
+}
+
 fn is_draining(pod: &Pod) -> bool {
     // An agent calls a pod not ready as soon as it begins to stop it.
     let was_ready = |deletion: &Deletion| pod.status.is_ready || pod.ready_at_ms >= deletion.at_ms.max(1);
@@ -125,17 +130,17 @@ fn is_draining(pod: &Pod) -> bool {
 }
 
 impl NamedService {
-    /// A service with the list of the pods that are behind it in a state.
+    /// A service with the list of the pods among these that are behind it.
     #[must_use]
-    pub fn of(state: &State, key: &Key, service: &Service) -> Self {
+    pub fn of(pods: &OrdMap<Key, Arc<Pod>>, key: &Key, service: &Service) -> Self {
         let service = Self::selecting(service);
-        let selected = in_namespace(&state.pods, &key.namespace).filter(|(_, pod)| service.selects(&pod.meta.labels));
+        let selected = in_namespace(pods, &key.namespace).filter(|(_, pod)| service.selects(&pod.meta.labels));
         let endpoint = |pod| service.endpoint(key, &NamedPod::of(pod, |_| true)?);
         service.listing(selected.filter_map(|(pod_key, pod)| Some((&pod_key.name, endpoint(pod)?))))
     }
 
     /// A service with its selector.
-    pub(super) fn selecting(service: &Service) -> Self {
+    pub(crate) fn selecting(service: &Service) -> Self {
         Self {
             address: service.address,
             ports: service.spec.ports.clone(),
@@ -151,13 +156,12 @@ impl NamedService {
         Self { address: self.address, ports: self.ports.clone(), pods, ..Self::default() }
     }
 
-    /// A service without a selector selects no pods.
     pub(super) fn selects(&self, labels: &Labels) -> bool {
-        !self.selector.is_empty() && self.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
+        selects(&self.selector, labels)
     }
 
     /// A pod as one of this service's, if the selector selects it.
-    pub(super) fn endpoint(&self, key: &Key, pod: &NamedPod) -> Option<Endpoint> {
+    pub(crate) fn endpoint(&self, key: &Key, pod: &NamedPod) -> Option<Endpoint> {
         self.selects(&pod.labels).then(|| Endpoint {
             uid: pod.uid,
             address: pod.address,

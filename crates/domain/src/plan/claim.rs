@@ -77,9 +77,9 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
         driver: class.spec.provisioner.clone(),
         handle: volume.as_str().into(),
         reclaim: class.spec.reclaim,
-        nodes: Vec::new(),
+        nodes: Box::default(),
         claim: Some(key.clone()),
-        node_affinity: Vec::new(),
+        node_affinity: Box::default(),
         kept: crate::spec::KeptFields::new(),
     };
     vec![

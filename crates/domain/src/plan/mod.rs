@@ -3,6 +3,7 @@
 
 mod assignment;
 pub(crate) mod claim;
+pub(crate) mod notes;
 pub(crate) mod placement;
 pub(crate) mod pod;
 pub(crate) mod stateful_set;
@@ -29,6 +30,8 @@ impl Event {
             Self::AttachmentRequested { .. } | Self::VolumeAttached { .. } | Self::AttachmentReleased { .. } => {
                 "attachdetach-controller"
             }
+            Self::NamespaceCreated { .. } => "namespace-controller",
+            Self::StatusNoted { .. } => "status-controller",
             Self::RollCallEnded { .. } => "node-controller",
             // Sets create the claims of their pods.
             Self::ClaimCreated { .. } => "statefulset-controller",
@@ -42,6 +45,7 @@ impl Event {
                 // No planner records events about these.
                 | ObjectKind::Cluster
                 | ObjectKind::ConfigMap
+                | ObjectKind::Namespace
                 | ObjectKind::PodDisruptionBudget
                 | ObjectKind::Secret
                 | ObjectKind::Server

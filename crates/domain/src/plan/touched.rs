@@ -161,6 +161,8 @@ impl Touched {
             | Event::ServiceRemoved { .. }
             | Event::BudgetApplied { .. }
             | Event::BudgetRemoved { .. }
+            | Event::NamespaceCreated { .. }
+            | Event::StatusNoted { .. }
             | Event::LeftoversEnded { .. }
             | Event::NodeCordoned { .. }
             | Event::NodeUncordoned { .. }

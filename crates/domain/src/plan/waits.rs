@@ -147,7 +147,9 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::TokenRevoked { .. }
         | Event::TokenUsed { .. }
         | Event::TokenForgotten { .. }
-        | Event::TokensRequired => {}
+        | Event::TokensRequired
+        | Event::NamespaceCreated { .. }
+        | Event::StatusNoted { .. } => {}
     }
 }
 

@@ -13,6 +13,7 @@ mod leaving;
 mod limits;
 mod names;
 mod node_ports;
+mod notes;
 mod precondition;
 mod refusal;
 mod roll_call;

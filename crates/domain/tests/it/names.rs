@@ -35,7 +35,7 @@ impl Told {
             self.listed.update(update);
         }
         let lists: Vec<_> =
-            now.services.iter().map(|(key, service)| (key, NamedService::of(&now, key, service))).collect();
+            now.services.iter().map(|(key, service)| (key, NamedService::of(&now.pods, key, service))).collect();
         assert!(
             self.listed.services().eq(lists.iter().map(|(key, list)| (*key, list))),
             "both forms have the same pods"

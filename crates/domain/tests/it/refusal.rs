@@ -206,7 +206,7 @@ fn a_pod_whose_volume_is_tied_to_the_restarted_node_waits_for_that_node() {
         access,
         capacity_bytes: 1 << 30,
         driver: domain::driver::DRIVER_DIR.into(),
-        nodes: vec!["n1".into()],
+        nodes: ["n1".into()].into(),
         ..VolumeSpec::default()
     };
     let (labels, annotations) = (Labels::new(), Labels::new());

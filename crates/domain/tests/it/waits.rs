@@ -93,7 +93,7 @@ fn a_pod_waits_for_a_volume_that_is_made_by_hand_and_goes_to_its_node() {
         class: "local".into(),
         driver: DRIVER_DIR.into(),
         handle: "disk".into(),
-        nodes: vec!["n3".into()],
+        nodes: ["n3".into()].into(),
         ..VolumeSpec::default()
     };
     let (labels, annotations) = (Labels::new(), Labels::new());

@@ -82,6 +82,14 @@ pub(crate) enum Basis {
     OpenServer,
 }
 
+/// The credentials in the headers of a request.
+enum Sent {
+    /// A token that counts.
+    Token(Token),
+    /// Nothing, or something that is no token of this cluster, for this reason.
+    Other(Option<ApiError>),
+}
+
 /// The authority of this server, as its file has it. A closed server makes the file if it is missing, because it needs an
 /// authority before there is a state.
 pub(crate) fn own_authority(config: &AccessConfig) -> Result<Option<Authority>, ServerError> {
@@ -222,6 +230,43 @@ impl Guard {
         if is_plain && self.is_closed() {
             return Err(refusal::of_plain_call(headers.contains_key(AUTHORIZATION)));
         }
+        let refused = match self.find_token(headers, freshness)? {
+            Sent::Token(token) => return Ok((Caller::Holder(token.grant.clone()), Some(token))),
+            // Programs may send the token of another cluster, or a password for something else. Callers who need no token are
+            // served in any case.
+            Sent::Other(refused) => refused,
+        };
+        let is_trusted = user.is_some_and(|user| self.trusts(user));
+        let caller = match user {
+            Some(user) if is_trusted => Caller::User { user },
+            _ if !self.is_closed() => Caller::Anybody { user },
+            _ => {
+                return Err(
+                    refused.unwrap_or_else(|| refusal::of_missing_token(&self.shared.config.trusted_users, user))
+                );
+            }
+        };
+        Ok((caller, None))
+    }
+
+    /// The token of a request that needs one, and TLS, also where other callers need neither. `BEHIND` is as for [`Self::admit`].
+    pub(crate) fn admit_holder(
+        &self,
+        headers: &HeaderMap,
+        origin: &Origin,
+        freshness: Freshness,
+    ) -> Result<Token, ApiError> {
+        if !origin.encryption.is_on() {
+            return Err(refusal::of_plain_request());
+        }
+        match self.find_token(headers, freshness)? {
+            Sent::Token(token) => Ok(token),
+            Sent::Other(refused) => Err(refused.unwrap_or_else(refusal::of_anonymous_request)),
+        }
+    }
+
+    /// Fails for a token of this cluster that does not count.
+    fn find_token(&self, headers: &HeaderMap, freshness: Freshness) -> Result<Sent, ApiError> {
         let mut refused = None;
         // Servers and agents send a token of each authority that they know.
         for sent in headers.get_all(AUTHORIZATION) {
@@ -234,25 +279,13 @@ impl Guard {
             {
                 Ok((Some(signer), token)) => {
                     self.check_signed(&token, &signer, freshness)?;
-                    return Ok((Caller::Holder(token.grant.clone()), Some(token)));
+                    return Ok(Sent::Token(token));
                 }
-                // Programs may send the token of another cluster, or a password for something else. Callers who need no token are
-                // served in any case.
                 Ok(_) => refused = Some(refusal::of_other_cluster()),
                 Err(NoToken) => refused = Some(refusal::of_no_token()),
             }
         }
-        let is_trusted = user.is_some_and(|user| self.trusts(user));
-        let caller = match user {
-            Some(user) if is_trusted => Caller::User { user },
-            _ if !self.is_closed() => Caller::Anybody { user },
-            _ => {
-                return Err(
-                    refused.unwrap_or_else(|| refusal::of_missing_token(&self.shared.config.trusted_users, user))
-                );
-            }
-        };
-        Ok((caller, None))
+        Ok(Sent::Other(refused))
     }
 
     /// Whether programs of a user of this machine may do everything. Root could read the keys of the cluster anyway.
@@ -322,7 +355,7 @@ impl Guard {
     }
 
     /// Waits until a caller has lost its right. Returns the error for it.
-    async fn end_of(self, basis: Basis) -> ApiError {
+    pub(crate) async fn end_of(self, basis: Basis) -> ApiError {
         let mut changes = self.shared.core.access_changes();
         loop {
             changes.mark_unchanged();

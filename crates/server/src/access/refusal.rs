@@ -50,6 +50,22 @@ pub(super) fn of_plain_call(has_token: bool) -> ApiError {
     ApiError::new(reason::PLAIN_TEXT, format!("{text}{leaked}"))
 }
 
+/// A request to the Kubernetes API came unencrypted.
+pub(super) fn of_plain_request() -> ApiError {
+    ApiError::new(
+        reason::PLAIN_TEXT,
+        "the Kubernetes API is served over TLS only: `holdfast kubeconfig` prints what a client needs",
+    )
+}
+
+/// A request to the Kubernetes API has no token.
+pub(super) fn of_anonymous_request() -> ApiError {
+    ApiError::new(
+        reason::NO_TOKEN,
+        "the Kubernetes API always needs a token: `holdfast kubeconfig` prints what a client needs",
+    )
+}
+
 /// The token does not count any more. `since_ms` says since when, if that is known.
 pub(super) fn of_token(grant: &Grant, why: Refusal, since_ms: u64, now: Duration) -> ApiError {
     let age = now.saturating_sub(Duration::from_millis(since_ms));

@@ -51,6 +51,7 @@ fn callers_need_a_token_unless_they_are_trusted_and_tls_from_other_machines() {
         address: Some(address.into()),
         user,
         encryption: Encryption::known(is_encrypted),
+        ..Origin::default()
     };
     let (plain, tls) = (false, true);
     let (here, elsewhere) = ([127, 0, 0, 1], [10, 0, 0, 9]);

@@ -1,5 +1,6 @@
 //! The connections of agents: converts frames to inputs, and outputs to frames. Does not interpret them.
 
+pub(crate) mod containers;
 pub(crate) mod names;
 pub(crate) mod tunnels;
 

@@ -452,7 +452,7 @@ impl Tunnels {
     }
 
     /// Refuses the tunnel if the state shows that the node does not exist or is unreachable.
-    fn check_reachable(&self, name: &NodeName) -> Result<(), ApiError> {
+    pub(super) fn check_reachable(&self, name: &NodeName) -> Result<(), ApiError> {
         let state = self.core.state();
         let Some(node) = state.nodes.get(name) else {
             return Err(ApiError::not_found("node", name.as_str()));

@@ -1,5 +1,6 @@
 //! The handle on the core, which all other tasks of the server use. Cheap to clone.
 
+use crate::engine::changes::SharedChanges;
 use crate::monitor::metrics::Metrics;
 use api::{ApiError, reason};
 use control_core::watch::Ring;
@@ -103,6 +104,7 @@ struct Shared {
     topology: watch::Sender<Topology>,
     access: watch::Sender<Arc<Access>>,
     ring: Mutex<Ring>,
+    changes: SharedChanges,
     last_session: AtomicU64,
     metrics: Metrics,
 }
@@ -114,6 +116,7 @@ impl Core {
         let shared = Shared {
             access: watch::Sender::new(Arc::clone(&latest.state.access)),
             messages,
+            changes: SharedChanges::new(latest.state.revision),
             state: watch::Sender::new(latest.state),
             status: Mutex::new(latest.status),
             topology: watch::Sender::default(),
@@ -257,6 +260,11 @@ impl Core {
     /// The latest batches. Lock it only for a short read.
     pub(crate) fn ring(&self) -> MutexGuard<'_, Ring> {
         self.shared.ring.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The latest changes of objects. They are added before the state that has them is published.
+    pub(crate) fn changes(&self) -> &SharedChanges {
+        &self.shared.changes
     }
 
     pub(crate) async fn send_message(&self, message: CoreMessage) -> Result<(), Stopped> {

@@ -2,6 +2,7 @@
 //! Decides nothing. Disk writes block this thread on purpose, because nothing else may run in it meanwhile.
 
 pub(crate) mod admission;
+pub(crate) mod changes;
 pub(crate) mod core;
 pub(crate) mod forward;
 pub(crate) mod long_work;
@@ -201,6 +202,7 @@ impl Engine {
                 // process all the ticks that it missed. If a tick is nearly due when the core wakes up, it is processed
                 // now, and the next one is not earlier for that.
                 inputs.push(Input::Tick);
+                self.core.changes().expire(self.now_ms());
                 tick_at = tick_at.max(now) + self.tick;
             }
             let Some(reported) = self.take_share(&mut of_agents, &mut inputs)? else { return Ok(()) };
@@ -328,10 +330,14 @@ impl Engine {
             }
             Output::NotLeader { ticket, leader } => self.tickets.answer(ticket, CoreResponse::NotLeader { leader }),
             Output::ReadReady { ticket, state } => self.tickets.answer(ticket, CoreResponse::State(state)),
+            Output::Changed { revision, changes, log_bytes } => {
+                self.core.changes().push(revision, changes, log_bytes, self.now_ms());
+            }
             Output::Published(applied) => self.core.ring().push(applied),
             Output::Restored { state } => {
                 tracing::info!(revision = state.revision.0, "the state was replaced by the leader's snapshot");
                 self.core.ring().reset(state.revision);
+                self.core.changes().reset(state.revision);
                 self.core.publish_state(state);
             }
             Output::ServersChanged { servers } => {

@@ -9,9 +9,9 @@ use api::cluster::ID_METADATA;
 use api::reason;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::Sleep;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
@@ -19,7 +19,7 @@ use tonic::codegen::http::{HeaderName, HeaderValue, Request, Response};
 
 const PUBLIC: &str = "/holdfast.v1.";
 const ID: HeaderName = HeaderName::from_static(ID_METADATA);
-/// A call that is polled this close to its deadline has missed it.
+/// A call ends this long before its deadline, so that the caller gets the reason.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(10);
 
 /// Routes with these rules.
@@ -91,17 +91,17 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if !request.uri().path().starts_with(PUBLIC) {
-            return ResponseFuture { answer: Ok(self.routes.call(request)), is_public: false, id: None, late_at: None };
-        }
         let headers = request.headers();
         let timeout = headers.get("grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?));
-        let late_at = timeout.map(|timeout| Instant::now() + (timeout - DEADLINE_MARGIN.min(timeout / 4)));
+        let deadline = timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout - DEADLINE_MARGIN.min(timeout / 4))));
+        if !request.uri().path().starts_with(PUBLIC) {
+            return ResponseFuture { answer: Ok(self.routes.call(request)), is_public: false, id: None, deadline };
+        }
         let answer = match headers.get(ID).and_then(|wanted| self.cluster.refusal(wanted)) {
             Some(refusal) => Err(refusal.into()),
             None => Ok(self.routes.call(request)),
         };
-        ResponseFuture { answer, is_public: true, id: self.cluster.id(), late_at }
+        ResponseFuture { answer, is_public: true, id: self.cluster.id(), deadline }
     }
 }
 
@@ -111,7 +111,7 @@ pub(crate) struct ResponseFuture<F> {
     answer: Result<F, Status>,
     is_public: bool,
     id: Option<HeaderValue>,
-    late_at: Option<Instant>,
+    deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for ResponseFuture<F> {
@@ -125,11 +125,11 @@ impl<F: Future<Output = Result<Response<Body>, E>> + Unpin, E> Future for Respon
         let mut answer = match polled {
             Poll::Ready(answer) if self.is_public => library_errors::explain(answer),
             Poll::Ready(answer) => answer,
-            // The library has a timer for the deadline. It polls this once more, and then answers `CANCELLED`.
-            Poll::Pending if self.late_at.is_some_and(|late_at| late_at <= Instant::now()) => {
+            Poll::Pending => {
+                let Some(deadline) = &mut self.deadline else { return Poll::Pending };
+                ready!(deadline.as_mut().poll(context));
                 Status::from(ApiError::new(reason::DEADLINE_EXCEEDED, "the time of the call is over")).into_http()
             }
-            Poll::Pending => return Poll::Pending,
         };
         if let Some(id) = self.id.take() {
             answer.headers_mut().insert(ID, id);

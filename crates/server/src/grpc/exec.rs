@@ -31,7 +31,7 @@ pub(super) async fn exec(
     let what = What::Exec(ExecWish { command, stdin, tty, size: start.size.map(size) });
     let tunnel = find(api, [&start.namespace, &start.name], &start.container, context)
         .await?
-        .open(api, what, context.deadline)
+        .open(what, context.deadline)
         .await?;
     Ok(carry(requests, tunnel, stdin, exec_frame, |piece| Some(ExecReply { content: Some(exec_content(piece)?) })))
 }
@@ -72,7 +72,7 @@ pub(super) async fn copy(
     let what = What::Copy(CopyWish { path: start.path, to_container: start.to_container });
     let tunnel = find(api, [&start.namespace, &start.name], &start.container, context)
         .await?
-        .open(api, what, context.deadline)
+        .open(what, context.deadline)
         .await?;
     let frame = |request: CopyRequest| match request.content? {
         copy_request::Content::Start(_) => None,
@@ -104,7 +104,7 @@ pub(super) async fn attach(
     let what = What::Attach(AttachWish { stdin: start.stdin, size: start.size.map(size) });
     let tunnel = find(api, [&start.namespace, &start.name], &start.container, context)
         .await?
-        .open(api, what, context.deadline)
+        .open(what, context.deadline)
         .await?;
     let frame = |request: AttachRequest| match request.content? {
         attach_request::Content::Start(_) => None,

@@ -76,6 +76,10 @@ impl Api {
         &self.registry
     }
 
+    pub(crate) const fn tunnels(&self) -> &Tunnels {
+        &self.tunnels
+    }
+
     async fn read(&self, stale: bool, until: Instant) -> Result<Arc<State>, ApiError> {
         self.forward.read(stale, until).await
     }

@@ -3,11 +3,12 @@
 use super::{Api, context};
 use crate::registry::{Change, Found, ListOptions, Outcome, Page, key_of};
 use api::ApiError;
+use api::convert::record_to_wire;
 use api::kinds::ApiResource;
 use api::manifest::{Object, Typed};
-use api::record::Record;
 use api::v1::{self, DeleteReply, GetRequest, ListRequest};
 use domain::State;
+use domain::record::Record;
 use tonic::{Request, Response, Status};
 
 /// A reply with one object.
@@ -78,7 +79,7 @@ impl Api {
         let options = ListOptions { namespace, label_selector, stale: *stale, limit: *limit as usize, continue_token };
         let kind = self.kind_of::<R::Object>();
         let Page { revision, items, continue_token } =
-            self.registry.list(&context(&request), kind, &options, Record::to_object, Object::encoded_len).await?;
+            self.registry.list(&context(&request), kind, &options, record_to_wire, Object::encoded_len).await?;
         let items = items.into_iter().map(typed).collect();
         Ok(Response::new(R::new(Page { revision, items, continue_token })))
     }
@@ -112,7 +113,7 @@ pub(super) fn deleted(outcome: &Outcome) -> Response<DeleteReply> {
 }
 
 fn message<T: Typed>(record: &Record, state: &State) -> T {
-    typed(record.to_object(state))
+    typed(record_to_wire(state, record))
 }
 
 fn typed<T: Typed>(object: Object) -> T {

@@ -26,8 +26,7 @@ pub(super) async fn port_forward(
         return Err(ApiError::invalid("start.port", "must be between 1 and 65535").into());
     }
     let what = What::Port(PortWish { port: start.port });
-    let tunnel =
-        find(api, [&start.namespace, &start.name], "", context).await?.open(api, what, context.deadline).await?;
+    let tunnel = find(api, [&start.namespace, &start.name], "", context).await?.open(what, context.deadline).await?;
     let frame = |request: PortForwardRequest| match request.content? {
         Content::Start(_) => None,
         Content::Data(data) => Some(Frame::Data(data.into())),

@@ -1,17 +1,14 @@
 //! The common part of commands, copies and connections: requests go into a tunnel, and replies come out of it, each
 //! only as fast as they are read. Nothing is stored here.
 
-use super::{Api, logs};
+use super::Api;
+use crate::agents::containers::Container;
 use crate::agents::tunnels::{FRAMES_MAX, Piece, Tunnel};
 use crate::grpc::library_errors;
 use crate::registry::{Context, key_of};
 use api::ApiError;
+use api::internal::TunnelFrame;
 use api::internal::tunnel_frame::Frame;
-use api::internal::tunnel_request::What;
-use api::internal::{TunnelFrame, TunnelRequest};
-use domain::State;
-use domain::id::{Key, Uid};
-use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -27,40 +24,16 @@ pub(super) async fn first<Q>(requests: &mut Streaming<Q>, until: Instant) -> Res
     first.ok_or_else(|| ApiError::invalid("start", "must be the first message").into())
 }
 
-/// A container that is on a node.
-#[derive(Debug)]
-pub(super) struct Found {
-    pub(super) state: Arc<State>,
-    pub(super) key: Key,
-    pub(super) container: String,
-    node: String,
-    pod: Uid,
-}
-
-impl Found {
-    /// Opens a tunnel to it.
-    pub(super) async fn open(&self, api: &Api, what: What, until: Instant) -> Result<Tunnel, ApiError> {
-        let (node, container) = (self.node.clone(), self.container.clone());
-        api.tunnels
-            .open(TunnelRequest { node, pod: self.pod.0, container, what: Some(what), id: String::new() }, until)
-            .await
-    }
-}
-
 /// Finds a pod's container; the first one, if none is named.
 pub(super) async fn find(
     api: &Api,
     [namespace, name]: [&str; 2],
     container: &str,
     context: &Context,
-) -> Result<Found, ApiError> {
+) -> Result<Container, ApiError> {
     let key = key_of(namespace, name)?;
     let state = api.registry.get(context, &api::kinds::POD, &key, false).await?.state;
-    let pod = &state.pods[&key];
-    let container = logs::container_of(&key, pod, container)?;
-    let Some(binding) = &pod.binding else { return Err(logs::waiting(&state, &key, &container)) };
-    let (node, pod) = (binding.node.to_string(), pod.meta.uid);
-    Ok(Found { state, key, container, node, pod })
+    Container::find(&api.tunnels, &state, &key, container)
 }
 
 /// Passes on requests and replies in the background, until one side is gone. A request for which `frame` returns `None`

@@ -16,6 +16,11 @@ impl Monitor {
         check_steps(self.core.metrics().observed().stepped_at, self.tick, Instant::now())
     }
 
+    /// Whether this server is the leader, as far as it knows.
+    pub(crate) fn is_leader(&self) -> bool {
+        self.core.status().leader == Some(self.id)
+    }
+
     /// Whether a client would be served now: a majority confirms the leader, and this server has applied all that is committed.
     pub(crate) async fn readiness(&self) -> Result<(), String> {
         if self.core.status().leader.is_none() {

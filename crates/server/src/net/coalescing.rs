@@ -10,7 +10,6 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tonic::transport::server::Connected;
 
 /// A stream that yields once before it writes.
 #[derive(Debug)]
@@ -23,14 +22,6 @@ pub(crate) struct CoalescingWriter<S> {
 impl<S> CoalescingWriter<S> {
     pub(crate) const fn new(stream: S) -> Self {
         Self { stream, has_yielded: false }
-    }
-}
-
-impl<S: Connected> Connected for CoalescingWriter<S> {
-    type ConnectInfo = S::ConnectInfo;
-
-    fn connect_info(&self) -> Self::ConnectInfo {
-        self.stream.connect_info()
     }
 }
 

@@ -20,7 +20,6 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, mpsc, oneshot};
-use tonic::transport::server::Connected;
 
 /// More connections would need too much memory.
 const CONNECTIONS_MAX: usize = 32_768;
@@ -72,6 +71,16 @@ pub(crate) struct Origin {
     pub(crate) user: Option<u32>,
     /// Whether it is encrypted.
     pub(crate) encryption: Encryption,
+    pub(crate) hang_up: Arc<HangUp>,
+}
+
+/// The ways in which a route can end the connection of its request.
+#[derive(Debug, Default)]
+pub(crate) struct HangUp {
+    /// After the present requests.
+    pub(crate) gently: Notify,
+    /// With all that waits to be sent.
+    pub(crate) at_once: Notify,
 }
 
 impl Origin {
@@ -123,7 +132,7 @@ impl Connections {
     }
 
     /// Accepts connections until the receiver is dropped.
-    pub(crate) async fn accept(self, listener: TcpListener, accepted: mpsc::Sender<io::Result<Connection>>) {
+    pub(crate) async fn accept(self, listener: TcpListener, accepted: mpsc::Sender<Connection>) {
         let mut warned_at: Option<Instant> = None;
         loop {
             let (stream, address) = match listener.accept().await {
@@ -147,7 +156,7 @@ impl Connections {
             // The server must not wait for more data before it sends. If this fails, it only costs time.
             let _ = stream.set_nodelay(true);
             let origin = self.origin_of(&stream, address);
-            if accepted.send(Ok(self.add(stream, origin))).await.is_err() {
+            if accepted.send(self.add(stream, origin)).await.is_err() {
                 return;
             }
         }
@@ -175,7 +184,7 @@ impl Connections {
             tracing::debug!(%error, %address, "the kernel does not say whose connection this is");
             None
         });
-        Origin { address: Some(address.ip()), user, encryption: Encryption::default() }
+        Origin { address: Some(address.ip()), user, ..Origin::default() }
     }
 
     fn add(&self, stream: TcpStream, origin: Origin) -> Connection {
@@ -260,10 +269,8 @@ impl Drop for Connection {
     }
 }
 
-impl Connected for Connection {
-    type ConnectInfo = Origin;
-
-    fn connect_info(&self) -> Origin {
+impl Connection {
+    pub(super) fn origin(&self) -> Origin {
         self.origin.clone()
     }
 }
@@ -321,7 +328,7 @@ mod tests {
         tokio::spawn(Connections::new(max, true, certificates).accept(listener, accepted));
         tokio::spawn(async move {
             while let Some(connection) = connections.recv().await {
-                let (mut from, mut to) = tokio::io::split(connection.unwrap());
+                let (mut from, mut to) = tokio::io::split(connection);
                 tokio::spawn(async move { tokio::io::copy(&mut from, &mut to).await });
             }
         });

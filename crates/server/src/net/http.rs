@@ -1,4 +1,4 @@
-//! The rules for HTTP on the port of a server. Calls come over HTTP/2, with a content type of gRPC. Monitoring has a few
+//! The rules for HTTP on the port of a server, beside the [Kubernetes API](crate::kube). Calls come over HTTP/2, with a content type of gRPC. Monitoring has a few
 //! routes, over HTTP/1.1 as well. Everything else is refused before any service sees it: a web page can make a browser
 //! send requests to this port, but not with that content type, and not over HTTP/2. Calls of callers without the right to
 //! them are refused here, too.
@@ -26,6 +26,8 @@ use tonic::service::Routes;
 const HEALTH: &str = "/healthz";
 /// Whether the server can take calls.
 const READINESS: &str = "/readyz";
+/// The header in which that answer says whether the server leads.
+const ROLE: &str = "holdfast-role";
 
 /// Adds the routes for monitoring.
 pub(crate) fn with_monitoring(mut routes: Routes, monitor: &Arc<Monitor>) -> Routes {
@@ -34,12 +36,17 @@ pub(crate) fn with_monitoring(mut routes: Routes, monitor: &Arc<Monitor>) -> Rou
     *routes.axum_router_mut() = router
         .route(metrics::PATH, get(move |headers: HeaderMap| scrape(scraped, Format::asked_in(&headers))))
         .route(HEALTH, get(move || async move { verdict(healthy.health()) }))
-        .route(READINESS, get(move || async move { verdict(ready.readiness().await) }));
+        .route(READINESS, get(move || readiness(ready)));
     routes
 }
 
 async fn scrape(monitor: Arc<Monitor>, format: Format) -> AxumResponse {
     ([(CONTENT_TYPE, format.content_type()), (VARY, "accept")], monitor.scrape(format).await).into_response()
+}
+
+async fn readiness(monitor: Arc<Monitor>) -> AxumResponse {
+    let verdict = verdict(monitor.readiness().await);
+    ([(ROLE, if monitor.is_leader() { "leader" } else { "follower" })], verdict).into_response()
 }
 
 fn verdict(outcome: Result<(), String>) -> AxumResponse {
@@ -170,7 +177,7 @@ fn refusal(method: &Method, version: Version, headers: &HeaderMap) -> Option<(St
     if method != Method::POST {
         return Some((
             StatusCode::NOT_FOUND,
-            "not found: there are /metrics, /healthz and /readyz, and calls of gRPC\n",
+            "not found: there are /metrics, /healthz and /readyz, the Kubernetes API below /api and /apis, and calls of gRPC\n",
         ));
     }
     if !is_grpc(headers) {

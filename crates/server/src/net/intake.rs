@@ -58,7 +58,6 @@ mod tests {
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::{TcpListener, TcpStream};
     use tokio::sync::mpsc;
-    use tokio_stream::wrappers::ReceiverStream;
     use tonic::body::Body;
     use tonic::codegen::http::{Request, Response};
     use tonic::codegen::{BoxFuture, Service};
@@ -111,8 +110,7 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let ((accepted, incoming), (reports, mut reported)) = (mpsc::channel(ACCEPTED_MAX), mpsc::unbounded_channel());
         tokio::spawn(Connections::new(8, false, Certificates::new(Vec::new(), Vec::new)).accept(listener, accepted));
-        let server = tonic::transport::Server::builder();
-        tokio::spawn(server.serve_with_incoming(Reporting(reports), ReceiverStream::new(incoming)));
+        tokio::spawn(crate::net::protocols::serve(incoming, Reporting(reports)));
         client.write_all(&bytes).await.unwrap();
         for begun in 0..CALLS as usize {
             let waiting = reported.recv().await.unwrap() - begun;

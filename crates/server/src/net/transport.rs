@@ -244,9 +244,8 @@ mod tests {
     use std::time::Duration;
     use tokio::net::TcpListener;
     use tokio::sync::mpsc;
-    use tokio_stream::wrappers::ReceiverStream;
     use tonic::service::interceptor::InterceptedService;
-    use tonic::transport::{Endpoint, Server};
+    use tonic::transport::Endpoint;
     use tonic_health::pb::HealthCheckRequest;
     use tonic_health::pb::health_client::HealthClient;
 
@@ -266,9 +265,7 @@ mod tests {
             origins.send(request.extensions().get::<Origin>().unwrap().encryption.is_on()).unwrap();
             Ok(request)
         });
-        tokio::spawn(
-            Server::builder().accept_http1(true).add_service(health).serve_with_incoming(ReceiverStream::new(incoming)),
-        );
+        tokio::spawn(crate::net::protocols::serve(incoming, tonic::service::Routes::new(health)));
         let dialer = Dialer::new(Some(&token)).unwrap();
         for (scheme, is_encrypted) in [("http", false), ("https", true), ("http", false)] {
             let endpoint = Endpoint::from_shared(format!("{scheme}://{address}")).unwrap();

@@ -10,6 +10,11 @@ pub(super) fn authorize(caller: &Caller, verb: Verb, kind: &ApiResource) -> Resu
     if !kind.supports(verb) {
         return Err(unsupported(verb, kind));
     }
+    check_role(caller, verb, kind)
+}
+
+/// Refuses a verb that the role of the caller does not allow.
+pub(crate) fn check_role(caller: &Caller, verb: Verb, kind: &ApiResource) -> Result<(), ApiError> {
     let needed = if verb.is_read_only() && kind.readers == Readers::Viewers { Right::View } else { Right::Admin };
     if caller.may(needed) { Ok(()) } else { Err(of_role(caller, &format!("\"{verb} {}\"", kind.plural), needed)) }
 }

@@ -6,10 +6,10 @@ use super::patch::Edit;
 use super::{Context, Registry, find};
 use crate::engine::forward::Forward;
 use api::kinds::{ApiResource, Verb};
-use api::record::{Record, Store};
 use api::{ApiError, reason};
 use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
+use domain::record::{Record, Store};
 use domain::{Command, Draft, Request, State};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -255,7 +255,7 @@ impl Inner {
             Mutation::Command(command, defaulting) => (command.clone(), defaulting.clone(), self.expected),
             Mutation::Edit(edit) => {
                 let (command, defaulting, modified) =
-                    edit.command(find(state, &self.kind, &self.key)?.to_object(state))?;
+                    edit.command(api::convert::record_to_wire(state, &find(state, &self.kind, &self.key)?))?;
                 (command, defaulting, self.expected.or(Some(modified)))
             }
         };

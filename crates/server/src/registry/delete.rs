@@ -5,9 +5,9 @@ use super::change::{Change, Mutation, Outcome, WriteOptions};
 use super::defaulting::Defaulting;
 use api::ApiError;
 use api::kinds::{ApiResource, Verb};
-use api::record::Store;
 use domain::Command;
 use domain::id::{Key, Name};
+use domain::record::Store;
 
 /// How an object is deleted. A kind ignores the options that it does not have.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ impl Change {
             Store::Services => Command::DeleteService { service: key.clone() },
             Store::Configs(kind) => Command::DeleteConfig { kind, config: key.clone() },
             Store::Budgets => Command::DeleteBudget { budget: key.clone() },
-            Store::Endpoints | Store::Attachments | Store::Revisions | Store::Log => {
+            Store::Namespaces | Store::Endpoints | Store::Attachments | Store::Revisions | Store::Log => {
                 return Err(unsupported(Verb::Delete, kind));
             }
         };

@@ -6,6 +6,7 @@ use crate::engine::core::{Core, CoreMessage, CoreResponse, INPUTS_MAX, Latest};
 use crate::grpc::Api;
 use access::{Caller, Grant, Role};
 use control_core::{CallError, Reply};
+use domain::change::Pending;
 use domain::{AppliedBatch, Draft, EventLevel, Outcome, Request, State};
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,10 +55,13 @@ pub(crate) fn start() -> (Api, Guard) {
 }
 
 fn commit(core: &Core, request: &Request) -> CoreResponse {
-    let mut draft = Draft::new(State::clone(&core.state()));
+    let before = core.state();
+    let mut draft = Draft::new(State::clone(&before));
     match draft.submit(request, 1) {
         Ok(Outcome::Committed(batch)) => {
             let state = Arc::new(draft.state().clone());
+            let changes = Pending::of(&before, &batch).map(|pending| pending.into_changes(&state));
+            core.changes().push(state.revision, changes, 0, 0);
             core.ring().push(Arc::new(AppliedBatch::new(batch, &state, 0)));
             core.publish_state(Arc::clone(&state));
             CoreResponse::Done(Reply { revision: state.revision, changed: true })

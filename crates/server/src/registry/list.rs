@@ -5,10 +5,10 @@ use super::{Context, Registry};
 use crate::engine::long_work::make_room;
 use api::ApiError;
 use api::kinds::{ApiResource, Scope, Verb};
-use api::record::{Position, Record};
 use api::selector::Selector;
 use domain::State;
 use domain::id::{Key, Revision};
+use domain::record::{Position, Record};
 
 /// The conversion of more objects than this may take long.
 const MANY: usize = 16;
@@ -49,7 +49,7 @@ impl Registry {
         context: &Context,
         kind: &ApiResource,
         options: &ListOptions<'_>,
-        encode: fn(&Record, &State) -> T,
+        encode: fn(&State, &Record) -> T,
         size: fn(&T) -> usize,
     ) -> Result<Page<T>, ApiError> {
         authorize(&context.caller, Verb::List, kind)?;
@@ -72,7 +72,7 @@ impl Registry {
         // A long comparison or conversion must not block the other tasks of this thread, which serve other servers and
         // agents.
         let records = if options.label_selector.len() > LONG_SELECTOR { make_room(select) } else { select() };
-        let fill = || fill_page(&records, options.limit, |record| encode(record, &state), size);
+        let fill = || fill_page(&records, options.limit, |record| encode(&state, record), size);
         let items = if records.len() > MANY { make_room(fill) } else { fill() };
         let last = records[..items.len()].last().filter(|_| items.len() < records.len());
         let continue_token = last.map(|last| token_of(last.position())).unwrap_or_default();
@@ -141,7 +141,7 @@ mod tests {
 
     async fn list(registry: &Registry, options: ListOptions<'_>) -> Result<Page<String>, ApiError> {
         registry
-            .list(&context(Role::View), &CONFIG_MAP, &options, |record, _| record.key.to_string(), String::len)
+            .list(&context(Role::View), &CONFIG_MAP, &options, |_, record| record.key.to_string(), String::len)
             .await
     }
 

@@ -14,6 +14,7 @@ mod list;
 mod patch;
 #[cfg(test)]
 mod tests;
+mod versions;
 mod watch;
 mod watchers;
 #[cfg(test)]
@@ -24,18 +25,20 @@ use crate::engine::forward::Forward;
 use access::Caller;
 use api::ApiError;
 use api::kinds::{ApiResource, Kinds, Verb};
-use api::record::Record;
 use authorize::authorize;
 use domain::State;
 use domain::id::Key;
+use domain::record::Record;
 use std::sync::Arc;
 use tokio::time::Instant;
 use watchers::Watchers;
 
 pub(crate) use apply::ApplyOptions;
+pub(crate) use authorize::check_role;
 pub(crate) use change::{Change, Committed, Outcome, WriteOptions};
 pub(crate) use delete::DeleteOptions;
 pub(crate) use list::{ListOptions, Page, parse_selector};
+pub(crate) use versions::{At, Follower, Snapshot, Update};
 pub(crate) use watch::WatchOptions;
 pub(crate) use watchers::Filter as WatchFilter;
 
@@ -70,6 +73,11 @@ impl Registry {
     /// The kinds that this server has.
     pub(crate) fn kinds(&self) -> &Kinds {
         &self.kinds
+    }
+
+    /// The way to the leader and to the core.
+    pub(crate) const fn forward(&self) -> &Forward {
+        &self.forward
     }
 
     /// Passes new events to the watches as long as the server runs.

@@ -41,12 +41,12 @@ async fn filled() -> Registry {
 }
 
 async fn list(registry: &Registry, kind: &ApiResource, options: &ListOptions<'_>) -> Result<Page<Object>, ApiError> {
-    registry.list(&context(Role::Admin), kind, options, Record::to_object, Object::encoded_len).await
+    registry.list(&context(Role::Admin), kind, options, api::convert::record_to_wire, Object::encoded_len).await
 }
 
 async fn get(registry: &Registry, kind: &ApiResource, key: &Key) -> Result<Object, ApiError> {
     let Found { state, record } = registry.get(&context(Role::Admin), kind, key, false).await?;
-    Ok(record.to_object(&state))
+    Ok(api::convert::record_to_wire(&state, &record))
 }
 
 /// The sample of a kind, or else the first object in its list.
@@ -203,7 +203,7 @@ async fn verbs_are_refused_unless_the_kind_has_them_and_the_role_allows_them() {
     let options = ListOptions::default();
     let mut refusals = vec![
         registry.get(&viewer, kind, &key(&secret), false).await.unwrap_err(),
-        registry.list(&viewer, kind, &options, Record::to_object, Object::encoded_len).await.unwrap_err(),
+        registry.list(&viewer, kind, &options, api::convert::record_to_wire, Object::encoded_len).await.unwrap_err(),
         registry.watch(&viewer, watch_of(kind)).await.unwrap_err(),
         registry.execute(&viewer, label(&secret).unwrap()).await.unwrap_err(),
     ];
@@ -222,5 +222,6 @@ async fn many_changes_are_executed_in_order_and_each_has_its_own_result() {
     let results = registry.execute_all(&context(Role::Admin), changes).await;
     let results: Vec<_> = results.iter().map(|result| result.as_ref().copied().map_err(ApiError::reason)).collect();
     let at = |revision| Ok(Revision(revision));
-    assert_eq!(results, [at(1), at(2), Err(reason::INVALID), at(3), Err(reason::NOT_FOUND)]);
+    // The first change also creates its namespace.
+    assert_eq!(results, [at(2), at(3), Err(reason::INVALID), at(4), Err(reason::NOT_FOUND)]);
 }

@@ -39,6 +39,10 @@ impl Filter {
         if !self.caller.is_empty() && self.caller != caller {
             return false;
         }
+        // Released clients that watch a kind know its events, and get a change of status as `SetStatusChanged`.
+        if event.is_note() && !self.kinds.is_empty() {
+            return false;
+        }
         let (kind, key) = event.object();
         self.selects(kind, &key)
     }

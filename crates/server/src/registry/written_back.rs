@@ -109,7 +109,7 @@ async fn check(object: Object) -> Result<(), ApiError> {
     let key = key_of(object.namespace(), object.name())?;
     write(&registry, object, &[]).await?;
     let Found { state, record } = registry.get(&context(Role::Admin), kind, &key, false).await.unwrap();
-    let stored = record.to_object(&state);
+    let stored = api::convert::record_to_wire(&state, &record);
     let text = manifest::to_yaml(&stored).unwrap();
     let read = manifest::parse("stored.yaml", &text).unwrap_or_else(|errors| panic!("{errors:?}\n{text}")).remove(0);
     for (object, mask) in [(read.object, Vec::new()), (stored, vec!["metadata.labels".to_owned()])] {

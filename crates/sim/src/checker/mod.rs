@@ -17,6 +17,7 @@ mod holds;
 mod known_events;
 mod leaders;
 mod linearizable;
+mod objects;
 mod one_live_pod;
 mod ordered_create;
 mod ordered_delete;
@@ -55,6 +56,7 @@ pub use holds::Holds;
 pub use known_events::KnownEvents;
 pub use leaders::{OneLeader, SteadyLeader};
 pub use linearizable::Linearizable;
+pub use objects::{ObjectWatches, StatusNoted};
 pub use one_live_pod::OneLivePod;
 pub use ordered_create::OrderedCreate;
 pub use ordered_delete::OrderedDelete;
@@ -133,6 +135,8 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<StateEqualsFold>::default(),
         Box::<GaplessRevisions>::default(),
         Box::<Watches>::default(),
+        Box::<ObjectWatches>::default(),
+        Box::<StatusNoted>::default(),
         Box::<Linearizable>::default(),
         Box::<Registers>::default(),
         Box::<RollCall>::default(),
@@ -277,6 +281,7 @@ fn touched_sets(committed: &Committed<'_>) -> BTreeSet<Key> {
             (
                 ObjectKind::Cluster
                 | ObjectKind::ConfigMap
+                | ObjectKind::Namespace
                 | ObjectKind::Node
                 | ObjectKind::PersistentVolume
                 | ObjectKind::PersistentVolumeClaim

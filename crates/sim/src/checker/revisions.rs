@@ -38,6 +38,8 @@ impl Checker for Revisions {
                     self.judged_count += 1;
                     judge_completion(step.before, set, revision)?;
                 }
+                // A set that is deleted forgets all its revisions first.
+                Event::RevisionForgotten { set, .. } if !committed.after.sets.contains_key(set) => {}
                 Event::RevisionForgotten { set, revision } => {
                     self.judged_count += 1;
                     judge_forgotten(step.before, set, revision)?;
@@ -211,6 +213,14 @@ mod tests {
         story.holds();
         story.plans(vec![Event::RolloutCompleted { set: key("web"), revision: old }]);
         story.is_broken("is still web-");
+    }
+
+    #[test]
+    fn a_deleted_set_forgets_the_revisions_in_use() {
+        let mut story = story();
+        story.submits("server", domain::Command::RaiseEventLevel { level: domain::EventLevel::NEWEST });
+        story.submits("user", domain::Command::DeleteSet { set: key("web"), orphan: false });
+        story.holds();
     }
 
     #[test]

@@ -132,6 +132,7 @@ impl World<'_> {
             let pause_ms = self.chances.processes.between(SUPERVISE_MS.0..=SUPERVISE_MS.1);
             self.after(pause_ms, Event::Supervise(Process::Server(number)));
         }
+        self.informers = super::informers::Informers::default();
         for number in 1..=self.setup.watchers {
             self.add_watcher(number);
         }

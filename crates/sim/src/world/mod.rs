@@ -11,6 +11,7 @@ mod clock;
 mod connection;
 mod directories;
 mod founding;
+mod informers;
 mod late_changes;
 mod links;
 mod machine;
@@ -133,6 +134,7 @@ pub struct World<'w> {
     /// The servers whose removal was requested, and for which no answer arrived.
     removals_given_up: BTreeSet<ServerId>,
     watchers: BTreeMap<u64, Watcher>,
+    informers: informers::Informers,
     /// The paused processes, and the events that wait for each.
     frozen: BTreeMap<Process, Vec<Event>>,
     /// Nodes that no server can talk with.
@@ -190,6 +192,7 @@ impl<'w> World<'w> {
             clients: BTreeMap::new(),
             removals_given_up: BTreeSet::new(),
             watchers: BTreeMap::new(),
+            informers: informers::Informers::default(),
             frozen: BTreeMap::new(),
             cut_off: BTreeSet::new(),
             newest_ever: Arc::default(),

@@ -9,6 +9,7 @@ use super::{Event, World};
 use crate::history::What;
 use crate::scenario::Process;
 use bytes::Bytes;
+use control_core::changes::Changes;
 use control_core::watch::Ring;
 use control_core::{
     CallError, Config, Control, Input, Output, Reply, SenderRefused, SnapshotBytes, TICK_MS, check_sender,
@@ -156,6 +157,7 @@ pub(super) struct Running {
     answers: Vec<(u64, Outcome)>,
     pub(super) shown: Arc<State>,
     pub(super) ring: Ring,
+    pub(super) changes: Changes,
     pub(super) guard: super::tokens::Guard,
     /// Sessions that can be told something.
     pub(super) agents: BTreeSet<u64>,
@@ -258,6 +260,7 @@ impl Server {
         let control = Control::recover(config, recovered).map_err(|error| Trouble::Refusal(chain(&error)))?;
         let shown = Arc::new(control.state().clone());
         Ok(Running {
+            changes: Changes::new(shown.revision, setup.watch_events_max.saturating_mul(1_024)),
             ring: Ring::new(shown.revision, setup.watch_events_max),
             control,
             store,
@@ -589,6 +592,7 @@ impl World<'_> {
     }
 
     fn execute(&mut self, number: u64, output: Output) -> Result<(), Trouble> {
+        let now_ms = self.now_ms;
         let Some(running) = self.running(number) else { return Ok(()) };
         match output {
             Output::Send { to, message } => self.send_to_peer(number, to, message),
@@ -627,7 +631,10 @@ impl World<'_> {
                 self.answer_ticket(number, ticket, Outcome::State(state));
             }
             Output::Published(applied) => self.publish(number, applied),
+            Output::Changed { changes: Some(all), log_bytes, .. } => running.changes.push(all, log_bytes, now_ms),
+            Output::Changed { changes: None, revision, .. } => running.changes.reset(revision),
             Output::Restored { state } => {
+                running.changes.reset(state.revision);
                 running.ring.reset(state.revision);
                 self.tally("snapshot installed");
                 self.tell(What::Restored { server: number, state: Arc::clone(&state) });
@@ -737,6 +744,7 @@ impl World<'_> {
         self.tell(What::Shown { server: number, state });
         self.answer_behind(number, revision);
         self.serve_watches(number);
+        self.inform(number);
     }
 
     fn answer_behind(&mut self, number: u64, revision: Revision) {

@@ -152,8 +152,8 @@ impl Wanted<'_> {
                 changed.extend(objects.into_iter().map(|object| (resource, object)));
             }
         }
-        let stored =
-            events.into_iter().filter(|event| !event.derived && self.has(Resource::Event, &event.namespace, ""));
+        let stored = events.into_iter().filter(|event| !event.derived && !event.is_note());
+        let stored = stored.filter(|event| self.has(Resource::Event, &event.namespace, ""));
         changed.extend(stored.map(|event| (Resource::Event, objects::event_object(event))));
         Ok(changed)
     }

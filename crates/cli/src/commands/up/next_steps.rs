@@ -7,6 +7,7 @@ use std::path::Path;
 use api::manifest::Object;
 use api::v1;
 use client::{Client, Resource, objects};
+use local_cluster::shell_word;
 
 use crate::error::CliError;
 use crate::local::cluster_flag;
@@ -28,6 +29,7 @@ pub(super) async fn print(
     data_dir: &Path,
     sets: &[(String, String)],
     nodes: &[Object],
+    kubeconfig: Option<&Path>,
 ) -> Result<(), CliError> {
     let flag = cluster_flag(data_dir, "--cluster");
     let servers = client.addresses().collect::<Vec<_>>().join(", ");
@@ -48,6 +50,10 @@ pub(super) async fn print(
         if let Some(note) = note {
             print::line(format!("      {note}"));
         }
+    }
+    if let Some(path) = kubeconfig {
+        print::line(format!("  export KUBECONFIG={}", shell_word(path)));
+        print::line("      then kubectl and k9s show this cluster");
     }
     Ok(())
 }

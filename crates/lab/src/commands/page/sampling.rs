@@ -69,7 +69,9 @@ async fn read_servers(client: &Client, dir: Option<&Path>, shown: &mut Shown) ->
 
 /// Reads the objects again if there are events after `revision`.
 async fn read_objects(client: &Client, shown: &mut Shown, revision: &mut Option<u64>) -> Result<(), CliError> {
-    let kinds = ObjectKind::ALL.iter().filter(|kind| !matches!(kind, ObjectKind::ConfigMap | ObjectKind::Secret));
+    // Namespaces have only notes, and older servers refuse their kind.
+    let left_out = [ObjectKind::ConfigMap, ObjectKind::Namespace, ObjectKind::Secret];
+    let kinds = ObjectKind::ALL.iter().filter(|kind| !left_out.contains(kind));
     let kinds = kinds.map(|kind| kind.as_str().to_owned()).collect();
     let events = past_events(client, v1::WatchRequest { kinds, since_revision: *revision, ..whole_history() }).await?;
     let events: Vec<_> = events.into_iter().filter(|event| *revision < Some(event.revision)).collect();

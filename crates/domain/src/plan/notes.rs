@@ -1,0 +1,231 @@
+//! The last planner of each batch: it notes the statuses that the batch has changed, and makes the namespaces that its objects are
+//! in. It is never postponed, so every state has true statuses. A report about a pod changes the noted numbers by its difference: all
+//! pods of a set are counted only when its revisions change, and those of a budget when it covers other pods.
+
+use crate::budget::{covers, is_healthy};
+use crate::driver::REASON_NOT_MADE;
+use crate::event::Event;
+use crate::id::{Key, Name, NodeName, Uid, VolumeName};
+use crate::names::{NamedPod, NamedService, in_namespace, selects};
+use crate::object::{LeftBehind, Node, Pod};
+use crate::object_kind::ObjectKind;
+use crate::state::State;
+use crate::status::{NOTED_SINCE, SetStatus, Status};
+use imbl::OrdMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The namespaces that every cluster has.
+const FIRST_NAMESPACES: [&str; 2] = ["default", "kube-system"];
+
+/// What the events of a batch have touched.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unnoted {
+    /// Whether nothing was noted before this batch.
+    is_everything: bool,
+    /// The pods, as they were before the batch.
+    pods: BTreeMap<Key, Option<Arc<Pod>>>,
+    /// The objects whose statuses are found anew.
+    objects: BTreeSet<(ObjectKind, Key)>,
+    /// The sets that may want another number of pods.
+    resized: Vec<Key>,
+    volumes: Vec<VolumeName>,
+    /// The force-deleted pods before the batch, if it may have changed which of them can still run.
+    left_behind: Option<OrdMap<(Key, Uid), LeftBehind>>,
+    namespaces: BTreeSet<Name>,
+}
+
+impl Unnoted {
+    /// As if nothing had been noted yet.
+    pub(crate) fn everything() -> Self {
+        Self { is_everything: true, ..Self::default() }
+    }
+
+    /// Looks at an event before it is applied.
+    pub(crate) fn see(&mut self, state: &State, event: &Event) {
+        if state.event_level < NOTED_SINCE {
+            self.is_everything |= matches!(event, Event::EventLevelRaised { level, .. } if NOTED_SINCE <= *level);
+            return;
+        }
+        let (kind, key) = event.object();
+        if !key.namespace.as_str().is_empty() && !state.namespaces.contains_key(&key.namespace) {
+            self.namespaces.insert(key.namespace.clone());
+        }
+        match (kind, event) {
+            (ObjectKind::Pod, _) => {
+                if matches!(event, Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion())
+                {
+                    self.left_behind.get_or_insert_with(|| state.left_behind.clone());
+                }
+                self.pods.entry(key).or_insert_with_key(|key| state.pods.get(key).cloned());
+            }
+            (_, Event::SetScaled { .. } | Event::SetUpdated { .. } | Event::SetRemoved { .. }) => {
+                self.resized.push(key);
+            }
+            // Budgets count the pods of a removed set for a new one of the same name, until they are gone.
+            (_, Event::SetCreated { .. }) => {
+                self.resized.push(key.clone());
+                self.objects.insert((kind, key));
+            }
+            (ObjectKind::PersistentVolume, _) => {
+                let name = VolumeName::from(key.name.shared());
+                // The volume may be gone afterwards.
+                let claim = state.volumes.get(&name).and_then(|volume| volume.claim.as_ref());
+                self.objects.extend(claim.map(|(claim, _)| (ObjectKind::PersistentVolumeClaim, claim.clone())));
+                self.volumes.push(name);
+            }
+            (ObjectKind::Node, _) => self.see_node(state, &key.name.shared().into(), event),
+            (ObjectKind::StatefulSet | ObjectKind::PersistentVolumeClaim | ObjectKind::PodDisruptionBudget, _) => {
+                self.objects.insert((kind, key));
+            }
+            _ => {}
+        }
+    }
+
+    fn see_node(&mut self, state: &State, node: &NodeName, event: &Event) {
+        self.left_behind.get_or_insert_with(|| state.left_behind.clone());
+        if let Event::NodeRegistered { registration, .. } | Event::NodeUpdated { registration, .. } = event
+            && state.nodes.get(node).and_then(|node| node.address())
+                != registration.info.get(&Node::INFO_ADDRESS.into())
+        {
+            self.objects.extend(state.pods_on(node).map(|(key, _)| (ObjectKind::Pod, key.clone())));
+        }
+    }
+
+    /// The events that follow the batch. `state` is the one after it.
+    pub(crate) fn into_events(mut self, state: &State) -> Vec<Event> {
+        if state.event_level < NOTED_SINCE {
+            return Vec::new();
+        }
+        if self.is_everything {
+            self.add_everything(state);
+        }
+        self.add_dependents(state);
+        let budgets = self.counted_budgets(state);
+        let made = self.namespaces.iter().filter(|name| !state.namespaces.contains_key(*name));
+        let mut events: Vec<Event> = made.map(|name| Event::NamespaceCreated { namespace: name.clone() }).collect();
+        let changed =
+            self.objects.iter().filter_map(|(kind, key)| Some((key.clone(), state.unnoted_status(*kind, key)?)));
+        let noted = changed.chain(self.counted_sets(state)).chain(budgets).chain(self.changed_endpoints(state));
+        events.extend(noted.map(|(object, status)| Event::StatusNoted { object, status }));
+        events
+    }
+
+    fn add_everything(&mut self, state: &State) {
+        let namespaced = [
+            (ObjectKind::StatefulSet, state.sets.keys().collect::<Vec<_>>()),
+            (ObjectKind::Pod, state.pods.keys().collect()),
+            (ObjectKind::PersistentVolumeClaim, state.claims.keys().collect()),
+            (ObjectKind::PodDisruptionBudget, state.budgets.keys().collect()),
+            (ObjectKind::Service, state.services.keys().collect()),
+            (ObjectKind::ConfigMap, state.configs.keys().map(|(_, key)| key).collect()),
+        ];
+        for (kind, keys) in namespaced {
+            self.namespaces.extend(keys.iter().map(|key| key.namespace.clone()));
+            self.objects.extend(keys.into_iter().map(|key| (kind, key.clone())));
+        }
+        self.namespaces.extend(FIRST_NAMESPACES.map(Name::new));
+        self.volumes.extend(state.volumes.keys().cloned());
+        self.objects.extend(state.nodes.keys().map(|node| (ObjectKind::Node, Key::cluster_wide(node.as_str()))));
+    }
+
+    /// Adds the objects whose statuses depend on the touched ones.
+    fn add_dependents(&mut self, state: &State) {
+        let objects = &mut self.objects;
+        for (key, before) in &self.pods {
+            let after = state.pods.get(key);
+            let has_refusal = |pod: &&Arc<Pod>| pod.status.reason.as_str() == REASON_NOT_MADE;
+            for used in before.iter().chain(after).filter(has_refusal).flat_map(|pod| &pod.claims) {
+                objects.insert((ObjectKind::PersistentVolumeClaim, used.claim.clone()));
+                self.volumes.extend(state.claims.get(&used.claim).and_then(|claim| claim.volume.clone()));
+            }
+            if after.is_some_and(|pod| pod.meta.noted.is_some()) || state.former_copies(key).next().is_some() {
+                objects.insert((ObjectKind::Pod, key.clone()));
+            }
+        }
+        for set in &self.resized {
+            let covering = in_namespace(&state.budgets, &set.namespace)
+                .filter(|(_, budget)| state.pods_named_by(set).any(|(_, pod)| covers(&budget.spec, pod)));
+            objects.extend(covering.map(|(key, _)| (ObjectKind::PodDisruptionBudget, key.clone())));
+        }
+        for name in &self.volumes {
+            objects.insert((ObjectKind::PersistentVolume, Key { name: name.shared().into(), ..Key::default() }));
+        }
+        for ((pod, _), left) in self.left_behind.iter().flat_map(|before| before.iter().chain(&state.left_behind)) {
+            objects.extend([(ObjectKind::Pod, pod.clone()), (ObjectKind::Node, Key::cluster_wide(left.node.as_str()))]);
+        }
+    }
+
+    /// The changed statuses of the sets that are not counted anew: the noted ones, with the differences of the touched pods.
+    fn counted_sets<'a>(&self, state: &'a State) -> impl Iterator<Item = (Key, Status)> + 'a {
+        let mut statuses: BTreeMap<Key, SetStatus> = BTreeMap::new();
+        for (key, before) in &self.pods {
+            for (pod, sign) in [(before.as_ref(), -1), (state.pods.get(key), 1)] {
+                let Some((pod, set_key)) = pod.map(|pod| (pod, pod.set_key(key))) else { continue };
+                if let Some(set) = state.sets.get(&set_key).filter(|set| pod.owner == Some(set.meta.uid)) {
+                    statuses.entry(set_key).or_insert_with(|| set.noted()).count(set, pod, sign);
+                }
+            }
+        }
+        statuses.retain(|key, _| !self.objects.contains(&(ObjectKind::StatefulSet, key.clone())));
+        let changed = statuses.into_iter().filter(|(key, status)| state.sets[key].noted() != *status);
+        changed.map(|(key, status)| (key, Status::Set(status)))
+    }
+
+    /// The changed statuses of the budgets that cover the same pods as before. Those that cover others are counted anew.
+    fn counted_budgets(&mut self, state: &State) -> Vec<(Key, Status)> {
+        let mut gains: BTreeMap<&Key, i32> = BTreeMap::new();
+        for (key, before) in &self.pods {
+            for (budget_key, budget) in in_namespace(&state.budgets, &key.namespace) {
+                let [before, after] =
+                    [before.as_ref(), state.pods.get(key)].map(|pod| pod.filter(|pod| covers(&budget.spec, pod)));
+                match (before, after) {
+                    (None, None) => {}
+                    (Some(before), Some(after)) if before.owner == after.owner => {
+                        let gain = i32::from(is_healthy(after)) - i32::from(is_healthy(before));
+                        *gains.entry(budget_key).or_default() += gain;
+                    }
+                    _ => drop(self.objects.insert((ObjectKind::PodDisruptionBudget, budget_key.clone()))),
+                }
+            }
+        }
+        gains.retain(|key, gain| {
+            *gain != 0 && !self.objects.contains(&(ObjectKind::PodDisruptionBudget, (*key).clone()))
+        });
+        let counted = |(key, gain): (&Key, i32)| {
+            let budget = &state.budgets[key];
+            let noted = budget.noted();
+            (key.clone(), Status::Budget(noted.with_healthy(&budget.spec, noted.healthy.saturating_add_signed(gain))))
+        };
+        gains.into_iter().map(counted).collect()
+    }
+
+    /// The services behind which a touched pod has come, gone or changed.
+    fn changed_endpoints(&self, state: &State) -> Vec<(Key, Status)> {
+        if state.services.is_empty() {
+            return Vec::new();
+        }
+        let mut changed: BTreeMap<&Name, Vec<[Option<NamedPod>; 2]>> = BTreeMap::new();
+        for (key, before) in &self.pods {
+            let named = [before.as_ref(), state.pods.get(key)].map(|pod| NamedPod::of(pod?, |_| true));
+            if named[0] != named[1] {
+                changed.entry(&key.namespace).or_default().push(named);
+            }
+        }
+        let mut services = Vec::new();
+        for (namespace, pods) in changed {
+            for (key, service) in in_namespace(&state.services, namespace) {
+                let selector = &service.spec.selector;
+                if !pods.iter().flatten().flatten().any(|pod| selects(selector, &pod.labels)) {
+                    continue;
+                }
+                let service = NamedService::selecting(service);
+                let shown = |pod: &Option<NamedPod>| service.endpoint(key, pod.as_ref()?);
+                if pods.iter().any(|[before, after]| shown(before) != shown(after)) {
+                    services.push((key.clone(), Status::Endpoints));
+                }
+            }
+        }
+        services
+    }
+}

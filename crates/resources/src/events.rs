@@ -1,0 +1,157 @@
+//! Events of Kubernetes, derived from the events of the log. They cost the log nothing, and last as long as a server keeps those.
+
+use crate::pod::hold_message;
+use api::convert::{DEFAULT_NAMESPACE, sentence};
+use api::kinds::Kinds;
+use api::time::format_ms;
+use domain::id::{Key, Revision, Uid};
+use domain::object::{COMPLETED, CRASHING, INITIALIZING, PodStatus};
+use domain::{AppliedBatch, Event, ObjectKind, revisions_of, uid_text};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const NORMAL: &str = "Normal";
+const WARNING: &str = "Warning";
+
+/// An event of the log that Kubernetes would have an Event for.
+#[derive(Clone, Debug)]
+pub struct Notice {
+    /// The name is that of the object with the revision.
+    pub(crate) key: Key,
+    pub(crate) revision: Revision,
+    applied: Arc<AppliedBatch>,
+    index: usize,
+}
+
+impl Notice {
+    /// Those of a batch, in order.
+    pub fn of(applied: &Arc<AppliedBatch>) -> impl Iterator<Item = Self> + '_ {
+        let shown = revisions_of(&applied.batch).enumerate().filter(|(_, (_, event))| sort_of(event).is_some());
+        shown.map(|(index, (revision, event))| {
+            let object = event.object().1;
+            let namespace =
+                if object.namespace.as_str().is_empty() { DEFAULT_NAMESPACE.into() } else { object.namespace };
+            let key = Key { namespace, name: format!("{}.{:016x}", object.name, revision.0).into() };
+            Self { key, revision, applied: Arc::clone(applied), index }
+        })
+    }
+
+    /// The revision of its event.
+    #[must_use]
+    pub const fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    fn event(&self) -> &Event {
+        &self.applied.batch.events[self.index]
+    }
+
+    /// The type and the reason.
+    fn sort(&self) -> (&'static str, &str) {
+        sort_of(self.event()).expect("invariant: only such events are notices")
+    }
+
+    /// The reporting component.
+    fn source(&self) -> &str {
+        match self.applied.batch.decided_by(self.index) {
+            agent if agent.starts_with("agent/") => "agent",
+            other => other,
+        }
+    }
+
+    fn object_uid(&self) -> String {
+        match self.event().object() {
+            // As in Kubernetes; `kubectl describe node` asks for it.
+            (ObjectKind::Node, node) => node.name.to_string(),
+            _ => {
+                let uid = self.applied.subjects.get(self.index).copied().flatten();
+                uid.map(|uid| uid_text(&self.applied.cluster, uid)).unwrap_or_default()
+            }
+        }
+    }
+
+    /// A field that selectors know, in either version of the kind.
+    pub(crate) fn field(&self, name: &str) -> String {
+        let (kind, object) = self.event().object();
+        match name.split_once('.').map_or(name, |(_, of_object)| of_object) {
+            "kind" => kind.to_string(),
+            "namespace" => object.namespace.to_string(),
+            "name" => object.name.to_string(),
+            "uid" => self.object_uid(),
+            "apiVersion" => {
+                Kinds::built_in().get(kind.as_str()).map(|row| row.api_version.to_string()).unwrap_or_default()
+            }
+            "type" => self.sort().0.to_owned(),
+            "reason" => self.sort().1.to_owned(),
+            "source" | "reportingComponent" | "reportingController" => self.source().to_owned(),
+            _ => String::new(),
+        }
+    }
+
+    /// The Event of the core group, or of `events.k8s.io`.
+    pub(crate) fn to_json(&self, is_core: bool) -> Value {
+        let (time, (sort, reason), source) = (format_ms(self.applied.batch.at_ms), self.sort(), self.source());
+        let fields = ["apiVersion", "kind", "namespace", "name", "uid"].map(|name| (name, self.field(name)));
+        let object: Value = fields.into_iter().filter(|(_, value)| !value.is_empty()).collect();
+        let message = match self.event() {
+            Event::PodHeld { pod, node, .. } => hold_message(pod, node),
+            event => sentence(event),
+        };
+        let uid = uid_text(&format!("{}/events", self.applied.cluster).into(), Uid(self.revision.0));
+        let metadata = json!({"namespace": self.key.namespace.as_str(), "name": self.key.name.as_str(), "uid": uid,
+            "creationTimestamp": time});
+        if is_core {
+            return json!({"metadata": metadata, "involvedObject": object, "type": sort, "reason": reason, "message": message,
+                "source": {"component": source}, "reportingComponent": source, "firstTimestamp": time, "lastTimestamp": time,
+                "count": 1});
+        }
+        let at_ms = self.applied.batch.at_ms;
+        let micro_time = format_ms(at_ms - at_ms % 1_000).replace('Z', &format!(".{:03}000Z", at_ms % 1_000));
+        json!({"metadata": metadata, "regarding": object, "type": sort, "reason": reason, "note": message, "eventTime": micro_time,
+            "deprecatedSource": {"component": source}, "reportingController": source, "deprecatedFirstTimestamp": time,
+            "deprecatedLastTimestamp": time, "deprecatedCount": 1})
+    }
+}
+
+/// The type and the reason of an event, if it is shown.
+fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
+    Some(match event {
+        Event::PodBound { .. } => (NORMAL, "Scheduled"),
+        Event::PodUnplaced { .. } => (WARNING, "FailedScheduling"),
+        Event::PodReported { status, .. } => sort_of_report(status)?,
+        Event::PodDeletionRequested { .. } => (NORMAL, "Killing"),
+        Event::PodHeld { .. } => (WARNING, "Held"),
+        Event::PodResumed { .. } => (NORMAL, "Resumed"),
+        Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => (WARNING, "GivenUp"),
+        Event::PodRemoved { .. } | Event::PodEnded { .. } => (NORMAL, "Removed"),
+        Event::SetScaled { .. } => (NORMAL, "Scaled"),
+        Event::RevisionTargeted { .. } => (NORMAL, "RolloutStarted"),
+        Event::RolloutCompleted { .. } => (NORMAL, "RolloutCompleted"),
+        Event::ClaimBound { .. } => (NORMAL, "Bound"),
+        Event::ClaimLost { .. } => (WARNING, "ClaimLost"),
+        Event::VolumeAttached { .. } => (NORMAL, "Attached"),
+        Event::AttachmentReleased { .. } => (NORMAL, "Detached"),
+        Event::VolumeGrown { .. } => (NORMAL, "FileSystemResizeSuccessful"),
+        Event::NodeRegistered { .. } => (NORMAL, "RegisteredNode"),
+        Event::NodeUnreachable { .. } => (WARNING, "NodeNotReady"),
+        Event::NodeReturned { .. } => (NORMAL, "NodeReady"),
+        Event::NodeCordoned { .. } => (NORMAL, "NodeNotSchedulable"),
+        Event::NodeUncordoned { .. } => (NORMAL, "NodeSchedulable"),
+        Event::NodeShutdownBegan { .. } => (NORMAL, "Shutdown"),
+        Event::NodeRemoved { .. } => (NORMAL, "RemovingNode"),
+        _ => return None,
+    })
+}
+
+fn sort_of_report(status: &PodStatus) -> Option<(&'static str, &str)> {
+    match status.reason.as_str() {
+        _ if status.is_crashing() => Some((WARNING, "BackOff")),
+        _ if status.is_ready => Some((NORMAL, "Started")),
+        "" if status.message.as_str().is_empty() => None,
+        "" => Some((WARNING, "Unhealthy")),
+        INITIALIZING | "ContainerCreating" => None,
+        CRASHING => Some((WARNING, "BackOff")),
+        COMPLETED => Some((NORMAL, COMPLETED)),
+        reason => Some((WARNING, reason)),
+    }
+}

@@ -1,0 +1,28 @@
+//! The objects of the cluster as the Kubernetes API shows them. An object is made from its record alone, so one `resourceVersion`
+//! has one content. This crate knows neither HTTP nor a clock.
+
+mod columns;
+mod defaults;
+pub mod discovery;
+mod endpoints;
+mod events;
+mod filter;
+mod objects;
+mod pod;
+mod resource;
+#[cfg(test)]
+mod tests;
+mod view;
+
+pub use events::Notice;
+pub use filter::Filter;
+pub use resource::{Item, Resource};
+pub use view::{Form, RowObject, View};
+
+/// The minor version of Kubernetes whose API this is.
+const MINOR_VERSION: u32 = 35;
+
+/// The version as Kubernetes writes it, for a version of Holdfast.
+fn git_version(own: &str) -> String {
+    format!("v1.{MINOR_VERSION}.0+holdfast.{own}")
+}

@@ -1,0 +1,170 @@
+//! A pod. A held one looks like a pod on a lost node of Kubernetes, because programs read that: it is not ready, and its phase and its
+//! containers are as they were reported last. The reason and a condition say that it is held.
+
+use crate::defaults::{self, each};
+use crate::objects::{condition, to_json};
+use api::convert::pod_to_wire;
+use api::time::format_ms;
+use domain::id::{Key, NodeName};
+use domain::object::{Phase, Pod};
+use domain::status::FormerCopy;
+use domain::why::Exit;
+use domain::{State, uid_text};
+use serde_json::{Value, json};
+
+/// The reason of a held pod, and its condition.
+pub(crate) const HELD: &str = "Held";
+/// The condition of a pod beside which a former one of its name may run.
+pub(crate) const FORMER_COPY: &str = "FormerCopyMayRun";
+
+/// The node that a pod has, or had at its end.
+pub(crate) fn node(pod: &Pod) -> Option<&NodeName> {
+    pod.binding.as_ref().map(|binding| &binding.node).or_else(|| pod.end.as_ref()?.node.as_ref())
+}
+
+/// Why a pod is held, and the three exits.
+pub(crate) fn hold_message(key: &Key, node: &NodeName) -> String {
+    let exits = [Exit::RemoveNode(node.clone()), Exit::ForceDelete(key.clone()), Exit::RestartNode(node.clone())];
+    let [remove, force, restart] = exits
+        .map(|exit| exit.command().map_or_else(|| exit.meaning(), |command| format!("{command} ({})", exit.meaning())));
+    format!(
+        "node {node} is unreachable, and {} may still be running there and writing to its volumes. It is not replaced before the node \
+         returns, or one of three exits: (1) {remove}; (2) {force}; (3) {restart}",
+        key.name
+    )
+}
+
+/// A sentence about force-deleted pods that may still run.
+pub(crate) fn former_message(copies: &[FormerCopy]) -> String {
+    let sentence = |copy: &FormerCopy| {
+        let at = format_ms(copy.at_ms - copy.at_ms % 1_000);
+        format!(
+            "a former copy of {} may still run on node {}: a user force-deleted it at {at}",
+            copy.pod.name, copy.node
+        )
+    };
+    copies.iter().map(sentence).collect::<Vec<_>>().join("; ")
+}
+
+/// `bare` has no objects.
+pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
+    let mut object = to_json(&pod_to_wire(bare, key, &Pod { hold: None, ..pod.clone() }).into());
+    if let Some(deletion) = &pod.deletion {
+        object["metadata"]["deletionTimestamp"] = format_ms(deletion.at_ms.saturating_add(deletion.grace_ms)).into();
+    }
+    let spec = &mut object["spec"];
+    defaults::of_pod(spec);
+    if !pod.is_bare() {
+        let subdomain = Some(pod.service_name.as_str()).filter(|name| !name.is_empty());
+        defaults::fill(spec, json!({"hostname": key.name.as_str(), "subdomain": subdomain}));
+        object["metadata"]["generateName"] = format!("{}-", pod.set).into();
+    }
+    object["status"]["qosClass"] = quality_of_service(&object["spec"]).into();
+    add_status(&mut object["status"], pod);
+    add_conditions(&mut object["status"], key, pod);
+    let uid = uid_text(&bare.cluster, pod.meta.uid);
+    for list in ["containerStatuses", "initContainerStatuses"] {
+        each(&mut object["status"], list).for_each(|container| identify(container, &uid));
+    }
+    object
+}
+
+fn add_status(status: &mut Value, pod: &Pod) {
+    // Kubernetes has the reasons of containers in these alone.
+    if !pod.status.containers.is_empty() && pod.status.phase != Phase::Failed {
+        (status["reason"], status["message"]) = (Value::Null, Value::Null);
+    }
+    let Some(binding) = &pod.binding else { return };
+    status["podIPs"] = json!([{"ip": status["podIP"]}]);
+    let moved = pod.noted().host_address;
+    if let Some(host) = [moved.as_str(), binding.host_address.as_str()].into_iter().find(|host| !host.is_empty()) {
+        (status["hostIP"], status["hostIPs"]) = (host.into(), json!([{"ip": host}]));
+    }
+    if pod.status.containers.is_empty() && pod.status.phase == Phase::Pending {
+        let reason =
+            Some(pod.status.reason.as_str()).filter(|reason| !reason.is_empty()).unwrap_or("ContainerCreating");
+        let waiting = json!({"waiting": {"reason": reason, "message": status["message"]}});
+        let containers = pod.template.containers.iter();
+        status["containerStatuses"] = containers
+            .map(|one| json!({"name": one.name.as_str(), "image": one.image.as_str(), "state": waiting}))
+            .collect();
+    }
+    for list in ["containerStatuses", "initContainerStatuses"] {
+        each(status, list).for_each(|container| defaults::fill(container, json!({"lastState": {}})));
+    }
+}
+
+/// Gives each run of a container an id that it keeps after its end. stern shows no log without one.
+fn identify(container: &mut Value, pod_uid: &str) {
+    let (name, restarts) =
+        (container["name"].as_str().unwrap_or_default(), container["restartCount"].as_u64().unwrap_or(0));
+    let is_waiting = container["state"]["waiting"].is_object();
+    let [latest, former] = [restarts, restarts.saturating_sub((!is_waiting).into())]
+        .map(|run| Value::from(format!("holdfast://{pod_uid}-{name}-{run}")));
+    let mut has_run = !is_waiting;
+    for (place, id) in [("/state/terminated", &latest), ("/lastState/terminated", &former)] {
+        if let Some(ended @ Value::Object(_)) = container.pointer_mut(place) {
+            (ended["containerID"], has_run) = (id.clone(), true);
+        }
+    }
+    container["containerID"] = if has_run { latest } else { Value::Null };
+}
+
+fn add_conditions(status: &mut Value, key: &Key, pod: &Pod) {
+    let mut added = Vec::new();
+    if let Some(binding) = &pod.binding {
+        let is_done = |at: usize, is_sidecar: bool| {
+            let reported = pod.status.init_containers.get(at);
+            reported.is_some_and(|own| if is_sidecar { own.is_running } else { own.last_exit == Some(0) })
+        };
+        let is_initialized = pod.status.containers.iter().any(|own| own.is_running || own.last_exit.is_some())
+            || pod.template.init_containers.iter().enumerate().all(|(at, container)| is_done(at, container.is_sidecar));
+        let reason = if is_initialized { "" } else { "ContainersNotInitialized" };
+        added.push(condition("Initialized", is_initialized, Some(binding.at_ms), reason, ""));
+    }
+    let former = former_message(&pod.noted().former);
+    if let Some(copy) = pod.noted().former.first() {
+        added.push(condition(FORMER_COPY, true, Some(copy.at_ms), "ForceDeleted", &former));
+        // `kubectl describe` shows no messages of conditions.
+        status["message"] = status["message"].as_str().map_or(former.clone(), |own| format!("{own}; {former}")).into();
+    }
+    match &pod.hold {
+        Some(hold) => {
+            let message = hold_message(key, &hold.node);
+            added.push(condition(HELD, true, Some(hold.at_ms), "NodeUnreachable", &message));
+            let whole = if former.is_empty() { message } else { format!("{message}; {former}") };
+            (status["reason"], status["message"]) = (HELD.into(), whole.into());
+            let since_ms = if pod.status.is_ready { hold.at_ms } else { pod.unready_since_ms() };
+            let unready = condition(
+                "Ready",
+                false,
+                Some(since_ms),
+                "NodeUnreachable",
+                &format!("node {} is unreachable", hold.node),
+            );
+            each(status, "conditions")
+                .filter(|known| known["type"] == "Ready")
+                .for_each(|ready| ready.clone_from(&unready));
+        }
+        None => added.push(condition(HELD, false, None, "", "")),
+    }
+    if let Some(conditions) = status["conditions"].as_array_mut() {
+        conditions.extend(added);
+    }
+}
+
+fn quality_of_service(spec: &Value) -> &'static str {
+    let containers = ["containers", "initContainers"].into_iter().filter_map(|list| spec[list].as_array()).flatten();
+    let amounts: Vec<_> = containers
+        .flat_map(|one| {
+            ["cpu", "memory"].map(|name| (&one["resources"]["requests"][name], &one["resources"]["limits"][name]))
+        })
+        .collect();
+    if amounts.iter().all(|(request, limit)| request.is_null() && limit.is_null()) {
+        "BestEffort"
+    } else if amounts.iter().all(|(request, limit)| !limit.is_null() && (request.is_null() || request == limit)) {
+        "Guaranteed"
+    } else {
+        "Burstable"
+    }
+}

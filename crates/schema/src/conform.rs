@@ -1,0 +1,63 @@
+//! Gives a value the form that clients of Kubernetes can read.
+
+use crate::table::{Message, Shape, Type};
+use serde_json::{Map, Value, json};
+
+/// Removes the fields that the type lacks, and adds required ones with their zeros: typed clients refuse a whole list if one of
+/// its objects lacks such a field. Times lose their fractions of a second.
+pub fn conform(value: &mut Value, message: &Message) {
+    let mut given = if let Value::Object(fields) = value.take() { fields } else { Map::new() };
+    let mut fields = Map::new();
+    for field in &message.fields {
+        let (name, mut value) = match given.remove_entry(field.name) {
+            Some((name, value)) if !value.is_null() => (name, value),
+            _ if field.is_required => (field.name.to_owned(), zero(field.shape, field.kind)),
+            _ => continue,
+        };
+        match (field.shape, &mut value) {
+            (Shape::List, Value::Array(items)) => items.iter_mut().for_each(|item| conform_one(item, field.kind)),
+            (Shape::Map, Value::Object(items)) => items.values_mut().for_each(|item| conform_one(item, field.kind)),
+            (_, one) => conform_one(one, field.kind),
+        }
+        fields.insert(name, value);
+    }
+    *value = fields.into();
+}
+
+fn conform_one(value: &mut Value, kind: Type) {
+    match (kind, &mut *value) {
+        (Type::Message(name), _) => conform(value, Message::named(name)),
+        (Type::Time, Value::String(time)) => {
+            if let Some(fraction) = time.find('.') {
+                time.replace_range(fraction.., "Z");
+            }
+        }
+        _ => {}
+    }
+}
+
+fn zero(shape: Shape, kind: Type) -> Value {
+    match (shape, kind) {
+        (Shape::List, _) => json!([]),
+        (Shape::Map, _) | (Shape::One, Type::Message(_) | Type::Any) => json!({}),
+        (Shape::One, Type::Flag) => json!(false),
+        (Shape::One, Type::Int32 | Type::Int64 | Type::IntOrText) => json!(0),
+        (Shape::One, Type::Time | Type::MicroTime) => Value::Null,
+        (Shape::One, Type::Quantity) => json!("0"),
+        (Shape::One, Type::Text | Type::Bytes) => json!(""),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn foreign_fields_go_and_required_ones_come() {
+        let mut status = json!({"incarnation": 2, "startTime": "2024-05-01T12:00:00.007Z", "reason": null,
+            "containerStatuses": [{"name": "a"}]});
+        conform(&mut status, Message::find("v1", "PodStatus").unwrap());
+        let container = json!({"name": "a", "image": "", "imageID": "", "ready": false, "restartCount": 0});
+        assert_eq!(status, json!({"startTime": "2024-05-01T12:00:00Z", "containerStatuses": [container]}));
+    }
+}

@@ -1,0 +1,50 @@
+//! The schemas of OpenAPI 3, without descriptions.
+
+use crate::table::{Field, Message, Shape, Type};
+use serde_json::{Map, Value, json};
+
+/// Adds the schema of a type, and those of all types that it uses. Returns its name.
+pub fn add_schema(schemas: &mut Map<String, Value>, message: &Message) -> &'static str {
+    if schemas.contains_key(message.name) {
+        return message.name;
+    }
+    let properties: Map<_, _> = message.fields.iter().map(|field| (field.name.to_owned(), schema_of(field))).collect();
+    let required: Vec<_> = message.fields.iter().filter(|field| field.is_required).map(|field| field.name).collect();
+    let mut schema = json!({"type": "object", "properties": properties});
+    if !required.is_empty() {
+        schema["required"] = required.into();
+    }
+    schemas.insert(message.name.to_owned(), schema);
+    for field in &message.fields {
+        if let Type::Message(name) = field.kind {
+            add_schema(schemas, Message::named(name));
+        }
+    }
+    message.name
+}
+
+/// A reference to the schema with this name.
+#[must_use]
+pub fn reference(name: &str) -> Value {
+    json!({"$ref": format!("#/components/schemas/{name}")})
+}
+
+fn schema_of(field: &Field) -> Value {
+    let one = match field.kind {
+        Type::Text => json!({"type": "string"}),
+        Type::Bytes => json!({"type": "string", "format": "byte"}),
+        Type::Flag => json!({"type": "boolean"}),
+        Type::Int32 => json!({"type": "integer", "format": "int32"}),
+        Type::Int64 => json!({"type": "integer", "format": "int64"}),
+        Type::Time | Type::MicroTime => json!({"type": "string", "format": "date-time"}),
+        Type::Quantity => json!({"oneOf": [{"type": "string"}, {"type": "number"}]}),
+        Type::IntOrText => json!({"format": "int-or-string", "oneOf": [{"type": "integer"}, {"type": "string"}]}),
+        Type::Any => json!({"type": "object"}),
+        Type::Message(name) => json!({"allOf": [reference(name)]}),
+    };
+    match field.shape {
+        Shape::One => one,
+        Shape::List => json!({"type": "array", "items": one}),
+        Shape::Map => json!({"type": "object", "additionalProperties": one}),
+    }
+}

@@ -1,0 +1,120 @@
+//! Gets and lists. All pages of a list are of one revision, and any server can go on with it.
+
+use super::failure::Failure;
+use super::query::{Query, conflicting};
+use super::route::Target;
+use super::{Call, Response, media};
+use crate::registry::{At, Snapshot};
+use api::kinds::Verb;
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use domain::id::{Key, Revision};
+use domain::record::Store;
+use monitoring::clock::wall_ms;
+use resources::{Filter, Form, Item, View};
+use serde_json::{Value, json};
+
+/// One object, or its scale.
+pub(super) async fn get(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
+    let (kube, resource, key, at) = (&call.kube, target.resource, target.key(), call.query.at()?);
+    let read = kube.reads.take(1)?;
+    let item = if resource.row.store == Store::Log {
+        let (snapshot, key) = (kube.registry.snapshot(&call.context, Verb::Get, resource, at).await?, key.clone());
+        kube.renderer.run(move || snapshot.items(&key).next().filter(|item| *item.key() == key)).await
+    } else {
+        let state = kube.registry.state_for(&call.context, Verb::Get, resource, at).await?;
+        resource.row.store.find(&state, &key).map(Item::Record)
+    };
+    let item = item.ok_or_else(|| Failure::not_found(resource, &key))?;
+    let (view, is_scale) = (View::new(resource, form, &kube.registry.cluster()), target.subresource == Some("scale"));
+    let show =
+        move || if is_scale { view.scale(&item) } else { view.single(&item, item.version(), wall_ms()) }.to_string();
+    Ok(call.send(media::JSON, read, std::iter::once_with(show)))
+}
+
+/// A list, or a page of it.
+pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
+    let (kube, resource, filter) = (&call.kube, target.resource, call.query.filter(target)?);
+    let limit = call.query.number("limit")?.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| 0 < *limit);
+    let (at, first) = start(&call.query, target, limit.is_some())?;
+    let read = kube.reads.take(1)?;
+    let snapshot = kube.registry.snapshot(&call.context, Verb::List, resource, at).await?;
+    let (metadata, items) =
+        kube.renderer.run(move || page(&snapshot, &filter, &first, limit.unwrap_or(usize::MAX))).await;
+
+    let view = View::new(resource, form, &kube.registry.cluster());
+    let head = view.list_head(metadata).to_string();
+    let head =
+        format!("{},\"{}\":[", head.strip_suffix('}').expect("invariant: a list is an object"), view.list_field());
+    let now_ms = wall_ms();
+    let elements = items.into_iter().enumerate().map(move |(index, item)| {
+        let mut text = view.element(&item, now_ms).to_string();
+        if 0 < index {
+            text.insert(0, ',');
+        }
+        text
+    });
+    let texts = std::iter::once(head).chain(elements).chain(["]}\n".to_owned()]);
+    Ok(call.send(media::JSON, read, texts))
+}
+
+/// The state that a list is of, and its first key.
+fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), Failure> {
+    const MATCH: &str = "resourceVersionMatch";
+    if query.choice("sendInitialEvents").is_some() {
+        return Err(conflicting("sendInitialEvents", "is for watches only"));
+    }
+    let at = match (query.at()?, query.text(MATCH), query.text("continue")) {
+        (At::NotOlderThan(revision), "", "") if has_limit => At::Exactly(revision),
+        (at, "", "") => at,
+        (At::Present | At::Any, "", token) => {
+            let (revision, next) =
+                parse_token(token).ok_or_else(|| Failure::bad_request("continue: is no token of this server"))?;
+            let namespace = if target.resource.is_namespaced() { next.namespace.as_str() } else { "" };
+            return Ok((At::Exactly(revision), Key::new(namespace, next.name.as_str()).max(target.key())));
+        }
+        (_, "", _) => return Err(Failure::bad_request("resourceVersion: must not be given together with continue")),
+        (At::Present, ..) => return Err(conflicting(MATCH, "needs a resourceVersion")),
+        (at, "NotOlderThan", "") => at,
+        (At::NotOlderThan(revision), "Exact", "") => At::Exactly(revision),
+        (_, "Exact", "") => return Err(conflicting(MATCH, "Exact needs a resourceVersion other than 0")),
+        (_, _, "") => return Err(conflicting(MATCH, "must be Exact or NotOlderThan")),
+        _ => return Err(conflicting(MATCH, "must not be given together with continue")),
+    };
+    Ok((at, target.key()))
+}
+
+/// The objects that a filter selects, from `first` on.
+pub(super) fn select<'a>(
+    snapshot: &'a Snapshot,
+    filter: &'a Filter,
+    first: &Key,
+) -> impl Iterator<Item = Item> + use<'a> {
+    let is_within = |item: &Item| filter.namespace().is_none_or(|namespace| item.key().namespace.as_str() == namespace);
+    snapshot.items(first).take_while(is_within).filter(|item| filter.selects(item))
+}
+
+/// The metadata of a page, and its objects.
+fn page(snapshot: &Snapshot, filter: &Filter, first: &Key, limit: usize) -> (Value, Vec<Item>) {
+    let mut rest = select(snapshot, filter, first);
+    let items = rest.by_ref().take(limit).collect();
+    let mut metadata = json!({"resourceVersion": snapshot.revision.to_string()});
+    if let Some(next) = rest.next() {
+        metadata["continue"] = token(snapshot.revision, next.key()).into();
+        if !filter.has_selector() {
+            metadata["remainingItemCount"] = (1 + rest.count()).into();
+        }
+    }
+    (metadata, items)
+}
+
+fn token(revision: Revision, next: &Key) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(format!("{revision}/{}/{}", next.namespace, next.name))
+}
+
+fn parse_token(token: &str) -> Option<(Revision, Key)> {
+    let text = String::from_utf8(BASE64_URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
+    let (revision, key) = text.split_once('/')?;
+    let (namespace, name) = key.split_once('/')?;
+    Some((Revision(revision.parse().ok()?), Key::new(namespace, name)))
+}

@@ -1,0 +1,261 @@
+//! The Kubernetes API: an adapter of the [registry](crate::registry), beside gRPC and on the same port. The crate `resources` makes
+//! the JSON.
+//!
+//! Every request needs TLS and a token. Without that, a web page in the browser of a local cluster's owner could run commands in pods.
+
+mod failure;
+mod lists;
+mod logs;
+mod media;
+mod output;
+mod query;
+mod reviews;
+mod route;
+mod streams;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+mod tests;
+mod watches;
+
+use crate::access::{Basis, Guard, of_role};
+use crate::agents::containers::Container;
+use crate::agents::tunnels::Tunnels;
+use crate::net::connections::Origin;
+use crate::registry::{At, Context, Registry};
+use access::{Caller, Right, Role};
+use api::kinds::Verb;
+use api::{ApiError, reason};
+use domain::access::Freshness;
+use domain::id::Key;
+use failure::Failure;
+use futures_util::FutureExt as _;
+use futures_util::future::Either;
+use hyper::Method;
+use output::Renderer;
+use query::Query;
+use resources::{Resource, discovery};
+use route::{Route, Target};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+use tonic::body::Body;
+use tower::{Service, ServiceExt as _};
+
+type Request = hyper::Request<Body>;
+type Response = hyper::Response<Body>;
+
+/// How long a request may wait for the state, or for its body.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// How many gets, lists and reviews may be under way. Each keeps its objects until its client has read it.
+const READS_MAX: usize = 256;
+/// How many watches may be open.
+const WATCHES_MAX: usize = 4_096;
+/// How many connections may be open for commands and ports.
+const STREAMS_MAX: usize = 1_024;
+/// How many bytes the bodies of all requests may have.
+const BODIES_BYTES_MAX: usize = 64 << 20;
+
+/// The routes: a shared handle.
+#[derive(Clone, Debug)]
+pub(crate) struct Kube(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    registry: Registry,
+    guard: Guard,
+    tunnels: Tunnels,
+    renderer: Renderer,
+    reads: Limit,
+    watches: Limit,
+    streams: Limit,
+    bodies: Limit,
+}
+
+/// A number of things that may be in use at a time.
+#[derive(Debug)]
+struct Limit {
+    free: Arc<Semaphore>,
+    max: usize,
+    what: &'static str,
+}
+
+impl Limit {
+    fn new(max: usize, what: &'static str) -> Self {
+        Self { free: Arc::new(Semaphore::new(max)), max, what }
+    }
+
+    fn take(&self, count: u32) -> Result<OwnedSemaphorePermit, Failure> {
+        let refused =
+            |_| Failure::too_many(format!("this server takes no more than {} {} at a time", self.max, self.what));
+        Arc::clone(&self.free).try_acquire_many_owned(count).map_err(refused)
+    }
+}
+
+/// A request whose caller is known.
+#[derive(Debug)]
+struct Call {
+    kube: Arc<Shared>,
+    context: Context,
+    basis: Basis,
+    origin: Origin,
+    query: Query,
+}
+
+impl Kube {
+    pub(crate) fn new(registry: Registry, guard: Guard, tunnels: Tunnels) -> Self {
+        Self(Arc::new(Shared {
+            registry,
+            guard,
+            tunnels,
+            renderer: Renderer::new(),
+            reads: Limit::new(READS_MAX, "gets, lists and reviews"),
+            watches: Limit::new(WATCHES_MAX, "watches"),
+            streams: Limit::new(STREAMS_MAX, "connections for commands and ports"),
+            bodies: Limit::new(BODIES_BYTES_MAX, "bytes of request bodies"),
+        }))
+    }
+
+    /// Answers the requests for its paths, and passes all others on.
+    pub(crate) fn beside<S>(
+        self,
+        others: S,
+    ) -> impl Service<Request, Response = Response, Error = Infallible, Future: Send> + Clone + Send
+    where
+        S: Service<Request, Response = Response, Error = Infallible, Future: Send> + Clone + Send,
+    {
+        tower::service_fn(move |request: Request| {
+            if route::is_ours(request.uri().path()) {
+                Either::Left(
+                    self.clone().answer(request).map(|answer| Ok(answer.unwrap_or_else(Response::from))).boxed(),
+                )
+            } else {
+                Either::Right(others.clone().oneshot(request))
+            }
+        })
+    }
+
+    async fn answer(self, request: Request) -> Result<Response, Failure> {
+        let (kube, headers) = (self.0, request.headers());
+        let origin: Origin = request.extensions().get().cloned().unwrap_or_default();
+        let token = match kube.guard.admit_holder(headers, &origin, kube.guard.freshness(request.uri().path())) {
+            Err(refused) if refused.reason() == reason::BEHIND => {
+                kube.guard.catch_up(kube.registry.forward()).await?;
+                kube.guard.admit_holder(headers, &origin, Freshness::Present)
+            }
+            admitted => admitted,
+        }?;
+        let context = Context { caller: Caller::Holder(token.grant.clone()), deadline: Instant::now() + PATIENCE };
+        let query = Query::parse(request.uri().query().unwrap_or_default());
+        Call { kube, context, basis: Basis::Token(token), origin, query }.answer(request).await
+    }
+}
+
+impl Call {
+    async fn answer(self, request: Request) -> Result<Response, Failure> {
+        if !matches!(&self.context.caller, Caller::Holder(grant) if [Role::Admin, Role::View].contains(&grant.role)) {
+            return Err(Failure::forbidden("the Kubernetes API needs the role view or admin"));
+        }
+        if request.headers().keys().any(|name| name.as_str().starts_with("impersonate-")) {
+            return Err(Failure::forbidden("impersonation is not served: use a token with the role that you want"));
+        }
+        let (method, owned) = (request.method().clone(), route::parts(request.uri().path()));
+        let parts: Vec<&str> = owned.iter().map(String::as_str).collect();
+        match Route::of(&parts) {
+            Some(Route::Review { api_version, kind }) if method == Method::POST => {
+                reviews::answer(self, api_version, kind, request).await
+            }
+            Some(Route::Review { kind, .. }) => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
+            Some(Route::Objects(target)) => self.answer_for(target, request).await,
+            None => {
+                let is_aggregated = matches!(parts[..], ["api" | "apis"]) && media::wants_aggregated(request.headers());
+                let read = self.kube.reads.take(1)?;
+                let make =
+                    move || discovery::document(&owned.iter().map(String::as_str).collect::<Vec<_>>(), is_aggregated);
+                let document = self.kube.renderer.run(make).await.ok_or_else(Failure::no_route)?;
+                if method != Method::GET {
+                    return Err(Failure::not_allowed("this path can only be read"));
+                }
+                let media_type = if is_aggregated { media::AGGREGATED } else { media::JSON };
+                Ok(self.send(media_type, read, std::iter::once_with(move || document.to_string())))
+            }
+        }
+    }
+
+    async fn answer_for(self, target: Target, request: Request) -> Result<Response, Failure> {
+        let method = request.method();
+        if let Some(name @ ("attach" | "exec" | "portforward")) = target.subresource
+            && (method == Method::GET || method == Method::POST)
+        {
+            if !self.context.caller.may(Right::Admin) {
+                return Err(of_role(&self.context.caller, &format!("pods/{name}"), Right::Admin).into());
+            }
+            return streams::answer(self, name, &target.key(), request).await;
+        }
+        if method != Method::GET {
+            return Err(Failure::not_allowed(
+                "the Kubernetes API of Holdfast only reads: change objects with `holdfast apply`, `scale`, `delete` and the like",
+            ));
+        }
+        if target.subresource == Some("log") {
+            return logs::answer(self, &target.key()).await;
+        }
+        let form = media::form(request.headers(), &self.query)?;
+        if target.is_watch || (target.name.is_none() && self.query.flag("watch")) {
+            watches::answer(self, &target, form).await
+        } else if target.name.is_some() {
+            lists::get(self, &target, form).await
+        } else {
+            lists::list(self, &target, form).await
+        }
+    }
+
+    /// A container of a pod. Its name may be left out if the pod has only one, or if any will do.
+    async fn container(&self, key: &Key, name: Option<&str>) -> Result<Container, Failure> {
+        let pods = Resource::find("v1", "pods").expect("invariant: pods are built in");
+        let state = self.kube.registry.state_for(&self.context, Verb::Get, pods, At::Present).await?;
+        let containers = &state.pods.get(key).ok_or_else(|| Failure::not_found(pods, key))?.template.containers;
+        if name == Some("") && 1 < containers.len() {
+            let names = containers.iter().map(|container| container.name.as_str()).collect::<Vec<_>>().join(" ");
+            let text = format!("a container name must be specified for pod {}, choose one of: [{names}]", key.name);
+            return Err(Failure::bad_request(text));
+        }
+        Ok(Container::find(&self.kube.tunnels, &state, key, name.unwrap_or_default())?)
+    }
+
+    /// An answer of these texts, which are made as the client reads. It keeps its place until all is sent.
+    fn send(
+        &self,
+        media_type: &'static str,
+        place: OwnedSemaphorePermit,
+        texts: impl Iterator<Item = String> + Send + 'static,
+    ) -> Response {
+        let (writer, response) = output::streamed(media_type, Some(Arc::clone(&self.origin.hang_up)));
+        let renderer = self.kube.renderer.clone();
+        self.spawn(async move {
+            if renderer.write(&writer, texts).await.is_err() || writer.finish().await.is_err() {
+                tracing::debug!("a client has not read its answer");
+            }
+            drop(place);
+        });
+        response
+    }
+
+    /// Waits until the token of the caller counts no more, and says why.
+    fn end(&self) -> impl Future<Output = ApiError> + use<> {
+        self.kube.guard.clone().end_of(self.basis.clone())
+    }
+
+    /// Does the rest of the work in the background, as long as the token of the caller counts.
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let end = self.end();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                why = end => tracing::debug!(reason = why.message(), "a stream has ended with its token"),
+                () = work => {}
+            }
+        });
+    }
+}

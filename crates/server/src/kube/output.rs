@@ -1,0 +1,160 @@
+//! The bodies of answers. A long one is made piece by piece, as fast as its client reads, and not on the threads that serve other servers
+//! and agents.
+
+use super::Response;
+use crate::net::connections::HangUp;
+use bytes::Bytes;
+use http_body::Frame;
+use http_body_util::{Full, StreamBody};
+use hyper::StatusCode;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use std::num::NonZero;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tonic::Status;
+use tonic::body::Body;
+
+/// A piece ends with the object that brings it to this size.
+const PIECE_BYTES: usize = 64 << 10;
+/// How many pieces of an answer may wait for its client.
+const UNSENT_MAX: u32 = 2;
+/// A client that does not take a piece in this time loses its connection. Nothing else frees the pieces that wait for it.
+const STALL_MAX: Duration = Duration::from_secs(30);
+
+/// A short answer that is complete.
+pub(super) fn whole(code: StatusCode, media_type: &'static str, text: String) -> Response {
+    response(code, media_type, Body::new(Full::new(Bytes::from(text))))
+}
+
+fn response(code: StatusCode, media_type: &'static str, body: Body) -> Response {
+    let mut response = Response::new(body);
+    *response.status_mut() = code;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    response
+}
+
+/// An answer that is written later. It breaks if its writer is dropped before [the end](Writer::finish), so that no client takes a part
+/// for the whole. Without `hang_up`, its client may pause as long as it likes.
+pub(super) fn streamed(media_type: &'static str, hang_up: Option<Arc<HangUp>>) -> (Writer, Response) {
+    let (pieces, mut waiting) = mpsc::channel::<Option<Bytes>>(1);
+    let frames = futures_util::stream::poll_fn(move |context| {
+        waiting.poll_recv(context).map(|next| match next {
+            Some(piece) => piece.map(|piece| Ok(Frame::data(piece))),
+            None => Some(Err(Status::aborted("the answer is incomplete"))),
+        })
+    });
+    let writer = Writer { pieces, unsent: Arc::new(Semaphore::new(UNSENT_MAX as usize)), hang_up };
+    (writer, response(StatusCode::OK, media_type, Body::new(StreamBody::new(frames))))
+}
+
+/// The client is gone, or reads nothing.
+#[derive(Debug)]
+pub(super) struct Gone;
+
+/// Writes a body.
+#[derive(Debug)]
+pub(super) struct Writer {
+    /// `None` is the end.
+    pieces: mpsc::Sender<Option<Bytes>>,
+    unsent: Arc<Semaphore>,
+    hang_up: Option<Arc<HangUp>>,
+}
+
+/// It counts as unsent until the connection drops it. HTTP/2 takes a piece from the body long before that.
+struct Piece {
+    bytes: Bytes,
+    _unsent: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Piece {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Writer {
+    pub(super) async fn write(&self, piece: impl Into<Bytes>) -> Result<(), Gone> {
+        let bytes = piece.into();
+        self.in_time(async {
+            let unsent = Arc::clone(&self.unsent).acquire_owned().await.map_err(|_| Gone)?;
+            self.pieces.send(Some(Bytes::from_owner(Piece { bytes, _unsent: unsent }))).await.map_err(|_| Gone)
+        })
+        .await
+    }
+
+    /// Ends the body, and waits until all of it is sent.
+    pub(super) async fn finish(self) -> Result<(), Gone> {
+        self.in_time(async {
+            self.pieces.send(None).await.map_err(|_| Gone)?;
+            self.unsent.acquire_many(UNSENT_MAX).await.map(drop).map_err(|_| Gone)
+        })
+        .await
+    }
+
+    async fn in_time(&self, step: impl Future<Output = Result<(), Gone>>) -> Result<(), Gone> {
+        let Some(hang_up) = &self.hang_up else { return step.await };
+        tokio::time::timeout(STALL_MAX, step).await.unwrap_or_else(|_| {
+            hang_up.at_once.notify_one();
+            Err(Gone)
+        })
+    }
+
+    /// Waits until the client is gone.
+    pub(super) async fn closed(&self) {
+        self.pieces.closed().await;
+    }
+}
+
+/// Runs the work whose cost a client chooses, on half of the processors at most. Requests take turns.
+#[derive(Clone, Debug)]
+pub(super) struct Renderer(Arc<Semaphore>);
+
+impl Renderer {
+    pub(super) fn new() -> Self {
+        Self(Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, NonZero::get).div_ceil(2))))
+    }
+
+    pub(super) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let turn = Arc::clone(&self.0).acquire_owned().await.expect("invariant: the semaphore is never closed");
+        let working = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            work()
+        });
+        match working.await.map_err(tokio::task::JoinError::try_into_panic) {
+            Ok(result) => result,
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            // The runtime ends, and drops this task.
+            Err(Err(_)) => std::future::pending().await,
+        }
+    }
+
+    /// Writes texts that are made when the iterator is asked for them.
+    pub(super) async fn write(
+        &self,
+        writer: &Writer,
+        mut texts: impl Iterator<Item = String> + Send + 'static,
+    ) -> Result<(), Gone> {
+        loop {
+            let piece;
+            (piece, texts) = self
+                .run(move || {
+                    let mut piece = String::new();
+                    while piece.len() < PIECE_BYTES
+                        && let Some(text) = texts.next()
+                    {
+                        piece.push_str(&text);
+                    }
+                    (piece, texts)
+                })
+                .await;
+            let is_last = piece.len() < PIECE_BYTES;
+            if !piece.is_empty() {
+                writer.write(piece).await?;
+            }
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+}

@@ -1,0 +1,263 @@
+//! Watches: every change of the selected objects, once and in order, as one line of JSON each.
+
+use super::failure::Failure;
+use super::output::{self, Gone, Renderer, Writer};
+use super::query::{Query, conflicting};
+use super::route::Target;
+use super::{Call, Response, lists, media};
+use crate::engine::core::Core;
+use crate::net::connections::HangUp;
+use crate::registry::{At, Follower, Snapshot, Update};
+use api::kinds::Verb;
+use api::{ApiError, reason};
+use domain::change::Seen;
+use domain::id::{Key, Revision};
+use monitoring::clock::wall_ms;
+use resources::{Filter, Form, Item, View};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// The time between two bookmarks.
+const BOOKMARK_AFTER: Duration = Duration::from_secs(60);
+/// A server that has known no leader for so long may be cut off, and ends its watches.
+const LEADERLESS_MAX: Duration = Duration::from_secs(10);
+/// No watch lasts longer.
+const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3_600);
+
+/// Starts a watch.
+pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
+    let (kube, context, query, resource) = (&call.kube, &call.context, &call.query, target.resource);
+    let (filter, at, asked_for_objects) = (query.filter(target)?, query.at()?, initial_events(query)?);
+    let timeout =
+        query.number("timeoutSeconds")?.and_then(|seconds| u64::try_from(seconds).ok()).filter(|seconds| 0 < *seconds);
+    let ends_at = Instant::now() + timeout.map_or(TIMEOUT_MAX, Duration::from_secs).min(TIMEOUT_MAX);
+    let place = kube.watches.take(1)?;
+
+    let core = kube.registry.forward().core().clone();
+    // A server without a leader may be cut off, and one that lacks the client's revision may be behind.
+    let is_doubtful =
+        core.status().leader.is_none() || matches!(at, At::NotOlderThan(revision) if core.state().revision < revision);
+    let known = kube.registry.state_for(
+        context,
+        Verb::Watch,
+        resource,
+        if is_doubtful || at == At::Present { At::Present } else { At::Any },
+    );
+    let present = known.await?.revision;
+    let (after, snapshot) = match (at, asked_for_objects) {
+        (At::NotOlderThan(revision), None | Some(false)) => (revision, None),
+        (_, Some(false)) => (present, None),
+        _ => {
+            let at = if at == At::Present { At::Any } else { at };
+            let snapshot = kube.registry.snapshot(context, Verb::Watch, resource, at).await?;
+            (snapshot.revision, Some(snapshot))
+        }
+    };
+    let follower = kube.registry.follow(context, resource, after)?;
+    let (writer, response) = output::streamed(media::JSON, Some(Arc::clone(&call.origin.hang_up)));
+    let view = View::new(resource, form, &kube.registry.cluster());
+    let watch = Watch {
+        lines: Arc::new(Lines { view, filter, has_sent_columns: AtomicBool::new(false) }),
+        renderer: kube.renderer.clone(),
+        hang_up: Arc::clone(&call.origin.hang_up),
+        has_bookmarks: query.flag("allowWatchBookmarks"),
+        core,
+        writer,
+        follower,
+        ends_at,
+    };
+    let start = match snapshot {
+        Some(snapshot) => Start::Objects { snapshot, first: target.key(), is_marked: asked_for_objects.is_some() },
+        None if present < after && is_doubtful => Start::Lost { present },
+        None => Start::Changes,
+    };
+    let end = call.end();
+    tokio::spawn(async move {
+        if watch.run(start, end).await.is_err() {
+            tracing::debug!("a client has left its watch");
+        }
+        drop(place);
+    });
+    Ok(response)
+}
+
+/// Whether the client asks for the objects that exist, if it says so.
+fn initial_events(query: &Query) -> Result<Option<bool>, Failure> {
+    match (query.choice("sendInitialEvents"), query.text("resourceVersionMatch")) {
+        (None, "") => Ok(None),
+        (Some(asked), "NotOlderThan") => Ok(Some(asked)),
+        (None, _) => Err(conflicting("resourceVersionMatch", "in a watch, needs sendInitialEvents")),
+        (Some(_), _) => Err(conflicting("resourceVersionMatch", "must be NotOlderThan for sendInitialEvents")),
+    }
+}
+
+/// How a watch begins.
+enum Start {
+    /// With the changes after a revision.
+    Changes,
+    /// With the objects that exist, and if `is_marked`, with a bookmark after them.
+    Objects { snapshot: Snapshot, first: Key, is_marked: bool },
+    /// The cluster has never reached the client's revision, or has lost it in a restore. To wait for it would skip changes.
+    Lost { present: Revision },
+}
+
+/// Makes the lines of a watch.
+struct Lines {
+    view: View,
+    filter: Filter,
+    has_sent_columns: AtomicBool,
+}
+
+impl Lines {
+    fn of(&self, seen: Seen, item: &Item, version: Revision) -> String {
+        let mut object = self.view.single(item, version, wall_ms());
+        // Only the first table has them.
+        if let Some(columns) = object.get_mut("columnDefinitions")
+            && self.has_sent_columns.swap(true, Ordering::Relaxed)
+        {
+            *columns = Value::Null;
+        }
+        let kind = match seen {
+            Seen::Added => "ADDED",
+            Seen::Modified => "MODIFIED",
+            Seen::Deleted => "DELETED",
+        };
+        line(kind, &object)
+    }
+}
+
+fn line(kind: &str, object: &Value) -> String {
+    format!("{{\"type\":\"{kind}\",\"object\":{object}}}\n")
+}
+
+struct Watch {
+    core: Core,
+    follower: Follower,
+    lines: Arc<Lines>,
+    renderer: Renderer,
+    writer: Writer,
+    hang_up: Arc<HangUp>,
+    has_bookmarks: bool,
+    ends_at: Instant,
+}
+
+impl Watch {
+    /// `end` is that of the caller's token.
+    async fn run(mut self, start: Start, end: impl Future<Output = ApiError>) -> Result<(), Gone> {
+        let failure = tokio::select! {
+            biased;
+            why = end => Some(why),
+            failure = self.send_all(start) => failure?,
+        };
+        if let Some(failure) = failure {
+            self.writer.write(line("ERROR", &Failure::from(failure).to_json())).await?;
+        }
+        self.writer.finish().await
+    }
+
+    /// Returns the error that ends the watch before its time.
+    async fn send_all(&mut self, start: Start) -> Result<Option<ApiError>, Gone> {
+        match start {
+            Start::Changes => {}
+            Start::Objects { snapshot, first, is_marked } => {
+                self.send_objects(snapshot, first).await?;
+                if is_marked {
+                    self.bookmark(Some(json!({"k8s.io/initial-events-end": "true"}))).await?;
+                }
+            }
+            Start::Lost { present } => {
+                let text = format!(
+                    "the cluster is at resource version {present}, before {}: list again",
+                    self.follower.cursor()
+                );
+                return Ok(Some(ApiError::new(reason::COMPACTED, text)));
+            }
+        }
+        self.follow().await
+    }
+
+    /// Sends the oldest version first, because some clients go on from the version of the last line.
+    async fn send_objects(&self, snapshot: Snapshot, first: Key) -> Result<(), Gone> {
+        let [selecting, showing] = [&self.lines; 2].map(Arc::clone);
+        let items = self.renderer.run(move || {
+            let mut items: Vec<Item> = lists::select(&snapshot, &selecting.filter, &first).collect();
+            items.sort_by_key(Item::version);
+            items
+        });
+        let texts = items.await.into_iter().map(move |item| showing.of(Seen::Added, &item, item.version()));
+        self.renderer.write(&self.writer, texts).await
+    }
+
+    /// Sends changes until the time is over, or until an error.
+    async fn follow(&mut self) -> Result<Option<ApiError>, Gone> {
+        let mut cut_off = std::pin::pin!(cut_off(self.core.clone()));
+        let mut bookmark_at = Instant::now() + BOOKMARK_AFTER;
+        loop {
+            let is_behind = match self.follower.take() {
+                Ok(Some(updates)) => self.send_updates(updates).await.map(|()| true)?,
+                Ok(None) => false,
+                Err(expired) => return Ok(Some(expired)),
+            };
+            let now = Instant::now();
+            if bookmark_at.min(self.ends_at) <= now {
+                self.bookmark(None).await?;
+                bookmark_at = now + BOOKMARK_AFTER;
+            }
+            if self.ends_at <= now {
+                return Ok(None);
+            }
+            if is_behind {
+                tokio::task::consume_budget().await;
+                continue;
+            }
+            tokio::select! {
+                () = self.follower.changed() => {}
+                () = sleep_until(bookmark_at.min(self.ends_at)) => {}
+                () = self.writer.closed() => return Err(Gone),
+                () = &mut cut_off => {
+                    // Behind a load balancer, the next connection may lead to another server.
+                    self.hang_up.gently.notify_one();
+                    return Ok(Some(ApiError::no_leader()));
+                }
+            }
+        }
+    }
+
+    async fn send_updates(&self, updates: Vec<Update>) -> Result<(), Gone> {
+        if updates.is_empty() {
+            return Ok(());
+        }
+        let lines = Arc::clone(&self.lines);
+        let show = move |update: Update| {
+            update.seen_by(&lines.filter).map(|(seen, item, version)| lines.of(seen, &item, version))
+        };
+        self.renderer.write(&self.writer, updates.into_iter().filter_map(show)).await
+    }
+
+    /// Tells a client that wants it up to which revision it has all changes.
+    async fn bookmark(&self, annotations: Option<Value>) -> Result<(), Gone> {
+        if !self.has_bookmarks {
+            return Ok(());
+        }
+        let mut metadata = json!({"resourceVersion": self.follower.cursor().to_string()});
+        if let Some(annotations) = annotations {
+            metadata["annotations"] = annotations;
+        }
+        self.writer.write(line("BOOKMARK", &self.lines.view.bookmark(metadata))).await
+    }
+}
+
+/// Waits until this server has known no leader for [`LEADERLESS_MAX`].
+async fn cut_off(core: Core) {
+    let mut topology = core.topology();
+    loop {
+        let has_leader = topology.borrow_and_update().leader.is_some();
+        tokio::select! {
+            () = sleep(LEADERLESS_MAX), if !has_leader => return,
+            changed = topology.changed() => changed.expect("invariant: the handle on the core keeps the sender"),
+        }
+    }
+}
