@@ -2,7 +2,7 @@
 
 use super::failure::Failure;
 use super::output::{self, Gone, Writer};
-use super::{Call, Response};
+use super::{Call, PATIENCE, Response};
 use crate::agents::containers::logs_wish;
 use crate::agents::tunnels::{Piece, Tunnel};
 use api::ApiError;
@@ -15,8 +15,8 @@ use std::time::Duration;
 
 /// How long the headers wait for the first piece, which may be an error. A followed log may have none for a long time.
 const FIRST_PIECE_MAX: Duration = Duration::from_secs(1);
-/// The time for the last line of a log that broke. HTTP/2 drops what it has not sent when a stream is reset.
-const LAST_LINE: Duration = Duration::from_millis(250);
+/// The time in which a connection writes the last line of a log that broke. HTTP/1.1 drops its buffer when an answer breaks.
+const LAST_LINE: Duration = Duration::from_millis(100);
 
 pub(super) async fn answer(call: Call, key: &Key) -> Result<Response, Failure> {
     let query = &call.query;
@@ -67,7 +67,11 @@ pub(super) async fn answer(call: Call, key: &Key) -> Result<Response, Failure> {
 
 /// A text has no other place for the reason than a last line.
 async fn break_off(writer: Writer, why: &ApiError) -> Result<(), Gone> {
-    tokio::time::timeout(LAST_LINE, writer.write(format!("holdfast: {why}\n"))).await.map_err(|_| Gone)??;
+    let sending = async {
+        writer.write(format!("holdfast: {why}\n")).await?;
+        writer.flush().await
+    };
+    tokio::time::timeout(PATIENCE, sending).await.map_err(|_| Gone)??;
     tokio::time::sleep(LAST_LINE).await;
     Ok(())
 }

@@ -87,9 +87,14 @@ impl Writer {
     pub(super) async fn finish(self) -> Result<(), Gone> {
         self.in_time(async {
             self.pieces.send(None).await.map_err(|_| Gone)?;
-            self.unsent.acquire_many(UNSENT_MAX).await.map(drop).map_err(|_| Gone)
+            self.flush().await
         })
         .await
+    }
+
+    /// Waits until the connection has taken all pieces.
+    pub(super) async fn flush(&self) -> Result<(), Gone> {
+        self.unsent.acquire_many(UNSENT_MAX).await.map(drop).map_err(|_| Gone)
     }
 
     async fn in_time(&self, step: impl Future<Output = Result<(), Gone>>) -> Result<(), Gone> {
