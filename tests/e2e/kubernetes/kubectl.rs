@@ -2,7 +2,7 @@
 
 use super::apply_shop;
 use crate::console::Console;
-use crate::harness::{Cluster, Follower, PATIENCE, SHORT_LEASE, SMALL, Said};
+use crate::harness::{Cluster, Follower, PATIENCE, SMALL, Said};
 use crate::needs;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -96,11 +96,17 @@ fn reads_and_streams(program: &'static str) {
     let kubectl = Kubectl::new(&cluster, program);
     reads(kubectl);
     runs_commands(kubectl);
+    forwards(kubectl);
+
+    // The same for the pod whose node is not cut off, after the death of the leader, and with commands over SPDY.
+    cluster.ok(&["fault", "partition", &cluster.node_of("shop-1")]);
+    cluster.ok(&["fault", "kill", cluster.leader().0]);
+    cluster.wait("commands run again", || kubectl.run("exec shop-0 -c clock -- true", &[]).code == Some(0));
     runs_commands(Kubectl { has_websockets: false, ..kubectl });
     forwards(kubectl);
     kubectl.shows("logs shop-0 -c clock --limit-bytes=13", &["tick 1 tick 2"]);
     kubectl.fails("logs shop-0 -c clock --previous", "Error from server (BadRequest)");
-    kubectl.follow("logs -f shop-1 -c clock").expect("tick 20");
+    kubectl.follow("logs -f shop-0 -c clock").expect("tick 20");
 }
 
 fn reads(kubectl: Kubectl<'_>) {
@@ -141,9 +147,10 @@ fn runs_commands(kubectl: Kubectl<'_>) {
     let said = kubectl.run(exec, &["sh", "-c", "echo out; echo err >&2; exit 3"]);
     assert!(said.code == Some(3) && said.stdout == "out\n" && said.stderr.starts_with("err\n"), "{said:#?}");
 
-    let script = "stty size; read word; echo got $word; exit 4";
+    let script =
+        "until [ \"$(stty size)\" = '30 100' ]; do sleep 0.1; done; echo sized; read word; echo got $word; exit 4";
     let mut console = Console::of(kubectl.command("exec -it shop-0 -c clock --", &["sh", "-c", script]), [30, 100]);
-    console.expect("30 100");
+    console.expect("sized");
     console.press("hello\r");
     console.expect("got hello");
     assert_eq!(console.end(), Some(4));
@@ -210,7 +217,7 @@ fn the_newest_kubectl_sees_a_partition_and_outlasts_the_leader() {
 }
 
 fn sees_a_partition(program: &'static str) {
-    let cluster = Cluster::up_with(&SHORT_LEASE);
+    let cluster = Cluster::up();
     apply_shop(&cluster);
     let (kubectl, node) = (Kubectl::new(&cluster, program), cluster.node_of("shop-1"));
     // The lasting port may lead to the leader for a moment.

@@ -1,7 +1,7 @@
 //! The Python client, which checks the required fields of every object.
 
 use super::apply_shop;
-use crate::harness::{Cluster, Follower, SHORT_LEASE, Said};
+use crate::harness::{Cluster, Follower, Said};
 use crate::needs;
 use std::process::Command;
 
@@ -31,7 +31,7 @@ fn python_lists_and_watches_every_kind_and_opens_streams() {
 #[ignore = "needs the Python package kubernetes"]
 fn informers_under_random_faults_end_with_the_true_state() {
     let seconds = std::env::var("HOLDFAST_INFORMER_SECONDS").unwrap_or_else(|_| "30".to_owned());
-    let cluster = Cluster::up_with(&SHORT_LEASE);
+    let cluster = Cluster::up();
     apply_shop(&cluster);
     let (input, faults_last) = std::io::pipe().unwrap();
     let mut command = python(&cluster, include_str!("informers.py"));
