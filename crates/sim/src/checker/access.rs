@@ -98,7 +98,10 @@ impl Checker for NobodyLockedOut {
 
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
         let has_administrator = |access: &Access| {
-            access.tokens.values().any(|token| token.role == Role::Admin && token.revoked < token.number)
+            // A token has also ended with the authority that signed it.
+            let is_signed = |number| access.authorities.is_empty() || access.signer(number).is_some();
+            let mut administrators = access.tokens.values().filter(|token| token.role == Role::Admin);
+            administrators.any(|token| token.revoked < token.number && is_signed(token.number))
         };
         for step in committed.steps() {
             let Event::TokenRevoked { token } = step.event else { continue };
