@@ -185,7 +185,7 @@ impl Call {
 
     async fn answer_for(self, target: Target, request: Request) -> Result<Response, Failure> {
         let method = request.method();
-        if let Some(name @ ("attach" | "exec" | "portforward")) = target.subresource
+        if let Some(name) = target.subresource.filter(|name| streams::SUBRESOURCES.contains(name))
             && (method == Method::GET || method == Method::POST)
         {
             if !self.context.caller.may(Right::Admin) {

@@ -1,7 +1,7 @@
 //! Tells callers who they are, and what their role allows.
 
 use super::failure::Failure;
-use super::{Call, Request, Response, media};
+use super::{Call, Request, Response, media, streams};
 use crate::registry::check_role;
 use access::{Caller, Right};
 use api::kinds::Verb;
@@ -19,8 +19,6 @@ const BODY_BYTES_MAX: u32 = 3 << 20;
 /// How deep the JSON of a request may be nested.
 const DEPTH_MAX: usize = 100;
 const READING: [&str; 3] = ["get", "list", "watch"];
-/// The subresources that only administrators may use, by any verb.
-const STREAMS: [&str; 3] = ["attach", "exec", "portforward"];
 
 /// Answers a review of this kind.
 pub(super) async fn answer(
@@ -135,7 +133,7 @@ fn is_allowed(caller: &Caller, attributes: &Value) -> bool {
     let may_read = readable(caller).any(|resource| resource.row.group() == group && resource.row.plural == plural);
     caller.may(Right::Admin)
         || (verb == "create" && is_review)
-        || (READING.contains(&verb) && may_read && !STREAMS.contains(&below))
+        || (READING.contains(&verb) && may_read && !streams::SUBRESOURCES.contains(&below))
 }
 
 fn rules(caller: &Caller) -> Value {
@@ -148,7 +146,7 @@ fn rules(caller: &Caller) -> Value {
         let below = resource
             .subresources()
             .iter()
-            .filter(|name| !STREAMS.contains(name))
+            .filter(|name| !streams::SUBRESOURCES.contains(name))
             .map(|name| format!("{plural}/{name}"));
         let names: Value = std::iter::once(plural.to_string()).chain(below).collect();
         json!({"verbs": READING, "apiGroups": [resource.row.group()], "resources": names})

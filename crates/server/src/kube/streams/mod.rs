@@ -8,10 +8,22 @@ mod upgrade;
 
 use super::failure::Failure;
 use super::{Call, Request, Response};
+use api::internal::tunnel_frame::Frame;
+use bytes::Bytes;
 use domain::id::Key;
 use upgrade::Upgrade;
 
-/// Answers a request for the subresource `exec`, `attach` or `portforward`. The tunnel is opened after the upgrade: a client repeats a
+/// The subresources of pods that are served here. Only administrators may use them, by any verb.
+pub(super) const SUBRESOURCES: [&str; 3] = ["attach", "exec", "portforward"];
+/// Longer input is passed on in parts, because an agent limits the size of a message.
+const INPUT_BYTES_MAX: usize = 64 << 10;
+
+/// Takes the next part of some input for an agent, if any is left.
+fn next_part(input: &mut Bytes) -> Option<Frame> {
+    (!input.is_empty()).then(|| Frame::Data(input.split_to(input.len().min(INPUT_BYTES_MAX))))
+}
+
+/// Answers a request for one of the [`SUBRESOURCES`]. The tunnel is opened after the upgrade: a client repeats a
 /// failed upgrade with the other protocol, and its command must not run twice.
 pub(super) async fn answer(call: Call, subresource: &str, key: &Key, request: Request) -> Result<Response, Failure> {
     let place = call.kube.streams.take(1)?;

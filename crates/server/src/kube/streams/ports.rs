@@ -1,8 +1,8 @@
 //! `portforward`: connections to ports of a pod, several on one connection of the client.
 
 use super::lanes::{Lane, Spdy};
-use super::spdy;
 use super::upgrade::{Protocol, Wire};
+use super::{next_part, spdy};
 use crate::agents::containers::Container;
 use crate::agents::tunnels::{FRAMES_MAX, Piece};
 use crate::kube::PATIENCE;
@@ -28,8 +28,6 @@ pub(super) const PROTOCOLS: [Protocol; 4] =
 const CONNECTIONS_MAX: usize = 256;
 /// and on channels.
 const PORTS_MAX: usize = 64;
-/// Longer input is passed on in parts, because an agent limits the size of a message.
-const INPUT_BYTES_MAX: usize = 64 << 10;
 
 /// How a client asks for connections.
 #[derive(Debug)]
@@ -159,9 +157,7 @@ impl Connections {
     /// The protocols have no flow control, so the other connections wait meanwhile. Hence one whose pod takes nothing is given up.
     async fn pass_on(&mut self, number: u32, mut data: Bytes, is_last: bool) {
         let Some(connection) = self.open.get(&number) else { return };
-        let parts = std::iter::from_fn(|| {
-            (!data.is_empty()).then(|| Frame::Data(data.split_to(data.len().min(INPUT_BYTES_MAX))))
-        });
+        let parts = std::iter::from_fn(|| next_part(&mut data));
         for frame in parts.chain(is_last.then_some(Frame::DataEnd(true))) {
             match connection.input.send_timeout(frame, PATIENCE).await {
                 Ok(()) => {}

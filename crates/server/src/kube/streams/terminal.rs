@@ -1,8 +1,8 @@
 //! `exec` and `attach`: the input and the output of a process, the size of its terminal, and its end.
 
 use super::lanes::{Lane, Spdy};
-use super::spdy;
 use super::upgrade::{Protocol, Wire};
+use super::{next_part, spdy};
 use crate::agents::containers::Container;
 use crate::agents::tunnels::Piece;
 use crate::kube::PATIENCE;
@@ -42,8 +42,6 @@ const CLOSE: u8 = 255;
 const SIZE_WAIT: Duration = Duration::from_millis(250);
 /// The size of the JSON of a size.
 const SIZE_BYTES_MAX: usize = 1 << 10;
-/// Longer input is passed on in parts, because an agent limits the size of a message.
-const INPUT_BYTES_MAX: usize = 64 << 10;
 
 /// What a client asks for.
 #[derive(Debug)]
@@ -246,8 +244,8 @@ impl Input {
     /// `None` when the client has left.
     async fn next(&mut self) -> Option<Frame> {
         loop {
-            if !self.data.is_empty() {
-                return Some(Frame::Data(self.data.split_to(self.data.len().min(INPUT_BYTES_MAX))));
+            if let Some(part) = next_part(&mut self.data) {
+                return Some(part);
             }
             if std::mem::take(&mut self.has_ended) {
                 self.takes_data = false;
