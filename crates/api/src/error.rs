@@ -159,6 +159,7 @@ const fn reason_of(rejection: &Rejection) -> &'static str {
         Rejection::AdministratorIsLast { .. } | Rejection::ServerIsNeeded { .. } => reason::WOULD_LOCK_OUT,
         Rejection::TokenRefused { .. } => reason::TOKEN_REFUSED,
         Rejection::ServersOutdated { .. } => reason::SERVERS_OUTDATED,
+        Rejection::NamespaceEnding { .. } => reason::NAMESPACE_ENDING,
         Rejection::Invalid { .. } => reason::INVALID,
     }
 }

@@ -1,8 +1,8 @@
 //! The table of kinds: the names, the scope, the verbs and the readers of each kind of object, and where the state keeps its objects.
 
-use domain::ObjectKind;
 use domain::config::ConfigKind;
 use domain::record::Store;
+use domain::{ObjectKind, StoredKind};
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::LazyLock;
@@ -130,6 +130,44 @@ impl ApiResource {
     pub fn event_subject(&self) -> Option<ObjectKind> {
         ObjectKind::from_name(&self.kind)
     }
+}
+
+/// The group and the version in which a kind is served. `None` if it is no kind of Kubernetes.
+#[must_use]
+pub const fn api_version_of(kind: ObjectKind) -> Option<&'static str> {
+    use {ObjectKind as Typed, StoredKind as Stored};
+    Some(match kind {
+        Typed::Cluster | Typed::Server | Typed::Token => return None,
+        Typed::ConfigMap
+        | Typed::Namespace
+        | Typed::Node
+        | Typed::PersistentVolume
+        | Typed::PersistentVolumeClaim
+        | Typed::Pod
+        | Typed::Secret
+        | Typed::Service
+        | Typed::Stored(
+            Stored::LimitRange
+            | Stored::PodTemplate
+            | Stored::ReplicationController
+            | Stored::ResourceQuota
+            | Stored::ServiceAccount,
+        ) => "v1",
+        Typed::Deployment | Typed::ReplicaSet | Typed::StatefulSet => "apps/v1",
+        Typed::PodDisruptionBudget => "policy/v1",
+        Typed::StorageClass | Typed::Stored(Stored::CSIDriver) => "storage.k8s.io/v1",
+        Typed::Stored(Stored::ClusterRole | Stored::ClusterRoleBinding | Stored::Role | Stored::RoleBinding) => {
+            "rbac.authorization.k8s.io/v1"
+        }
+        Typed::Stored(Stored::HorizontalPodAutoscaler) => "autoscaling/v2",
+        Typed::Stored(Stored::Ingress | Stored::IngressClass | Stored::NetworkPolicy) => "networking.k8s.io/v1",
+        Typed::Stored(Stored::Lease) => "coordination.k8s.io/v1",
+        Typed::Stored(Stored::PriorityClass) => "scheduling.k8s.io/v1",
+        Typed::Stored(Stored::RuntimeClass) => "node.k8s.io/v1",
+        Typed::Stored(Stored::ValidatingAdmissionPolicy | Stored::ValidatingAdmissionPolicyBinding) => {
+            "admissionregistration.k8s.io/v1"
+        }
+    })
 }
 
 /// Objects that the server derives from other objects.

@@ -102,6 +102,8 @@ reasons! {
         BUDGETS_OVERLAP = "BudgetsOverlap",
         /// Two sets would have claims of one name.
         CLAIMS_COLLIDE = "ClaimsCollide",
+        /// The namespace is being deleted, and takes no new object.
+        NAMESPACE_ENDING = "NamespaceEnding",
         /// A server runs an older version.
         SERVERS_OUTDATED = "ServersOutdated",
         /// The previous change of the servers is not finished.

@@ -32,10 +32,10 @@ pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Record> {
 }
 
 impl v1::Event {
-    /// Whether it only records a consequence of other events: a changed status, or a new namespace.
+    /// Whether it only records a consequence of other events: a changed status, or a new namespace and its account.
     #[must_use]
     pub fn is_note(&self) -> bool {
-        matches!(self.r#type.as_str(), "NamespaceCreated" | "StatusNoted")
+        matches!(self.r#type.as_str(), "NamespaceCreated" | "AccountCreated" | "StatusNoted")
     }
 }
 
@@ -57,6 +57,9 @@ pub fn set_counting(event: &Event) -> Option<Key> {
     let is_counted = !matches!(
         event,
         Event::BarePodCreated { .. }
+            | Event::OwnedPodCreated { .. }
+            | Event::OwnersChanged { .. }
+            | Event::DetailsChanged { .. }
             | Event::PodBound { .. }
             | Event::PodUnplaced { .. }
             | Event::PodMarked { .. }
@@ -76,8 +79,11 @@ pub const fn sources(kind: ObjectKind) -> &'static [ObjectKind] {
         Pod => &[Cluster, Node, PersistentVolume, PersistentVolumeClaim],
         PersistentVolume => &[Pod, PersistentVolumeClaim],
         PersistentVolumeClaim => &[Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass],
-        ObjectKind::PodDisruptionBudget => &[Pod, StatefulSet],
+        ObjectKind::PodDisruptionBudget => &[ObjectKind::Deployment, Pod, ObjectKind::ReplicaSet, StatefulSet],
         ObjectKind::ConfigMap
+        | ObjectKind::Deployment
+        | ObjectKind::ReplicaSet
+        | ObjectKind::Stored(_)
         | ObjectKind::Namespace
         | ObjectKind::Secret
         | ObjectKind::Service
@@ -138,6 +144,9 @@ impl Changes<'_> {
             }
             ObjectKind::Cluster
             | ObjectKind::ConfigMap
+            | ObjectKind::Deployment
+            | ObjectKind::ReplicaSet
+            | ObjectKind::Stored(_)
             | ObjectKind::Namespace
             | ObjectKind::Secret
             | ObjectKind::Server

@@ -8,6 +8,7 @@
 
 mod entry;
 mod history;
+mod kinds;
 mod records;
 mod state;
 mod table;
@@ -15,6 +16,7 @@ mod table;
 mod texts;
 mod wire;
 
+use domain::config::Blob;
 use domain::spec::Template;
 use domain::{EventLevel, State};
 pub use entry::{EntryWriter, decode_entry};
@@ -32,6 +34,9 @@ pub enum CodecError {
     /// The bytes end inside a field.
     #[error("the bytes end in the middle of a field")]
     CutShort,
+    /// Messages are nested beyond the limit.
+    #[error("messages are nested too deeply")]
+    TooDeep,
     /// A field has another wire type.
     #[error("a field has wire type {actual}, not {expected}")]
     WireType { expected: u8, actual: u8 },
@@ -47,6 +52,9 @@ pub enum CodecError {
     /// A newer version wrote this field.
     #[error("{kind} has no field {number}: it was written by a newer version")]
     FieldUnknown { kind: &'static str, number: u32 },
+    /// A newer version wrote an object of this kind.
+    #[error("there is no kind {0:?}: it was written by a newer version")]
+    KindUnknown(String),
     /// The other servers write events that this program does not know.
     #[error("the cluster has events of level {}, which need version {version} or newer", level.0)]
     LevelUnknown { level: EventLevel, version: String },
@@ -63,9 +71,13 @@ impl CodecError {
     #[must_use]
     pub const fn needs_newer_version(&self) -> bool {
         match self {
-            Self::VariantUnknown { .. } | Self::FieldUnknown { .. } | Self::LevelUnknown { .. } => true,
+            Self::VariantUnknown { .. }
+            | Self::FieldUnknown { .. }
+            | Self::KindUnknown(_)
+            | Self::LevelUnknown { .. } => true,
             Self::Malformed(_)
             | Self::CutShort
+            | Self::TooDeep
             | Self::WireType { .. }
             | Self::NumberTooLarge(_)
             | Self::NotUtf8
@@ -154,10 +166,10 @@ pub fn state_digest(state: &State) -> u64 {
     digest
 }
 
-/// A digest of a template's content, without its `hash` field.
+/// A digest of a template's content, without its `hash` field and its spelling.
 #[must_use]
 pub fn template_hash(template: &Template) -> u64 {
-    fnv1a(FNV_SEED, &encode(&Template { hash: 0, ..template.clone() }))
+    fnv1a(FNV_SEED, &encode(&Template { hash: 0, spelling: Blob::default(), ..template.clone() }))
 }
 
 /// The initial value of FNV-1a.

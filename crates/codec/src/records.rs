@@ -14,11 +14,12 @@ use domain::agent::{
 use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::event::{Batch, Event, Registration, RemovalCause};
+use domain::extra::{Details, Extra, Owner, Propagation};
 use domain::id::Key;
 use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
-    Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, TemplateRevision, Unplaced,
+    Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, Stored, TemplateRevision, Unplaced,
     Unreachable, Volume, VolumePhase,
 };
 use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
@@ -30,7 +31,10 @@ use domain::spec::{
     Resources, RestartPolicy, Retention, ServicePort, ServiceSpec, SetSpec, Taint, TargetPort, Template, Toleration,
     UpdateStrategy, VolumeSpec,
 };
-use domain::status::{ClaimStatus, FormerCopy, Noted, PodSurroundings, SetStatus, Status};
+use domain::status::{
+    ClaimStatus, FormerCopy, Noted, PodSurroundings, Progress, Remains, SetStatus, Status, WorkloadStatus,
+};
+use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
 use domain::{AppliedBatch, BudgetState};
 use prost::encoding::WireType;
 
@@ -87,6 +91,8 @@ variants! {
         43: PodFinalizersChanged { 1: pod, 2: uid, 3: finalizers },
         44: PodEnded { 1: pod, 2: uid, 3: cause },
         45: BarePodCreated { 1: pod, 2: template } since 1,
+        46: OwnedPodCreated { 1: pod, 2: owner } since 2,
+        47: PodDiscounted { 1: pod, 2: uid } since 2,
 
         60: ClaimCreated { 1: claim, 2: labels, 3: spec, 4: annotations },
         61: ClaimBound { 1: claim, 2: volume },
@@ -133,6 +139,7 @@ variants! {
         111: RollCallBegan { 1: since } since 1,
         112: NodeAnswered { 1: node, 2: joins } since 1,
         113: RollCallEnded { 1: is_asserted } since 1,
+        114: NodeTainted { 1: node, 2: taints } since 2,
 
         120: ServersFounded { 1: servers },
         121: ServerAdded { 1: server, 2: address },
@@ -141,6 +148,20 @@ variants! {
         124: ServerRemoved { 1: server },
         140: ServerNamed { 1: server, 2: name } since 1,
         141: ClusterIdentified { 1: identity } since 1,
+
+        150: OwnersChanged { 1: kind, 2: object, 3: owners } since 2,
+        151: FinalizersChanged { 1: kind, 2: object, 3: finalizers } since 2,
+        152: DeletionRequested { 1: kind, 2: object } since 2,
+        153: DetailsChanged { 1: kind, 2: object, 3: details } since 2,
+        160: NamespaceApplied { 1: namespace, 2: labels, 3: annotations } since 2,
+        161: NamespaceRemoved { 1: namespace } since 2,
+        162: AccountCreated { 1: namespace } since 2,
+        163: StoredApplied { 1: kind, 2: object, 3: labels, 4: annotations, 5: body, 6: status } since 2,
+        164: StoredRemoved { 1: kind, 2: object } since 2,
+        170: WorkloadApplied { 1: kind, 2: workload, 3: labels, 4: annotations, 5: spec } since 2,
+        171: WorkloadAnnotated { 1: kind, 2: workload, 3: annotations } since 2,
+        172: ReplicaSetScaled { 1: set, 2: replicas, 3: desired, 4: total_max } since 2,
+        173: WorkloadRemoved { 1: kind, 2: workload } since 2,
     }
 
     RemovalCause {
@@ -182,6 +203,7 @@ variants! {
         52: RemoveNode { 1: node },
         53: MarkNode { 1: node, 2: labels, 3: annotations },
         54: ConfirmRestart { 1: node, 2: ended_boot, 3: new_boot } since 1,
+        55: TaintNode { 1: node, 2: taints } since 2,
         60: RegisterNode { 1: node, 2: registration, 3: running },
         61: Report { 1: node, 2: incarnation, 3: reports, 4: ended, 5: removed_volumes },
         62: NoteSilence { 1: node, 2: incarnation, 3: heard_at_ms },
@@ -206,6 +228,15 @@ variants! {
 
         100: NameServer { 1: server, 2: name } since 1,
         101: IdentifyCluster { 1: identity } since 1,
+
+        110: Put { 1: kind, 2: object, 3: commands } since 2,
+        111: Delete { 1: kind, 2: object, 3: propagation, 4: grace_ms, 5: force } since 2,
+        112: SetOwners { 1: kind, 2: object, 3: owners } since 2,
+        113: SetFinalizers { 1: kind, 2: object, 3: finalizers } since 2,
+        114: SetDetails { 1: kind, 2: object, 3: details } since 2,
+        115: ApplyNamespace { 1: namespace, 2: labels, 3: annotations } since 2,
+        116: ApplyStored { 1: kind, 2: object, 3: labels, 4: annotations, 5: body, 6: status } since 2,
+        117: ApplyWorkload { 1: kind, 2: workload, 3: labels, 4: annotations, 5: spec } since 2,
     }
 
     FromAgent {
@@ -257,6 +288,9 @@ plain_enums! {
     Operator { 0: In, 1: NotIn, 2: Exists, 3: DoesNotExist, 4: Above, 5: Below }
     RestartPolicy { 0: Always, 1: OnFailure, 2: Never }
     Exposure { 0: ClusterIp, 1: NodePort, 2: LoadBalancer }
+    WorkloadKind { 0: Deployment, 1: ReplicaSet }
+    Propagation { 0: Unsaid, 1: Background, 2: Foreground, 3: Orphan }
+    Progress { 0: Complete, 1: Updating, 2: TimedOut, 3: Paused }
     Role { 0: View, 1: Admin, 2: Node, 3: Server, 4: JoinServer, 5: JoinNode }
 }
 
@@ -271,8 +305,11 @@ record! {
         1: hash, 2: labels, 3: annotations, 4: containers, 5: node_selector, 6: tolerations, 7: anti_affinity,
         8: grace_ms, 9: volumes, 10: local_volumes, 11: init_containers, 12: security, 13: finalizers,
         14: node_affinity since 1, 15: pod_affinity since 1, 16: has_node_network since 1, 17: shares_processes since 1,
-        18: host_aliases since 1, 19: restart since 1, 20: kept since 1,
+        18: host_aliases since 1, 19: restart since 1, 20: kept since 1, 21: node_name since 2, 22: spelling since 2,
     }
+    WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout }
+    Rollout { 1: rolling, 2: revision_history_max, 3: progress_deadline_ms, 4: is_paused }
+    Rolling { 1: max_surge, 2: max_unavailable }
     Requirement { 1: key, 2: operator, 3: values }
     NodeTerm { 1: labels, 2: names, 3: weight }
     PodTerm { 1: labels, 2: conditions, 3: namespaces, 4: is_in_all_namespaces, 5: topology, 6: is_avoided, 7: weight }
@@ -325,7 +362,12 @@ record! {
 
 // The objects in the state.
 record! {
-    Meta { 1: uid, 2: generation, 3: modified, 4: created_at_ms, 5: labels, 6: annotations, 7: noted since 2 }
+    Meta { 1: uid, 2: generation, 3: modified, 4: created_at_ms, 5: labels, 6: annotations, 7: noted since 2, 8: extra since 2 }
+    Extra { 1: owners, 2: finalizers, 3: deleting_at_ms, 4: details }
+    Owner { 1: api_version, 2: kind, 3: known, 4: name, 5: uid, 6: foreign_uid, 7: is_controller, 8: blocks_deletion }
+    Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions }
+    Stored { 1: meta, 2: body, 3: status }
+    Workload { 1: meta, 2: spec }
     Namespace { 1: meta }
     Set {
         1: meta, 2: spec, 3: revisions, 4: current_revision, 5: update_revision, 6: incarnations, 7: collision_count,
@@ -345,7 +387,7 @@ record! {
         10: was_out_of_memory, 11: exit_message since 2,
     }
     Deletion { 1: at_ms, 2: grace_ms, 3: is_forced }
-    Hold { 1: since, 2: at_ms, 3: node, 4: heard_at_ms }
+    Hold { 1: since, 2: at_ms, 3: node, 4: heard_at_ms, 5: is_discounted since 2 }
     LeftBehind { 1: node, 2: at_ms }
     Unplaced { 1: node_count, 2: reasons }
     Claim { 1: meta, 2: spec, 3: volume, 4: is_lost, 5: deleting_at_ms, 6: finalizers }
@@ -361,7 +403,7 @@ record! {
     Node {
         1: meta, 2: incarnation, 3: boot_id, 4: machine_id, 5: capacity, 6: reserved, 7: pod_count, 8: pods_max,
         9: taints, 10: is_cordoned, 11: unreachable, 12: leftovers, 13: info, 14: own_labels, 16: shutdown,
-        17: pod_range, 18: directory_id since 1;
+        17: pod_range, 18: directory_id since 1, 19: own_taints since 2;
         // The list of boots that had ended.
         skip 15
     }
@@ -384,13 +426,18 @@ record! {
     BudgetState { 1: expected, 2: healthy, 3: desired, 4: allowed }
     ClaimStatus { 1: size_bytes, 2: access, 3: growth, 4: is_growing, 5: refusal }
     PodSurroundings { 1: host_address, 2: former }
+    Remains { 1: kinds, 2: held }
+    WorkloadStatus {
+        1: generation, 2: replicas, 3: ready, 4: available, 5: held, 6: updated, 7: wanted, 8: newest, 9: has_minimum,
+        10: minimum_at_ms, 11: progress, 12: progress_at_ms,
+    }
     FormerCopy { 1: pod, 2: uid, 3: node, 4: at_ms }
 }
 
 variants! {
     Status {
         1: Endpoints, 2: Set(1: counts), 3: Budget(1: counts), 4: Claim(1: volume), 5: Volume(1: refusal), 6: Pod(1: surroundings),
-        7: Node(1: former),
+        7: Node(1: former), 8: Deployment(1: counts), 9: ReplicaSet(1: counts), 10: Namespace(1: remains),
     }
 }
 
@@ -416,8 +463,8 @@ record! {
     VolumeRemoval { 1: volume, 2: driver, 3: handle }
     NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }
     NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready }
-    NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining, 9: has_node_network }
-    Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network }
+    NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining, 9: has_node_network, 10: hostname }
+    Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network, 9: hostname }
 }
 
-shared! { Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }
+shared! { Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

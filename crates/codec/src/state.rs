@@ -42,6 +42,10 @@ const ACCESS: u32 = 22;
 
 /// The field number of the namespaces. There are none before event level 2.
 const NAMESPACES: u32 = 29;
+/// The same of deployments, replica sets, and the objects of the stored kinds.
+const DEPLOYMENTS: u32 = 30;
+const REPLICA_SETS: u32 = 31;
+const STORED: u32 = 32;
 
 /// The target size of a piece; a single object may make it larger.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
@@ -104,6 +108,9 @@ fn encode<E>(
     state.left_behind.write_field(LEFT_BEHIND, out);
     state.access.write_field(ACCESS, out);
     encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
+    encode_map(&state.deployments, DEPLOYMENTS, out, &mut written)?;
+    encode_map(&state.replica_sets, REPLICA_SETS, out, &mut written)?;
+    encode_map(&state.stored, STORED, out, &mut written)?;
     encode_map(&state.configs, 14, out, &mut written)?;
     for template in out.end_templates() {
         out.bytes(TEMPLATE, &template);
@@ -208,6 +215,7 @@ fn pods(mut input: Decoder<'_>) -> Result<(OrdMap<Key, Arc<Pod>>, PodIndex), Cod
     Ok((pods, index))
 }
 
+#[allow(clippy::too_many_lines, reason = "a table")]
 fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut revision, mut at_ms, mut cluster, mut identity) = (None, None, None, None);
     let (mut sets, mut claims, mut volumes) = (None, None::<Vec<_>>, None::<Vec<_>>);
@@ -215,6 +223,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut servers, mut founders, mut last_server) = (None, None, None);
     let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
+    let (mut deployments, mut replica_sets, mut stored) = (None, None, None);
     while let Some((number, wire)) = input.key()? {
         match number {
             // They are decoded separately.
@@ -243,6 +252,9 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             LEFT_BEHIND => Field::read_field(&mut left_behind, wire, &mut input)?,
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
             NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
+            DEPLOYMENTS => Field::read_field(&mut deployments, wire, &mut input)?,
+            REPLICA_SETS => Field::read_field(&mut replica_sets, wire, &mut input)?,
+            STORED => Field::read_field(&mut stored, wire, &mut input)?,
             _ => input.unknown("State", number, wire)?,
         }
     }
@@ -270,6 +282,9 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.left_behind = Field::finish(left_behind)?;
     state.access = Field::finish(access)?;
     state.namespaces = Field::finish(namespaces)?;
+    state.deployments = Field::finish(deployments)?;
+    state.replica_sets = Field::finish(replica_sets)?;
+    state.stored = Field::finish(stored)?;
     Ok(state)
 }
 

@@ -15,6 +15,9 @@ use prost::encoding::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// How deeply messages may be nested.
+const DEPTH_MAX: u8 = 48;
+
 /// Collects the encoded bytes.
 #[derive(Debug, Default)]
 pub struct Encoder {
@@ -174,11 +177,13 @@ pub struct Decoder<'a> {
     texts: Option<&'a RecentTexts<'a>>,
     /// Whether an unknown field is an error.
     is_strict: bool,
+    /// How many more messages may be nested. A command may contain commands.
+    depth_left: u8,
 }
 
 impl<'a> Decoder<'a> {
     pub(super) fn new(input: &'a [u8]) -> Self {
-        Self { input, templates: &[], texts: None, is_strict: false }
+        Self { input, templates: &[], texts: None, is_strict: false, depth_left: DEPTH_MAX }
     }
 
     /// Continues at the same position, and refuses unknown fields.
@@ -191,7 +196,13 @@ impl<'a> Decoder<'a> {
     where
         'a: 'b,
     {
-        Decoder { input: self.input, templates: self.templates, texts: Some(texts), is_strict: self.is_strict }
+        Decoder {
+            input: self.input,
+            templates: self.templates,
+            texts: Some(texts),
+            is_strict: self.is_strict,
+            depth_left: self.depth_left,
+        }
     }
 
     /// Continues at the same position, and replaces template numbers by these templates.
@@ -199,7 +210,13 @@ impl<'a> Decoder<'a> {
     where
         'a: 'b,
     {
-        Decoder { input: self.input, templates, texts: self.texts, is_strict: self.is_strict }
+        Decoder {
+            input: self.input,
+            templates,
+            texts: self.texts,
+            is_strict: self.is_strict,
+            depth_left: self.depth_left,
+        }
     }
 
     /// The bytes that are not decoded yet.
@@ -251,7 +268,8 @@ impl<'a> Decoder<'a> {
     }
 
     pub(super) fn message(&mut self, wire: WireType) -> Result<Self, CodecError> {
-        Ok(Self { input: self.bytes(wire)?, ..*self })
+        let depth_left = self.depth_left.checked_sub(1).ok_or(CodecError::TooDeep)?;
+        Ok(Self { input: self.bytes(wire)?, depth_left, ..*self })
     }
 }
 

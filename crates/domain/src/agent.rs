@@ -186,6 +186,14 @@ pub struct AssignedPod {
     pub annotations: crate::spec::Labels,
 }
 
+impl AssignedPod {
+    /// Its host name.
+    #[must_use]
+    pub fn hostname(&self) -> &str {
+        self.template.kept_text("hostname").filter(|_| self.set.as_str().is_empty()).unwrap_or(self.pod.name.as_str())
+    }
+}
+
 /// A volume of a pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AssignedVolume {

@@ -3,11 +3,15 @@
 
 mod access;
 mod cluster;
+mod extra;
 mod notes;
 mod roll_call;
+mod stored;
 mod stored_fence;
+mod workload;
 
 use crate::event::{Batch, Event, RemovalCause};
+use crate::extra::Extra;
 use crate::id::{Fence, Incarnation, Key, Name, NodeName, Ordinal, RequestId, Revision, RevisionName, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::{
@@ -19,6 +23,7 @@ use crate::state::{PodKeys, State};
 use crate::status::NOTED_SINCE;
 use mutants::{Mutant, is_on};
 use std::sync::{Arc, LazyLock};
+pub(crate) use stored::namespace_labels;
 
 /// Servers that know less have no place in their snapshots for the pods that were left behind.
 const LEFT_BEHIND_SINCE: EventLevel = EventLevel(1);
@@ -67,6 +72,9 @@ impl State {
     #[allow(clippy::too_many_lines, reason = "a table")]
     pub fn apply(&mut self, event: &Event) {
         self.revision = event.revision_after(self.revision);
+        if event.is_removal() {
+            self.forget_owners(event);
+        }
         match event {
             Event::ClusterFormed { cluster } => self.cluster = cluster.clone(),
             Event::ClusterIdentified { identity } => self.identity = identity.clone(),
@@ -83,6 +91,8 @@ impl State {
             | Event::RevisionForgotten { .. } => self.apply_set(event),
             Event::PodCreated { .. }
             | Event::BarePodCreated { .. }
+            | Event::OwnedPodCreated { .. }
+            | Event::PodDiscounted { .. }
             | Event::PodBound { .. }
             | Event::PodUnplaced { .. }
             | Event::PodReported { .. }
@@ -133,8 +143,22 @@ impl State {
             | Event::NodeShutdownBegan { .. }
             | Event::NodeShutdownEnded { .. }
             | Event::NodeMarked { .. }
+            | Event::NodeTainted { .. }
             | Event::NodeRemoved { .. } => self.apply_node(event),
-            Event::NamespaceCreated { namespace } => self.create_namespace(namespace),
+            Event::WorkloadApplied { .. }
+            | Event::WorkloadAnnotated { .. }
+            | Event::ReplicaSetScaled { .. }
+            | Event::WorkloadRemoved { .. } => self.apply_workload(event),
+            Event::StoredApplied { .. }
+            | Event::StoredRemoved { .. }
+            | Event::AccountCreated { .. }
+            | Event::NamespaceCreated { .. }
+            | Event::NamespaceApplied { .. }
+            | Event::NamespaceRemoved { .. } => self.apply_stored(event),
+            Event::OwnersChanged { .. }
+            | Event::FinalizersChanged { .. }
+            | Event::DeletionRequested { .. }
+            | Event::DetailsChanged { .. } => self.apply_extra(event),
             Event::StatusNoted { object, status } => self.note_status(object, status),
             Event::RollCallBegan { .. } | Event::NodeAnswered { .. } | Event::RollCallEnded { .. } => {
                 self.apply_roll_call(event);
@@ -164,6 +188,7 @@ impl State {
             labels: labels.clone(),
             annotations: annotations.clone(),
             noted: None,
+            extra: None,
         }
     }
 
@@ -219,7 +244,11 @@ impl State {
 
     fn apply_pod(&mut self, event: &Event) {
         match event {
-            Event::BarePodCreated { pod, template } => self.create_bare_pod(pod, template),
+            Event::BarePodCreated { pod, template } => self.create_bare_pod(pod, template, None),
+            Event::OwnedPodCreated { pod, owner } => self.create_owned_pod(pod, owner),
+            Event::PodDiscounted { pod, uid } => self.pod_mut(pod, Some(*uid), |p, _| {
+                p.hold.iter_mut().for_each(|hold| Arc::make_mut(hold).is_discounted = true);
+            }),
             Event::PodCreated { set, ordinal, revision, claims } => self.create_pod(set, *ordinal, revision, claims),
             Event::PodBound { pod, node, address } => self.bind_pod(pod, node, *address),
             Event::PodUnplaced { pod, why } => self.pod_mut(pod, None, |p, _| p.unplaced = Some(Arc::new(why.clone()))),
@@ -240,7 +269,13 @@ impl State {
             Event::PodHeld { pod, uid, node, heard_at_ms } => {
                 let since = self.revision;
                 self.pod_mut(pod, Some(*uid), |p, at_ms| {
-                    p.hold = Some(Arc::new(Hold { since, at_ms, node: node.clone(), heard_at_ms: *heard_at_ms }));
+                    p.hold = Some(Arc::new(Hold {
+                        since,
+                        at_ms,
+                        node: node.clone(),
+                        heard_at_ms: *heard_at_ms,
+                        is_discounted: false,
+                    }));
                     p.is_available = false;
                 });
             }
@@ -297,13 +332,13 @@ impl State {
         self.pods.insert(key, Arc::new(pod));
     }
 
-    fn create_bare_pod(&mut self, key: &Key, template: &Arc<Template>) {
+    fn create_bare_pod(&mut self, key: &Key, template: &Arc<Template>, extra: Option<Arc<Extra>>) {
         let claim = |named: &NamedClaim| PodClaim {
             volume: named.volume.clone(),
             claim: Key { namespace: key.namespace.clone(), name: named.claim.clone() },
         };
         let pod = Pod {
-            meta: self.new_meta(&template.labels, &template.annotations),
+            meta: Meta { extra, ..self.new_meta(&template.labels, &template.annotations) },
             incarnation: Incarnation::default().next(),
             template: Arc::clone(template),
             claims: template.volumes.iter().map(claim).collect(),
@@ -550,6 +585,7 @@ impl Meta {
         self.created_at_ms = old.created_at_ms;
         self.generation = old.generation.next();
         self.noted.clone_from(&old.noted);
+        self.extra.clone_from(&old.extra);
     }
 }
 
@@ -560,12 +596,15 @@ impl Set {
     }
 
     /// Makes a revision the target of the rollout. `new` has the properties of a new revision; if the revision exists
-    /// already, only its number and cause change.
+    /// already, only its number, its cause and its spelling change.
     fn target(&mut self, name: &RevisionName, new: TemplateRevision) {
         let known = self.revisions.iter().find(|r| r.name == *name).map(|r| (**r).clone());
         let made = TemplateRevision { name: name.clone(), template: Arc::clone(&self.spec.template), ..new };
         let mut revision = known.unwrap_or(made);
         (revision.number, revision.modified) = (new.number, new.modified);
+        if revision.template.spelling != self.spec.template.spelling {
+            Arc::make_mut(&mut revision.template).spelling = self.spec.template.spelling.clone();
+        }
         revision.cause = self.meta.annotations.get(&ANNOTATION_CHANGE_CAUSE.into()).cloned().unwrap_or_default();
         self.revisions.retain(|r| r.name != *name);
         self.revisions.push(Arc::new(revision));

@@ -5,7 +5,7 @@ use crate::names::in_namespace;
 use crate::object::{Budget, Pod};
 use crate::spec::{Amount, BudgetBound, BudgetSpec};
 use crate::state::State;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How a budget stands.
@@ -58,8 +58,15 @@ pub fn budget_state(state: &State, key: &Key, budget: &Budget) -> BudgetState {
     // The expected number is that of the wanted pods of their sets, so pods that are missing for a moment count, too.
     let sets: BTreeSet<Key> =
         pods.iter().filter(|(_, pod)| pod.owner.is_some()).map(|(pod_key, pod)| pod.set_key(pod_key)).collect();
-    let wanted: u32 = sets.iter().filter_map(|set| state.sets.get(set)).map(|set| set.spec.replicas).sum();
-    let orphans = count(pods.iter().filter(|(_, pod)| pod.owner.is_none()).count());
+    let workload_of = |(key, pod): &(&Key, &Arc<Pod>)| {
+        let (set_key, set) = state.replica_set_of(key, pod)?;
+        let workload = state.deployment_of(set_key, set).map_or(set, |(_, deployment)| deployment);
+        Some((workload.meta.uid, workload.spec.replicas))
+    };
+    let workloads: BTreeMap<_, _> = pods.iter().filter_map(workload_of).collect();
+    let of_sets = sets.iter().filter_map(|set| state.sets.get(set)).map(|set| set.spec.replicas);
+    let wanted: u32 = of_sets.chain(workloads.into_values()).sum();
+    let orphans = count(pods.iter().filter(|entry| entry.1.owner.is_none() && workload_of(entry).is_none()).count());
     let (expected, desired) = match budget.spec.bound {
         BudgetBound::Unset => (0, 0),
         BudgetBound::MinAvailable(Amount::Count(desired)) => (count(pods.len()), desired),

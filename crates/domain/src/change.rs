@@ -7,6 +7,7 @@ use crate::object_kind::ObjectKind;
 use crate::record::{Record, Store};
 use crate::state::State;
 use crate::status::{NOTED_SINCE, Status};
+use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
 
 /// One object, before and after a batch. At least one of the two is there.
@@ -169,30 +170,44 @@ fn places(state: &State, event: &Event, mut name: impl FnMut(Place, bool)) {
         }
         Event::ServiceApplied { service, .. }
         | Event::ServiceRemoved { service }
+        | Event::OwnersChanged { kind: ObjectKind::Service, object: service, .. }
+        | Event::FinalizersChanged { kind: ObjectKind::Service, object: service, .. }
+        | Event::DeletionRequested { kind: ObjectKind::Service, object: service }
+        | Event::DetailsChanged { kind: ObjectKind::Service, object: service, .. }
         | Event::StatusNoted { object: service, status: Status::Endpoints } => {
-            name(Place::Object(Store::Endpoints, service.clone()), removes_object(event));
+            name(Place::Object(Store::Endpoints, service.clone()), event.is_removal());
         }
         _ => {}
     }
     let (kind, key) = event.object();
     if let Some(store) = store_of(kind) {
-        name(Place::Object(store, key), removes_object(event));
+        name(Place::Object(store, key), event.is_removal());
     }
 }
 
-const fn removes_object(event: &Event) -> bool {
-    matches!(
-        event,
-        Event::SetRemoved { .. }
-            | Event::PodRemoved { .. }
-            | Event::ClaimRemoved { .. }
-            | Event::VolumeRemoved { .. }
-            | Event::ClassRemoved { .. }
-            | Event::ServiceRemoved { .. }
-            | Event::BudgetRemoved { .. }
-            | Event::ConfigRemoved { .. }
-            | Event::NodeRemoved { .. }
-    )
+/// An object as a batch leaves it, or as it was when the batch removed it. `state` may be any state that has the object as the batch
+/// found it. The statuses that the batch has noted are left out: as in Kubernetes, they follow the answer to a write.
+#[must_use]
+pub fn written_by(batch: &Batch, state: &State, kind: ObjectKind, key: &Key) -> Option<Record> {
+    let (mut state, store) = (state.clone(), store_of(kind)?);
+    state.at_ms = state.at_ms.max(batch.at_ms);
+    let is_own = |event: &Event| event.object() == (kind, key.clone());
+    let asked = batch.events.len().saturating_sub(batch.planned as usize);
+    state.revision = batch.base;
+    for (at, event) in batch.events.iter().enumerate() {
+        // A request that removes a volume and makes it anew goes on.
+        let is_last = || {
+            asked <= at || !batch.events[at + 1..asked].iter().any(|later| matches!(later, Event::VolumeCreated { .. }))
+        };
+        if event.is_removal() && is_own(event) && is_last() {
+            break;
+        }
+        match event {
+            Event::StatusNoted { .. } => state.revision = event.revision_after(state.revision),
+            _ => state.apply(event),
+        }
+    }
+    store.find(&state, key)
 }
 
 /// The store with the objects of a kind.
@@ -201,6 +216,9 @@ pub(crate) const fn store_of(kind: ObjectKind) -> Option<Store> {
         ObjectKind::ConfigMap => Store::Configs(ConfigKind::ConfigMap),
         ObjectKind::Secret => Store::Configs(ConfigKind::Secret),
         ObjectKind::Namespace => Store::Namespaces,
+        ObjectKind::Deployment => Store::Workloads(WorkloadKind::Deployment),
+        ObjectKind::ReplicaSet => Store::Workloads(WorkloadKind::ReplicaSet),
+        ObjectKind::Stored(kind) => Store::Stored(kind),
         ObjectKind::Node => Store::Nodes,
         ObjectKind::PersistentVolume => Store::Volumes,
         ObjectKind::PersistentVolumeClaim => Store::Claims,

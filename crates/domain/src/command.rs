@@ -1,12 +1,15 @@
 //! Requests to change something, and why they may be refused.
 
 use crate::access::{Refusal, Role};
-use crate::config::{ConfigKind, ConfigSpec};
+use crate::config::{Blob, ConfigKind, ConfigSpec};
 use crate::event::Registration;
+use crate::extra::{Details, Owner, Propagation};
 use crate::id::{BootId, ClassName, Incarnation, Key, Name, NodeName, RequestId, Revision, ServerId, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::PodStatus;
-use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, ServiceSpec, SetSpec, Template, VolumeSpec};
+use crate::object_kind::{ObjectKind, StoredKind};
+use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, ServiceSpec, SetSpec, Taint, Template, VolumeSpec};
+use crate::workload::{WorkloadKind, WorkloadSpec};
 use std::sync::Arc;
 
 /// A request with its actor.
@@ -73,8 +76,26 @@ pub enum Command {
     ApplyConfig { kind: ConfigKind, config: Key, labels: Labels, annotations: Labels, spec: Arc<ConfigSpec> },
     /// Delete a config map or a secret. Running pods keep its content.
     DeleteConfig { kind: ConfigKind, config: Key },
+    /// Make or change a deployment or a replica set.
+    ApplyWorkload { kind: WorkloadKind, workload: Key, labels: Labels, annotations: Labels, spec: WorkloadSpec },
+    /// Make or change an object of a stored kind.
+    ApplyStored { kind: StoredKind, object: Key, labels: Labels, annotations: Labels, body: Blob, status: Blob },
+    /// Make or change a namespace.
+    ApplyNamespace { namespace: Name, labels: Labels, annotations: Labels },
+    /// Replace the owners of an object.
+    SetOwners { kind: ObjectKind, object: Key, owners: Vec<Owner> },
+    /// Replace its finalizers.
+    SetFinalizers { kind: ObjectKind, object: Key, finalizers: Vec<Name> },
+    /// Replace the parts of it that only the Kubernetes API shows.
+    SetDetails { kind: ObjectKind, object: Key, details: Details },
+    /// Several commands for one object: all of them, in order, or none.
+    Put { kind: ObjectKind, object: Key, commands: Vec<Command> },
+    /// Delete an object of any kind. `grace_ms` and `force` are for pods. A bound volume waits for its claim.
+    Delete { kind: ObjectKind, object: Key, propagation: Propagation, grace_ms: Option<u64>, force: bool },
     /// Replace a node's labels and annotations. The labels from its agent stay.
     MarkNode { node: NodeName, labels: Labels, annotations: Labels },
+    /// Replace the taints that people gave a node. Its pods that do not endure one with `NoExecute` are deleted.
+    TaintNode { node: NodeName, taints: Vec<Taint> },
     /// No new pods on a node.
     CordonNode { node: NodeName },
     /// New pods again.
@@ -281,6 +302,9 @@ pub enum Rejection {
     /// A server is of a version that does not know the command, or the events that follow from it.
     #[error("this needs version {version} or newer on every server: `holdfast status` shows the version of each")]
     ServersOutdated { version: &'static str },
+    /// Nothing new comes into a namespace that is being deleted.
+    #[error("unable to create new content in namespace {namespace} because it is being terminated")]
+    NamespaceEnding { namespace: Name },
     /// A rule of a field, where only the state can tell.
     #[error("{kind} \"{name}\": {field}: {rule}")]
     Invalid { kind: &'static str, name: String, field: &'static str, rule: String },

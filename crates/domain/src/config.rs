@@ -46,6 +46,14 @@ impl ConfigKind {
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Blob(pub Arc<[u8]>);
 
+impl Blob {
+    /// Whether it has no bytes.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 impl From<String> for Blob {
     fn from(text: String) -> Self {
         Self(text.into_bytes().into())

@@ -8,7 +8,7 @@ use crate::id::{ClassName, Key, Name, Revision, VolumeName};
 use crate::plan::notes::Unnoted;
 use crate::plan::placement::Memo;
 use crate::plan::stateful_set::Creating;
-use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, Share, Turn};
+use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, Share, TURNS, Turn};
 use crate::plan::{self, Awaited, Dirty};
 use crate::roll_call::ROLL_CALLS_SINCE;
 use crate::state::State;
@@ -41,7 +41,7 @@ pub struct Draft {
     are_unplaced_awake: bool,
     /// Whether the next batch is the first one of a leader.
     begins_term: bool,
-    turns: [Turn; 4],
+    turns: [Turn; TURNS],
     /// The turn of the object that is being planned.
     turn: usize,
     pub(crate) share: Share,
@@ -123,15 +123,15 @@ impl Draft {
         let begins_term = self.begins_term && ROLL_CALLS_SINCE <= self.state.event_level;
         let events = decide(&self.state, request, at_ms)?;
         self.state.at_ms = self.state.at_ms.max(at_ms);
-        for event in events {
-            self.record(event);
-        }
+        self.record_all(events);
         let asked = self.events.len();
         if request.command == crate::Command::PassTime {
             if self.postponed.is_empty() || self.time_passed_at_ms + TIME_STEP_MS <= at_ms {
                 self.time_passed_at_ms = at_ms;
                 self.dirty.pods.extend(self.state.ready_unavailable().cloned());
                 self.dirty.sets.extend(self.state.sets_with_stuck_pods());
+                let due = plan::due::timed(&self.state).filter(|(at_ms, _)| *at_ms <= self.state.at_ms);
+                self.record_all(due.map(|(_, event)| event).collect());
             }
             self.dirty.append(&mut self.postponed);
             self.dirty.append(&mut self.inherited);
@@ -180,6 +180,10 @@ impl Draft {
             self.are_unplaced_awake |= is_room;
         }
         self.events.push(event);
+    }
+
+    pub(crate) fn record_all(&mut self, events: Vec<Event>) {
+        events.into_iter().for_each(|event| self.record(event));
     }
 
     /// Ends a batch with its notes. No planner waits for them.
@@ -231,7 +235,7 @@ impl Draft {
         // would take as long as a whole batch may.
         self.dirty.leave_out(&mut self.postponed);
         self.turns.iter_mut().for_each(Turn::begin);
-        let mut last: [Option<Key>; 4] = Default::default();
+        let mut last: [Option<Key>; TURNS] = Default::default();
         while let Some((turn, key, plan)) = self.next_object() {
             self.turn = turn;
             self.are_unplaced_awake = false;

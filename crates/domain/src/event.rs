@@ -3,19 +3,22 @@
 
 use crate::access::Role;
 use crate::address::AddressRange;
-use crate::config::{ConfigKind, ConfigSpec};
+use crate::config::{Blob, ConfigKind, ConfigSpec};
+use crate::extra::{Details, Owner};
 use crate::id::{
     BootId, ClassName, Fence, Incarnation, Key, MachineId, Name, NodeName, Ordinal, RequestId, Revision, RevisionName,
     ServerId, Uid, VolumeName,
 };
 use crate::level::EventLevel;
+use crate::lookup::{ACCOUNT, DEFAULT_ACCOUNT};
 use crate::object::{PodClaim, PodStatus, Unplaced};
-use crate::object_kind::ObjectKind;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::roll_call::Memory;
 use crate::spec::{
     BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, Template, VolumeSpec,
 };
 use crate::status::Status;
+use crate::workload::{WorkloadKind, WorkloadSpec};
 use std::sync::Arc;
 
 /// The actor of the requests of users.
@@ -103,6 +106,10 @@ pub enum Event {
     PodCreated { set: Key, ordinal: Ordinal, revision: RevisionName, claims: Vec<PodClaim> },
     /// A user made a pod that belongs to no set.
     BarePodCreated { pod: Key, template: Arc<Template> },
+    /// A replica set made a pod of its template.
+    OwnedPodCreated { pod: Key, owner: Name },
+    /// It stays held, and its replica set no longer counts it, so another pod starts beside it.
+    PodDiscounted { pod: Key, uid: Uid },
     /// A node was chosen.
     PodBound { pod: Key, node: NodeName, address: u32 },
     /// No node fits now.
@@ -188,8 +195,36 @@ pub enum Event {
     /// A config map or a secret is gone.
     ConfigRemoved { kind: ConfigKind, config: Key },
 
+    /// A deployment or a replica set was made or changed.
+    WorkloadApplied { kind: WorkloadKind, workload: Key, labels: Labels, annotations: Labels, spec: WorkloadSpec },
+    /// Only its annotations changed.
+    WorkloadAnnotated { kind: WorkloadKind, workload: Key, annotations: Labels },
+    /// A deployment that wants `desired` pods, and may have `total_max`, scaled one of its replica sets.
+    ReplicaSetScaled { set: Key, replicas: u32, desired: u32, total_max: u32 },
+    /// A deployment or a replica set is gone.
+    WorkloadRemoved { kind: WorkloadKind, workload: Key },
+    /// An object of a stored kind was made or changed.
+    StoredApplied { kind: StoredKind, object: Key, labels: Labels, annotations: Labels, body: Blob, status: Blob },
+    /// It is gone.
+    StoredRemoved { kind: StoredKind, object: Key },
+
+    /// The owners of an object were replaced.
+    OwnersChanged { kind: ObjectKind, object: Key, owners: Vec<Owner> },
+    /// The finalizers of an object were replaced, which is neither a pod nor a claim.
+    FinalizersChanged { kind: ObjectKind, object: Key, finalizers: Vec<Name> },
+    /// Such an object is to go, and cannot go yet.
+    DeletionRequested { kind: ObjectKind, object: Key },
+    /// The parts of an object that only the Kubernetes API shows were replaced.
+    DetailsChanged { kind: ObjectKind, object: Key, details: Details },
+
+    /// A user made a namespace, or changed its labels or annotations.
+    NamespaceApplied { namespace: Name, labels: Labels, annotations: Labels },
+    /// It was empty, and is gone.
+    NamespaceRemoved { namespace: Name },
     /// The first object in a namespace was made.
     NamespaceCreated { namespace: Name },
+    /// A namespace got the account that each one has.
+    AccountCreated { namespace: Name },
     /// The events before it in its batch have changed the status of another object than their own.
     StatusNoted { object: Key, status: Status },
 
@@ -213,6 +248,8 @@ pub enum Event {
     NodeShutdownEnded { node: NodeName },
     /// The labels that people gave it, and its annotations, were changed as a whole.
     NodeMarked { node: NodeName, labels: Labels, annotations: Labels },
+    /// The taints that people gave it were replaced.
+    NodeTainted { node: NodeName, taints: Vec<Taint> },
     /// It is not a member any more, by a person's word.
     NodeRemoved { node: NodeName },
 
@@ -332,7 +369,27 @@ impl Event {
     /// Whether it only records a consequence of other events. People need not see such events.
     #[must_use]
     pub const fn is_note(&self) -> bool {
-        matches!(self, Self::NamespaceCreated { .. } | Self::StatusNoted { .. })
+        matches!(self, Self::NamespaceCreated { .. } | Self::AccountCreated { .. } | Self::StatusNoted { .. })
+    }
+
+    /// Whether its object is gone after it.
+    #[must_use]
+    pub const fn is_removal(&self) -> bool {
+        matches!(
+            self,
+            Self::SetRemoved { .. }
+                | Self::PodRemoved { .. }
+                | Self::ClaimRemoved { .. }
+                | Self::VolumeRemoved { .. }
+                | Self::ClassRemoved { .. }
+                | Self::ServiceRemoved { .. }
+                | Self::BudgetRemoved { .. }
+                | Self::ConfigRemoved { .. }
+                | Self::WorkloadRemoved { .. }
+                | Self::StoredRemoved { .. }
+                | Self::NamespaceRemoved { .. }
+                | Self::NodeRemoved { .. }
+        )
     }
 
     /// Whether it is about the servers of the control plane.
@@ -373,9 +430,11 @@ impl Event {
             | Self::RevisionTargeted { set, .. }
             | Self::RolloutCompleted { set, .. }
             | Self::RevisionForgotten { set, .. } => (Kind::StatefulSet, set.clone()),
-            Self::BarePodCreated { pod, .. } => (Kind::Pod, pod.clone()),
             Self::PodCreated { set, ordinal, .. } => (Kind::Pod, set.pod(*ordinal)),
-            Self::PodBound { pod, .. }
+            Self::BarePodCreated { pod, .. }
+            | Self::OwnedPodCreated { pod, .. }
+            | Self::PodDiscounted { pod, .. }
+            | Self::PodBound { pod, .. }
             | Self::PodUnplaced { pod, .. }
             | Self::PodReported { pod, .. }
             | Self::PodBecameAvailable { pod, .. }
@@ -419,6 +478,7 @@ impl Event {
             }
             Self::NodeRegistered { node, .. }
             | Self::NodeMarked { node, .. }
+            | Self::NodeTainted { node, .. }
             | Self::NodeAnswered { node, .. }
             | Self::NodeUpdated { node, .. }
             | Self::NodeUnreachable { node, .. }
@@ -429,7 +489,23 @@ impl Event {
             | Self::NodeShutdownBegan { node, .. }
             | Self::NodeShutdownEnded { node }
             | Self::NodeRemoved { node } => (Kind::Node, Key::cluster_wide(node.as_str())),
-            Self::NamespaceCreated { namespace } => (Kind::Namespace, Key::cluster_wide(namespace.as_str())),
+            Self::NamespaceCreated { namespace }
+            | Self::NamespaceApplied { namespace, .. }
+            | Self::NamespaceRemoved { namespace } => (Kind::Namespace, Key::cluster_wide(namespace.as_str())),
+            Self::AccountCreated { namespace } => {
+                (Kind::Stored(ACCOUNT), Key::new(namespace.as_str(), DEFAULT_ACCOUNT))
+            }
+            Self::WorkloadApplied { kind, workload, .. }
+            | Self::WorkloadAnnotated { kind, workload, .. }
+            | Self::WorkloadRemoved { kind, workload } => (kind.kind(), workload.clone()),
+            Self::ReplicaSetScaled { set, .. } => (Kind::ReplicaSet, set.clone()),
+            Self::StoredApplied { kind, object, .. } | Self::StoredRemoved { kind, object } => {
+                (Kind::Stored(*kind), object.clone())
+            }
+            Self::OwnersChanged { kind, object, .. }
+            | Self::FinalizersChanged { kind, object, .. }
+            | Self::DeletionRequested { kind, object }
+            | Self::DetailsChanged { kind, object, .. } => (*kind, object.clone()),
             Self::StatusNoted { object, status } => (status.kind(), object.clone()),
             Self::ServersFounded { .. } => (Kind::Server, Key::default()),
             Self::ServerAdded { server, .. }

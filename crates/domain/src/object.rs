@@ -1,7 +1,9 @@
 //! The records that the state is made of. Plain data: `apply` writes them, `decide` and the planners read them.
 
 use crate::address::AddressRange;
+use crate::config::Blob;
 use crate::event::RemovalCause;
+use crate::extra::Extra;
 use crate::id::{
     BootId, Fence, Generation, Incarnation, Key, MachineId, Name, NodeName, Ordinal, Revision, RevisionName, Uid,
     VolumeName,
@@ -32,9 +34,30 @@ pub struct Meta {
     pub annotations: Labels,
     /// Its status, as far as that follows from other objects.
     pub noted: Option<Arc<Noted>>,
+    /// Further metadata, if it has any.
+    pub extra: Option<Arc<Extra>>,
 }
 
-/// A namespace. It is made with the first object in it.
+/// An object of a kind of which planners read only the metadata.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stored {
+    /// Identity and labels.
+    pub meta: Meta,
+    /// Its fields as JSON, except for its kind, its metadata and its status.
+    pub body: Blob,
+    /// Its status as JSON.
+    pub status: Blob,
+}
+
+impl Stored {
+    /// The size of its JSON.
+    #[must_use]
+    pub fn size_bytes(&self) -> u64 {
+        (self.body.0.len() + self.status.0.len()) as u64
+    }
+}
+
+/// A namespace. It is made by a user, or with the first object in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Namespace {
     /// Identity and labels.
@@ -130,7 +153,7 @@ pub struct Pod {
 }
 
 impl Pod {
-    /// Whether a user has made it, and not a set.
+    /// Whether no stateful set has made it, but a user or a replica set.
     #[must_use]
     pub fn is_bare(&self) -> bool {
         self.set.as_str().is_empty()
@@ -146,6 +169,24 @@ impl Pod {
     #[must_use]
     pub fn set_key(&self, key: &Key) -> Key {
         Key { namespace: key.namespace.clone(), name: self.set.clone() }
+    }
+
+    /// The name under which it is spread over the nodes, with the pods like it.
+    pub(crate) fn group(&self) -> &Name {
+        self.meta.controller().filter(|_| self.is_bare()).map_or(&self.set, |owner| &owner.name)
+    }
+
+    /// Its host name, if that is not its name.
+    #[must_use]
+    pub fn hostname(&self) -> Option<&str> {
+        self.template.kept_text("hostname").filter(|_| self.is_bare())
+    }
+
+    /// The service below which it has a name of its own, or empty. As in Kubernetes, a pod without a set needs a host name for that.
+    #[must_use]
+    pub fn subdomain(&self) -> Name {
+        let own = self.hostname().and_then(|_| self.template.kept_text("subdomain"));
+        own.map_or_else(|| self.service_name.clone(), Name::new)
     }
 
     /// Whether it has been ready, and is not now, though its node is reachable and nobody deletes it.
@@ -325,6 +366,8 @@ pub struct Hold {
     pub node: NodeName,
     /// When the node was last heard.
     pub heard_at_ms: u64,
+    /// Whether its replica set no longer counts the pod.
+    pub is_discounted: bool,
 }
 
 /// Why no node took a pod.
@@ -481,8 +524,10 @@ pub struct Node {
     pub pod_count: u32,
     /// How many pods it takes.
     pub pods_max: u32,
-    /// Marks that keep pods away.
+    /// Marks that keep pods away, as its agent gives them.
     pub taints: Vec<Taint>,
+    /// Those that people gave it.
+    pub own_taints: Vec<Taint>,
     /// Cordoned.
     pub is_cordoned: bool,
     /// Set while it is unreachable.
@@ -516,6 +561,11 @@ impl Node {
     #[must_use]
     pub fn has_first_agent(&self) -> bool {
         self.info.get(&"agentVersion".into()).is_some_and(|version| version.as_str() == "0.1.0")
+    }
+
+    /// All its taints.
+    pub fn all_taints(&self) -> impl Iterator<Item = &Taint> {
+        self.taints.iter().chain(&self.own_taints)
     }
 
     /// The labels that its agent gives.

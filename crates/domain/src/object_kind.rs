@@ -3,23 +3,53 @@
 use std::fmt;
 
 macro_rules! object_kinds {
-    ($($(#[$doc:meta])* $kind:ident,)*) => {
+    (
+        typed { $($(#[$doc:meta])* $kind:ident $word:literal $is_namespaced:literal,)* }
+        stored { $($stored:ident $stored_word:literal $is_stored_namespaced:literal,)* }
+    ) => {
         /// The kind of an object that events are about. A match on it lists every kind, so that a new one does not compile
         /// until each place has decided about it.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum ObjectKind {
             $($(#[$doc])* $kind,)*
+            /// A kind of which planners read only the metadata.
+            Stored(StoredKind),
+        }
+
+        /// A kind whose objects are kept as JSON.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum StoredKind {
+            $(#[doc = concat!("`", stringify!($stored), "` of Kubernetes.")] $stored,)*
         }
 
         impl ObjectKind {
-            /// All kinds, in the order of their names.
-            pub const ALL: &'static [Self] = &[$(Self::$kind),*];
+            /// All kinds: the typed ones, then the stored ones, each in the order of their names.
+            pub const ALL: &'static [Self] = &[$(Self::$kind,)* $(Self::Stored(StoredKind::$stored),)*];
 
-            /// The kind's name, such as `StatefulSet`.
+            /// The kind's name, such as `StatefulSet`. It is stored.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$kind => stringify!($kind),)*
+                    $(Self::Stored(StoredKind::$stored) => stringify!($stored),)*
+                }
+            }
+
+            /// The name as people type it, such as `statefulset`.
+            #[must_use]
+            pub const fn word(self) -> &'static str {
+                match self {
+                    $(Self::$kind => $word,)*
+                    $(Self::Stored(StoredKind::$stored) => $stored_word,)*
+                }
+            }
+
+            /// Whether its objects are in namespaces.
+            #[must_use]
+            pub const fn is_namespaced(self) -> bool {
+                match self {
+                    $(Self::$kind => $is_namespaced,)*
+                    $(Self::Stored(StoredKind::$stored) => $is_stored_namespaced,)*
                 }
             }
         }
@@ -27,34 +57,61 @@ macro_rules! object_kinds {
 }
 
 object_kinds! {
-    /// The cluster itself.
-    Cluster,
-    /// A config map.
-    ConfigMap,
-    /// A namespace.
-    Namespace,
-    /// A machine that runs an agent.
-    Node,
-    /// A volume.
-    PersistentVolume,
-    /// A claim.
-    PersistentVolumeClaim,
-    /// A pod.
-    Pod,
-    /// A disruption budget.
-    PodDisruptionBudget,
-    /// A secret.
-    Secret,
-    /// A member of the control plane.
-    Server,
-    /// A service.
-    Service,
-    /// A set.
-    StatefulSet,
-    /// A storage class.
-    StorageClass,
-    /// A token of a caller.
-    Token,
+    typed {
+        /// The cluster itself.
+        Cluster "cluster" false,
+        /// A config map.
+        ConfigMap "configmap" true,
+        /// A series of replica sets, one for each template.
+        Deployment "deployment" true,
+        /// A namespace.
+        Namespace "namespace" false,
+        /// A machine that runs an agent.
+        Node "node" false,
+        /// A volume.
+        PersistentVolume "persistentvolume" false,
+        /// A claim.
+        PersistentVolumeClaim "persistentvolumeclaim" true,
+        /// A pod.
+        Pod "pod" true,
+        /// A disruption budget.
+        PodDisruptionBudget "poddisruptionbudget" true,
+        /// A number of pods without identities.
+        ReplicaSet "replicaset" true,
+        /// A secret.
+        Secret "secret" true,
+        /// A member of the control plane.
+        Server "server" false,
+        /// A service.
+        Service "service" true,
+        /// A set.
+        StatefulSet "statefulset" true,
+        /// A storage class.
+        StorageClass "storageclass" false,
+        /// A token of a caller.
+        Token "token" false,
+    }
+    stored {
+        CSIDriver "csidriver" false,
+        ClusterRole "clusterrole" false,
+        ClusterRoleBinding "clusterrolebinding" false,
+        HorizontalPodAutoscaler "horizontalpodautoscaler" true,
+        Ingress "ingress" true,
+        IngressClass "ingressclass" false,
+        Lease "lease" true,
+        LimitRange "limitrange" true,
+        NetworkPolicy "networkpolicy" true,
+        PodTemplate "podtemplate" true,
+        PriorityClass "priorityclass" false,
+        ReplicationController "replicationcontroller" true,
+        ResourceQuota "resourcequota" true,
+        Role "role" true,
+        RoleBinding "rolebinding" true,
+        RuntimeClass "runtimeclass" false,
+        ServiceAccount "serviceaccount" true,
+        ValidatingAdmissionPolicy "validatingadmissionpolicy" false,
+        ValidatingAdmissionPolicyBinding "validatingadmissionpolicybinding" false,
+    }
 }
 
 impl ObjectKind {
@@ -79,6 +136,7 @@ mod tests {
     fn kinds_are_found_by_their_exact_name() {
         for kind in ObjectKind::ALL {
             assert_eq!(ObjectKind::from_name(kind.as_str()), Some(*kind));
+            assert_eq!(kind.word(), kind.as_str().to_lowercase());
         }
         for name in ["", "pod", "Pods", "StatefulSet "] {
             assert_eq!(ObjectKind::from_name(name), None, "{name:?}");
@@ -88,6 +146,6 @@ mod tests {
     #[test]
     fn kinds_are_listed_by_name() {
         // Error messages list them in this order.
-        assert!(ObjectKind::ALL.is_sorted_by_key(|kind| kind.as_str()));
+        assert!(ObjectKind::ALL.is_sorted_by_key(|kind| (matches!(kind, ObjectKind::Stored(_)), kind.as_str())));
     }
 }

@@ -2,9 +2,11 @@
 
 use crate::config::{Config, ConfigKind};
 use crate::id::{ClassName, Key, Name, NodeName, Revision, VolumeName};
-use crate::object::{Budget, Claim, Class, Meta, Namespace, Node, Pod, Service, Set, TemplateRevision, Volume};
+use crate::object::{Budget, Claim, Class, Meta, Namespace, Node, Pod, Service, Set, Stored, TemplateRevision, Volume};
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::spec::Labels;
 use crate::state::State;
+use crate::workload::{Workload, WorkloadKind};
 use imbl::OrdMap;
 use std::sync::Arc;
 
@@ -36,6 +38,10 @@ pub enum Store {
     Budgets,
     /// [`State::namespaces`].
     Namespaces,
+    /// [`State::deployments`] or [`State::replica_sets`].
+    Workloads(WorkloadKind),
+    /// [`State::stored`].
+    Stored(StoredKind),
     /// The attachments of all volumes.
     Attachments,
     /// The templates that all sets remember.
@@ -78,6 +84,10 @@ pub enum Value {
     Budget(Arc<Budget>),
     /// A namespace.
     Namespace(Arc<Namespace>),
+    /// A deployment or a replica set.
+    Workload(WorkloadKind, Arc<Workload>),
+    /// An object of a stored kind.
+    Stored(StoredKind, Arc<Stored>),
     /// The attachment of a volume to a node.
     Attachment { name: VolumeName, volume: Arc<Volume>, node: NodeName },
     /// A template that a set has had.
@@ -99,6 +109,12 @@ pub struct Position<'a> {
 type Records<'a> = Box<dyn Iterator<Item = Record> + 'a>;
 
 impl Store {
+    /// The kind of its objects. `None` if they are derived from others.
+    #[must_use]
+    pub fn kind(self) -> Option<ObjectKind> {
+        ObjectKind::ALL.iter().copied().find(|kind| crate::change::store_of(*kind) == Some(self))
+    }
+
     /// The object with this key. The namespace is ignored if the kind has none.
     #[must_use]
     pub fn find(self, state: &State, key: &Key) -> Option<Record> {
@@ -125,6 +141,10 @@ impl Store {
             }
             Self::Budgets => one(&state.budgets, key, Value::Budget),
             Self::Namespaces => one(&state.namespaces, &key.name, Value::Namespace),
+            Self::Workloads(kind) => one(state.workloads(kind), key, |workload| Value::Workload(kind, workload)),
+            Self::Stored(kind) => {
+                Some(Record::new(key, Value::Stored(kind, Arc::clone(state.stored.get(&(kind, key.clone()))?))))
+            }
             Self::Attachments => self.range(state, key).next().filter(|record| record.key.name == key.name),
             // These are listed by the name of their set.
             Self::Revisions => {
@@ -169,6 +189,13 @@ impl Store {
                 records(of_kind.map(|((_, key), config)| (key, config)), move |config| Value::Config(kind, config))
             }
             Self::Budgets => records(state.budgets.range(first.clone()..), Value::Budget),
+            Self::Workloads(kind) => {
+                records(state.workloads(kind).range(first.clone()..), move |one| Value::Workload(kind, one))
+            }
+            Self::Stored(kind) => {
+                let of_kind = state.stored.range((kind, first.clone())..).take_while(move |((of, _), _)| *of == kind);
+                records(of_kind.map(|((_, key), object)| (key, object)), move |object| Value::Stored(kind, object))
+            }
             Self::Attachments => Box::new(attachments(state, &name).into_iter()),
             Self::Revisions => Box::new(state.sets.range(first.clone()..).flat_map(|(key, set)| revisions(key, set))),
             Self::Log => Box::new(std::iter::empty()),
@@ -219,6 +246,8 @@ impl Record {
             Value::Config(kind, _) => Store::Configs(*kind),
             Value::Budget(_) => Store::Budgets,
             Value::Namespace(_) => Store::Namespaces,
+            Value::Workload(kind, _) => Store::Workloads(*kind),
+            Value::Stored(kind, _) => Store::Stored(*kind),
             Value::Attachment { .. } => Store::Attachments,
             Value::Revision { .. } => Store::Revisions,
         }
@@ -238,6 +267,8 @@ impl Record {
             Value::Config(_, config) => &config.meta,
             Value::Budget(budget) => &budget.meta,
             Value::Namespace(namespace) => &namespace.meta,
+            Value::Workload(_, workload) => &workload.meta,
+            Value::Stored(_, object) => &object.meta,
         }
     }
 

@@ -2,7 +2,7 @@
 //! checked.
 
 use crate::affinity::{NodeTerm, PodTerm, Requirement};
-use crate::config::ConfigRef;
+use crate::config::{Blob, ConfigRef};
 use crate::id::{ClassName, Key, Name, NodeName, Ordinal};
 pub use crate::labels::Labels;
 use crate::security::{ContainerSecurity, PodSecurity};
@@ -179,6 +179,10 @@ pub struct Template {
     pub restart: RestartPolicy,
     /// Fields without effect.
     pub kept: KeptFields,
+    /// The only node that it may run on, or empty.
+    pub node_name: NodeName,
+    /// How it was spelled, where that differs from these fields. It is no part of its meaning or of its digest.
+    pub spelling: Blob,
 }
 
 /// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect. Agents
@@ -210,8 +214,11 @@ impl Template {
     /// Whether both mean the same pod, however they came to be digested.
     #[must_use]
     pub fn means_same(&self, other: &Self) -> bool {
-        self.labels == other.labels
-            && self.annotations == other.annotations
+        self.labels == other.labels && self.means_same_but_for_labels(other)
+    }
+
+    pub(crate) fn means_same_but_for_labels(&self, other: &Self) -> bool {
+        self.annotations == other.annotations
             && are_same_containers(&self.containers, &other.containers)
             && self.node_selector == other.node_selector
             && self.tolerations == other.tolerations
@@ -229,6 +236,22 @@ impl Template {
             && self.host_aliases == other.host_aliases
             && self.restart == other.restart
             && self.kept == other.kept
+            && self.node_name == other.node_name
+    }
+
+    /// A kept field that is a name.
+    #[must_use]
+    pub fn kept_text(&self, path: &str) -> Option<&str> {
+        let (_, json) = self.kept.iter().find(|(known, _)| known.as_str() == path)?;
+        let text = json.as_str().strip_prefix('"')?.strip_suffix('"')?;
+        let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        ((1..=63).contains(&text.len()) && text.bytes().all(is_plain)).then_some(text)
+    }
+
+    /// Whether its pods endure a taint.
+    #[must_use]
+    pub fn tolerates(&self, taint: &Taint) -> bool {
+        self.tolerations.iter().any(|toleration| toleration.tolerates(taint))
     }
 
     /// Whether a pod has namespaces that its containers share. A single container has nobody to share its memory with.
@@ -709,6 +732,14 @@ pub struct Toleration {
     pub value: Option<Name>,
     /// Effect, or empty for all.
     pub effect: Name,
+}
+
+impl Toleration {
+    pub(crate) fn tolerates(&self, taint: &Taint) -> bool {
+        (self.key.as_str().is_empty() || self.key == taint.key)
+            && (self.effect.as_str().is_empty() || self.effect == taint.effect)
+            && self.value.as_ref().is_none_or(|value| *value == taint.value)
+    }
 }
 
 /// A mark on a node that keeps pods away.

@@ -6,10 +6,13 @@ use crate::config::{Config, ConfigKind};
 use crate::id::{ClassName, Incarnation, Key, Name, NodeName, Revision, RevisionName, ServerId, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::{
-    Budget, Claim, Class, LeftBehind, Namespace, Node, Pod, Server, Service, Set, Volume, VolumePhase,
+    Budget, Claim, Class, LeftBehind, Meta, Namespace, Node, Pod, Server, Service, Set, Stored, Volume, VolumePhase,
 };
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::requests::Requests;
 use crate::roll_call::Past;
+use crate::status::Progress;
+use crate::workload::Workload;
 use imbl::{OrdMap, OrdSet};
 use std::sync::Arc;
 
@@ -42,6 +45,12 @@ pub struct State {
     pub configs: OrdMap<(ConfigKind, Key), Arc<Config>>,
     /// Namespaces; there are none below event level 2.
     pub namespaces: OrdMap<Name, Arc<Namespace>>,
+    /// Deployments.
+    pub deployments: OrdMap<Key, Arc<Workload>>,
+    /// Replica sets.
+    pub replica_sets: OrdMap<Key, Arc<Workload>>,
+    /// The objects of all stored kinds.
+    pub stored: OrdMap<(StoredKind, Key), Arc<Stored>>,
     /// Nodes.
     pub nodes: OrdMap<NodeName, Arc<Node>>,
     /// The last incarnation of every node that ever existed, so that no number is used twice.
@@ -95,28 +104,42 @@ pub(crate) struct Index {
     pub(crate) revisions: OrdMap<Key, OrdMap<RevisionName, u32>>,
     /// The nodes by their load, the emptiest first.
     pub(crate) nodes_by_load: OrdSet<(u64, NodeName)>,
+    /// Each owner of this cluster with each of its dependents.
+    pub(crate) dependents: OrdSet<(Uid, ObjectKind, Key)>,
+    /// Pods that have neither a set nor a controller.
+    pub(crate) unmanaged: OrdSet<Key>,
+    /// Held pods with a controller that still counts them.
+    pub(crate) counted_held: OrdSet<Key>,
+    /// Deployments whose rollouts are under way, and within their deadlines.
+    pub(crate) updating: OrdSet<Key>,
+    /// The size of the JSON of all stored objects.
+    pub(crate) stored_bytes: u64,
 }
 
 /// The index keys of a pod that may change; those for its set and its claims never do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PodKeys {
     set: Name,
+    group: Name,
     revision: RevisionName,
     node: Option<(NodeName, u32)>,
     is_ready_unavailable: bool,
     is_failing: bool,
     is_zone_bound: bool,
+    is_counted_held: bool,
 }
 
 impl PodKeys {
     pub(crate) fn of(pod: &Pod) -> Self {
         Self {
             set: pod.set.clone(),
+            group: pod.group().clone(),
             revision: pod.revision.clone(),
             node: pod.binding.as_ref().map(|binding| (binding.node.clone(), binding.address)),
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),
             is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none()),
+            is_counted_held: pod.hold.is_some() && pod.is_replica() && pod.meta.controller().is_some(),
         }
     }
 }
@@ -354,6 +377,11 @@ impl State {
     /// others, so it is a parameter: it can be built in parallel to the rest of the state.
     pub fn reindex(&mut self, PodIndex(index): PodIndex) {
         self.index = index;
+        self.index_dependents();
+        let updating =
+            self.deployments.iter().filter(|(_, deployment)| deployment.noted().progress == Progress::Updating);
+        self.index.updating = updating.map(|(key, _)| key.clone()).collect();
+        self.index.stored_bytes = self.stored.values().map(|stored| stored.size_bytes()).sum();
         for (key, claim) in &self.claims {
             if claim.volume.is_none() {
                 self.index.unbound_claims.insert(key.clone());
@@ -370,6 +398,24 @@ impl State {
                 VolumePhase::Bound | VolumePhase::Released => None,
             };
         }
+    }
+
+    fn index_dependents(&mut self) {
+        let mut index = std::mem::take(&mut self.index);
+        // These two kinds may have many objects, most of which have no owner.
+        self.claims
+            .iter()
+            .for_each(|(key, claim)| index.add_dependent(ObjectKind::PersistentVolumeClaim, key, &claim.meta));
+        for (name, volume) in self.volumes.iter().filter(|(_, volume)| volume.meta.extra.is_some()) {
+            index.add_dependent(ObjectKind::PersistentVolume, &Key::cluster_wide(name.as_str()), &volume.meta);
+        }
+        let done = [ObjectKind::Pod, ObjectKind::PersistentVolumeClaim, ObjectKind::PersistentVolume];
+        for &kind in ObjectKind::ALL.iter().filter(|kind| !done.contains(kind)) {
+            for key in self.keys(kind, None) {
+                self.meta(kind, &key).into_iter().for_each(|meta| index.add_dependent(kind, &key, meta));
+            }
+        }
+        self.index = index;
     }
 }
 
@@ -409,6 +455,7 @@ impl Index {
         for config in pod.template.configs(&key.namespace) {
             index_add(&mut self.pods_by_config, &config, key);
         }
+        self.add_dependent(ObjectKind::Pod, key, &pod.meta);
         self.add_pod_keys(key, &PodKeys::of(pod));
     }
 
@@ -419,7 +466,7 @@ impl Index {
             Some((node, address)) => {
                 index_add(&mut self.pods_by_node, node, key);
                 self.addresses.insert(*address);
-                count_add(&mut self.siblings, &set, node);
+                count_add(&mut self.siblings, &Key { name: keys.group.clone(), ..set }, node);
             }
             None => {
                 self.unplaced.insert(key.clone());
@@ -434,6 +481,12 @@ impl Index {
         if keys.is_failing {
             self.failing.insert(key.clone());
         }
+        if keys.is_counted_held {
+            self.counted_held.insert(key.clone());
+        }
+        if keys.group.as_str().is_empty() {
+            self.unmanaged.insert(key.clone());
+        }
     }
 
     fn drop_pod_keys(&mut self, key: &Key, keys: &PodKeys) {
@@ -443,7 +496,7 @@ impl Index {
             Some((node, address)) => {
                 index_drop(&mut self.pods_by_node, node, key);
                 self.addresses.remove(address);
-                count_drop(&mut self.siblings, &set, node);
+                count_drop(&mut self.siblings, &Key { name: keys.group.clone(), ..set }, node);
             }
             None => {
                 self.unplaced.remove(key);
@@ -455,6 +508,22 @@ impl Index {
         }
         if keys.is_failing {
             self.failing.remove(key);
+        }
+        if keys.is_counted_held {
+            self.counted_held.remove(key);
+        }
+        if keys.group.as_str().is_empty() {
+            self.unmanaged.remove(key);
+        }
+    }
+
+    pub(crate) fn add_dependent(&mut self, kind: ObjectKind, key: &Key, meta: &Meta) {
+        self.dependents.extend(meta.owners().iter().map(|owner| (owner.uid, kind, key.clone())));
+    }
+
+    pub(crate) fn drop_dependent(&mut self, kind: ObjectKind, key: &Key, meta: &Meta) {
+        for owner in meta.owners() {
+            self.dependents.remove(&(owner.uid, kind, key.clone()));
         }
     }
 
@@ -488,6 +557,7 @@ impl Index {
         for config in pod.template.configs(&key.namespace) {
             index_drop(&mut self.pods_by_config, &config, key);
         }
+        self.drop_dependent(ObjectKind::Pod, key, &pod.meta);
         self.drop_pod_keys(key, &PodKeys::of(pod));
     }
 }

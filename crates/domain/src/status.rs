@@ -1,15 +1,22 @@
 //! The part of an object's status that follows from other objects. The record of the object has a copy of it, and each change of that
 //! is an event. So an object can be shown from its record alone, and one version of it has one content.
 
+mod workload;
+
 use crate::budget::{BudgetState, budget_state};
 use crate::id::{Key, Name, NodeName, Revision, Uid, VolumeName};
 use crate::level::EventLevel;
-use crate::object::{Budget, Claim, Growth, LeftBehind, Meta, Node, Pod, Set, Volume, VolumePhase};
+use crate::object::{Budget, Claim, Growth, LeftBehind, Meta, Namespace, Node, Pod, Set, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::AccessModes;
 use crate::state::State;
 use crate::why::storage_refusal;
+use crate::workload::Workload;
 use mutants::{Mutant, is_on};
+pub use workload::{Progress, WorkloadStatus};
+
+/// The most held pods that the status of a namespace names.
+const HELD_NAMES_MAX: usize = 10;
 
 /// Older servers know neither noted statuses nor namespaces.
 pub const NOTED_SINCE: EventLevel = EventLevel(2);
@@ -41,6 +48,21 @@ pub enum Status {
     Pod(PodSurroundings),
     /// Of a node: the former pods that may still run on it.
     Node(Vec<FormerCopy>),
+    /// Of a deployment.
+    Deployment(WorkloadStatus),
+    /// Of a replica set.
+    ReplicaSet(WorkloadStatus),
+    /// Of a namespace that is being deleted.
+    Namespace(Remains),
+}
+
+/// What keeps a namespace.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Remains {
+    /// The kinds of which it still has objects.
+    pub kinds: Vec<ObjectKind>,
+    /// Its first held pods.
+    pub held: Vec<Name>,
 }
 
 /// The numbers of the pods of a set.
@@ -109,6 +131,9 @@ impl Status {
             Self::Volume(_) => ObjectKind::PersistentVolume,
             Self::Pod(_) => ObjectKind::Pod,
             Self::Node(_) => ObjectKind::Node,
+            Self::Deployment(_) => ObjectKind::Deployment,
+            Self::ReplicaSet(_) => ObjectKind::ReplicaSet,
+            Self::Namespace(_) => ObjectKind::Namespace,
         }
     }
 }
@@ -122,13 +147,13 @@ impl Meta {
 }
 
 macro_rules! noted_statuses {
-    ($($record:ident: $variant:ident($status:ty);)*) => {$(
+    ($($record:ident: $($variant:ident)|+ ($status:ty);)*) => {$(
         impl $record {
             /// Its status, as it was noted last.
             #[must_use]
             pub fn noted(&self) -> $status {
                 match self.meta.noted.as_deref() {
-                    Some(Noted { status: Status::$variant(status), .. }) => Clone::clone(status),
+                    Some(Noted { status: $(Status::$variant(status))|+, .. }) => Clone::clone(status),
                     _ => <$status>::default(),
                 }
             }
@@ -143,6 +168,8 @@ noted_statuses! {
     Volume: Volume(Name);
     Pod: Pod(PodSurroundings);
     Node: Node(Vec<FormerCopy>);
+    Workload: Deployment | ReplicaSet(WorkloadStatus);
+    Namespace: Namespace(Remains);
 }
 
 impl SetStatus {
@@ -213,15 +240,32 @@ impl State {
                 let former = self.former_pods_on(name).map(|(pod, uid, left)| former_copy(pod, uid, left));
                 changed(former.collect(), &node.noted(), Status::Node)
             }
+            ObjectKind::Deployment => {
+                let deployment = self.deployments.get(key)?;
+                changed(WorkloadStatus::of_deployment(self, key, deployment), &deployment.noted(), Status::Deployment)
+            }
+            ObjectKind::ReplicaSet => {
+                let set = self.replica_sets.get(key)?;
+                changed(WorkloadStatus::of_replica_set(self, key, set), &set.noted(), Status::ReplicaSet)
+            }
+            ObjectKind::Namespace => {
+                let namespace = self.namespaces.get(&key.name).filter(|namespace| namespace.meta.is_deleting())?;
+                changed(self.remains(&key.name), &namespace.noted(), Status::Namespace)
+            }
             ObjectKind::Cluster
             | ObjectKind::ConfigMap
-            | ObjectKind::Namespace
+            | ObjectKind::Stored(_)
             | ObjectKind::Secret
             | ObjectKind::Server
             | ObjectKind::Service
             | ObjectKind::StorageClass
             | ObjectKind::Token => None,
         }
+    }
+
+    fn remains(&self, namespace: &Name) -> Remains {
+        let held = self.held().filter(|(key, _)| key.namespace == *namespace).map(|(key, _)| key.name.clone());
+        Remains { kinds: self.kinds_in(namespace).collect(), held: held.take(HELD_NAMES_MAX).collect() }
     }
 
     fn claim_status(&self, key: &Key, claim: &Claim) -> ClaimStatus {

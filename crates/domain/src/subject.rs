@@ -1,6 +1,5 @@
 //! Which object each event of a batch is about, by identity rather than by name. Never changes anything.
 
-use crate::change::store_of;
 use crate::event::{Batch, Event};
 use crate::id::{Revision, Uid};
 use crate::revisions_of;
@@ -23,6 +22,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::PodRemoved { uid, .. }
         | Event::PodHeld { uid, .. }
         | Event::PodResumed { uid, .. }
+        | Event::PodDiscounted { uid, .. }
         | Event::PodOrphaned { uid, .. }
         | Event::PodAdopted { uid, .. }
         | Event::PodMarked { uid, .. }
@@ -34,6 +34,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::BarePodCreated { .. }
         | Event::ClaimCreated { .. }
         | Event::NamespaceCreated { .. }
+        | Event::AccountCreated { .. }
+        | Event::OwnedPodCreated { .. }
         | Event::VolumeCreated { .. } => Some(Uid(revision.0)),
         Event::SetUpdated { set, .. }
         | Event::SetScaled { set, .. }
@@ -82,7 +84,23 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::NodeMarked { node, .. }
         | Event::NodeAnswered { node, .. }
         | Event::NodeRemoved { node } => state.nodes.get(node).map(|node| node.meta.uid),
-        Event::StatusNoted { object, status } => Some(store_of(status.kind())?.find(state, object)?.meta().uid),
+        Event::StatusNoted { .. }
+        | Event::WorkloadApplied { .. }
+        | Event::WorkloadAnnotated { .. }
+        | Event::ReplicaSetScaled { .. }
+        | Event::WorkloadRemoved { .. }
+        | Event::StoredApplied { .. }
+        | Event::StoredRemoved { .. }
+        | Event::OwnersChanged { .. }
+        | Event::FinalizersChanged { .. }
+        | Event::DeletionRequested { .. }
+        | Event::DetailsChanged { .. }
+        | Event::NamespaceApplied { .. }
+        | Event::NamespaceRemoved { .. }
+        | Event::NodeTainted { .. } => {
+            let (kind, key) = event.object();
+            state.meta(kind, &key).map(|meta| meta.uid)
+        }
         // Clusters, servers and tokens have no identity.
         Event::ClusterFormed { .. }
         | Event::EventLevelRaised { .. }

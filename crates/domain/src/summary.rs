@@ -1,6 +1,7 @@
 //! Commands in a few words, for errors. They never show the content of an object, which may be secret.
 
 use crate::command::Command;
+use crate::object_kind::ObjectKind;
 
 impl Command {
     /// What the command asks for, beginning with a verb.
@@ -30,6 +31,15 @@ impl Command {
             Self::DeleteBudget { budget } => ("delete", "budget", budget.name.as_str()),
             Self::ApplyConfig { kind, config, .. } => ("apply", kind.word(), config.name.as_str()),
             Self::DeleteConfig { kind, config } => ("delete", kind.word(), config.name.as_str()),
+            Self::ApplyWorkload { kind, workload, .. } => ("apply", kind.kind().word(), workload.name.as_str()),
+            Self::ApplyStored { kind, object, .. } => ("apply", ObjectKind::Stored(*kind).word(), object.name.as_str()),
+            Self::ApplyNamespace { namespace, .. } => ("apply", "namespace", namespace.as_str()),
+            Self::Put { kind, object, .. } => ("apply", kind.word(), object.name.as_str()),
+            Self::SetOwners { kind, object, .. }
+            | Self::SetFinalizers { kind, object, .. }
+            | Self::SetDetails { kind, object, .. } => ("mark", kind.word(), object.name.as_str()),
+            Self::Delete { kind, object, .. } => ("delete", kind.word(), object.name.as_str()),
+            Self::TaintNode { node, .. } => ("taint", "node", node.as_str()),
             Self::MarkNode { node, .. } => ("mark", "node", node.as_str()),
             Self::CordonNode { node } => ("cordon", "node", node.as_str()),
             Self::UncordonNode { node } => ("uncordon", "node", node.as_str()),

@@ -2,6 +2,7 @@
 //! commands that end it. Never decides anything: it reads the state as everybody else does.
 
 mod claim;
+mod deletion;
 mod node;
 mod pod;
 mod problems;
@@ -10,6 +11,7 @@ mod revoked;
 mod roll_call;
 mod set;
 mod volume;
+mod workload;
 
 use crate::id::{Key, Name, NodeName};
 use crate::object_kind::ObjectKind;
@@ -71,7 +73,7 @@ impl Exit {
     #[must_use]
     pub fn command(&self) -> Option<String> {
         let pod = |verb: &str, key: &Key| match key.namespace.as_str() {
-            "default" => format!("holdfast {verb} {}", key.name),
+            "default" | "" => format!("holdfast {verb} {}", key.name),
             namespace => format!("holdfast {verb} {} -n {namespace}", key.name),
         };
         match self {
@@ -125,10 +127,13 @@ impl Exit {
     }
 }
 
-/// Explains an object, if it exists and is of a kind that has explanations.
+/// Explains an object, if it exists.
 #[must_use]
 pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation> {
     let found = match kind {
+        _ if state.meta(kind, key).is_some_and(|meta| meta.is_deleting()) => Some(deletion::explain(state, kind, key)),
+        ObjectKind::Deployment => Some(workload::explain_deployment(state, key, state.deployments.get(key)?)),
+        ObjectKind::ReplicaSet => Some(workload::explain_replica_set(state, key, state.replica_sets.get(key)?)),
         ObjectKind::Pod => match state.pods.get(key) {
             Some(pod) => Some(pod::with_former_copies(state, key, pod, pod::explain(state, key, pod))),
             None => set::explain_owed_pod(state, key),
@@ -136,16 +141,18 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::StatefulSet => Some(set::explain(state, key, state.sets.get(key)?)),
         ObjectKind::PersistentVolumeClaim => claim::explain(state, key),
         ObjectKind::Node => node::explain(state, &key.name.as_str().into()),
-        ObjectKind::Cluster
-        | ObjectKind::ConfigMap
+        ObjectKind::ConfigMap
         | ObjectKind::Namespace
         | ObjectKind::PersistentVolume
         | ObjectKind::PodDisruptionBudget
         | ObjectKind::Secret
-        | ObjectKind::Server
         | ObjectKind::Service
         | ObjectKind::StorageClass
-        | ObjectKind::Token => None,
+        | ObjectKind::Stored(_) => state.meta(kind, key).map(|_| Explanation {
+            sentence: format!("{} {} exists, and waits for nothing", kind.word(), deletion::name_of(key)),
+            ..Explanation::default()
+        }),
+        ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => None,
     };
     found.map(|found| revoked::with_revoked_tokens(state, found))
 }

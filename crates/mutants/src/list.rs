@@ -214,6 +214,18 @@ mutants! {
     GoneWhenStopBegins = "gone-when-stop-begins",
     /// What is found on a node is taken for the pod that was there, without asking when it was started.
     AdoptedUnchecked = "adopted-unchecked",
+
+    // Writes of whole objects, owners and workloads (`domain`).
+    /// A write is carried out although its object has changed since it was read.
+    PutIgnoresExpected = "put-ignores-expected",
+    /// A new object with the name of an owner that is gone counts as that owner.
+    OwnerFoundByName = "owner-found-by-name",
+    /// The collector removes a held pod as if a person had force-deleted it.
+    CollectorForces = "collector-forces",
+    /// A namespace that is being deleted takes new objects.
+    CreatedInEndingNamespace = "created-in-ending-namespace",
+    /// A replica set starts another pod beside a held one that has a claim.
+    ClaimedPodReplaced = "claimed-pod-replaced",
 }
 
 impl Mutant {

@@ -296,7 +296,7 @@ fn sandbox(
     }
     let names = context.names.make(pod_dir, pod, containers::is_any_running(pod_dir));
     let names = names.map_err(|error| failure("StartFailed", format!("writing the pod's names: {error}")))?;
-    let hostname = pod.pod.name.to_string();
+    let hostname = pod.hostname().to_owned();
     let ended = || failure("StartFailed", "the first process of the pod has ended".to_owned());
     let is_joining = pod.template.shares_namespaces() && container.name.as_str() != FIRST_PROCESS;
     let first = is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?;

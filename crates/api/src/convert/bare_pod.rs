@@ -9,7 +9,7 @@ use codec::template_hash;
 use domain::id::Key;
 use domain::spec::Template;
 
-/// Reads a bare pod. Its labels, annotations and finalizers are those of the template. `spec.nodeName` is not read: the server sets it.
+/// Reads a bare pod. Its labels, annotations and finalizers are those of the template.
 ///
 /// # Errors
 /// The first field that breaks a rule.

@@ -73,7 +73,7 @@ fn event_to_wire(revision: Revision, event: &Event) -> v1::Event {
 #[must_use]
 #[allow(clippy::too_many_lines, reason = "a table")]
 pub fn sentence(event: &Event) -> String {
-    let (_, key) = event.object();
+    let (kind, key) = event.object();
     let name = spoken(&key);
     match event {
         Event::ClusterFormed { .. } => format!("cluster {name} began"),
@@ -102,6 +102,8 @@ pub fn sentence(event: &Event) -> String {
 
         Event::PodCreated { .. }
         | Event::BarePodCreated { .. }
+        | Event::OwnedPodCreated { .. }
+        | Event::PodDiscounted { .. }
         | Event::PodBound { .. }
         | Event::PodUnplaced { .. }
         | Event::PodReported { .. }
@@ -148,6 +150,20 @@ pub fn sentence(event: &Event) -> String {
             "a user ended the roll call, and asserts that no unknown pod runs".to_owned()
         }
 
+        Event::WorkloadApplied { .. }
+        | Event::WorkloadAnnotated { .. }
+        | Event::ReplicaSetScaled { .. }
+        | Event::WorkloadRemoved { .. }
+        | Event::StoredApplied { .. }
+        | Event::StoredRemoved { .. }
+        | Event::OwnersChanged { .. }
+        | Event::FinalizersChanged { .. }
+        | Event::DeletionRequested { .. }
+        | Event::DetailsChanged { .. }
+        | Event::NamespaceApplied { .. }
+        | Event::NamespaceRemoved { .. }
+        | Event::AccountCreated { .. } => object_sentence(&format!("{} {name}", kind.word()), event),
+
         Event::NamespaceCreated { .. } => format!("namespace {name} was created"),
         Event::StatusNoted { status, .. } => format!("the status of {} {name} has changed", status.kind()),
         Event::ServiceApplied { .. } => format!("service {name} was made or changed"),
@@ -168,6 +184,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::NodeShutdownBegan { .. }
         | Event::NodeShutdownEnded { .. }
         | Event::NodeMarked { .. }
+        | Event::NodeTainted { .. }
         | Event::NodeRemoved { .. } => node_sentence(&name, event),
     }
 }
@@ -192,6 +209,10 @@ fn set_sentence(name: &str, event: &Event) -> String {
 fn pod_sentence(name: &str, event: &Event) -> String {
     match event {
         Event::BarePodCreated { .. } => format!("pod {name} was created without a set"),
+        Event::OwnedPodCreated { owner, .. } => format!("pod {name} was created by replicaset {owner}"),
+        Event::PodDiscounted { .. } => {
+            format!("pod {name} stays held, and has no claims: its replicaset starts another pod beside it")
+        }
         Event::PodCreated { revision, .. } => format!("pod {name} was created at revision {revision}"),
         Event::PodBound { node, address, .. } => {
             format!("pod {name} was assigned to node {node} with the address {}", address_text(*address))
@@ -284,8 +305,36 @@ fn node_sentence(name: &str, event: &Event) -> String {
         }
         Event::NodeShutdownEnded { .. } => format!("node {name} is not shutting down any more"),
         Event::NodeMarked { .. } => format!("the labels or annotations of node {name} were changed"),
+        Event::NodeTainted { .. } => format!("the taints of node {name} were changed"),
         Event::NodeRemoved { .. } => format!("node {name} was removed by a user"),
         _ => unreachable!("sentence sends only events of nodes here"),
+    }
+}
+
+/// `object` has the kind and the name.
+fn object_sentence(object: &str, event: &Event) -> String {
+    match event {
+        Event::WorkloadApplied { .. } | Event::StoredApplied { .. } | Event::NamespaceApplied { .. } => {
+            format!("{object} was made or changed")
+        }
+        Event::AccountCreated { .. } => format!("{object} was created"),
+        Event::WorkloadAnnotated { .. } => format!("the annotations of {object} were changed"),
+        Event::ReplicaSetScaled { replicas, .. } => format!("{object} was scaled to {replicas} replicas"),
+        Event::WorkloadRemoved { .. } | Event::StoredRemoved { .. } | Event::NamespaceRemoved { .. } => {
+            format!("{object} is gone")
+        }
+        Event::OwnersChanged { owners, .. } => {
+            let names: Vec<Name> = owners.iter().map(|owner| format!("{} {}", owner.kind, owner.name).into()).collect();
+            format!("the owners of {object} were changed to: {}", finalizers_text(&names))
+        }
+        Event::FinalizersChanged { finalizers, .. } => {
+            format!("the finalizers of {object} were changed to: {}", finalizers_text(finalizers))
+        }
+        Event::DeletionRequested { .. } => format!("{object} will be deleted when nothing keeps it"),
+        Event::DetailsChanged { .. } => {
+            format!("the managed fields, added conditions or spelling of {object} were changed")
+        }
+        _ => unreachable!("sentence sends only events of any kind of object here"),
     }
 }
 
@@ -312,6 +361,22 @@ fn cause_sentence(cause: &RemovalCause) -> String {
 #[allow(clippy::too_many_lines, reason = "a table")]
 fn details(event: &Event) -> BTreeMap<String, String> {
     let pairs: Vec<(&'static str, String)> = match event {
+        Event::OwnedPodCreated { owner, .. } => vec![("replicaSet", owner.to_string())],
+        Event::ReplicaSetScaled { replicas, .. } => vec![("replicas", replicas.to_string())],
+        Event::WorkloadApplied { .. }
+        | Event::WorkloadAnnotated { .. }
+        | Event::WorkloadRemoved { .. }
+        | Event::StoredApplied { .. }
+        | Event::StoredRemoved { .. }
+        | Event::OwnersChanged { .. }
+        | Event::FinalizersChanged { .. }
+        | Event::DeletionRequested { .. }
+        | Event::DetailsChanged { .. }
+        | Event::NamespaceApplied { .. }
+        | Event::NamespaceRemoved { .. }
+        | Event::AccountCreated { .. }
+        | Event::PodDiscounted { .. }
+        | Event::NodeTainted { .. } => Vec::new(),
         Event::SetCreated { .. }
         | Event::SetUpdated { .. }
         | Event::SetScaled { .. }

@@ -1,6 +1,7 @@
 //! Names, identity and marks of objects.
 
 use super::check::{At, FieldError, labels_to_wire, once};
+use super::owners::reference_to_wire;
 use crate::name::{NameError, check_label, check_label_key};
 use crate::time::format_ms;
 use crate::v1;
@@ -30,21 +31,21 @@ pub(super) struct Marks {
     pub(super) annotations: Labels,
 }
 
-/// Reads metadata of an object without finalizers.
+/// Reads metadata, and checks its finalizers.
 pub(super) fn marks_from_wire(
     meta: Option<&v1::ObjectMeta>,
     check_name: impl FnOnce(&str) -> Result<(), NameError>,
 ) -> Result<Marks, FieldError> {
     let at = At::root("metadata");
-    refuse_finalizers(at.required(meta)?, at)?;
+    finalizers_from_wire(&at.required(meta)?.finalizers, at)?;
     all_marks_from_wire(meta, check_name)
 }
 
-/// Refuses finalizers: only pods and claims can have them.
+/// Refuses finalizers in a claim template.
 pub(super) fn refuse_finalizers(meta: &v1::ObjectMeta, at: At<'_>) -> Result<(), FieldError> {
     match meta.finalizers.as_slice() {
         [] => Ok(()),
-        [..] => Err(at.to("finalizers").refuse("are supported only on pods, pod templates and claims")),
+        [..] => Err(at.to("finalizers").refuse("are not supported in a claim template")),
     }
 }
 
@@ -82,7 +83,7 @@ pub fn finalizers_of(finalizers: &[String]) -> Result<Vec<Name>, FieldError> {
     finalizers_from_wire(finalizers, At::root("metadata"))
 }
 
-/// Reads finalizers: words of the form `domain/name`, so that it can be seen whose they are.
+/// Reads finalizers, which are spelled like the keys of labels.
 pub(super) fn finalizers_from_wire(finalizers: &[String], at: At<'_>) -> Result<Vec<Name>, FieldError> {
     at.to("finalizers").at_most(FINALIZERS_MAX, finalizers.len())?;
     let mut seen = BTreeSet::new();
@@ -90,9 +91,6 @@ pub(super) fn finalizers_from_wire(finalizers: &[String], at: At<'_>) -> Result<
     for (index, finalizer) in finalizers.iter().enumerate() {
         let at = at.item("finalizers", index);
         let name = at.name(finalizer, check_label_key)?;
-        if !finalizer.contains('/') {
-            return Err(at.refuse(format_args!("must have a prefix, as in \"example.com/{finalizer}\"")));
-        }
         once(&mut seen, finalizer, at)?;
         names.push(name);
     }
@@ -109,6 +107,9 @@ pub(super) fn meta_to_wire(state: &State, key: &Key, meta: &Meta) -> v1::ObjectM
         creation_timestamp: format_ms(meta.created_at_ms),
         labels: labels_to_wire(&meta.labels),
         annotations: labels_to_wire(&meta.annotations),
+        owner_references: meta.owners().iter().map(|owner| reference_to_wire(&state.cluster, owner)).collect(),
+        finalizers: meta.extra().finalizers.iter().map(ToString::to_string).collect(),
+        deletion_timestamp: meta.extra().deleting_at_ms.map(format_ms).unwrap_or_default(),
         ..v1::ObjectMeta::default()
     }
 }

@@ -14,6 +14,7 @@ mod large;
 mod local_volume;
 mod meta;
 mod node;
+mod owners;
 mod pod;
 mod probe;
 mod record;
@@ -24,6 +25,7 @@ mod storage;
 mod template;
 mod template_out;
 mod why;
+mod workload;
 
 pub use bare_pod::pod_from_wire;
 pub use budget::{budget_from_wire, budget_to_wire};
@@ -34,6 +36,7 @@ pub use findings::findings;
 pub use large::check_if_large;
 pub use meta::{DEFAULT_NAMESPACE, finalizers_of, marks_of, namespace_of};
 pub use node::node_to_wire;
+pub use owners::{owners_from_wire, reference_to_wire};
 pub use pod::{address_text, pod_to_wire};
 pub use record::record_to_wire;
 pub(crate) use security::capability_name;
@@ -44,4 +47,6 @@ pub use storage::{
     access_to_wire, attachment_to_wire, claim_from_wire, claim_onto, claim_to_wire, class_from_wire, class_to_wire,
     drops_claim, volume_from_wire, volume_onto, volume_to_wire,
 };
+pub use template_out::template_to_wire;
 pub use why::{problem_to_wire, why_to_wire};
+pub use workload::{workload_from_wire, workload_selector_to_wire};

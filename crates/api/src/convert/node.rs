@@ -33,7 +33,7 @@ pub fn node_to_wire(state: &State, name: &NodeName, node: &Node) -> v1::Node {
 }
 
 fn taints(node: &Node) -> Vec<v1::Taint> {
-    let own = node.taints.iter().map(|taint| v1::Taint {
+    let own = node.all_taints().map(|taint| v1::Taint {
         key: taint.key.to_string(),
         value: taint.value.to_string(),
         effect: taint.effect.to_string(),

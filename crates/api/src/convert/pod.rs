@@ -24,7 +24,7 @@ pub fn address_text(address: u32) -> String {
 #[must_use]
 pub fn pod_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
     let mut metadata = meta_to_wire(state, key, &pod.meta);
-    metadata.owner_references = pod.owner.map(|uid| owner_to_wire(state, pod.set.as_str(), uid)).into_iter().collect();
+    metadata.owner_references.splice(0..0, pod.owner.map(|uid| owner_to_wire(state, pod.set.as_str(), uid)));
     metadata.finalizers = pod.finalizers.iter().map(ToString::to_string).collect();
     if let Some(deletion) = &pod.deletion {
         metadata.deletion_timestamp = format_ms(deletion.at_ms);
@@ -37,7 +37,7 @@ pub fn pod_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
     spec.volumes.splice(0..0, claims);
     let last_node = || pod.end.as_ref().and_then(|end| end.node.as_ref());
     let node = pod.binding.as_ref().map(|binding| &binding.node).or_else(last_node);
-    spec.node_name = node.map(ToString::to_string).unwrap_or_default();
+    spec.node_name = node.unwrap_or(&pod.template.node_name).to_string();
     v1::Pod {
         api_version: "v1".to_owned(),
         kind: "Pod".to_owned(),

@@ -10,7 +10,7 @@ use domain::record::{Record, Value};
 /// An object as clients see it. `state` is the state that it was found in.
 ///
 /// # Panics
-/// For a namespace, which has no message and no row among the built-in kinds.
+/// For the kinds that have no message, and no row among the built-in kinds.
 #[must_use]
 pub fn record_to_wire(state: &State, record: &Record) -> Object {
     let key = &record.key;
@@ -32,6 +32,8 @@ pub fn record_to_wire(state: &State, record: &Record) -> Object {
             convert::attachment_to_wire(state, name, volume, node, &volume.attachments[node]).into()
         }
         Value::Revision { owner, set, revision } => convert::revision_to_wire(state, owner, set, revision).into(),
-        Value::Namespace(_) => unreachable!("invariant: gRPC does not serve namespaces"),
+        Value::Namespace(_) | Value::Workload(..) | Value::Stored(..) => {
+            unreachable!("invariant: these kinds have no messages")
+        }
     }
 }

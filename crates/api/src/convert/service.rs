@@ -9,7 +9,7 @@ use crate::v1;
 use domain::State;
 use domain::id::{Key, Name, uid_text};
 use domain::names::{Endpoint, NamedService};
-use domain::object::Service;
+use domain::object::{Meta, Service};
 use domain::spec::{Exposure, Labels, ServicePort, ServiceSpec, TargetPort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -138,7 +138,7 @@ pub fn endpoints_to_wire(state: &State, key: &Key, service: &Service, named: &Na
     v1::Endpoints {
         api_version: "v1".to_owned(),
         kind: "Endpoints".to_owned(),
-        metadata: Some(meta_to_wire(state, key, &service.meta)),
+        metadata: Some(meta_to_wire(state, key, &Meta { extra: None, ..service.meta.clone() })),
         subsets: by_ports.into_values().collect(),
     }
 }
@@ -156,7 +156,7 @@ fn subset_of(ports: &[ServicePort], endpoint: &Endpoint) -> v1::EndpointSubset {
 fn endpoint_address(state: &State, service: &Key, pod: &Name, endpoint: &Endpoint) -> v1::EndpointAddress {
     v1::EndpointAddress {
         ip: address_text(endpoint.address),
-        hostname: if endpoint.is_member { pod.to_string() } else { String::new() },
+        hostname: if endpoint.is_member { endpoint.host(pod).to_string() } else { String::new() },
         node_name: endpoint.node.to_string(),
         target_ref: Some(v1::ObjectReference {
             kind: "Pod".to_owned(),

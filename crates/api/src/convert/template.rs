@@ -10,7 +10,8 @@ use super::security::{container_security_from_wire, pod_security_from_wire};
 use crate::name::{check_label, check_subdomain};
 use crate::quantity::{QuantityError, parse_bytes, parse_cpu_milli};
 use crate::v1;
-use domain::id::Name;
+use domain::config::Blob;
+use domain::id::{Name, NodeName};
 use domain::spec::{
     Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, Port, Resources, RestartPolicy, Template, Toleration,
 };
@@ -129,6 +130,11 @@ pub(super) fn pod_template_from_wire(
         host_aliases: host_aliases_from_wire(&spec.host_aliases, at)?,
         restart,
         kept: at.kept(&spec.kept_fields)?,
+        node_name: match spec.node_name.as_str() {
+            "" => NodeName::default(),
+            name => at.to("nodeName").name(name, check_subdomain)?.shared().into(),
+        },
+        spelling: Blob::default(),
     })
 }
 

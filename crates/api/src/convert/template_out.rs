@@ -13,7 +13,9 @@ use crate::v1;
 use domain::spec::{Container, HostAlias, NamedClaim, Resources, Template, Toleration};
 use std::collections::BTreeMap;
 
-pub(super) fn template_to_wire(template: &Template) -> v1::PodTemplateSpec {
+/// Writes a template.
+#[must_use]
+pub fn template_to_wire(template: &Template) -> v1::PodTemplateSpec {
     v1::PodTemplateSpec {
         metadata: Some(v1::ObjectMeta {
             labels: labels_to_wire(&template.labels),
@@ -42,6 +44,7 @@ pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
         share_process_namespace: template.shares_processes,
         host_aliases: template.host_aliases.iter().map(alias_to_wire).collect(),
         kept_fields: labels_to_wire(&template.kept),
+        node_name: template.node_name.to_string(),
         volumes: template
             .volumes
             .iter()
@@ -49,7 +52,6 @@ pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
             .chain(template.local_volumes.iter().map(local_volume_to_wire))
             .collect(),
         security_context: pod_security_to_wire(&template.security),
-        ..v1::PodSpec::default()
     }
 }
 

@@ -33,6 +33,11 @@ pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
         }
     }
     let Object::StatefulSet(set) = object else { return advice };
+    for field in ["hostname", "subdomain"].into_iter().filter(|field| spec.kept_fields.contains_key(*field)) {
+        let sentence =
+            format!("`{field}` has no effect: a pod has its own name as host name, below the service of its set");
+        advice.push((format!("{top}.{field}"), sentence));
+    }
     let mounts: Vec<_> =
         spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts).collect();
     for (index, claim) in set.spec.iter().flat_map(|spec| &spec.volume_claim_templates).enumerate() {

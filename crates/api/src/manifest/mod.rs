@@ -147,6 +147,14 @@ pub fn parse(file_name: &str, text: &str) -> Result<Vec<Document>, Vec<ManifestE
 /// # Errors
 /// Every mistake, without a place.
 pub fn parse_json(value: &serde_json::Value) -> Result<Object, Vec<ManifestError>> {
+    read_json(value).map(|(object, _)| object)
+}
+
+/// The same, with the warnings.
+///
+/// # Errors
+/// Every mistake, without a place.
+pub fn read_json(value: &serde_json::Value) -> Result<(Object, Vec<ManifestError>), Vec<ManifestError>> {
     let mut found = Found::default();
     let node = Node::of_json(value);
     found.read(&node);
@@ -155,7 +163,7 @@ pub fn parse_json(value: &serde_json::Value) -> Result<Object, Vec<ManifestError
         found.note(&node, "", format!("expected one object, not {}", found.documents.len()));
     }
     match found.documents.pop() {
-        Some(document) if found.findings.is_empty() => Ok(document.object),
+        Some(document) if found.findings.is_empty() => Ok((document.object, errors("", found.warnings))),
         _ => Err(errors("", found.findings)),
     }
 }
@@ -319,19 +327,7 @@ impl Found {
         let document = Document { object, line: node.place.line, places: notes.places.take().into_iter().collect() };
         let advice = advice::advice(&document.object).into_iter();
         self.warnings.extend(advice.map(|(path, sentence)| Finding::at(document.place(&path), sentence)));
-        self.check_template(&document);
         Some(document)
-    }
-
-    /// A pod may have a node, which its set's template may not ask for.
-    fn check_template(&mut self, document: &Document) {
-        let path = "spec.template.spec.nodeName";
-        if matches!(document.object, Object::StatefulSet(_))
-            && let Some(place) = document.places.get(path)
-        {
-            let message = "`nodeName` is not supported here: use a nodeSelector for kubernetes.io/hostname".to_owned();
-            self.findings.push(Finding { place: *place, path: path.to_owned(), message, hint: None });
-        }
     }
 
     /// Moves everything down, to where the document stands in its file.

@@ -106,6 +106,7 @@ impl State {
                 n.own_labels.clone_from(labels);
                 n.meta.annotations.clone_from(annotations);
             }),
+            Event::NodeTainted { node, taints } => self.node_mut(node, |n| n.own_taints.clone_from(taints)),
             Event::NodeRemoved { node } => {
                 if let Some(removed) = self.nodes.remove(node) {
                     self.index.move_node(node, Some(load(&removed)), None);
@@ -161,6 +162,7 @@ impl State {
             node.meta.inherit(&old.meta);
             node.is_cordoned = old.is_cordoned;
             node.own_labels.clone_from(&old.own_labels);
+            node.own_taints.clone_from(&old.own_taints);
             node.meta.annotations.clone_from(&old.meta.annotations);
         }
         node.describe(registration);

@@ -1,6 +1,6 @@
 //! Decides the commands of users about config maps and secrets.
 
-use super::{Decision, not_found};
+use super::Decision;
 use crate::command::Rejection;
 use crate::config::{ConfigKind, ConfigSpec};
 use crate::event::Event;
@@ -44,13 +44,4 @@ pub(super) fn apply(
         annotations: annotations.clone(),
         spec: Arc::clone(spec),
     }])
-}
-
-/// Running containers keep their content. A container that starts without the object waits until one with this name
-/// exists.
-pub(super) fn delete(state: &State, kind: ConfigKind, key: &Key) -> Decision {
-    if !state.configs.contains_key(&(kind, key.clone())) {
-        return Err(not_found(kind.word(), &key.name));
-    }
-    Ok(vec![Event::ConfigRemoved { kind, config: key.clone() }])
 }

@@ -4,6 +4,8 @@
 mod access;
 mod agent_texts;
 mod config;
+pub(crate) mod deletion;
+mod extra;
 mod node;
 mod node_ports;
 mod pod;
@@ -12,13 +14,20 @@ mod server;
 mod set;
 mod set_size;
 mod storage;
+mod stored;
+mod workload;
 
 use crate::command::{Command, Rejection, Request};
 use crate::event::{Event, RemovalCause};
-use crate::id::{Key, Revision};
-use crate::object::{Meta, Pod};
+use crate::extra::Propagation;
+use crate::id::{ArcStr, Key, Revision};
+use crate::object::Pod;
+use crate::object_kind::ObjectKind;
 use crate::plan::claims_of_leaving;
 use crate::state::State;
+pub(crate) use extra::finalizers_changed;
+use mutants::{Mutant, is_on};
+pub(crate) use set::removal as set_removal;
 use std::collections::BTreeSet;
 pub(crate) use storage::readdress_service;
 
@@ -28,10 +37,24 @@ type Decision = Result<Vec<Event>, Rejection>;
 ///
 /// # Errors
 /// The reason for the rejection.
-#[allow(clippy::too_many_lines, reason = "a table")]
 pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
-    check_expected(state, request)?;
-    match &request.command {
+    let Some((kind, key)) = target(&request.command) else { return decide_command(state, &request.command, at_ms) };
+    if let Some(expected) = request.expected
+        && !(matches!(request.command, Command::Put { .. }) && is_on(Mutant::PutIgnoresExpected))
+    {
+        check_expected(state, expected, kind, &key)?;
+    }
+    let events = decide_command(state, &request.command, at_ms)?;
+    if state.is_ending(&key.namespace) && state.meta(kind, &key).is_none() && !is_on(Mutant::CreatedInEndingNamespace) {
+        return Err(Rejection::NamespaceEnding { namespace: key.namespace });
+    }
+    Ok(events)
+}
+
+#[allow(clippy::too_many_lines, reason = "a table")]
+fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
+    let delete = |kind, key: &Key| deletion::delete(state, kind, key, Propagation::Unsaid);
+    match command {
         Command::FormCluster { cluster } if state.revision == Revision(0) => {
             Ok(vec![Event::ClusterFormed { cluster: cluster.clone() }])
         }
@@ -42,7 +65,7 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
         }
         Command::UndoRollout { set, to } => set::undo(state, set, *to),
         Command::PauseRollout { set, is_paused } => set::pause(state, set, *is_paused),
-        Command::DeleteSet { set, orphan } => set::delete(state, set, *orphan),
+        Command::DeleteSet { set, orphan } => deletion::delete_set(state, set, *orphan),
         Command::ApplyPod { pod, template } => pod::apply(state, pod, template),
         Command::DeletePod { pod, grace_ms, force, uid } => pod::delete(state, pod, *grace_ms, *force, uid.as_ref()),
         Command::EvictPod { pod, grace_ms, uid } => pod::evict(state, pod, *grace_ms, uid.as_ref()),
@@ -56,23 +79,44 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
         Command::ApplyVolume { volume, labels, spec, annotations, drops_claim } => {
             storage::apply_volume(state, volume, labels, annotations, spec, *drops_claim)
         }
-        Command::DeleteVolume { volume } => storage::delete_volume(state, volume),
+        Command::DeleteVolume { volume } => {
+            storage::refuse_bound(state, volume)?;
+            delete(ObjectKind::PersistentVolume, &Key::cluster_wide(volume.as_str()))
+        }
         Command::ApplyClass { class, spec, labels, annotations } => {
             Ok(storage::apply_class(state, class, labels, annotations, spec))
         }
-        Command::DeleteClass { class } => storage::delete_class(state, class),
+        Command::DeleteClass { class } => delete(ObjectKind::StorageClass, &Key::cluster_wide(class.as_str())),
         Command::ApplyService { service, labels, annotations, spec, address } => {
             storage::apply_service(state, service, labels, annotations, spec, *address)
         }
-        Command::DeleteService { service } => storage::delete_service(state, service),
+        Command::DeleteService { service } => delete(ObjectKind::Service, service),
         Command::ApplyBudget { budget, labels, annotations, spec } => {
             Ok(storage::apply_budget(state, budget, labels, annotations, spec))
         }
-        Command::DeleteBudget { budget } => storage::delete_budget(state, budget),
+        Command::DeleteBudget { budget } => delete(ObjectKind::PodDisruptionBudget, budget),
         Command::ApplyConfig { kind, config, labels, annotations, spec } => {
             config::apply(state, *kind, config, labels, annotations, spec)
         }
-        Command::DeleteConfig { kind, config } => config::delete(state, *kind, config),
+        Command::DeleteConfig { kind, config } => delete(kind.kind(), config),
+        Command::ApplyWorkload { kind, workload, labels, annotations, spec } => {
+            workload::apply(state, *kind, workload, labels, annotations, spec)
+        }
+        Command::ApplyStored { kind, object, labels, annotations, body, status } => {
+            stored::apply(state, *kind, object, (labels, annotations), (body, status))
+        }
+        Command::ApplyNamespace { namespace, labels, annotations } => {
+            Ok(stored::apply_namespace(state, namespace, labels, annotations))
+        }
+        Command::SetOwners { kind, object, owners } => extra::set_owners(state, *kind, object, owners),
+        Command::SetFinalizers { kind, object, finalizers } => extra::set_finalizers(state, *kind, object, finalizers),
+        Command::SetDetails { kind, object, details } => extra::set_details(state, *kind, object, details),
+        Command::Put { kind, object, commands } => put(state, *kind, object, commands, at_ms),
+        Command::Delete { kind: ObjectKind::Pod, object, propagation, grace_ms, force } => {
+            deletion::delete_pod(state, object, *propagation, *grace_ms, *force)
+        }
+        Command::Delete { kind, object, propagation, .. } => deletion::delete(state, *kind, object, *propagation),
+        Command::TaintNode { node, taints } => node::taint(state, node, taints),
         Command::MarkNode { node, labels, annotations } => node::mark(state, node, labels, annotations),
         Command::CordonNode { node } => node::cordon(state, node, true),
         Command::UncordonNode { node } => node::cordon(state, node, false),
@@ -107,8 +151,28 @@ pub(crate) fn decide(state: &State, request: &Request, at_ms: u64) -> Decision {
         | Command::CreateToken { .. }
         | Command::RevokeToken { .. }
         | Command::UseToken { .. }
-        | Command::RequireTokens => access::decide(state, &request.command, state.at_ms.max(at_ms)),
+        | Command::RequireTokens => access::decide(state, command, state.at_ms.max(at_ms)),
     }
+}
+
+/// Decides each command on the state after the former ones.
+fn put(state: &State, kind: ObjectKind, key: &Key, commands: &[Command], at_ms: u64) -> Decision {
+    let (mut state, mut events) = (state.clone(), Vec::new());
+    for command in commands {
+        if matches!(command, Command::Put { .. }) || target(command) != Some((kind, key.clone())) {
+            let rule = format!("a change of it cannot {}", command.summary());
+            return Err(Rejection::Invalid {
+                kind: kind.word(),
+                name: key.name.to_string(),
+                field: "metadata.name",
+                rule,
+            });
+        }
+        let decided = decide_command(&state, command, at_ms)?;
+        decided.iter().for_each(|event| state.apply(event));
+        events.extend(decided);
+    }
+    Ok(events)
 }
 
 /// The rejection for an object that does not exist.
@@ -118,9 +182,8 @@ fn not_found(kind: &'static str, name: impl ToString) -> Rejection {
 
 /// Refuses a request if the object has changed since the caller read it. Revision 0 means that the object must not
 /// exist.
-fn check_expected(state: &State, request: &Request) -> Result<(), Rejection> {
-    let Some(expected) = request.expected else { return Ok(()) };
-    let Some((kind, name, actual)) = target(state, &request.command) else { return Ok(()) };
+fn check_expected(state: &State, expected: Revision, kind: ObjectKind, key: &Key) -> Result<(), Rejection> {
+    let (kind, name, actual) = (kind.word(), key.name.to_string(), state.meta(kind, key).map(|meta| meta.modified));
     if state.revision < expected {
         return Err(Rejection::RevisionAhead { expected, actual: state.revision });
     }
@@ -132,42 +195,51 @@ fn check_expected(state: &State, request: &Request) -> Result<(), Rejection> {
     }
 }
 
-/// The object that a user's command changes: its kind, its name, and the revision of its last change if it exists.
-fn target(state: &State, command: &Command) -> Option<(&'static str, String, Option<Revision>)> {
-    let named = |kind, key: &Key, meta: Option<&Meta>| (kind, key.name.to_string(), meta.map(|meta| meta.modified));
-    let (kind, name, modified) = match command {
+/// The object that a user's command changes.
+fn target(command: &Command) -> Option<(ObjectKind, Key)> {
+    let cluster_wide = |kind, name: ArcStr| (kind, Key { name: name.into(), ..Key::default() });
+    Some(match command {
         Command::ApplySet { set, .. }
         | Command::ScaleSet { set, .. }
         | Command::UndoRollout { set, .. }
         | Command::PauseRollout { set, .. }
-        | Command::DeleteSet { set, .. } => named("statefulset", set, state.sets.get(set).map(|s| &s.meta)),
+        | Command::DeleteSet { set, .. } => (ObjectKind::StatefulSet, set.clone()),
         Command::ApplyPod { pod, .. }
         | Command::DeletePod { pod, .. }
         | Command::EvictPod { pod, .. }
-        | Command::MarkPod { pod, .. } => named("pod", pod, state.pods.get(pod).map(|p| &p.meta)),
+        | Command::MarkPod { pod, .. } => (ObjectKind::Pod, pod.clone()),
         Command::ApplyBudget { budget, .. } | Command::DeleteBudget { budget } => {
-            named("poddisruptionbudget", budget, state.budgets.get(budget).map(|b| &b.meta))
+            (ObjectKind::PodDisruptionBudget, budget.clone())
         }
         Command::ApplyConfig { kind, config, .. } | Command::DeleteConfig { kind, config } => {
-            named(kind.word(), config, state.configs.get(&(*kind, config.clone())).map(|c| &c.meta))
+            (kind.kind(), config.clone())
         }
         Command::ApplyClaim { claim, .. } | Command::DeleteClaim { claim } => {
-            named("persistentvolumeclaim", claim, state.claims.get(claim).map(|c| &c.meta))
+            (ObjectKind::PersistentVolumeClaim, claim.clone())
         }
         Command::ApplyService { service, .. } | Command::DeleteService { service } => {
-            named("service", service, state.services.get(service).map(|s| &s.meta))
+            (ObjectKind::Service, service.clone())
         }
         Command::ApplyVolume { volume, .. } | Command::DeleteVolume { volume } => {
-            ("persistentvolume", volume.to_string(), state.volumes.get(volume).map(|v| v.meta.modified))
+            cluster_wide(ObjectKind::PersistentVolume, volume.shared())
         }
         Command::ApplyClass { class, .. } | Command::DeleteClass { class } => {
-            ("storageclass", class.to_string(), state.classes.get(class).map(|c| c.meta.modified))
+            cluster_wide(ObjectKind::StorageClass, class.shared())
         }
+        Command::ApplyWorkload { kind, workload, .. } => (kind.kind(), workload.clone()),
+        Command::ApplyStored { kind, object, .. } => (ObjectKind::Stored(*kind), object.clone()),
+        Command::ApplyNamespace { namespace, .. } => cluster_wide(ObjectKind::Namespace, namespace.shared()),
+        Command::SetOwners { kind, object, .. }
+        | Command::SetFinalizers { kind, object, .. }
+        | Command::SetDetails { kind, object, .. }
+        | Command::Put { kind, object, .. }
+        | Command::Delete { kind, object, .. } => (*kind, object.clone()),
         Command::CordonNode { node }
         | Command::UncordonNode { node }
         | Command::MarkNode { node, .. }
+        | Command::TaintNode { node, .. }
         | Command::ConfirmRestart { node, .. }
-        | Command::RemoveNode { node } => ("node", node.to_string(), state.nodes.get(node).map(|n| n.meta.modified)),
+        | Command::RemoveNode { node } => cluster_wide(ObjectKind::Node, node.shared()),
         Command::FormCluster { .. }
         | Command::RegisterNode { .. }
         | Command::Report { .. }
@@ -190,8 +262,7 @@ fn target(state: &State, command: &Command) -> Option<(&'static str, String, Opt
         | Command::RevokeToken { .. }
         | Command::UseToken { .. }
         | Command::RequireTokens => return None,
-    };
-    Some((kind, name, modified))
+    })
 }
 
 /// Removes a pod, and releases its volumes.

@@ -5,7 +5,7 @@ use crate::command::{PodReport, Rejection};
 use crate::event::{Event, Registration, RemovalCause};
 use crate::id::{BootId, Incarnation, MachineId, Name, NodeName, Uid, VolumeName};
 use crate::object::{Node, Pod, Volume, VolumePhase};
-use crate::spec::Labels;
+use crate::spec::{Labels, Taint};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +30,21 @@ pub(super) fn mark(state: &State, name: &NodeName, labels: &Labels, annotations:
         return Ok(Vec::new());
     }
     Ok(vec![Event::NodeMarked { node: name.clone(), labels: own, annotations: annotations.clone() }])
+}
+
+/// Sets the taints of a user. The pods that a new one drives out are deleted, and never by force: a held pod stays.
+pub(super) fn taint(state: &State, name: &NodeName, taints: &[Taint]) -> Decision {
+    let node = state.nodes.get(name).ok_or_else(|| not_found("node", name))?;
+    if node.own_taints == taints {
+        return Ok(Vec::new());
+    }
+    let mut events = vec![Event::NodeTainted { node: name.clone(), taints: taints.to_vec() }];
+    let drives_out =
+        |pod: &Pod| taints.iter().any(|taint| taint.effect.as_str() == "NoExecute" && !pod.template.tolerates(taint));
+    for (key, _) in state.pods_on(name).filter(|(_, pod)| pod.deletion.is_none() && drives_out(pod)) {
+        events.extend(pod::delete(state, key, None, false, None)?);
+    }
+    Ok(events)
 }
 
 /// An exit: a user asserts that the node is gone. Refused while the node sends heartbeats and has pods.

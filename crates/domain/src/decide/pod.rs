@@ -32,8 +32,9 @@ pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decis
     // A pod is shown with its claims in place of the volumes of its template.
     let claim = |own: &PodClaim| NamedClaim { volume: own.volume.clone(), claim: own.claim.name.clone() };
     let shown = Template { volumes: pod.claims.iter().map(claim).collect(), ..(*pod.template).clone() };
-    let Template { labels, annotations, finalizers, .. } = shown.clone();
-    if !shown.means_same(&Template { labels, annotations, finalizers, ..(**template).clone() }) {
+    // A pod that is written back names the node that it was given.
+    let Template { labels, annotations, finalizers, node_name, .. } = shown.clone();
+    if !shown.means_same(&Template { labels, annotations, finalizers, node_name, ..(**template).clone() }) {
         return match pod.is_bare() {
             true => invalid("spec", "may not be changed: delete the pod and make it anew".to_owned()),
             false => invalid("metadata.name", format!("is that of a pod of statefulset {}", pod.set)),

@@ -39,8 +39,12 @@ pub(super) fn apply(state: &State, key: &Key, labels: &Labels, annotations: &Lab
     refuse_resize(state, key, &set.spec.claim_templates, &spec.claim_templates)?;
     set_size::check(key, Some(&set.spec), spec)?;
     let mut spec = spec.clone();
-    // Only the digest differs, because a field was added since, and the two would not be equal.
     let known = &set.spec.template;
+    // A template that comes without a spelling keeps the former one.
+    if spec.template.spelling.is_empty() && !known.spelling.is_empty() {
+        Arc::make_mut(&mut spec.template).spelling = known.spelling.clone();
+    }
+    // Only the digest differs, because a field was added since, and the two would not be equal.
     if *known != spec.template && **known == (Template { hash: known.hash, ..(*spec.template).clone() }) {
         spec.template.clone_from(known);
     }
@@ -219,8 +223,8 @@ fn claims_of_deleted(state: &State, key: &Key, set: &Set) -> Vec<Event> {
     }
 }
 
-pub(super) fn delete(state: &State, key: &Key, orphan: bool) -> Decision {
-    let set = find(state, key)?;
+/// Removes a set. With `orphan`, its pods and claims stay.
+pub(crate) fn removal(state: &State, key: &Key, set: &Set, orphan: bool) -> Vec<Event> {
     let mut events = Vec::new();
     for (pod_key, pod) in state.members(key) {
         if orphan {
@@ -239,5 +243,5 @@ pub(super) fn delete(state: &State, key: &Key, orphan: bool) -> Decision {
         events.extend(set.revisions.iter().map(forget));
     }
     events.push(Event::SetRemoved { set: key.clone() });
-    Ok(events)
+    events
 }

@@ -17,10 +17,12 @@ const PAIR_BYTES: u64 = 32;
 
 /// Refuses a set that is beyond a limit, unless it was further beyond it before.
 pub(super) fn check(key: &Key, old: Option<&SetSpec>, new: &SetSpec) -> Result<(), Rejection> {
-    let refuse = |rule| {
-        let (kind, name) = ("statefulset", key.name.to_string());
-        Err(Rejection::Invalid { kind, name, field: "spec.replicas", rule })
-    };
+    check_kind("statefulset", key, old, new)
+}
+
+/// The same for any kind that makes pods.
+pub(super) fn check_kind(kind: &'static str, key: &Key, old: Option<&SetSpec>, new: &SetSpec) -> Result<(), Rejection> {
+    let refuse = |rule| Err(Rejection::Invalid { kind, name: key.name.to_string(), field: "spec.replicas", rule });
     let replicas = new.replicas;
     let is_beyond = |max: u64, count: fn(&SetSpec) -> u64| {
         let total = |spec: &SetSpec| count(spec).saturating_mul(spec.replicas.into());

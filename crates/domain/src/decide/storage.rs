@@ -9,6 +9,7 @@ use crate::event::Event;
 use crate::id::{ClassName, Key, Name, Uid, VolumeName};
 use crate::object::{Claim, Volume, VolumePhase};
 use crate::plan::claim;
+use crate::plan::claim::reclaimed;
 use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, Reclaim, ServiceSpec, VolumeSpec};
 use crate::state::State;
 use std::cmp::Ordering;
@@ -95,6 +96,15 @@ pub(super) fn apply_volume(
         return Ok(vec![Event::VolumeCreated { volume, labels, spec, annotations }]);
     };
     refuse_volume_change(name, known, &spec, drops_claim)?;
+    if drops_claim && known.phase == VolumePhase::Released && known.meta.is_deleting() {
+        let rule = "the volume is being deleted".to_owned();
+        return Err(Rejection::Invalid {
+            kind: "persistentvolume",
+            name: name.to_string(),
+            field: "spec.claimRef",
+            rule,
+        });
+    }
     if drops_claim && known.phase == VolumePhase::Released {
         // The volume is made anew for its next claim. Its storage stays, because only a volume whose deletion was
         // requested loses it.
@@ -110,7 +120,11 @@ pub(super) fn apply_volume(
     }
     let is_given_up = known.phase == VolumePhase::Released && spec.reclaim == Reclaim::Delete;
     let mut events = vec![Event::VolumeUpdated { volume: volume.clone(), labels, annotations, spec }];
-    events.extend(is_given_up.then_some(Event::VolumeDeletionRequested { volume }));
+    if is_given_up {
+        events.extend(
+            reclaimed(&volume, known).into_iter().filter(|event| !matches!(event, Event::VolumeReleased { .. })),
+        );
+    }
     Ok(events)
 }
 
@@ -162,23 +176,22 @@ fn refuse_same_storage(state: &State, name: &VolumeName, spec: &VolumeSpec) -> R
     Err(Rejection::Invalid { kind, name, field: "spec.csi.volumeHandle", rule })
 }
 
-pub(super) fn delete_volume(state: &State, name: &VolumeName) -> Decision {
-    let volume = state.volumes.get(name).ok_or_else(|| not_found("persistentvolume", name))?;
-    match volume.phase {
-        VolumePhase::Bound => Err(Rejection::Invalid {
-            kind: "persistentvolume",
-            name: name.to_string(),
-            field: "spec.claimRef",
-            rule: format!(
-                "bound to claim {}; delete the claim first",
-                volume.claim.as_ref().map(|(key, _)| key.to_string()).unwrap_or_default()
-            ),
-        }),
-        VolumePhase::Deleting => Ok(Vec::new()),
-        VolumePhase::Available | VolumePhase::Released => Ok(vec![match volume.spec.reclaim {
-            Reclaim::Delete => Event::VolumeDeletionRequested { volume: name.clone() },
-            Reclaim::Retain => Event::VolumeRemoved { volume: name.clone() },
-        }]),
+/// Refuses the deletion of a volume that a claim has.
+pub(super) fn refuse_bound(state: &State, name: &VolumeName) -> Result<(), Rejection> {
+    let bound = state.volumes.get(name).filter(|volume| volume.phase == VolumePhase::Bound);
+    let Some(volume) = bound else { return Ok(()) };
+    let claim = volume.claim.as_ref().map(|(key, _)| key.to_string()).unwrap_or_default();
+    let rule = format!("bound to claim {claim}; delete the claim first");
+    Err(Rejection::Invalid { kind: "persistentvolume", name: name.to_string(), field: "spec.claimRef", rule })
+}
+
+/// Removes a volume that no claim has, with its storage if its reclaim policy says so.
+pub(super) fn volume_removal(state: &State, name: &VolumeName) -> Option<Event> {
+    let volume = state.volumes.get(name)?;
+    match (volume.phase, volume.spec.reclaim) {
+        (VolumePhase::Bound | VolumePhase::Deleting, _) => None,
+        (_, Reclaim::Delete) => Some(Event::VolumeDeletionRequested { volume: name.clone() }),
+        (_, Reclaim::Retain) => Some(Event::VolumeRemoved { volume: name.clone() }),
     }
 }
 
@@ -202,13 +215,6 @@ pub(super) fn apply_class(
         labels: labels.clone(),
         annotations: annotations.clone(),
     }]
-}
-
-pub(super) fn delete_class(state: &State, name: &ClassName) -> Decision {
-    if !state.classes.contains_key(name) {
-        return Err(not_found("storageclass", name));
-    }
-    Ok(vec![Event::ClassRemoved { class: name.clone() }])
 }
 
 pub(super) fn apply_service(
@@ -277,13 +283,6 @@ fn invalid_service(key: &Key, rule: &str) -> Rejection {
     Rejection::Invalid { kind: "service", name: key.name.to_string(), field: "spec.clusterIP", rule: rule.to_owned() }
 }
 
-pub(super) fn delete_service(state: &State, key: &Key) -> Decision {
-    if !state.services.contains_key(key) {
-        return Err(not_found("service", &key.name));
-    }
-    Ok(vec![Event::ServiceRemoved { service: key.clone() }])
-}
-
 pub(super) fn apply_budget(
     state: &State,
     key: &Key,
@@ -304,11 +303,4 @@ pub(super) fn apply_budget(
         annotations: annotations.clone(),
         spec: spec.clone(),
     }]
-}
-
-pub(super) fn delete_budget(state: &State, key: &Key) -> Decision {
-    if !state.budgets.contains_key(key) {
-        return Err(not_found("poddisruptionbudget", &key.name));
-    }
-    Ok(vec![Event::BudgetRemoved { budget: key.clone() }])
 }

@@ -24,8 +24,18 @@ pub struct Endpoint {
     pub has_node_network: bool,
     /// Whether it has a name of its own below the service's: the service is the one that its set names.
     pub is_member: bool,
+    /// That name, if it is not the name of the pod.
+    pub hostname: Name,
     /// Its port behind each of the service's, in their order; 0 where it has none of that name.
     pub ports: Vec<u32>,
+}
+
+impl Endpoint {
+    /// The first label of a member's name.
+    #[must_use]
+    pub fn host<'a>(&'a self, pod: &'a Name) -> &'a Name {
+        if self.hostname.as_str().is_empty() { pod } else { &self.hostname }
+    }
 }
 
 /// The data of a service that DNS answers depend on. It has either a selector or a list of its pods.
@@ -58,8 +68,10 @@ pub struct NamedPod {
     pub is_draining: bool,
     /// Whether it has the network of its node.
     pub has_node_network: bool,
-    /// The service that its set names.
+    /// The service that its set names, or its own subdomain.
     pub service_name: Name,
+    /// Its own host name, or empty.
+    pub hostname: Name,
     /// Its labels, as far as services ask for them.
     pub labels: Labels,
     /// The numbers of its ports by their names and protocols, as far as services ask for them. Sorted.
@@ -97,7 +109,8 @@ impl NamedPod {
             is_ready: pod.is_ready() && pod.deletion.is_none(),
             is_draining: is_draining(pod),
             has_node_network: pod.template.has_node_network,
-            service_name: pod.service_name.clone(),
+            service_name: pod.subdomain(),
+            hostname: pod.hostname().map(Name::new).unwrap_or_default(),
             labels,
             ports,
         })
@@ -170,6 +183,7 @@ impl NamedService {
             is_draining: pod.is_draining,
             has_node_network: pod.has_node_network,
             is_member: pod.service_name == key.name,
+            hostname: pod.hostname.clone(),
             ports: self.ports.iter().map(|port| pod.target_of(port)).collect(),
         })
     }
@@ -186,6 +200,6 @@ impl NamedService {
     pub(super) fn addresses(&self) -> impl Iterator<Item = (u32, Name)> {
         let members = self.pods.iter().filter(|(_, endpoint)| endpoint.is_named && endpoint.is_member);
         let own = (self.address != 0).then(|| (self.address, Name::default()));
-        own.into_iter().chain(members.map(|(pod, endpoint)| (endpoint.address, pod.clone())))
+        own.into_iter().chain(members.map(|(pod, endpoint)| (endpoint.address, endpoint.host(pod).clone())))
     }
 }

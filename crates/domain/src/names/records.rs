@@ -122,10 +122,18 @@ impl Names {
 
     /// The pod with this label below a service.
     fn host_of(&self, key: &Key, host: &str) -> Option<Endpoint> {
-        if let Some(member) = self.endpoint(key, &host.into()).filter(|endpoint| endpoint.is_member) {
+        let name = Name::new(host);
+        if let Some(member) =
+            self.endpoint(key, &name).filter(|endpoint| endpoint.is_member && *endpoint.host(&name) == name)
+        {
             return member.is_named.then_some(member);
         }
-        let address = dashed(host)?;
+        let Some(address) = dashed(host) else {
+            return self
+                .named(key)
+                .map(|(_, endpoint)| endpoint)
+                .find(|endpoint| endpoint.is_member && endpoint.hostname == name);
+        };
         let is_meant = |endpoint: &Endpoint| endpoint.address == address && endpoint.is_named && !endpoint.is_member;
         match self.by_address.get(&address) {
             Some(pod) => self.endpoint(key, &pod.name).filter(is_meant),
@@ -182,7 +190,7 @@ fn is_protocol(port: &ServicePort, label: &str) -> bool {
 /// The whole name of a pod below a service. It begins with the pod's address if its own names are below another service.
 fn own_host(service: &Key, pod: &Name, endpoint: &Endpoint) -> String {
     if endpoint.is_member {
-        return pod_host(service, pod);
+        return pod_host(service, endpoint.host(pod));
     }
     pod_host(service, &Ipv4Addr::from(endpoint.address).to_string().replace('.', "-").into())
 }

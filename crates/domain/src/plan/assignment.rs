@@ -2,10 +2,12 @@
 
 use super::touched::Touch;
 use crate::agent::{AssignedConfig, AssignedPod, AssignedVolume, Assignment, AssignmentChange, VolumeRemoval};
+use crate::config::Blob;
 use crate::config::ConfigKind;
 use crate::driver;
 use crate::id::{Incarnation, Key, Name, NodeName};
 use crate::object::{Node, Pod, Volume};
+use crate::spec::Template;
 use crate::state::State;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -171,13 +173,21 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
         ordinal: pod.ordinal,
         set: pod.set.clone(),
         address: pod.binding.as_ref().map_or(0, |b| b.address),
-        service_name: pod.service_name.clone(),
+        service_name: pod.subdomain(),
         labels: pod.meta.labels.clone(),
-        template: Arc::clone(&pod.template),
+        template: without_spelling(&pod.template),
         volumes,
         stop_within_ms: pod.deletion.as_ref().map(|d| d.grace_ms),
         annotations: pod.meta.annotations.clone(),
     }
+}
+
+/// No agent needs the spelling, which is as large as the rest.
+fn without_spelling(template: &Arc<Template>) -> Arc<Template> {
+    if template.spelling.is_empty() {
+        return Arc::clone(template);
+    }
+    Arc::new(Template { spelling: Blob::default(), ..(**template).clone() })
 }
 
 fn uid_text(state: &State, pod: &Pod) -> String {

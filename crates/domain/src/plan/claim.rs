@@ -5,6 +5,7 @@ use crate::driver::{self, DriverInfo};
 use crate::event::Event;
 use crate::id::{Key, Name, VolumeName};
 use crate::object::{Claim, Pod, Volume, VolumePhase};
+use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimSpec, Labels, Reclaim, VolumeSpec};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -46,12 +47,25 @@ fn end(state: &State, key: &Key, claim: &Claim) -> Vec<Event> {
     if let Some(name) = &claim.volume
         && let Some(volume) = state.volumes.get(name)
     {
-        events.push(match volume.spec.reclaim {
-            Reclaim::Delete => Event::VolumeDeletionRequested { volume: name.clone() },
-            Reclaim::Retain => Event::VolumeReleased { volume: name.clone() },
+        events.extend(match volume.spec.reclaim {
+            Reclaim::Delete => reclaimed(name, volume),
+            Reclaim::Retain => vec![Event::VolumeReleased { volume: name.clone() }],
         });
     }
     events
+}
+
+/// Deletes a volume with its storage. Finalizers keep both.
+pub(crate) fn reclaimed(name: &VolumeName, volume: &Volume) -> Vec<Event> {
+    if volume.meta.extra().finalizers.is_empty() {
+        return vec![Event::VolumeDeletionRequested { volume: name.clone() }];
+    }
+    let request =
+        Event::DeletionRequested { kind: ObjectKind::PersistentVolume, object: Key::cluster_wide(name.as_str()) };
+    [Event::VolumeReleased { volume: name.clone() }]
+        .into_iter()
+        .chain((!volume.meta.is_deleting()).then_some(request))
+        .collect()
 }
 
 /// Binds a claim to an existing volume, or to one that is provisioned for it. With `waits`, nothing is provisioned yet,

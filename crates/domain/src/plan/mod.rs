@@ -3,13 +3,18 @@
 
 mod assignment;
 pub(crate) mod claim;
+mod collector;
+mod deployment;
+pub(crate) mod due;
 pub(crate) mod notes;
 pub(crate) mod placement;
 pub(crate) mod pod;
+mod replica_set;
 pub(crate) mod stateful_set;
 mod touched;
 pub(crate) mod turn;
 mod waits;
+mod waits_of_owners;
 mod zones;
 
 pub(crate) use assignment::assigned;
@@ -21,6 +26,8 @@ pub(crate) use waits::{Awaited, Dirty, note_changes};
 use crate::event::Event;
 use crate::object_kind::ObjectKind;
 
+const COLLECTOR: &str = "garbage-collector";
+
 impl Event {
     /// The name of the planner that records such events, as users of Kubernetes know it.
     #[must_use]
@@ -30,7 +37,13 @@ impl Event {
             Self::AttachmentRequested { .. } | Self::VolumeAttached { .. } | Self::AttachmentReleased { .. } => {
                 "attachdetach-controller"
             }
-            Self::NamespaceCreated { .. } => "namespace-controller",
+            Self::NamespaceCreated { .. } | Self::NamespaceRemoved { .. } => "namespace-controller",
+            Self::AccountCreated { .. } => "serviceaccount-controller",
+            Self::OwnedPodCreated { .. } | Self::PodDiscounted { .. } => "replicaset-controller",
+            Self::WorkloadApplied { .. } | Self::WorkloadAnnotated { .. } | Self::ReplicaSetScaled { .. } => {
+                "deployment-controller"
+            }
+            Self::OwnersChanged { .. } | Self::FinalizersChanged { .. } | Self::DeletionRequested { .. } => COLLECTOR,
             Self::StatusNoted { .. } => "status-controller",
             Self::RollCallEnded { .. } => "node-controller",
             // Sets create the claims of their pods.
@@ -44,13 +57,16 @@ impl Event {
                 | ObjectKind::Pod
                 // No planner records events about these.
                 | ObjectKind::Cluster
-                | ObjectKind::ConfigMap
+                | ObjectKind::Server
+                | ObjectKind::Token => "statefulset-controller",
+                ObjectKind::ConfigMap
+                | ObjectKind::Deployment
                 | ObjectKind::Namespace
                 | ObjectKind::PodDisruptionBudget
+                | ObjectKind::ReplicaSet
                 | ObjectKind::Secret
-                | ObjectKind::Server
                 | ObjectKind::Service
-                | ObjectKind::Token => "statefulset-controller",
+                | ObjectKind::Stored(_) => COLLECTOR,
             },
         }
     }

@@ -1,11 +1,12 @@
 //! The last planner of each batch: it notes the statuses that the batch has changed, and makes the namespaces that its objects are
-//! in. It is never postponed, so every state has true statuses. A report about a pod changes the noted numbers by its difference: all
+//! in, with their accounts. It is never postponed, so every state has true statuses. A report about a pod changes the noted numbers by its difference: all
 //! pods of a set are counted only when its revisions change, and those of a budget when it covers other pods.
 
 use crate::budget::{covers, is_healthy};
 use crate::driver::REASON_NOT_MADE;
 use crate::event::Event;
 use crate::id::{Key, Name, NodeName, Uid, VolumeName};
+use crate::lookup::{ACCOUNT, DEFAULT_ACCOUNT};
 use crate::names::{NamedPod, NamedService, in_namespace, selects};
 use crate::object::{LeftBehind, Node, Pod};
 use crate::object_kind::ObjectKind;
@@ -16,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The namespaces that every cluster has.
-const FIRST_NAMESPACES: [&str; 2] = ["default", "kube-system"];
+pub(crate) const FIRST_NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
 /// What the events of a batch have touched.
 #[derive(Clone, Debug, Default)]
@@ -48,8 +49,14 @@ impl Unnoted {
             return;
         }
         let (kind, key) = event.object();
-        if !key.namespace.as_str().is_empty() && !state.namespaces.contains_key(&key.namespace) {
-            self.namespaces.insert(key.namespace.clone());
+        if !key.namespace.as_str().is_empty() {
+            match state.namespaces.get(&key.namespace) {
+                Some(namespace) if namespace.meta.is_deleting() => {
+                    self.objects.insert((ObjectKind::Namespace, Key::cluster_wide(key.namespace.as_str())));
+                }
+                Some(_) if kind != ObjectKind::Stored(ACCOUNT) => {}
+                _ => drop(self.namespaces.insert(key.namespace.clone())),
+            }
         }
         match (kind, event) {
             (ObjectKind::Pod, _) => {
@@ -73,6 +80,18 @@ impl Unnoted {
                 let claim = state.volumes.get(&name).and_then(|volume| volume.claim.as_ref());
                 self.objects.extend(claim.map(|(claim, _)| (ObjectKind::PersistentVolumeClaim, claim.clone())));
                 self.volumes.push(name);
+            }
+            (_, Event::NamespaceRemoved { .. }) => drop(self.namespaces.remove(&key.name)),
+            (ObjectKind::Namespace, _) => {
+                self.namespaces.insert(key.name.clone());
+                self.objects.insert((kind, key));
+            }
+            (ObjectKind::Deployment | ObjectKind::ReplicaSet, _) => {
+                // Budgets count the pods that these want.
+                let budgets = in_namespace(&state.budgets, &key.namespace);
+                self.objects.extend(budgets.map(|(key, _)| (ObjectKind::PodDisruptionBudget, key.clone())));
+                self.objects.extend(state.meta(kind, &key).and_then(|meta| meta.controller()?.place(&key)));
+                self.objects.insert((kind, key));
             }
             (ObjectKind::Node, _) => self.see_node(state, &key.name.shared().into(), event),
             (ObjectKind::StatefulSet | ObjectKind::PersistentVolumeClaim | ObjectKind::PodDisruptionBudget, _) => {
@@ -104,6 +123,12 @@ impl Unnoted {
         let budgets = self.counted_budgets(state);
         let made = self.namespaces.iter().filter(|name| !state.namespaces.contains_key(*name));
         let mut events: Vec<Event> = made.map(|name| Event::NamespaceCreated { namespace: name.clone() }).collect();
+        let lacks_account = |name: &&Name| {
+            !state.is_ending(name) && !state.stored.contains_key(&(ACCOUNT, Key::new(name.as_str(), DEFAULT_ACCOUNT)))
+        };
+        events.extend(
+            self.namespaces.iter().filter(lacks_account).map(|name| Event::AccountCreated { namespace: name.clone() }),
+        );
         let changed =
             self.objects.iter().filter_map(|(kind, key)| Some((key.clone(), state.unnoted_status(*kind, key)?)));
         let noted = changed.chain(self.counted_sets(state)).chain(budgets).chain(self.changed_endpoints(state));
@@ -118,13 +143,16 @@ impl Unnoted {
             (ObjectKind::PersistentVolumeClaim, state.claims.keys().collect()),
             (ObjectKind::PodDisruptionBudget, state.budgets.keys().collect()),
             (ObjectKind::Service, state.services.keys().collect()),
+            (ObjectKind::Deployment, state.deployments.keys().collect()),
+            (ObjectKind::ReplicaSet, state.replica_sets.keys().collect()),
             (ObjectKind::ConfigMap, state.configs.keys().map(|(_, key)| key).collect()),
         ];
         for (kind, keys) in namespaced {
             self.namespaces.extend(keys.iter().map(|key| key.namespace.clone()));
             self.objects.extend(keys.into_iter().map(|key| (kind, key.clone())));
         }
-        self.namespaces.extend(FIRST_NAMESPACES.map(Name::new));
+        self.namespaces.extend(state.namespaces.keys().cloned().chain(FIRST_NAMESPACES.map(Name::new)));
+        self.objects.extend(state.keys(ObjectKind::Namespace, None).map(|key| (ObjectKind::Namespace, key)));
         self.volumes.extend(state.volumes.keys().cloned());
         self.objects.extend(state.nodes.keys().map(|node| (ObjectKind::Node, Key::cluster_wide(node.as_str()))));
     }
@@ -142,7 +170,13 @@ impl Unnoted {
             if after.is_some_and(|pod| pod.meta.noted.is_some()) || state.former_copies(key).next().is_some() {
                 objects.insert((ObjectKind::Pod, key.clone()));
             }
+            let sets = before.iter().chain(after).filter_map(|pod| state.replica_set_of(key, pod));
+            objects.extend(sets.map(|(set, _)| (ObjectKind::ReplicaSet, set.clone())));
         }
+        let sets = objects.iter().filter(|(kind, _)| *kind == ObjectKind::ReplicaSet);
+        let deployments = sets.filter_map(|(_, key)| state.deployment_of(key, state.replica_sets.get(key)?));
+        let deployments: Vec<_> = deployments.map(|(key, _)| (ObjectKind::Deployment, key.clone())).collect();
+        objects.extend(deployments);
         for set in &self.resized {
             let covering = in_namespace(&state.budgets, &set.namespace)
                 .filter(|(_, budget)| state.pods_named_by(set).any(|(_, pod)| covers(&budget.spec, pod)));
@@ -181,7 +215,9 @@ impl Unnoted {
                     [before.as_ref(), state.pods.get(key)].map(|pod| pod.filter(|pod| covers(&budget.spec, pod)));
                 match (before, after) {
                     (None, None) => {}
-                    (Some(before), Some(after)) if before.owner == after.owner => {
+                    (Some(before), Some(after))
+                        if (before.owner, before.meta.owners()) == (after.owner, after.meta.owners()) =>
+                    {
                         let gain = i32::from(is_healthy(after)) - i32::from(is_healthy(before));
                         *gains.entry(budget_key).or_default() += gain;
                     }

@@ -8,7 +8,7 @@ use crate::driver::{self, DriverInfo};
 use crate::event::Event;
 use crate::id::{Key, Name, NodeName};
 use crate::object::{Node, Pod, Unplaced, Volume, VolumePhase};
-use crate::spec::{Resources, Taint, Template, Toleration};
+use crate::spec::{Resources, Taint, Template};
 use crate::state::{State, load};
 use imbl::OrdMap;
 use mutants::{Mutant, is_on};
@@ -63,6 +63,7 @@ impl Memo {
             Event::PodUnplaced { .. }
             | Event::PodCreated { .. }
             | Event::BarePodCreated { .. }
+            | Event::OwnedPodCreated { .. }
             | Event::ClaimCreated { .. }
             | Event::ClaimBound { .. }
             | Event::VolumeCreated { .. }
@@ -207,8 +208,7 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(state: &'a State, key: &'a Key, pod: &'a Pod) -> Self {
-        let set = pod.set_key(key);
-        let siblings = state.siblings(&set);
+        let siblings = state.siblings(&Key { namespace: key.namespace.clone(), name: pod.group().clone() });
         let fewest = siblings.filter(|counts| state.nodes.len() <= counts.len()).and_then(|c| c.values().min());
         let siblings_min = fewest.copied().unwrap_or(0);
         let volumes: Vec<_> = state.volumes_of(pod).map(|(_, volume)| volume).collect();
@@ -255,10 +255,14 @@ impl<'a> Search<'a> {
         avoidance: Avoidance,
         verdict: Verdict,
     ) -> Option<Cow<'static, str>> {
+        let is_named = self.pod.template.node_name == *name;
+        if !is_named && !self.pod.template.node_name.as_str().is_empty() {
+            return Some("node is not the one that the pod names".into());
+        }
         if node.unreachable.is_some() && !is_on(Mutant::SilentNodeChosen) {
             return Some("node is unreachable".into());
         }
-        if node.is_cordoned && !is_on(Mutant::CordonIgnored) {
+        if node.is_cordoned && !is_named && !is_on(Mutant::CordonIgnored) {
             return Some("node is unschedulable".into());
         }
         if node.shutdown.is_some() && !is_on(Mutant::LeavingNodeChosen) {
@@ -278,8 +282,7 @@ impl<'a> Search<'a> {
         if !NodeTerm::allow(&template.node_affinity, name, &node.meta.labels) {
             return Some("node does not match the pod's node affinity".into());
         }
-        if let Some(taint) = node.taints.iter().find(|t| t.effect.as_str() != "PreferNoSchedule" && !self.tolerates(t))
-        {
+        if let Some(taint) = node.all_taints().find(|taint| self.is_kept_away(taint)) {
             return Some(format!("node has untolerated taint {{{}: {}}}", taint.key, taint.value).into());
         }
         if avoidance.is_required || verdict.has_forbidden_neighbour {
@@ -320,19 +323,23 @@ impl<'a> Search<'a> {
         None
     }
 
-    fn tolerates(&self, taint: &Taint) -> bool {
-        self.pod.template.tolerations.iter().any(|toleration: &Toleration| {
-            (toleration.key.as_str().is_empty() || toleration.key == taint.key)
-                && (toleration.effect.as_str().is_empty() || toleration.effect == taint.effect)
-                && toleration.value.as_ref().is_none_or(|value| *value == taint.value)
-        })
+    /// As in Kubernetes, a pod that names its node heeds only the taints that would drive it out.
+    fn is_kept_away(&self, taint: &Taint) -> bool {
+        let is_heeded = match taint.effect.as_str() {
+            "PreferNoSchedule" => false,
+            effect => effect == "NoExecute" || self.pod.template.node_name.as_str().is_empty(),
+        };
+        is_heeded && !self.pod.template.tolerates(taint)
     }
 
     /// The score of a node; higher is better.
     fn score(&self, name: &NodeName, node: &Node, avoidance: Avoidance, verdict: Verdict) -> Score {
         debug_assert!(self.state.nodes.contains_key(name), "candidates come from the state");
         let siblings = self.siblings.and_then(|counts| counts.get(name)).copied().unwrap_or(0);
-        let soft = node.taints.iter().filter(|t| t.effect.as_str() == "PreferNoSchedule" && !self.tolerates(t)).count();
+        let soft = node
+            .all_taints()
+            .filter(|t| t.effect.as_str() == "PreferNoSchedule" && !self.pod.template.tolerates(t))
+            .count();
         let unmet = self.pod.template.node_affinity.iter().filter(|term| !term.matches(name, &node.meta.labels));
         let unmet = verdict.dislike + unmet.filter_map(|term| term.weight).sum::<u32>();
         (Reverse(unmet), Reverse(siblings), Reverse(avoidance.weight), Reverse(soft), Reverse(load(node)))

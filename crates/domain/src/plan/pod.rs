@@ -18,13 +18,13 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         if let Some(end) = &pod.end {
             if pod.finalizers.is_empty() {
                 let (pod_key, cause) = (key.clone(), end.cause.clone());
-                record(draft, vec![Event::PodRemoved { pod: pod_key, uid: pod.meta.uid, cause }]);
+                draft.record_all(vec![Event::PodRemoved { pod: pod_key, uid: pod.meta.uid, cause }]);
             }
         } else if pod.binding.is_none() || is_on(Mutant::GoneBeforeStopped) {
-            record(draft, removal(draft.state(), key, &pod, &RemovalCause::NeverPlaced));
+            draft.record_all(removal(draft.state(), key, &pod, &RemovalCause::NeverPlaced));
         } else if deletion.is_forced && pod.hold.is_some() {
             // This is an exit: the pod was force-deleted before its node was marked as unreachable.
-            record(draft, removal(draft.state(), key, &pod, &RemovalCause::ForceDeleted));
+            draft.record_all(removal(draft.state(), key, &pod, &RemovalCause::ForceDeleted));
         }
         return;
     }
@@ -33,26 +33,15 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         bind(draft, key, &pod);
     } else if pod.is_ready() && pod.is_available != is_ready_long_enough(state, key, &pod) {
         let pod_key = key.clone();
-        record(
-            draft,
-            vec![match pod.is_available {
-                false => Event::PodBecameAvailable { pod: pod_key, uid },
-                true => Event::PodBecameUnavailable { pod: pod_key, uid },
-            }],
-        );
-    }
-}
-
-fn record(draft: &mut Draft, events: Vec<Event>) {
-    for event in events {
-        draft.record(event);
+        draft.record_all(vec![match pod.is_available {
+            false => Event::PodBecameAvailable { pod: pod_key, uid },
+            true => Event::PodBecameUnavailable { pod: pod_key, uid },
+        }]);
     }
 }
 
 fn is_ready_long_enough(state: &State, key: &Key, pod: &Pod) -> bool {
-    let set = pod.set_key(key);
-    let min_ready_ms = state.sets.get(&set).map_or(0, |s| s.spec.min_ready_ms);
-    pod.ready_at_ms.saturating_add(min_ready_ms) <= state.at_ms || is_on(Mutant::MinReadyIgnored)
+    pod.ready_at_ms.saturating_add(state.min_ready_ms(key, pod)) <= state.at_ms || is_on(Mutant::MinReadyIgnored)
 }
 
 fn bind(draft: &mut Draft, key: &Key, pod: &Pod) {
@@ -65,7 +54,7 @@ fn bind(draft: &mut Draft, key: &Key, pod: &Pod) {
         Ok(node) => node,
         Err(why) => {
             if pod.unplaced.as_deref() != Some(&why) {
-                record(draft, vec![Event::PodUnplaced { pod: key.clone(), why }]);
+                draft.record_all(vec![Event::PodUnplaced { pod: key.clone(), why }]);
             }
             return;
         }
@@ -77,12 +66,12 @@ fn bind(draft: &mut Draft, key: &Key, pod: &Pod) {
         if let Some(found) = draft.state().claims.get(&pod_claim.claim).cloned()
             && found.volume.is_none()
         {
-            record(draft, claim::bind(draft.state(), &pod_claim.claim, &found, false));
+            draft.record_all(claim::bind(draft.state(), &pod_claim.claim, &found, false));
         }
     }
     let mut events = vec![Event::PodBound { pod: key.clone(), node: node.clone(), address }];
     events.extend(attachments(draft.state(), pod, &node));
-    record(draft, events);
+    draft.record_all(events);
 }
 
 /// Requests the attachment of each volume that the node does not have yet.

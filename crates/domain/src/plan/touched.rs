@@ -135,7 +135,23 @@ impl Touched {
             | Event::RolloutCompleted { .. }
             | Event::RevisionForgotten { .. }
             | Event::PodCreated { .. }
-| Event::BarePodCreated { .. }
+            | Event::BarePodCreated { .. }
+            | Event::OwnedPodCreated { .. }
+            | Event::PodDiscounted { .. }
+            | Event::WorkloadApplied { .. }
+            | Event::WorkloadAnnotated { .. }
+            | Event::ReplicaSetScaled { .. }
+            | Event::WorkloadRemoved { .. }
+            | Event::StoredApplied { .. }
+            | Event::StoredRemoved { .. }
+            | Event::OwnersChanged { .. }
+            | Event::FinalizersChanged { .. }
+            | Event::DeletionRequested { .. }
+            | Event::DetailsChanged { .. }
+            | Event::NamespaceApplied { .. }
+            | Event::NamespaceRemoved { .. }
+            | Event::AccountCreated { .. }
+            | Event::NodeTainted { .. }
             | Event::PodUnplaced { .. }
             | Event::PodReported { .. }
             | Event::PodBecameAvailable { .. }

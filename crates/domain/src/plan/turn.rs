@@ -14,6 +14,9 @@ pub(crate) const EVENT_WORK: u64 = 64;
 /// The same for a call of a planner, and for each pod of a set that its planner checks.
 pub(crate) const CALL_WORK: u64 = 8;
 
+/// The number of shares in a batch.
+pub(crate) const TURNS: usize = 7;
+
 /// How much of a batch planning may take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Share {
@@ -90,18 +93,32 @@ pub(crate) type Planner = fn(&mut Draft, &Key);
 
 impl Dirty {
     /// The kinds of objects with their planners, in the order of their turns.
-    pub(crate) fn by_turn(&mut self) -> [(&mut BTreeSet<Key>, Planner); 4] {
+    pub(crate) fn by_turn(&mut self) -> [(&mut BTreeSet<Key>, Planner); TURNS] {
         [
             (&mut self.claims, plan::claim::reconcile),
             (&mut self.never_placed, plan::pod::reconcile),
+            (&mut self.collected, plan::collector::reconcile),
             (&mut self.sets, plan::stateful_set::reconcile),
             (&mut self.pods, plan::pod::reconcile),
+            // These count all their pods, so they come after them.
+            (&mut self.replica_sets, plan::replica_set::reconcile),
+            (&mut self.deployments, plan::deployment::reconcile),
         ]
     }
 
     /// Whether there is nothing to plan.
     pub(crate) fn is_empty(&self) -> bool {
-        [&self.claims, &self.never_placed, &self.sets, &self.pods].iter().all(|objects| objects.is_empty())
+        [
+            &self.claims,
+            &self.never_placed,
+            &self.collected,
+            &self.sets,
+            &self.pods,
+            &self.replica_sets,
+            &self.deployments,
+        ]
+        .iter()
+        .all(|objects| objects.is_empty())
     }
 
     /// Adds everything in `other`, and leaves nothing there.

@@ -3,13 +3,17 @@
 //! Each event names the things in this list that it changes, and the state knows the objects that wait for each of
 //! them. So the reason of a wait is never stored, and cannot be out of date.
 
+use super::waits_of_owners::note_relatives;
 use crate::event::Event;
-use crate::id::{ClassName, Key, Name, VolumeName};
+use crate::extra::Extra;
+use crate::id::{ClassName, Key, Name, Uid, VolumeName};
 use crate::object::{Phase, Pod, VolumePhase};
+use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimTemplate, ClassSpec, Labels, PodManagement, SetSpec};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// Something that a planner looks at, and that an object may wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +48,10 @@ pub(crate) enum Awaited {
     Drivers,
     /// The event level: planners skip the rules that need a higher one, because some servers do not know them.
     Level,
+    /// An object of any kind as an owner or a dependent, with the owners that it had before the change.
+    Object(ObjectKind, Key, Option<Arc<Extra>>),
+    /// An owner that is gone, or has begun to go.
+    Owner(Uid),
 }
 
 /// The objects that planners have to check again.
@@ -55,12 +63,17 @@ pub(crate) struct Dirty {
     pub(crate) never_placed: BTreeSet<Key>,
     pub(crate) pods: BTreeSet<Key>,
     pub(crate) claims: BTreeSet<Key>,
+    /// The keys of objects of any kind that the collector has to look at.
+    pub(crate) collected: BTreeSet<Key>,
+    pub(crate) replica_sets: BTreeSet<Key>,
+    pub(crate) deployments: BTreeSet<Key>,
 }
 
 /// Adds to `changes` the things that an event is about to change. `state` is the state before the event, because some
 /// changes can only be seen by comparison.
 #[allow(clippy::too_many_lines, reason = "a table")]
 pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
+    note_relatives(state, event, changes);
     match event {
         Event::EventLevelRaised { .. } => changes.push(Awaited::Level),
         Event::SetUpdated { set, spec, .. } => note_set(state, set, spec, changes),
@@ -72,7 +85,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::RolloutCompleted { set, .. }
         | Event::RevisionForgotten { set, .. } => changes.push(Awaited::Set(set.clone())),
         Event::PodCreated { set, ordinal, .. } => changes.push(Awaited::Pod(set.pod(*ordinal))),
-        Event::BarePodCreated { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
+        Event::BarePodCreated { pod, .. } | Event::OwnedPodCreated { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
         Event::PodBound { .. } => changes.extend((!state.index.zone_bound.is_empty()).then_some(Awaited::Zones)),
         Event::PodReported { pod, .. }
         | Event::PodBecameAvailable { pod, .. }
@@ -110,6 +123,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::NodeShutdownBegan { .. }
         | Event::NodeShutdownEnded { .. }
         | Event::NodeMarked { .. }
+        | Event::NodeTainted { .. }
         | Event::RollCallBegan { .. }
         | Event::RollCallEnded { .. }
         | Event::NodeRemoved { .. } => changes.push(Awaited::Nodes),
@@ -125,7 +139,22 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         // The node of a volume makes it larger, and a pod can use it meanwhile.
         | Event::VolumeGrowthBegan { .. }
         | Event::VolumeGrown { .. }
+        // Only owners and dependents wait for these.
+        | Event::PodDiscounted { .. }
+        | Event::WorkloadApplied { .. }
+        | Event::WorkloadAnnotated { .. }
+        | Event::ReplicaSetScaled { .. }
+        | Event::WorkloadRemoved { .. }
+        | Event::StoredRemoved { .. }
+        | Event::NamespaceRemoved { .. }
+        | Event::OwnersChanged { .. }
+        | Event::FinalizersChanged { .. }
+        | Event::DeletionRequested { .. }
         // No planner looks at these.
+        | Event::StoredApplied { .. }
+        | Event::DetailsChanged { .. }
+        | Event::NamespaceApplied { .. }
+        | Event::AccountCreated { .. }
         | Event::ClusterFormed { .. }
         | Event::ServiceApplied { .. }
         | Event::ServiceRemoved { .. }
@@ -191,6 +220,9 @@ impl Dirty {
         let mut all = Self {
             sets: state.sets.keys().filter(|set| !patient.contains(*set)).cloned().collect(),
             claims: state.claims.keys().cloned().collect(),
+            collected: state.owned_or_deleting().map(|(_, key, _)| key).collect(),
+            replica_sets: state.replica_sets.keys().cloned().collect(),
+            deployments: state.deployments.keys().cloned().collect(),
             ..Self::default()
         };
         let ripening: BTreeSet<&Key> = state.ready_unavailable().collect();
@@ -250,6 +282,8 @@ impl Dirty {
             Awaited::Zones => state.index.zone_bound.iter().for_each(|pod| self.wake_pod(state, pod)),
             Awaited::Drivers => self.claims.extend(state.unbound_claims().cloned()),
             Awaited::Level => *self = Self::all(state),
+            Awaited::Object(kind, key, before) => self.wake_relatives(state, kind, &key, before.as_deref()),
+            Awaited::Owner(uid) => self.collected.extend(state.dependents(uid).map(|(_, key)| key.clone())),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Why a pod is as it is.
 
-use super::{Exit, Explanation, Reason, claim, listed, roll_call, seconds, volume};
+use super::{Exit, Explanation, Reason, claim, listed, roll_call, seconds, volume, workload};
 use crate::draft::display_name;
 use crate::driver::{DriverInfo, REASON_NOT_CLEANED};
 use crate::id::{Key, NodeName};
@@ -119,8 +119,7 @@ fn explain_ready(state: &State, key: &Key, pod: &Pod) -> Explanation {
     let (reason, sentence) = if pod.is_available {
         (Reason::AsWanted, format!("pod {name} is Ready; nothing is in its way"))
     } else {
-        let min_ready_ms = state.sets.get(&pod_set(key, pod)).map_or(0, |set| set.spec.min_ready_ms);
-        let time = seconds(min_ready_ms);
+        let time = seconds(state.min_ready_ms(key, pod));
         (
             Reason::NotAvailableYet,
             format!("pod {name} is Ready, and counts as available once it has been so for {time}"),
@@ -186,10 +185,6 @@ fn words_of(pod: &Pod) -> String {
     }
 }
 
-fn pod_set(key: &Key, pod: &Pod) -> Key {
-    pod.set_key(key)
-}
-
 fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation {
     let (name, node) = (display_name(key), &hold.node);
     let boot = state.nodes.get(node).map(|n| n.boot_id.to_string()).unwrap_or_default();
@@ -217,10 +212,12 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
     if pod.deletion.is_some() {
         evidence.push("its deletion is recorded, and waits for a report of the node or for an exit".to_owned());
     }
+    let rest = workload::stand_in(state, key, pod)
+        .map_or_else(|| " and writing to its volume".to_owned(), |more| format!("; {more}"));
     Explanation {
         reason: Reason::Held,
         sentence: format!(
-            "pod {name} is held: node {node} is unreachable, and {name} may still be running there and writing to its volume"
+            "pod {name} is held: node {node} is unreachable, and {name} may still be running there{rest}"
         ),
         blocking: Some((ObjectKind::Node, Key::cluster_wide(node.as_str()))),
         since_ms: Some(hold.at_ms),

@@ -23,7 +23,7 @@ pub struct Problem {
     pub count: usize,
 }
 
-/// The problems of nodes, pods, sets and claims, in this order, because a node is often the cause of the others. A
+/// The problems of nodes, pods, sets, claims and namespaces, in this order, because a node is often the cause of the others. A
 /// namespace limits them to the objects in it and to nodes.
 #[must_use]
 pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
@@ -37,6 +37,9 @@ pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
     problems.extend(join(state, ObjectKind::Pod, pods.filter(is_there).cloned()));
     problems.extend(join(state, ObjectKind::StatefulSet, state.sets.keys().filter(is_there).cloned()));
     problems.extend(join(state, ObjectKind::PersistentVolumeClaim, claims.filter(is_there).cloned()));
+    let ending =
+        state.keys(ObjectKind::Namespace, None).filter(|key| namespace.is_none_or(|name| key.name.as_str() == name));
+    problems.extend(join(state, ObjectKind::Namespace, ending));
     problems
 }
 
@@ -83,7 +86,8 @@ fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String
         Reason::DriverNotFound => "pending: no node has the volume driver of its class".to_owned(),
         Reason::NamedVolumeUnfit => "pending: the volume that it names does not fit".to_owned(),
         Reason::StorageNotMade => "pending: a node could not create its volume".to_owned(),
-        Reason::ClaimFinalizing => "not deleted yet: kept by its finalizers".to_owned(),
+        Reason::WaitsForDependent => "not deleted yet: waits until another object is gone".to_owned(),
+        Reason::ClaimFinalizing | Reason::Finalizing => "not deleted yet: kept by its finalizers".to_owned(),
         Reason::NodeUnreachable => "unreachable".to_owned(),
         Reason::NodeShuttingDown => "shutting down".to_owned(),
         Reason::NodeShutDown => "shut down".to_owned(),

@@ -93,4 +93,10 @@ reasons! {
     NodeCordoned,
     /// The node must stop the remaining pods of a former assignment before it gets new ones.
     NodeEndsLeftovers,
+
+    // Objects of any kind.
+    /// It is to go, and its finalizers keep it.
+    Finalizing,
+    /// It is to go after a dependent, or after an object in it.
+    WaitsForDependent,
 }

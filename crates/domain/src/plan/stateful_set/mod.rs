@@ -107,6 +107,9 @@ fn delete_ownerless(draft: &mut Draft, key: &Key) {
 type Step = fn(&State, &Key, &Set) -> Vec<Event>;
 
 fn next_step(state: &State, key: &Key, set: &Set) -> Vec<Event> {
+    if set.meta.is_deleting() || state.is_ending(&key.namespace) {
+        return Vec::new();
+    }
     if let Some(event) = retarget(key, set) {
         return vec![event];
     }

@@ -12,8 +12,16 @@ use mutants::{Mutant, is_on};
 /// Makes the revision of the current template the target. If an old revision has an equal template, it is used again.
 pub(super) fn retarget(key: &Key, set: &Set) -> Option<Event> {
     let wanted = &set.spec.template;
-    if set.template(&set.update_revision).is_some_and(|template| template.means_same(wanted)) {
-        return None;
+    if let Some(target) = set.revisions.iter().find(|r| r.name == set.update_revision && r.template.means_same(wanted))
+    {
+        // Another spelling is for later pods, and replaces none.
+        let (revision, number) = (target.name.clone(), target.number);
+        return (target.template.spelling != wanted.spelling).then(|| Event::RevisionTargeted {
+            set: key.clone(),
+            revision,
+            number,
+            is_collision: false,
+        });
     }
     let number = set.revisions.iter().map(|r| r.number).max().unwrap_or(0) + 1;
     if let Some(old) = set.revisions.iter().find(|r| r.template.means_same(wanted)) {

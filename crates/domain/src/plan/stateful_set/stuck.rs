@@ -57,7 +57,9 @@ impl State {
     /// Whether the passing of time alone may lead to a decision.
     #[must_use]
     pub fn waits_for_time(&self) -> bool {
-        self.ready_unavailable().next().is_some() || self.failing_outdated().next().is_some()
+        self.ready_unavailable().next().is_some()
+            || self.failing_outdated().next().is_some()
+            || crate::plan::due::timed(self).next().is_some()
     }
 
     /// The pods that were ready, fail now, and are to be replaced by a rollout, each with its set.

@@ -1,0 +1,37 @@
+//! The parts of deployments and replica sets that have messages: their selectors and their templates.
+
+use super::affinity::{label_selector_from_wire, label_selector_to_wire};
+use super::check::{At, FieldError};
+use super::template::template_from_wire;
+use crate::v1;
+use codec::template_hash;
+use domain::workload::WorkloadSpec;
+use std::sync::Arc;
+
+/// Reads a selector and a template into a spec that has nothing else.
+///
+/// # Errors
+/// The first field that breaks a rule.
+pub fn workload_from_wire(
+    selector: &v1::LabelSelector,
+    template: Option<&v1::PodTemplateSpec>,
+) -> Result<WorkloadSpec, FieldError> {
+    let at = At::root("spec");
+    let (selector, conditions) = label_selector_from_wire(Some(selector), at.to("selector"))?;
+    if selector.is_empty() && conditions.is_empty() {
+        return Err(at.to("selector").refuse("must not be empty"));
+    }
+    let mut template = template_from_wire(template, &[], at.to("template"))?;
+    template.hash = template_hash(&template);
+    let spec = WorkloadSpec { selector, conditions, template: Arc::new(template), ..WorkloadSpec::default() };
+    if !spec.selects(&spec.template.labels) {
+        return Err(at.to("template").to("metadata").to("labels").refuse("must match spec.selector"));
+    }
+    Ok(spec)
+}
+
+/// Writes the selector.
+#[must_use]
+pub fn workload_selector_to_wire(spec: &WorkloadSpec) -> v1::LabelSelector {
+    label_selector_to_wire(&spec.selector, &spec.conditions)
+}

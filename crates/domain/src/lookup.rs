@@ -1,0 +1,136 @@
+//! Finds the metadata of an object of any kind, its owners and its dependents.
+
+use crate::config::ConfigKind;
+use crate::extra::Owner;
+use crate::id::{ClassName, Key, Name, NodeName, Uid, VolumeName};
+use crate::object::{Meta, VolumePhase};
+use crate::object_kind::{ObjectKind, StoredKind};
+use crate::state::State;
+use imbl::OrdMap;
+use mutants::{Mutant, is_on};
+
+/// The kind of the account that every namespace has.
+pub(crate) const ACCOUNT: StoredKind = StoredKind::ServiceAccount;
+/// Its name.
+pub const DEFAULT_ACCOUNT: &str = "default";
+
+type Keys<'a> = Box<dyn Iterator<Item = Key> + 'a>;
+
+impl State {
+    /// The metadata of an object. The namespace is ignored if the kind has none.
+    #[must_use]
+    pub fn meta(&self, kind: ObjectKind, key: &Key) -> Option<&Meta> {
+        let name = || key.name.shared();
+        Some(match kind {
+            ObjectKind::ConfigMap => &self.configs.get(&(ConfigKind::ConfigMap, key.clone()))?.meta,
+            ObjectKind::Secret => &self.configs.get(&(ConfigKind::Secret, key.clone()))?.meta,
+            ObjectKind::Deployment => &self.deployments.get(key)?.meta,
+            ObjectKind::Namespace => &self.namespaces.get(&key.name)?.meta,
+            ObjectKind::Node => &self.nodes.get(&NodeName::from(name()))?.meta,
+            ObjectKind::PersistentVolume => &self.volumes.get(&VolumeName::from(name()))?.meta,
+            ObjectKind::PersistentVolumeClaim => &self.claims.get(key)?.meta,
+            ObjectKind::Pod => &self.pods.get(key)?.meta,
+            ObjectKind::PodDisruptionBudget => &self.budgets.get(key)?.meta,
+            ObjectKind::ReplicaSet => &self.replica_sets.get(key)?.meta,
+            ObjectKind::Service => &self.services.get(key)?.meta,
+            ObjectKind::StatefulSet => &self.sets.get(key)?.meta,
+            ObjectKind::StorageClass => &self.classes.get(&ClassName::from(name()))?.meta,
+            ObjectKind::Stored(kind) => &self.stored.get(&(kind, key.clone()))?.meta,
+            ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => return None,
+        })
+    }
+
+    /// The keys of the objects of a kind in a namespace, or in all, in order.
+    #[must_use]
+    pub fn keys<'a>(&'a self, kind: ObjectKind, namespace: Option<&Name>) -> Keys<'a> {
+        fn from<'a, V>(map: &'a OrdMap<Key, V>, first: Key) -> Keys<'a> {
+            Box::new(map.range(first..).map(|(key, _)| key.clone()))
+        }
+        fn of_kind<'a, K: Copy + Ord, V>(map: &'a OrdMap<(K, Key), V>, kind: K, first: Key) -> Keys<'a> {
+            let entries = map.range((kind, first)..).take_while(move |((of, _), _)| *of == kind);
+            Box::new(entries.map(|((_, key), _)| key.clone()))
+        }
+        let namespace = namespace.cloned();
+        let first = Key { namespace: namespace.clone().unwrap_or_default(), ..Key::default() };
+        let all: Keys<'a> = match kind {
+            ObjectKind::ConfigMap => of_kind(&self.configs, ConfigKind::ConfigMap, first),
+            ObjectKind::Secret => of_kind(&self.configs, ConfigKind::Secret, first),
+            ObjectKind::Stored(kind) => of_kind(&self.stored, kind, first),
+            ObjectKind::Deployment => from(&self.deployments, first),
+            ObjectKind::PersistentVolumeClaim => from(&self.claims, first),
+            ObjectKind::Pod => from(&self.pods, first),
+            ObjectKind::PodDisruptionBudget => from(&self.budgets, first),
+            ObjectKind::ReplicaSet => from(&self.replica_sets, first),
+            ObjectKind::Service => from(&self.services, first),
+            ObjectKind::StatefulSet => from(&self.sets, first),
+            ObjectKind::Namespace => Box::new(self.namespaces.keys().map(|name| Key::cluster_wide(name.as_str()))),
+            ObjectKind::Node => Box::new(self.nodes.keys().map(|name| Key::cluster_wide(name.as_str()))),
+            ObjectKind::PersistentVolume => Box::new(self.volumes.keys().map(|name| Key::cluster_wide(name.as_str()))),
+            ObjectKind::StorageClass => Box::new(self.classes.keys().map(|name| Key::cluster_wide(name.as_str()))),
+            ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => Box::new(std::iter::empty()),
+        };
+        Box::new(all.take_while(move |key| namespace.as_ref().is_none_or(|namespace| key.namespace == *namespace)))
+    }
+
+    /// The kinds of which a namespace has objects.
+    pub fn kinds_in<'a>(&'a self, namespace: &'a Name) -> impl Iterator<Item = ObjectKind> + 'a {
+        let is_there =
+            move |kind: &ObjectKind| kind.is_namespaced() && self.keys(*kind, Some(namespace)).next().is_some();
+        ObjectKind::ALL.iter().copied().filter(is_there)
+    }
+
+    /// The finalizers of an object.
+    #[must_use]
+    pub fn finalizers(&self, kind: ObjectKind, key: &Key) -> &[Name] {
+        match kind {
+            ObjectKind::Pod => self.pods.get(key).map(|pod| &pod.finalizers[..]),
+            ObjectKind::PersistentVolumeClaim => self.claims.get(key).map(|claim| &claim.finalizers[..]),
+            _ => self.meta(kind, key).map(|meta| &meta.extra().finalizers[..]),
+        }
+        .unwrap_or_default()
+    }
+
+    /// Whether an object exists, and is to go.
+    #[must_use]
+    pub fn is_deleting(&self, kind: ObjectKind, key: &Key) -> bool {
+        match kind {
+            ObjectKind::Pod => self.pods.get(key).is_some_and(|pod| pod.deletion.is_some()),
+            ObjectKind::PersistentVolumeClaim => {
+                self.claims.get(key).is_some_and(|claim| claim.deleting_at_ms.is_some())
+            }
+            ObjectKind::PersistentVolume => {
+                let volume = self.volumes.get(&VolumeName::from(key.name.shared()));
+                volume.is_some_and(|volume| volume.phase == VolumePhase::Deleting || volume.meta.is_deleting())
+            }
+            _ => self.meta(kind, key).is_some_and(Meta::is_deleting),
+        }
+    }
+
+    /// Whether a namespace is being deleted.
+    #[must_use]
+    pub fn is_ending(&self, namespace: &Name) -> bool {
+        self.namespaces.get(namespace).is_some_and(|record| record.meta.is_deleting())
+    }
+
+    /// Whether an owner that can be looked for is the object at its place.
+    pub(crate) fn has_owner(&self, owner: &Owner, (kind, key): &(ObjectKind, Key)) -> bool {
+        self.meta(*kind, key).is_some_and(|meta| meta.uid == owner.uid || is_on(Mutant::OwnerFoundByName))
+    }
+
+    /// The objects that name an owner. The pods of a set are not among them.
+    pub fn dependents(&self, owner: Uid) -> impl Iterator<Item = (ObjectKind, &Key)> {
+        let from_first = self.index.dependents.range((owner, ObjectKind::ALL[0], Key::default())..);
+        from_first.take_while(move |(uid, ..)| *uid == owner).map(|(_, kind, key)| (*kind, key))
+    }
+
+    /// Every object that has owners, or waits for its deletion. Reads the whole state.
+    pub(crate) fn owned_or_deleting(&self) -> impl Iterator<Item = (ObjectKind, Key, &Meta)> {
+        let of_kind = move |&kind: &ObjectKind| {
+            self.keys(kind, None).filter_map(move |key| {
+                let meta = self.meta(kind, &key)?;
+                (!meta.owners().is_empty() || self.is_deleting(kind, &key)).then_some((kind, key, meta))
+            })
+        };
+        ObjectKind::ALL.iter().flat_map(of_kind)
+    }
+}

@@ -1,0 +1,147 @@
+//! The collector: deletes the objects whose owners are gone and the contents of ending namespaces, and ends the deletions that have
+//! waited. It deletes as a user would, and never by force: a held pod stays held, and keeps whatever waits for it.
+
+use super::turn::CALL_WORK;
+use crate::decide::{deletion, finalizers_changed, removal, set_removal};
+use crate::draft::Draft;
+use crate::event::{Event, RemovalCause};
+use crate::extra::{FOREGROUND, ORPHAN, Owner, Propagation};
+use crate::id::{Key, Name};
+use crate::object::Meta;
+use crate::object_kind::ObjectKind;
+use crate::state::State;
+use mutants::{Mutant, is_on};
+
+/// One step deletes or orphans no more objects than this.
+const STEP_OBJECTS_MAX: usize = 4_096;
+
+/// The kinds that leave a namespace first, in order. The others follow when no pod is left that may need them.
+const RUNNING: [ObjectKind; 4] =
+    [ObjectKind::Deployment, ObjectKind::ReplicaSet, ObjectKind::StatefulSet, ObjectKind::Pod];
+
+/// Takes the next step for the objects of all kinds that have this key.
+pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
+    let is_namespaced = !key.namespace.as_str().is_empty();
+    for &kind in ObjectKind::ALL.iter().filter(|kind| kind.is_namespaced() == is_namespaced) {
+        let state = draft.state();
+        let Some(meta) = state.meta(kind, key) else { continue };
+        if !state.is_deleting(kind, key) {
+            let events = check_owners(state, kind, key, meta);
+            draft.record_all(events);
+            continue;
+        }
+        let events = finalize(state, kind, key, meta, STEP_OBJECTS_MAX / draft.share.divisor());
+        if !events.is_empty() {
+            draft.record_all(events);
+            draft.dirty.collected.insert(key.clone());
+        } else if kind == ObjectKind::Namespace {
+            empty(draft, key);
+        }
+    }
+}
+
+/// Whether an object waits until its dependents are gone.
+fn awaits_dependents(state: &State, kind: ObjectKind, key: &Key) -> bool {
+    state.is_deleting(kind, key) && state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND)
+}
+
+/// Deletes an object if no owner keeps it. Otherwise it forgets the owners that do not.
+fn check_owners(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Vec<Event> {
+    let mut is_awaited = false;
+    let mut keeps = |owner: &&Owner| {
+        let Some(place) = owner.place(key) else { return true };
+        let (is_there, waits) = (state.has_owner(owner, &place), awaits_dependents(state, place.0, &place.1));
+        is_awaited |= is_there && waits;
+        is_there && !waits
+    };
+    let owners: Vec<Owner> = meta.owners().iter().filter(&mut keeps).cloned().collect();
+    if owners.len() == meta.owners().len() {
+        return Vec::new();
+    }
+    let has_set = kind == ObjectKind::Pod && state.pods.get(key).is_some_and(|pod| pod.owner.is_some());
+    if !owners.is_empty() || has_set {
+        return vec![Event::OwnersChanged { kind, object: key.clone(), owners }];
+    }
+    let has_dependents = kind == ObjectKind::StatefulSet || state.dependents(meta.uid).next().is_some();
+    // Two objects that own each other would wait for ever.
+    let is_circle = state.dependents(meta.uid).any(|(kind, key)| awaits_dependents(state, kind, key));
+    delete(
+        state,
+        kind,
+        key,
+        if is_awaited && has_dependents && !is_circle { Propagation::Foreground } else { Propagation::Unsaid },
+    )
+}
+
+fn delete(state: &State, kind: ObjectKind, key: &Key, propagation: Propagation) -> Vec<Event> {
+    if let Some(pod) = state.pods.get(key).filter(|pod| kind == ObjectKind::Pod && pod.hold.is_some())
+        && is_on(Mutant::CollectorForces)
+    {
+        return removal(state, key, pod, &RemovalCause::ForceDeleted);
+    }
+    let events = deletion::delete(state, kind, key, propagation);
+    events.expect("invariant: the object exists, and those that cannot be deleted have no owner and no namespace")
+}
+
+/// The next step of an object that is being deleted.
+fn finalize(state: &State, kind: ObjectKind, key: &Key, meta: &Meta, objects_max: usize) -> Vec<Event> {
+    let finalizers = state.finalizers(kind, key);
+    let has = |wanted: &str| finalizers.iter().any(|name| name.as_str() == wanted);
+    let without = |done: &str| {
+        let rest: Vec<Name> = finalizers.iter().filter(|name| name.as_str() != done).cloned().collect();
+        vec![finalizers_changed(state, kind, key, rest)]
+    };
+    let set = state.sets.get(key).filter(|_| kind == ObjectKind::StatefulSet);
+    let members = || set.into_iter().flat_map(|_| state.members(key));
+    let dependents =
+        || state.dependents(meta.uid).filter_map(|(kind, key)| Some((kind, key, state.meta(kind, key)?.owners())));
+    if has(ORPHAN) {
+        let release = |(kind, key, owners): (ObjectKind, &Key, &[Owner])| {
+            let owners = owners.iter().filter(|owner| owner.uid != meta.uid).cloned().collect();
+            Event::OwnersChanged { kind, object: key.clone(), owners }
+        };
+        let pods = members().map(|(pod, record)| Event::PodOrphaned { pod: pod.clone(), uid: record.meta.uid });
+        let events: Vec<Event> = dependents().map(release).chain(pods).take(objects_max).collect();
+        return match set {
+            _ if !events.is_empty() => events,
+            // A set keeps this finalizer to its end, because it also saves its claims.
+            Some(set) if finalizers.len() == 1 => set_removal(state, key, set, true),
+            Some(_) => Vec::new(),
+            None => without(ORPHAN),
+        };
+    }
+    if has(FOREGROUND) {
+        let staying = members().filter(|(_, pod)| pod.deletion.is_none()).take(objects_max);
+        let events: Vec<Event> =
+            staying.flat_map(|(pod, _)| delete(state, ObjectKind::Pod, pod, Propagation::Unsaid)).collect();
+        let blocks = |owner: &Owner| owner.uid == meta.uid && owner.blocks_deletion == Some(true);
+        let is_other = |of: ObjectKind, other: &Key| (of, other) != (kind, key);
+        let waits = members().next().is_some()
+            || dependents().any(|(of, other, owners)| is_other(of, other) && owners.iter().any(blocks));
+        return if waits { events } else { without(FOREGROUND) };
+    }
+    if finalizers.is_empty() { deletion::removal(state, kind, key) } else { Vec::new() }
+}
+
+/// Deletes the next objects of an ending namespace.
+fn empty(draft: &mut Draft, key: &Key) {
+    let (state, namespace) = (draft.state().clone(), Some(&key.name));
+    let has_pods = state.keys(ObjectKind::Pod, namespace).next().is_some();
+    let others = ObjectKind::ALL.iter().filter(|kind| kind.is_namespaced() && !RUNNING.contains(kind) && !has_pods);
+    let mut left = STEP_OBJECTS_MAX / draft.share.divisor();
+    for &kind in RUNNING.iter().chain(others) {
+        for object in state.keys(kind, namespace) {
+            draft.count_work(CALL_WORK);
+            let now = draft.state();
+            if now.meta(kind, &object).is_some() && !now.is_deleting(kind, &object) {
+                let events = delete(now, kind, &object, Propagation::Unsaid);
+                draft.record_all(events);
+                draft.dirty.collected.insert(key.clone());
+                left -= 1;
+                if left == 0 {
+                    return;
+                }
+            }
+        }
+    }
+}

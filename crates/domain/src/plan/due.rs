@@ -1,0 +1,24 @@
+//! What the passing of time alone does to deployments and replica sets. It ends no hold.
+
+use crate::event::Event;
+use crate::state::State;
+use crate::status::{Progress, Status, WorkloadStatus};
+use crate::workload::StandIn;
+
+/// The events that follow at some time, each with that time: the toleration of a held pod runs out, or the deadline of a rollout.
+pub(crate) fn timed(state: &State) -> impl Iterator<Item = (u64, Event)> + '_ {
+    let discounts = state.index.counted_held.iter().filter_map(|key| {
+        let pod = state.pods.get(key)?;
+        let StandIn::At(at_ms) = state.stand_in(key, pod)? else { return None };
+        Some((at_ms, Event::PodDiscounted { pod: key.clone(), uid: pod.meta.uid }))
+    });
+    let deadlines = state.index.updating.iter().filter_map(|key| {
+        let deployment = state.deployments.get(key)?;
+        let noted = deployment.noted();
+        let at_ms = noted.progress_at_ms.saturating_add(deployment.spec.rollout.progress_deadline_ms);
+        let status =
+            Status::Deployment(WorkloadStatus { progress: Progress::TimedOut, progress_at_ms: at_ms, ..noted });
+        Some((at_ms, Event::StatusNoted { object: key.clone(), status }))
+    });
+    discounts.chain(deadlines)
+}

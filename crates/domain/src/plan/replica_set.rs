@@ -1,0 +1,113 @@
+//! Replica sets: keeps the number of their pods. Never ends a hold: a held pod without claims is no longer counted, and any other keeps
+//! its place.
+
+use super::stateful_set::is_over;
+use super::turn::CALL_WORK;
+use crate::draft::Draft;
+use crate::event::Event;
+use crate::extra::Owner;
+use crate::id::{Key, Name, fnv1a};
+use crate::object::{Meta, Phase, Pod};
+use crate::object_kind::ObjectKind;
+use crate::state::State;
+use crate::workload::{StandIn, Workload};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// One step makes or deletes no more pods than this.
+const STEP_PODS_MAX: usize = 4_096;
+/// The longest part of the name of a pod before its last five characters: the name is a host name, too.
+const PREFIX_BYTES_MAX: usize = 58;
+/// Of two pods, a scale-down deletes the one with the lower number in this annotation.
+const ANNOTATION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+
+/// Takes the next step for a replica set. Its events wake it again.
+pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
+    let state = draft.state();
+    let Some(set) = state.replica_sets.get(key).filter(|set| !set.meta.is_deleting()).cloned() else { return };
+    let (census, pods_max) = (state.census(key, &set), STEP_PODS_MAX / draft.share.divisor());
+    let steps = [ownership, discounts, surplus];
+    let mut events =
+        steps.into_iter().map(|step| step(state, key, &set)).find(|events| !events.is_empty()).unwrap_or_default();
+    let may_create = events.is_empty() && !state.is_ending(&key.namespace);
+    events.truncate(pods_max);
+    draft.count_work(CALL_WORK * u64::from(census.total));
+    draft.record_all(events);
+    let missing = set.spec.replicas.saturating_sub(census.replicas + census.blocking);
+    for _ in (0..missing).take(if may_create { pods_max } else { 0 }) {
+        draft.record(Event::OwnedPodCreated { pod: free_name(draft.state(), key), owner: key.name.clone() });
+    }
+}
+
+/// Characters for a name, in the alphabet of Kubernetes, which spells no words.
+pub(super) fn suffix(seed: &str, len: usize) -> String {
+    const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
+    let digits = std::iter::successors(Some(fnv1a(seed).rotate_left(29)), |rest| Some(rest / 27));
+    digits.take(len).map(|rest| char::from(ALPHABET[(rest % 27) as usize])).collect()
+}
+
+fn free_name(state: &State, set: &Key) -> Key {
+    let prefix: String = format!("{}-", set.name).chars().take(PREFIX_BYTES_MAX).collect();
+    let name = |attempt: u64| format!("{prefix}{}", suffix(&format!("{attempt} {} {prefix}", state.revision), 5));
+    let mut keys = (0..).map(|attempt| Key { namespace: set.namespace.clone(), name: name(attempt).into() });
+    keys.find(|key| !state.pods.contains_key(key)).expect("invariant: there are more names than pods")
+}
+
+/// Makes a workload the controller of an object, or, with `None`, takes its controller away.
+pub(super) fn with_controller(kind: ObjectKind, key: &Key, meta: &Meta, controller: Option<Owner>) -> Event {
+    let is_replaced = |owner: &Owner| {
+        owner.is_controller == Some(true) || controller.as_ref().is_some_and(|new| new.uid == owner.uid)
+    };
+    let others: Vec<Owner> = meta.owners().iter().filter(|owner| !is_replaced(owner)).cloned().collect();
+    Event::OwnersChanged { kind, object: key.clone(), owners: others.into_iter().chain(controller).collect() }
+}
+
+/// Releases the pods that its selector no longer matches, and adopts those that it matches and nobody manages.
+fn ownership(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
+    let is_selected = |pod: &Pod| set.spec.selects(&pod.meta.labels);
+    let strays = state.pods_of(key, set).filter(|(_, pod)| pod.deletion.is_none() && !is_selected(pod));
+    let unmanaged = state.index.unmanaged.range(Key { name: Name::default(), ..key.clone() }..);
+    let near =
+        unmanaged.take_while(|pod| pod.namespace == key.namespace).filter_map(|pod| state.pods.get_key_value(pod));
+    let found = near.filter(|(_, pod)| pod.deletion.is_none() && !is_over(pod) && is_selected(pod));
+    let own = || Some(Owner::controller(ObjectKind::ReplicaSet, &key.name, set.meta.uid));
+    let released = strays.map(|(key, pod)| with_controller(ObjectKind::Pod, key, &pod.meta, None));
+    released.chain(found.map(|(key, pod)| with_controller(ObjectKind::Pod, key, &pod.meta, own()))).collect()
+}
+
+/// Stops counting the held pods that do not tolerate their node even for a moment. The others wait for [time](super::due).
+fn discounts(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
+    let is_due = |key: &Key, pod: &Pod| {
+        pod.hold.as_ref().is_some_and(|hold| state.stand_in(key, pod) == Some(StandIn::At(hold.at_ms)))
+    };
+    let due = state.pods_of(key, set).filter(|(key, pod)| pod.is_replica() && is_due(key, pod));
+    due.map(|(key, pod)| Event::PodDiscounted { pod: key.clone(), uid: pod.meta.uid }).collect()
+}
+
+/// Deletes the pods that have ended, and those beyond the replicas. Of the discounted ones, as many stay as could count again.
+fn surplus(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
+    let staying = state.pods_of(key, set).filter(|(_, pod)| pod.deletion.is_none());
+    let (mut counted, others): (Vec<_>, Vec<_>) = staying.partition(|(_, pod)| pod.is_replica());
+    let (ended, discounted): (Vec<_>, Vec<_>) = others.into_iter().partition(|(_, pod)| is_over(pod));
+    let wanted = set.spec.replicas as usize;
+    let excess = counted.len().saturating_sub(wanted);
+    if 0 < excess {
+        let mut on_node = BTreeMap::new();
+        let node_of = |pod: &Pod| pod.binding.as_ref().map(|binding| binding.node.clone());
+        counted.iter().for_each(|(_, pod)| *on_node.entry(node_of(pod)).or_insert(0u32) += 1);
+        // The order of Kubernetes: a pod that serves less goes first.
+        counted.sort_by_cached_key(|(_, pod)| {
+            let cost = pod.meta.annotations.get(&ANNOTATION_COST.into()).and_then(|cost| cost.as_str().parse().ok());
+            let health = (pod.binding.is_some(), pod.status.phase == Phase::Running, pod.is_ready(), pod.is_available);
+            (health, cost.unwrap_or(0i32), Reverse((on_node[&node_of(pod)], pod.ready_at_ms, pod.meta.uid)))
+        });
+    }
+    let leaving = counted.into_iter().take(excess).chain(ended).chain(discounted.into_iter().skip(wanted));
+    let stop = |key: &Key, pod: &Pod| Event::PodDeletionRequested {
+        pod: key.clone(),
+        uid: pod.meta.uid,
+        grace_ms: pod.template.grace_ms,
+        is_forced: false,
+    };
+    leaving.map(|(key, pod)| stop(key, pod)).collect()
+}

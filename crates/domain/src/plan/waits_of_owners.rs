@@ -1,0 +1,131 @@
+//! What the collector, replica sets and deployments wait for: changes of their own objects, of owners, and of dependents.
+
+use super::waits::{Awaited, Dirty};
+use crate::event::Event;
+use crate::extra::Extra;
+use crate::id::Key;
+use crate::names::in_namespace;
+use crate::object_kind::ObjectKind;
+use crate::state::State;
+
+/// Adds the changes of an event for owners and dependents. `state` is the state before it.
+pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
+    let concerns_deletion = event.is_removal()
+        || matches!(
+            event,
+            Event::DeletionRequested { .. }
+                | Event::FinalizersChanged { .. }
+                | Event::PodDeletionRequested { .. }
+                | Event::PodEnded { .. }
+                | Event::PodFinalizersChanged { .. }
+                | Event::ClaimDeletionRequested { .. }
+                | Event::ClaimFinalizersChanged { .. }
+        );
+    let concerns_workloads = match event {
+        Event::WorkloadApplied { .. } | Event::WorkloadAnnotated { .. } | Event::ReplicaSetScaled { .. } => true,
+        Event::BarePodCreated { .. }
+        | Event::OwnedPodCreated { .. }
+        | Event::PodReported { .. }
+        | Event::PodBecameAvailable { .. }
+        | Event::PodBecameUnavailable { .. }
+        | Event::PodHeld { .. }
+        | Event::PodDiscounted { .. }
+        | Event::PodResumed { .. }
+        | Event::PodMarked { .. } => !state.replica_sets.is_empty(),
+        _ => false,
+    };
+    if !concerns_deletion
+        && !concerns_workloads
+        && !matches!(event, Event::OwnersChanged { .. } | Event::VolumeReleased { .. })
+    {
+        return;
+    }
+    let (kind, key) = event.object();
+    let before = state.meta(kind, &key);
+    changes.extend(before.filter(|_| concerns_deletion).map(|meta| Awaited::Owner(meta.uid)));
+    changes.push(Awaited::Object(kind, key, before.and_then(|meta| meta.extra.clone())));
+}
+
+impl Dirty {
+    /// Wakes the planners that look at a changed object. `before` has the owners that it had.
+    pub(super) fn wake_relatives(&mut self, state: &State, kind: ObjectKind, key: &Key, before: Option<&Extra>) {
+        let (meta, former) = (state.meta(kind, key), before.map_or(&[][..], |extra| &extra.owners));
+        let owners = meta.map_or(&[][..], |meta| meta.owners());
+        if owners != former
+            || state.is_deleting(kind, key) && (kind != ObjectKind::Pod || !state.finalizers(kind, key).is_empty())
+        {
+            self.collected.insert(key.clone());
+        }
+        for (owner_kind, owner) in former.iter().chain(owners).filter_map(|owner| owner.place(key)) {
+            self.wake_owner(state, owner_kind, owner);
+        }
+        if meta.is_none() && state.is_ending(&key.namespace) {
+            self.collected.insert(Key::cluster_wide(key.namespace.as_str()));
+        }
+        match kind {
+            ObjectKind::Pod => self.wake_for_pod(state, key, owners != former),
+            ObjectKind::ReplicaSet => self.wake_for_replica_set(state, key),
+            ObjectKind::Deployment => {
+                self.deployments.insert(key.clone());
+                // Its strategy decides about their held pods.
+                let sets = meta.into_iter().flat_map(|meta| state.dependents(meta.uid));
+                self.replica_sets
+                    .extend(sets.filter(|(kind, _)| *kind == ObjectKind::ReplicaSet).map(|(_, key)| key.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    fn wake_owner(&mut self, state: &State, kind: ObjectKind, key: Key) {
+        if state.is_deleting(kind, &key) {
+            self.collected.insert(key.clone());
+        }
+        match kind {
+            ObjectKind::ReplicaSet => {
+                let deployment = state.replica_sets.get(&key).and_then(|set| state.deployment_of(&key, set));
+                self.deployments.extend(deployment.map(|(key, _)| key.clone()));
+                self.replica_sets.insert(key);
+            }
+            ObjectKind::Deployment => drop(self.deployments.insert(key)),
+            _ => {}
+        }
+    }
+
+    fn wake_for_pod(&mut self, state: &State, key: &Key, has_other_owners: bool) {
+        let Some(pod) = state.pods.get(key) else {
+            // A set that is deleted in the foreground waits for it.
+            let set = key
+                .name
+                .as_str()
+                .rsplit_once('-')
+                .map(|(set, _)| Key { namespace: key.namespace.clone(), name: set.into() });
+            self.collected.extend(set.filter(|set| state.is_deleting(ObjectKind::StatefulSet, set)));
+            return;
+        };
+        if has_other_owners {
+            // Its owner says how long it must be ready.
+            self.pods.insert(key.clone());
+        }
+        if state.index.unmanaged.contains(key) {
+            let adopting =
+                in_namespace(&state.replica_sets, &key.namespace).filter(|(_, set)| set.spec.selects(&pod.meta.labels));
+            self.replica_sets.extend(adopting.map(|(key, _)| key.clone()));
+        }
+    }
+
+    fn wake_for_replica_set(&mut self, state: &State, key: &Key) {
+        let Some(set) = state.replica_sets.get(key) else { return };
+        self.replica_sets.insert(key.clone());
+        // It may ask for another time of readiness.
+        let is_long_enough = |since_ms: u64| since_ms.saturating_add(set.spec.min_ready_ms) <= state.at_ms;
+        let changed = state
+            .pods_of(key, set)
+            .filter(|(_, pod)| pod.is_ready() && pod.is_available != is_long_enough(pod.ready_at_ms));
+        self.pods.extend(changed.map(|(key, _)| key.clone()));
+        if set.meta.controller().is_none() {
+            let adopting =
+                in_namespace(&state.deployments, &key.namespace).filter(|(_, one)| one.spec.selects(&set.meta.labels));
+            self.deployments.extend(adopting.map(|(key, _)| key.clone()));
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Why an object that is being deleted is still there. Pods and claims have explanations of their own.
+
+use super::{Exit, Explanation, Reason, listed};
+use crate::draft::display_name;
+use crate::extra::FOREGROUND;
+use crate::id::{Key, VolumeName};
+use crate::object_kind::ObjectKind;
+use crate::state::State;
+
+/// So many objects in a row are followed to the cause. Objects may wait for each other in a circle.
+const CHAIN_MAX: usize = 8;
+
+pub(super) fn name_of(key: &Key) -> String {
+    if key.namespace.as_str().is_empty() { key.name.to_string() } else { display_name(key) }
+}
+
+pub(super) fn explain(state: &State, kind: ObjectKind, key: &Key) -> Explanation {
+    let own = format!("{} {} is being deleted", kind.word(), name_of(key));
+    let since_ms = state.meta(kind, key).and_then(|meta| meta.extra().deleting_at_ms);
+    let chain = std::iter::successors(awaited(state, kind, key), |(kind, key)| awaited(state, *kind, key));
+    let Some((last_kind, last)) = chain.take(CHAIN_MAX).last() else {
+        return Explanation { since_ms, ..kept(state, kind, key, &own) };
+    };
+    let inner = match last_kind {
+        ObjectKind::Pod | ObjectKind::PersistentVolumeClaim => {
+            super::explain(state, last_kind, &last).unwrap_or_default()
+        }
+        _ => kept(state, last_kind, &last, "it is being deleted"),
+    };
+    let sentence =
+        format!("{own}, and waits until {} {} is gone: {}", last_kind.word(), name_of(&last), inner.sentence);
+    Explanation { reason: Reason::WaitsForDependent, sentence, blocking: Some((last_kind, last)), since_ms, ..inner }
+}
+
+/// An object that waits for no other.
+fn kept(state: &State, kind: ObjectKind, key: &Key, own: &str) -> Explanation {
+    let finalizers = state.finalizers(kind, key);
+    if finalizers.is_empty() {
+        return Explanation { reason: Reason::Finalizing, sentence: own.to_owned(), ..Explanation::default() };
+    }
+    Explanation {
+        reason: Reason::Finalizing,
+        sentence: format!("{own}, and stays until its finalizers are removed: {}", listed(finalizers)),
+        blocking: Some((kind, key.clone())),
+        exits: vec![Exit::RemoveFinalizers(kind.word(), key.clone())],
+        ..Explanation::default()
+    }
+}
+
+/// An object that has to go before this one: a held pod, if there is one.
+fn awaited(state: &State, kind: ObjectKind, key: &Key) -> Option<(ObjectKind, Key)> {
+    let meta = state.meta(kind, key).filter(|meta| meta.is_deleting())?;
+    let mut all: Vec<(ObjectKind, Key)> = Vec::new();
+    if state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND) {
+        all.extend(state.dependents(meta.uid).map(|(kind, key)| (kind, key.clone())));
+        all.extend(
+            state
+                .members(key)
+                .filter(|_| kind == ObjectKind::StatefulSet)
+                .map(|(pod, _)| (ObjectKind::Pod, pod.clone())),
+        );
+    }
+    if kind == ObjectKind::Namespace {
+        let kinds = [ObjectKind::Pod].into_iter().chain(state.kinds_in(&key.name));
+        all.extend(kinds.flat_map(|kind| state.keys(kind, Some(&key.name)).map(move |key| (kind, key))));
+    }
+    if kind == ObjectKind::PersistentVolume {
+        let claim = state.volumes.get(&VolumeName::from(key.name.shared())).and_then(|volume| volume.claim.as_ref());
+        let bound = claim.filter(|(claim, uid)| state.claims.get(claim).is_some_and(|known| known.meta.uid == *uid));
+        all.extend(bound.map(|(claim, _)| (ObjectKind::PersistentVolumeClaim, claim.clone())));
+    }
+    let is_held = |(kind, key): &&(ObjectKind, Key)| {
+        *kind == ObjectKind::Pod && state.pods.get(key).is_some_and(|pod| pod.hold.is_some())
+    };
+    all.iter().find(is_held).or(all.first()).cloned()
+}

@@ -1,0 +1,303 @@
+//! Deployments and replica sets: pods without identities. A held one stays held like any other, but if it has no claims, another pod
+//! may start beside it.
+
+use crate::affinity::Requirement;
+use crate::id::{Key, Name, Uid};
+use crate::object::{Meta, Pod};
+use crate::object_kind::ObjectKind;
+use crate::plan::stateful_set::is_over;
+use crate::spec::{Amount, Labels, Taint, Template};
+use crate::state::State;
+use imbl::OrdMap;
+use mutants::{Mutant, is_on};
+use std::sync::Arc;
+
+/// The label that tells the replica sets of a deployment, and their pods, apart.
+pub const LABEL_TEMPLATE_HASH: &str = "pod-template-hash";
+/// The number of a replica set in the history of its deployment.
+pub const ANNOTATION_REVISION: &str = "deployment.kubernetes.io/revision";
+/// The replicas of the deployment when it last scaled the replica set.
+pub const ANNOTATION_DESIRED: &str = "deployment.kubernetes.io/desired-replicas";
+/// The same with the surge.
+pub const ANNOTATION_MAX: &str = "deployment.kubernetes.io/max-replicas";
+
+/// Which of the two kinds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WorkloadKind {
+    /// It makes replica sets.
+    #[default]
+    Deployment,
+    /// It makes pods.
+    ReplicaSet,
+}
+
+impl WorkloadKind {
+    /// The kind of such objects.
+    #[must_use]
+    pub const fn kind(self) -> ObjectKind {
+        match self {
+            Self::Deployment => ObjectKind::Deployment,
+            Self::ReplicaSet => ObjectKind::ReplicaSet,
+        }
+    }
+}
+
+/// A deployment or a replica set.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Workload {
+    /// Identity and labels.
+    pub meta: Meta,
+    /// The wanted properties.
+    pub spec: WorkloadSpec,
+}
+
+/// The spec of both kinds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WorkloadSpec {
+    /// The wanted number of pods.
+    pub replicas: u32,
+    /// The labels of the objects that it manages.
+    pub selector: Labels,
+    /// Further conditions on their labels.
+    pub conditions: Vec<Requirement>,
+    /// The template of a pod.
+    pub template: Arc<Template>,
+    /// How long a pod must be ready to count as available.
+    pub min_ready_ms: u64,
+    /// Only for a deployment.
+    pub rollout: Rollout,
+}
+
+/// How a deployment changes from one template to the next.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rollout {
+    /// `None` is `Recreate`: all old pods are gone before a new one is made.
+    pub rolling: Option<Rolling>,
+    /// How many replica sets without pods are kept.
+    pub revision_history_max: u32,
+    /// After so long without progress, the status says so.
+    pub progress_deadline_ms: u64,
+    /// Whether a new template makes no replica set.
+    pub is_paused: bool,
+}
+
+/// The bounds of a rolling update.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rolling {
+    /// How many pods there may be beyond the replicas.
+    pub max_surge: Amount,
+    /// How many of the replicas may be unavailable.
+    pub max_unavailable: Amount,
+}
+
+impl Default for Rolling {
+    fn default() -> Self {
+        Self { max_surge: Amount::Percent(25), max_unavailable: Amount::Percent(25) }
+    }
+}
+
+impl WorkloadSpec {
+    /// Whether it manages objects with these labels.
+    #[must_use]
+    pub fn selects(&self, labels: &Labels) -> bool {
+        self.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
+            && self.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
+    }
+
+    /// The most pods that a deployment may have.
+    #[must_use]
+    pub fn total_max(&self) -> u32 {
+        let surge = self.rollout.rolling.filter(|_| 0 < self.replicas).map(|rolling| rolling.max_surge);
+        self.replicas.saturating_add(surge.map_or(0, |surge| surge.rounded_up(self.replicas)))
+    }
+
+    /// The fewest available pods that a rolling update may leave. If both bounds are rounded to 0, one pod may be unavailable.
+    #[must_use]
+    pub fn available_min(&self) -> u32 {
+        let unavailable = match self.rollout.rolling.map(|rolling| rolling.max_unavailable) {
+            None => return self.replicas,
+            Some(Amount::Count(count)) => count,
+            Some(Amount::Percent(percent)) => self.replicas.saturating_mul(percent) / 100,
+        };
+        self.replicas.saturating_sub(unavailable.max((self.total_max() == self.replicas).into()))
+    }
+}
+
+impl Workload {
+    /// A number among its annotations.
+    #[must_use]
+    pub fn number(&self, annotation: &str) -> Option<u64> {
+        self.meta.annotations.get(&annotation.into())?.as_str().parse().ok()
+    }
+
+    /// Whether a replica set has the template of a deployment.
+    #[must_use]
+    pub fn has_template_of(&self, deployment: &Self) -> bool {
+        let without_hash = |template: &Template| {
+            let mut labels = template.labels.clone();
+            labels.remove(&LABEL_TEMPLATE_HASH.into());
+            labels
+        };
+        let (own, wanted) = (&self.spec.template, &deployment.spec.template);
+        without_hash(own) == without_hash(wanted) && own.means_same_but_for_labels(wanted)
+    }
+}
+
+/// Why no pod starts beside a held one of a replica set, or when one does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StandIn {
+    /// One starts at this time.
+    At(u64),
+    /// The held pod has a claim.
+    HasClaim,
+    /// Its deployment has the strategy `Recreate`.
+    Recreates,
+    /// It tolerates an unreachable node for ever.
+    Tolerated,
+}
+
+impl Pod {
+    /// Whether it counts for the replicas of its replica set.
+    #[must_use]
+    pub fn is_replica(&self) -> bool {
+        self.deletion.is_none() && !is_over(self) && !self.hold.as_ref().is_some_and(|hold| hold.is_discounted)
+    }
+}
+
+/// The numbers of the pods of a replica set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Census {
+    /// Those that count for its replicas.
+    pub replicas: u32,
+    /// Those of them that are ready.
+    pub ready: u32,
+    /// Those that have been so long enough.
+    pub available: u32,
+    /// All that are held.
+    pub held: u32,
+    /// Held ones that are to go, and keep their places until they are gone.
+    pub blocking: u32,
+    /// All.
+    pub total: u32,
+}
+
+impl State {
+    /// The objects of one of the two kinds.
+    #[must_use]
+    pub const fn workloads(&self, kind: WorkloadKind) -> &OrdMap<Key, Arc<Workload>> {
+        match kind {
+            WorkloadKind::Deployment => &self.deployments,
+            WorkloadKind::ReplicaSet => &self.replica_sets,
+        }
+    }
+
+    /// The workload of this kind that manages an object.
+    #[must_use]
+    pub fn controller_of(&self, kind: WorkloadKind, key: &Key, meta: &Meta) -> Option<(&Key, &Arc<Workload>)> {
+        let owner = meta.controller().filter(|owner| owner.known == Some(kind.kind()))?;
+        let found =
+            self.workloads(kind).get_key_value(&Key { namespace: key.namespace.clone(), name: owner.name.clone() });
+        found.filter(|(_, workload)| workload.meta.uid == owner.uid)
+    }
+
+    /// The replica set of a pod.
+    #[must_use]
+    pub fn replica_set_of(&self, key: &Key, pod: &Pod) -> Option<(&Key, &Arc<Workload>)> {
+        self.controller_of(WorkloadKind::ReplicaSet, key, &pod.meta).filter(|_| pod.is_bare())
+    }
+
+    /// The deployment of a replica set.
+    #[must_use]
+    pub fn deployment_of(&self, key: &Key, set: &Workload) -> Option<(&Key, &Arc<Workload>)> {
+        self.controller_of(WorkloadKind::Deployment, key, &set.meta)
+    }
+
+    /// The objects in a map that a workload manages.
+    fn managed<'a, T>(
+        &'a self,
+        (own_kind, key, uid): (ObjectKind, &'a Key, Uid),
+        (kind, map): (ObjectKind, &'a OrdMap<Key, Arc<T>>),
+        meta: fn(&T) -> &Meta,
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<T>)> {
+        let near = self.dependents(uid).filter(move |(of, other)| *of == kind && other.namespace == key.namespace);
+        near.filter_map(|(_, other)| map.get_key_value(other)).filter(move |(_, object)| {
+            let controller = meta(object).controller();
+            controller.is_some_and(|owner| owner.uid == uid && owner.name == key.name && owner.known == Some(own_kind))
+        })
+    }
+
+    /// The pods of a replica set, in key order.
+    pub fn pods_of<'a>(
+        &'a self,
+        key: &'a Key,
+        set: &Workload,
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> + use<'a> {
+        self.managed((ObjectKind::ReplicaSet, key, set.meta.uid), (ObjectKind::Pod, &self.pods), |pod| &pod.meta)
+            .filter(|(_, pod)| pod.is_bare())
+    }
+
+    /// The replica sets of a deployment, the oldest first.
+    #[must_use]
+    pub fn replica_sets_of<'a>(&'a self, key: &'a Key, deployment: &Workload) -> Vec<(&'a Key, &'a Arc<Workload>)> {
+        let kind = (ObjectKind::ReplicaSet, &self.replica_sets);
+        let mut sets: Vec<_> =
+            self.managed((ObjectKind::Deployment, key, deployment.meta.uid), kind, |set| &set.meta).collect();
+        sets.sort_by_key(|(_, set)| set.meta.uid);
+        sets
+    }
+
+    /// How long a pod must be ready to be available.
+    #[must_use]
+    pub fn min_ready_ms(&self, key: &Key, pod: &Pod) -> u64 {
+        match self.replica_set_of(key, pod) {
+            Some((_, set)) => set.spec.min_ready_ms,
+            None => self.sets.get(&pod.set_key(key)).map_or(0, |set| set.spec.min_ready_ms),
+        }
+    }
+
+    /// Whether another pod may start beside a held one. `None` if the pod is not held, or has no replica set.
+    #[must_use]
+    pub fn stand_in(&self, key: &Key, pod: &Pod) -> Option<StandIn> {
+        let (hold, (set_key, set)) = (pod.hold.as_ref()?, self.replica_set_of(key, pod)?);
+        if !pod.claims.is_empty() && !is_on(Mutant::ClaimedPodReplaced) {
+            return Some(StandIn::HasClaim);
+        }
+        if self.deployment_of(set_key, set).is_some_and(|(_, deployment)| deployment.spec.rollout.rolling.is_none()) {
+            return Some(StandIn::Recreates);
+        }
+        Some(patience_ms(&pod.template).map_or(StandIn::Tolerated, |ms| StandIn::At(hold.at_ms.saturating_add(ms))))
+    }
+
+    /// Counts the pods of a replica set.
+    #[must_use]
+    pub fn census(&self, key: &Key, set: &Workload) -> Census {
+        let mut census = Census::default();
+        for (pod_key, pod) in self.pods_of(key, set) {
+            let counts = pod.is_replica();
+            let keeps_place = || matches!(self.stand_in(pod_key, pod), Some(StandIn::HasClaim | StandIn::Recreates));
+            census.replicas += u32::from(counts);
+            census.ready += u32::from(counts && pod.is_ready());
+            census.available += u32::from(counts && pod.is_ready() && pod.is_available);
+            census.held += u32::from(pod.hold.is_some());
+            census.blocking += u32::from(!counts && keeps_place());
+            census.total += 1;
+        }
+        census
+    }
+}
+
+/// How long pods of a template tolerate an unreachable node; `None` is for ever.
+fn patience_ms(template: &Template) -> Option<u64> {
+    let taint =
+        Taint { key: "node.kubernetes.io/unreachable".into(), value: Name::default(), effect: "NoExecute".into() };
+    let matching = template.tolerations.iter().enumerate().filter(|(_, toleration)| toleration.tolerates(&taint));
+    let mut times = matching
+        .map(|(at, _)| {
+            template.kept.get(&format!("tolerations/{at}/tolerationSeconds").into())?.as_str().parse::<i64>().ok()
+        })
+        .peekable();
+    if times.peek().is_none() {
+        return Some(0);
+    }
+    times.flatten().min().map(|seconds| u64::try_from(seconds).unwrap_or(0).saturating_mul(1000))
+}
