@@ -12,14 +12,23 @@ from pathlib import Path
 
 VERSION = "v1_35"
 KINDS = {
-    "api/apps/v1": "ControllerRevision StatefulSet",
+    "api/admissionregistration/v1": "ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding",
+    "api/apps/v1": "ControllerRevision Deployment ReplicaSet StatefulSet",
     "api/authentication/v1": "SelfSubjectReview",
     "api/authorization/v1": "SelfSubjectAccessReview SelfSubjectRulesReview",
-    "api/core/v1": "ConfigMap Endpoints Event Namespace Node PersistentVolume PersistentVolumeClaim Pod Secret Service",
+    "api/autoscaling/v1": "Scale",
+    "api/autoscaling/v2": "HorizontalPodAutoscaler",
+    "api/coordination/v1": "Lease",
+    "api/core/v1": "ConfigMap Endpoints Event LimitRange Namespace Node PersistentVolume PersistentVolumeClaim Pod "
+    "PodTemplate ReplicationController ResourceQuota Secret Service ServiceAccount",
     "api/discovery/v1": "EndpointSlice",
     "api/events/v1": "Event",
-    "api/policy/v1": "PodDisruptionBudget",
-    "api/storage/v1": "StorageClass VolumeAttachment",
+    "api/networking/v1": "Ingress IngressClass NetworkPolicy",
+    "api/node/v1": "RuntimeClass",
+    "api/policy/v1": "Eviction PodDisruptionBudget",
+    "api/rbac/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
+    "api/scheduling/v1": "PriorityClass",
+    "api/storage/v1": "CSIDriver StorageClass VolumeAttachment",
 }
 SCALARS = {
     "String": "string",

@@ -2,9 +2,12 @@
 //! of JSON along its type.
 
 mod conform;
+pub mod managed;
+mod normalize;
 pub mod openapi;
 pub mod protobuf;
 mod table;
 
 pub use conform::conform;
+pub use normalize::{Mismatch, check, normalize};
 pub use table::Message;

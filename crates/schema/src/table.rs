@@ -54,8 +54,13 @@ impl Message {
     /// The type of a kind, or another type of a group, such as `PodTemplateSpec` of `v1`.
     #[must_use]
     pub fn find(api_version: &str, name: &str) -> Option<&'static Self> {
+        // Every group has these options.
+        if name == "DeleteOptions" {
+            return MESSAGES.get("io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions");
+        }
         let (group, version) = api_version.split_once('/').unwrap_or(("core", api_version));
-        MESSAGES.get(format!("io.k8s.api.{}.{version}.{name}", group.trim_end_matches(".k8s.io")).as_str())
+        let package = if group == "rbac.authorization.k8s.io" { "rbac" } else { group.trim_end_matches(".k8s.io") };
+        MESSAGES.get(format!("io.k8s.api.{package}.{version}.{name}").as_str())
     }
 
     /// The type that a field refers to.
