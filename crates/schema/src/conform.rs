@@ -36,7 +36,8 @@ fn conform_one(value: &mut Value, kind: Type) {
     }
 }
 
-fn zero(shape: Shape, kind: Type) -> Value {
+/// The value of a field that is not set.
+pub(crate) fn zero(shape: Shape, kind: Type) -> Value {
     match (shape, kind) {
         (Shape::List, _) => json!([]),
         (Shape::Map, _) | (Shape::One, Type::Message(_) | Type::Any) => json!({}),

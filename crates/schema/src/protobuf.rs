@@ -1,6 +1,10 @@
-//! Reads the bodies that Go clients send as protobuf. It knows the fields of access reviews: texts, flags, numbers and messages.
+//! Reads the bodies that Go clients send as protobuf.
 
+use crate::normalize::{Mismatch, normalize};
 use crate::table::{Field, Message, Shape, Type};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use jiff::Timestamp;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use serde_json::{Map, Value};
 
@@ -23,9 +27,9 @@ pub enum ProtobufError {
     /// The table lacks its kind.
     #[error("the kind {0:?} is not known")]
     UnknownKind(String),
-    /// A field has a type that is not read.
-    #[error("the field {0} cannot be read from protobuf: send JSON")]
-    Unsupported(&'static str),
+    /// A field has a value that its type does not allow.
+    #[error(transparent)]
+    Invalid(#[from] Mismatch),
 }
 
 /// A field on the wire.
@@ -40,25 +44,37 @@ impl<'a> Wire<'a> {
         if let Self::Bytes(bytes) = self { Ok(bytes) } else { Err(ProtobufError::Malformed) }
     }
 
+    /// A field that is missing counts as no bytes, and so as 0.
+    fn number(self) -> Result<i64, ProtobufError> {
+        match self {
+            Self::Number(number) => Ok(number.cast_signed()),
+            Self::Bytes([]) => Ok(0),
+            Self::Bytes(_) => Err(ProtobufError::Malformed),
+        }
+    }
+
     fn text(self) -> Result<&'a str, ProtobufError> {
         std::str::from_utf8(self.bytes()?).map_err(|_| ProtobufError::Malformed)
     }
 }
 
-/// The object in a body. Zeros are left out, because Go sends them for the fields that are not set. So are unknown fields, which newer
-/// clients send.
+/// The object in a body, in the form of [`normalize`]. Go sends zeros for the fields that are not set, so they are left out unless
+/// they are meant. So are unknown fields, which newer clients send.
 ///
 /// # Errors
 /// If the body is damaged, or of an unknown kind.
 pub fn decode(body: &[u8]) -> Result<Value, ProtobufError> {
     let mut reader = Reader { fields_left: FIELDS_MAX };
-    let [type_meta, raw] = reader.pair(body.strip_prefix(MAGIC).ok_or(ProtobufError::Malformed)?)?;
-    let [api_version, kind] = reader.pair(type_meta.bytes()?)?;
+    let [type_meta, raw] = reader.first(body.strip_prefix(MAGIC).ok_or(ProtobufError::Malformed)?)?;
+    let [api_version, kind] = reader.first(type_meta.bytes()?)?;
     let (api_version, kind) = (api_version.text()?, kind.text()?);
     let message = Message::find(api_version, kind).ok_or_else(|| ProtobufError::UnknownKind(kind.to_owned()))?;
-    let mut object = reader.message(raw.bytes()?, message)?;
+    let mut object = Map::new();
+    reader.message(raw.bytes()?, message, &[], &mut object)?;
     object.extend([("apiVersion".to_owned(), api_version.into()), ("kind".to_owned(), kind.into())]);
-    Ok(object.into())
+    let mut object = object.into();
+    normalize(&mut object, message)?;
+    Ok(object)
 }
 
 /// No type of the table contains itself, so the depth of a body needs no limit.
@@ -67,54 +83,114 @@ struct Reader {
 }
 
 impl Reader {
+    fn count_field(&mut self) -> Result<(), ProtobufError> {
+        self.fields_left = self.fields_left.checked_sub(1).ok_or(ProtobufError::TooLarge)?;
+        Ok(())
+    }
+
     fn fields<'a>(&mut self, mut bytes: &'a [u8]) -> Result<Vec<(u32, Wire<'a>)>, ProtobufError> {
         let mut fields = Vec::new();
         while !bytes.is_empty() {
-            self.fields_left = self.fields_left.checked_sub(1).ok_or(ProtobufError::TooLarge)?;
+            self.count_field()?;
             fields.push(next_field(&mut bytes).ok_or(ProtobufError::Malformed)?);
         }
         Ok(fields)
     }
 
-    /// The fields 1 and 2 of a message.
-    fn pair<'a>(&mut self, bytes: &'a [u8]) -> Result<[Wire<'a>; 2], ProtobufError> {
-        let fields = self.fields(bytes)?;
-        let last = |wanted| fields.iter().rfind(|(number, _)| *number == wanted).map(|(_, wire)| *wire);
-        Ok([1, 2].map(|number| last(number).unwrap_or(Wire::Bytes(&[]))))
+    /// The fields 1 to `N` of a message.
+    fn first<'a, const N: usize>(&mut self, bytes: &'a [u8]) -> Result<[Wire<'a>; N], ProtobufError> {
+        let mut first = [Wire::Bytes(&[]); N];
+        for (number, wire) in self.fields(bytes)? {
+            if let Some(place) = (1..).zip(&mut first).find(|(own, _)| *own == number) {
+                *place.1 = wire;
+            }
+        }
+        Ok(first)
     }
 
-    fn message(&mut self, bytes: &[u8], message: &Message) -> Result<Map<String, Value>, ProtobufError> {
-        let mut object = Map::new();
+    /// Adds the fields of a message to `object`. `outer` has the numbers that lead to it, if JSON inlines it in `message`.
+    fn message(
+        &mut self,
+        bytes: &[u8],
+        message: &Message,
+        outer: &[u32],
+        object: &mut Map<String, Value>,
+    ) -> Result<(), ProtobufError> {
         for (number, wire) in self.fields(bytes)? {
-            let Some(field) = message.fields.iter().find(|field| field.number == Some(number)) else { continue };
-            match field.shape {
-                Shape::One => match self.value(wire, field)? {
-                    zero if zero.is_null() || zero == "" || zero == 0 || zero == false => {}
-                    value => drop(object.insert(field.name.to_owned(), value)),
-                },
-                Shape::List => {
-                    if let Value::Array(items) = object.entry(field.name).or_insert_with(|| Value::Array(Vec::new())) {
-                        items.push(self.value(wire, field)?);
-                    }
-                }
-                Shape::Map => {
-                    let [key, value] = self.pair(wire.bytes()?)?;
-                    object.entry(field.name).or_insert(Value::Null)[key.text()?] = self.value(value, field)?;
+            let is_at =
+                |field: &&Field| field.numbers.strip_prefix(outer).is_some_and(|rest| rest.first() == Some(&number));
+            let Some(field) = message.fields.iter().find(is_at) else { continue };
+            if field.numbers.len() > outer.len() + 1 {
+                self.message(wire.bytes()?, message, &field.numbers[..=outer.len()], object)?;
+                continue;
+            }
+            let place = object.entry(field.name).or_insert(Value::Null);
+            match (field.shape, place) {
+                (Shape::One, place) => *place = self.value(wire, field.kind)?,
+                (Shape::List, Value::Array(items)) => items.extend(self.elements(wire, field.kind)?),
+                (Shape::List, place) => *place = self.elements(wire, field.kind)?.into(),
+                (Shape::Map, place) => {
+                    let [key, value] = self.first(wire.bytes()?)?;
+                    place[key.text()?] =
+                        if field.kind == Type::Any { self.texts(value)? } else { self.value(value, field.kind)? };
                 }
             }
         }
-        Ok(object)
+        Ok(())
     }
 
-    fn value(&mut self, wire: Wire<'_>, field: &Field) -> Result<Value, ProtobufError> {
-        Ok(match (field.kind, wire) {
-            (Type::Text, _) => wire.text()?.into(),
-            (Type::Message(name), _) => self.message(wire.bytes()?, Message::named(name))?.into(),
-            (Type::Flag, Wire::Number(number)) => (number != 0).into(),
-            (Type::Int32 | Type::Int64, Wire::Number(number)) => number.cast_signed().into(),
-            (Type::Flag | Type::Int32 | Type::Int64, Wire::Bytes(_)) => return Err(ProtobufError::Malformed),
-            (_, Wire::Bytes([])) => Value::Null,
-            (_, _) => return Err(ProtobufError::Unsupported(field.name)),
+    /// One element of a list, or several numbers that are packed.
+    fn elements(&mut self, wire: Wire<'_>, kind: Type) -> Result<Vec<Value>, ProtobufError> {
+        let (Type::Int32 | Type::Int64, Wire::Bytes(mut packed)) = (kind, wire) else {
+            return Ok(vec![self.value(wire, kind)?]);
+        };
+        let mut numbers = Vec::new();
+        while !packed.is_empty() {
+            self.count_field()?;
+            numbers.push(decode_varint(&mut packed).map_err(|_| ProtobufError::Malformed)?.cast_signed().into());
+        }
+        Ok(numbers)
+    }
+
+    /// A list of texts that is a value of a map. The table calls it `any`.
+    fn texts(&mut self, wire: Wire<'_>) -> Result<Value, ProtobufError> {
+        self.fields(wire.bytes()?)?
+            .into_iter()
+            .filter(|(number, _)| *number == 1)
+            .map(|(_, text)| text.text())
+            .collect()
+    }
+
+    fn value(&mut self, wire: Wire<'_>, kind: Type) -> Result<Value, ProtobufError> {
+        Ok(match kind {
+            Type::Text => wire.text()?.into(),
+            Type::Bytes => STANDARD.encode(wire.bytes()?).into(),
+            Type::Flag => (wire.number()? != 0).into(),
+            Type::Int32 | Type::Int64 => wire.number()?.into(),
+            Type::Time | Type::MicroTime if wire.bytes()?.is_empty() => Value::Null,
+            Type::Time | Type::MicroTime => {
+                let [seconds, nanos] = self.first(wire.bytes()?)?;
+                let nanos = i32::try_from(nanos.number()?).map_err(|_| ProtobufError::Malformed)?;
+                let time = Timestamp::new(seconds.number()?, nanos).map_err(|_| ProtobufError::Malformed)?;
+                format!("{time:.6}").into()
+            }
+            Type::Quantity => {
+                let [text] = self.first(wire.bytes()?)?;
+                if text.text()?.is_empty() { "0".into() } else { text.text()?.into() }
+            }
+            Type::IntOrText => {
+                let [is_text, number, text] = self.first(wire.bytes()?)?;
+                if is_text.number()? == 0 { number.number()?.into() } else { text.text()?.into() }
+            }
+            Type::Any => match self.first::<1>(wire.bytes()?)?[0].bytes()? {
+                [] => Value::Null,
+                json => serde_json::from_slice(json).map_err(|_| ProtobufError::Malformed)?,
+            },
+            Type::Message(name) => {
+                let mut object = Map::new();
+                self.message(wire.bytes()?, Message::named(name), &[], &mut object)?;
+                object.into()
+            }
         })
     }
 }
@@ -162,6 +238,38 @@ mod tests {
         assert_eq!(decode(&[MAGIC, &[0x18, 0].repeat(FIELDS_MAX + 1)].concat()), Err(ProtobufError::TooLarge));
     }
 
+    fn body(api_version: &str, kind: &str, raw: &[u8]) -> Vec<u8> {
+        let type_meta = [field(1, api_version.as_bytes()), field(2, kind.as_bytes())].concat();
+        [MAGIC, &field(1, &type_meta), &field(2, raw)].concat()
+    }
+
+    /// Has every wrapper, and structs that JSON inlines.
+    fn pod() -> Vec<u8> {
+        let volume = [field(1, b"v"), field(2, &field(19, &field(1, &field(1, b"c"))))].concat();
+        let limit = [field(1, b"memory"), field(2, &field(1, b"1024Mi"))].concat();
+        let probe = field(1, &field(3, &field(1, &[8, 0, 16, 80, 26, 0])));
+        let container = [field(1, b"a"), field(5, b""), field(8, &field(1, &limit)), field(11, &probe)].concat();
+        let groups = [&[32, 1][..], &field(4, &[2, 3])].concat();
+        // The numbers are `terminationGracePeriodSeconds` and `hostNetwork`.
+        let spec = [field(1, &volume), field(2, &container), vec![32, 0, 88, 0], field(14, &groups)].concat();
+        let metadata = [field(8, &[8, 60]), field(17, &field(7, &field(1, b"{}")))].concat();
+        body("v1", "Pod", &[field(1, &metadata), field(2, &spec)].concat())
+    }
+
+    #[test]
+    fn wrappers_are_unwrapped_and_only_meant_zeros_stay() {
+        let container = json!({"name": "a", "resources": {"limits": {"memory": "1Gi"}},
+            "readinessProbe": {"tcpSocket": {"port": 80}}});
+        let expected = json!({"apiVersion": "v1", "kind": "Pod",
+            "metadata": {"creationTimestamp": "1970-01-01T00:01:00Z", "managedFields": [{"fieldsV1": {}}]},
+            "spec": {"volumes": [{"name": "v", "configMap": {"name": "c"}}], "containers": [container],
+                "terminationGracePeriodSeconds": 0, "securityContext": {"supplementalGroups": [1, 2, 3]}}});
+        assert_eq!(decode(&pod()), Ok(expected));
+        let secret = body("v1", "Secret", &field(2, &[field(1, b"k"), field(2, &[255, 0])].concat()));
+        assert_eq!(decode(&secret).unwrap()["data"], json!({"k": "/wA="}));
+        assert_eq!(decode(&body("apps/v1", "DeleteOptions", &[8, 0])).unwrap()["gracePeriodSeconds"], 0);
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
@@ -176,7 +284,7 @@ mod tests {
             damage in proptest::collection::vec(any::<(prop::sample::Index, u8)>(), 1..4),
             cut in 0..8usize,
         ) {
-            let mut body = review("get", "web-0");
+            let mut body = pod();
             damage.into_iter().for_each(|(at, byte)| *at.get_mut(&mut body) = byte);
             let decoded = decode(&body[..body.len() - cut]);
             prop_assert!(decoded.is_err() || decoded.is_ok_and(|object| object["kind"].is_string()));

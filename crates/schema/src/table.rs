@@ -11,18 +11,52 @@ pub struct Message {
     /// Such as `io.k8s.api.core.v1.Pod`.
     pub(crate) name: &'static str,
     pub(crate) fields: Vec<Field>,
+    /// Whether server-side apply treats it as one value.
+    pub(crate) is_atomic: bool,
 }
 
 #[derive(Debug)]
 pub(crate) struct Field {
     /// Its name in JSON.
     pub(crate) name: &'static str,
-    /// Its number in protobuf, unless it is a part of another field there.
-    pub(crate) number: Option<u32>,
+    /// Its number in protobuf, after those of the messages around it that JSON inlines. Empty if protobuf lacks it.
+    pub(crate) numbers: Vec<u32>,
     pub(crate) shape: Shape,
     /// The type of the value, or of each element.
     pub(crate) kind: Type,
     pub(crate) is_required: bool,
+    /// Whether a zero differs from no value.
+    pub(crate) is_pointer: bool,
+    /// Whether Go encodes it even if it is zero.
+    pub(crate) is_always_encoded: bool,
+    pub(crate) ownership: Ownership,
+    /// Its value in the key of a list's element, if it is missing.
+    pub(crate) key_default: Option<&'static str>,
+    patch_strategy: PatchStrategy,
+}
+
+/// The parts of a field that server-side apply gives to different managers.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Ownership {
+    /// None: it is one value.
+    Atomic,
+    /// The entries of a map, or the fields of a type that is not atomic itself.
+    Granular,
+    /// The scalars of a list.
+    Set,
+    /// The elements of a list, which these fields identify.
+    Keyed(Vec<&'static str>),
+}
+
+/// How a strategic merge patch treats a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PatchStrategy {
+    /// The list of the patch replaces it.
+    Replace,
+    /// It is a set of scalars.
+    Set,
+    /// Elements with the same value in this field are merged.
+    MergeBy(&'static str),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,9 +97,32 @@ impl Message {
         MESSAGES.get(format!("io.k8s.api.{package}.{version}.{name}").as_str())
     }
 
+    /// The type of a field or of its elements, if the field exists and that type has fields.
+    #[must_use]
+    pub fn child(&self, field: &str) -> Option<&'static Self> {
+        self.field(field)?.message()
+    }
+
+    /// How a strategic merge patch treats a field, if it exists.
+    #[must_use]
+    pub fn patch_strategy(&self, field: &str) -> Option<PatchStrategy> {
+        self.field(field).map(|field| field.patch_strategy)
+    }
+
+    pub(crate) fn field(&self, name: &str) -> Option<&Field> {
+        self.fields.iter().find(|field| field.name == name)
+    }
+
     /// The type that a field refers to.
     pub(crate) fn named(name: &str) -> &'static Self {
         &MESSAGES[name]
+    }
+}
+
+impl Field {
+    /// The type of the value or of each element, if that has fields.
+    pub(crate) fn message(&self) -> Option<&'static Message> {
+        if let Type::Message(name) = self.kind { Some(Message::named(name)) } else { None }
     }
 }
 
@@ -73,19 +130,47 @@ fn read(table: &'static str) -> BTreeMap<&'static str, Message> {
     let mut messages: Vec<Message> = Vec::new();
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         match (&line.split(' ').collect::<Vec<_>>()[..], messages.last_mut()) {
-            (&[name], _) => messages.push(Message { name, fields: Vec::new() }),
-            (&["", name, number, kind, ref marks @ ..], Some(message)) => {
-                let shapes = [("[]", Shape::List), ("{}", Shape::Map)].into_iter();
-                let (shape, kind) = { shapes }
-                    .find_map(|(sign, shape)| Some((shape, kind.strip_prefix(sign)?)))
-                    .unwrap_or((Shape::One, kind));
-                let (number, kind, is_required) = (number.parse().ok(), read_type(kind), marks == ["!"]);
-                message.fields.push(Field { name, number, shape, kind, is_required });
+            (&["", name, numbers, kind, ref marks @ ..], Some(message)) => {
+                message.fields.push(read_field(name, numbers, kind, marks));
             }
+            (&[name], _) => messages.push(Message { name, fields: Vec::new(), is_atomic: false }),
+            (&[name, "atomic"], _) => messages.push(Message { name, fields: Vec::new(), is_atomic: true }),
             _ => unreachable!("invariant: the table has no line such as {line:?}"),
         }
     }
     messages.into_iter().map(|message| (message.name, message)).collect()
+}
+
+fn read_field(name: &'static str, numbers: &str, kind: &'static str, marks: &[&'static str]) -> Field {
+    let (shape, kind) = [("[]", Shape::List), ("{}", Shape::Map)]
+        .into_iter()
+        .find_map(|(sign, shape)| Some((shape, kind.strip_prefix(sign)?)))
+        .unwrap_or((Shape::One, kind));
+    let has = |mark| marks.contains(&mark);
+    let value = |prefix| marks.iter().find_map(|mark| mark.strip_prefix(prefix));
+    let ownership = match value("keys=") {
+        Some(keys) => Ownership::Keyed(keys.split(',').collect()),
+        None if has("set") => Ownership::Set,
+        None if has("atomic") || shape == Shape::List => Ownership::Atomic,
+        None => Ownership::Granular,
+    };
+    let patch_strategy = match value("merge=") {
+        Some(key) => PatchStrategy::MergeBy(key),
+        None if has("merge") => PatchStrategy::Set,
+        None => PatchStrategy::Replace,
+    };
+    Field {
+        name,
+        numbers: numbers.split('.').filter_map(|number| number.parse().ok()).collect(),
+        shape,
+        kind: read_type(kind),
+        is_required: has("!"),
+        is_pointer: has("pointer"),
+        is_always_encoded: has("always"),
+        ownership,
+        key_default: value("default="),
+        patch_strategy,
+    }
 }
 
 fn read_type(word: &'static str) -> Type {
@@ -117,5 +202,36 @@ mod tests {
             Message::find("storage.k8s.io/v1", "StorageClass").unwrap().name,
             "io.k8s.api.storage.v1.StorageClass"
         );
+    }
+
+    #[test]
+    fn kinds_are_found_by_their_api_version() {
+        for (api_version, kind) in [
+            ("rbac.authorization.k8s.io/v1", "Role"),
+            ("autoscaling/v2", "HorizontalPodAutoscaler"),
+            ("admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicyBinding"),
+            ("v1", "DeleteOptions"),
+            ("apps/v1", "DeleteOptions"),
+        ] {
+            assert!(Message::find(api_version, kind).is_some(), "{api_version} {kind}");
+        }
+    }
+
+    #[test]
+    fn the_keys_of_lists_are_fields_of_their_elements() {
+        for field in MESSAGES.values().flat_map(|message| &message.fields) {
+            if let Ownership::Keyed(keys) = &field.ownership {
+                assert!(keys.iter().all(|key| field.message().unwrap().field(key).is_some()), "{field:?}");
+            }
+        }
+    }
+
+    /// The functions that follow a type have no limit of their own on their recursion.
+    #[test]
+    fn no_type_contains_itself() {
+        fn is_within(message: &Message, levels: usize) -> bool {
+            levels > 0 && message.fields.iter().filter_map(Field::message).all(|inner| is_within(inner, levels - 1))
+        }
+        assert!(MESSAGES.values().all(|message| is_within(message, 16)));
     }
 }

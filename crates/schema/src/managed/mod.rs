@@ -1,35 +1,214 @@
-//! Server-side apply.
-use crate::Message;
-use serde_json::Value;
+//! Server-side apply, and the record of which manager owns which field in `metadata.managedFields`.
+//!
+//! A manager owns the fields that it has applied last, or whose values it has changed in another way. An apply that changes a
+//! field of another manager is refused unless it is forced. A field that its last owner stops applying is removed.
 
+mod compare;
+mod entries;
+mod error;
+mod last_applied;
+mod merge;
+mod node;
+mod set;
+#[cfg(test)]
+mod tests;
+
+use crate::normalize::{check, normalize};
+use crate::table::Message;
+use compare::{Changes, applied_fields};
+use entries::{Entries, Entry, FIELD, Operation, Owner};
+use node::Node;
+use serde_json::{Value, json};
+use set::FieldSet;
+
+pub use error::{ApplyError, Conflict};
+
+/// The metadata that can have an owner. The rest belongs to the server.
+const OWNED_METADATA: [&str; 5] = ["f:labels", "f:annotations", "f:finalizers", "f:ownerReferences", "f:generateName"];
+/// The metadata that a write of the status can change.
+const STATUS_METADATA: [&str; 2] = ["f:labels", "f:annotations"];
+/// The owner of the fields of an object that has no managers at its first apply.
+const BEFORE_FIRST_APPLY: &str = "before-first-apply";
+
+/// The author of a write.
 #[derive(Clone, Copy, Debug)]
 pub struct Manager<'a> {
+    /// The parameter `fieldManager`.
     pub name: &'a str,
+    /// The version of the object, such as `apps/v1`.
     pub api_version: &'a str,
+    /// Empty, `status` or `scale`. The objects are always whole ones, and never a `Scale`.
     pub subresource: &'a str,
+    /// The time of the write in RFC 3339, in UTC and whole seconds.
     pub time: &'a str,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ApplyError {
-    #[error("Apply failed with conflicts")]
-    Conflicts(Vec<Conflict>),
-    #[error("{0}")]
-    Invalid(String),
+impl Manager<'_> {
+    /// Leaves the paths that this manager can own.
+    fn restrict(&self, fields: &mut FieldSet) {
+        let is_status = self.subresource == "status";
+        let mut metadata = fields.take("f:metadata");
+        metadata.is_member = false;
+        metadata.retain(|step| if is_status { &STATUS_METADATA[..] } else { &OWNED_METADATA }.contains(&step));
+        fields.retain(|step| !matches!(step, "f:apiVersion" | "f:kind") && (step == "f:status") == is_status);
+        fields.put("f:metadata", metadata);
+    }
+
+    /// The differences in the fields that this manager can own.
+    fn changes(&self, old: &Value, new: &Value, message: &Message) -> Changes {
+        let mut changes = Changes::between(old, new, Node::Struct(message));
+        for fields in [&mut changes.added, &mut changes.modified, &mut changes.removed] {
+            self.restrict(fields);
+        }
+        changes
+    }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Conflict {
-    pub field: String,
-    pub message: String,
+/// The object after a server-side apply, normalized but without new defaults. `live` is absent for a creation. Fields that the
+/// manager cannot own, such as `status`, are merged too: the caller resets them as for any other write.
+///
+/// # Errors
+/// If `applied` does not fit its type, or if it changes fields of other managers without `force`.
+pub fn apply(
+    live: Option<&Value>,
+    applied: &Value,
+    message: &Message,
+    manager: &Manager<'_>,
+    force: bool,
+) -> Result<Value, ApplyError> {
+    let mut fields = fields_to_apply(applied, message)?;
+    manager.restrict(&mut fields);
+    let before = comparable(live, message);
+    let mut entries = live.map(entries::read).unwrap_or_default();
+    if entries.is_empty() {
+        let first = Manager { name: BEFORE_FIRST_APPLY, ..*manager };
+        record_update(&mut entries, &comparable(None, message), &before, message, &first);
+    }
+    let owner = Owner::new(Operation::Apply, manager);
+    let last = entries.remove(&owner).unwrap_or_default();
+    let mut owned = fields.clone();
+    entries.values().for_each(|entry| owned.add(&entry.fields));
+
+    let mut object = live.cloned().unwrap_or_else(|| json!({}));
+    merge::merge(&mut object, applied, Node::Struct(message));
+    merge::prune(&mut object, Node::Struct(message), &last.fields, &owned);
+    // As in Kubernetes, the applied spelling counts: `0.5` conflicts with another manager's `500m`.
+    let Changes { modified, removed, .. } = manager.changes(&before, &comparable(Some(&object), message), message);
+    if !force {
+        refuse_conflicts(&entries, &modified, &before, message, manager)?;
+    }
+    normalize(&mut object, message).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
+
+    // An applied zero that is not stored adds nothing, so several managers can share it.
+    let added = manager.changes(&before, &comparable(Some(&object), message), message).added;
+    let changed = Changes { added, modified, removed }.all();
+    for entry in entries.values_mut() {
+        entry.fields.remove(&changed);
+    }
+    let time = if live == Some(&object) { last.time } else { manager.time.to_owned() };
+    entries.insert(owner, Entry { api_version: manager.api_version.to_owned(), time, fields });
+    entries::write(&mut object, &entries);
+    if manager.name == last_applied::MANAGER {
+        last_applied::refresh(&mut object, applied);
+    }
+    Ok(object)
 }
 
-pub fn apply(_: Option<&Value>, applied: &Value, _: &Message, _: &Manager<'_>, _: bool) -> Result<Value, ApplyError> {
-    Ok(applied.clone())
+fn fields_to_apply(applied: &Value, message: &Message) -> Result<FieldSet, ApplyError> {
+    let unknown = check(applied, message).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
+    if let Some(path) = unknown.first() {
+        return Err(ApplyError::Invalid(format!(".{path}: field not declared in schema")));
+    }
+    if !applied["metadata"][FIELD].is_null() {
+        return Err(ApplyError::Invalid("metadata.managedFields must be nil".to_owned()));
+    }
+    applied_fields(applied, Node::Struct(message))
+        .map_err(|path| ApplyError::Invalid(format!("{path}: duplicate entries for this key")))
 }
 
-pub fn update(_: Option<&Value>, _: &mut Value, _: &Message, _: &Manager<'_>) -> Result<(), String> {
+/// Only modified fields can conflict. An added one may still have an owner, because a removal over gRPC updates no entry.
+fn refuse_conflicts(
+    others: &Entries,
+    modified: &FieldSet,
+    live: &Value,
+    message: &Message,
+    manager: &Manager<'_>,
+) -> Result<(), ApplyError> {
+    let mut modified = modified.clone();
+    if manager.name == last_applied::MANAGER
+        && let Some(own) = last_applied::unchanged_fields(live, Node::Struct(message), manager.api_version)
+    {
+        modified.remove(&own);
+    }
+    let contested: Vec<_> =
+        others.iter().map(|(owner, entry)| (owner, entry.fields.clone().remove(&modified))).collect();
+    let conflicts = error::list_conflicts(&contested);
+    if conflicts.is_empty() { Ok(()) } else { Err(ApplyError::Conflicts(conflicts)) }
+}
+
+/// Records a write that is no apply in the entries of `new`, which is normalized and has its defaults.
+///
+/// The entries that `new` brings replace the live ones, unless they are absent or malformed, or a subresource is written. `[{}]`
+/// clears them. An existing object without entries gets none until its first apply.
+///
+/// # Errors
+/// If `new` or its metadata is no object.
+pub fn update(live: Option<&Value>, new: &mut Value, message: &Message, manager: &Manager<'_>) -> Result<(), String> {
+    if !new.is_object() || new.get("metadata").is_some_and(|metadata| !metadata.is_object()) {
+        return Err("expected an object whose metadata is an object".to_owned());
+    }
+    let is_whole = manager.subresource.is_empty();
+    let is_cleared = is_whole && new["metadata"][FIELD] == json!([{}]);
+    let mut entries = if is_whole { entries::read(new) } else { Entries::new() };
+    if entries.is_empty() && !is_cleared {
+        entries = live.map(entries::read).unwrap_or_default();
+    }
+    if live.is_none() || !entries.is_empty() {
+        record_update(&mut entries, &comparable(live, message), &comparable(Some(new), message), message, manager);
+        entries::limit_updates(&mut entries);
+    }
+    entries::write(new, &entries);
     Ok(())
 }
 
-pub fn keep_times(_live: &Value, _new: &mut Value) {}
+fn record_update(entries: &mut Entries, old: &Value, new: &Value, message: &Message, manager: &Manager<'_>) {
+    let changes = manager.changes(old, new, message);
+    let mut written = changes.added.clone();
+    written.add(&changes.modified);
+    let changed = changes.all();
+    for entry in entries.values_mut() {
+        entry.fields.remove(&changed);
+    }
+    if !written.is_empty() {
+        let entry = entries.entry(Owner::new(Operation::Update, manager)).or_default();
+        entry.fields.add(&written);
+        entry.api_version = manager.api_version.to_owned();
+        entry.time = manager.time.to_owned();
+    }
+}
+
+/// An object in the form in which Kubernetes compares it. A creation starts from an empty one.
+fn comparable(object: Option<&Value>, message: &Message) -> Value {
+    let mut object = object.cloned().unwrap_or_else(|| json!({}));
+    node::add_zeros(&mut object, message);
+    object
+}
+
+/// Makes `new` equal to `live` if they differ only in the times and the order of their entries, so that the write makes no revision.
+pub fn keep_times(live: &Value, new: &mut Value) {
+    let without_times = |object: &Value| {
+        let mut object = object.clone();
+        if let Some(Value::Array(entries)) = object.pointer_mut("/metadata/managedFields") {
+            for entry in entries.iter_mut().filter_map(Value::as_object_mut) {
+                entry.remove("time");
+            }
+            entries.sort_by_cached_key(|entry| {
+                ["manager", "operation", "apiVersion", "subresource"].map(|name| entry[name].to_string())
+            });
+        }
+        object
+    };
+    if without_times(live) == without_times(new) {
+        new.clone_from(live);
+    }
+}

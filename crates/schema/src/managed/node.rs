@@ -1,0 +1,101 @@
+//! The structure of a value for server-side apply: its parts, and the steps that lead to them.
+
+use super::set::{field_step, key_step, value_step};
+use crate::conform::zero;
+use crate::scalar::int64;
+use crate::table::{Field, Message, Ownership, Shape, Type};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The type of a value.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Node<'a> {
+    /// It has no parts.
+    Leaf,
+    Struct(&'a Message),
+    Map(&'a Field),
+    /// A set, or a list with keys.
+    List(&'a Field),
+}
+
+/// The values that one step leads to. There are several if a list has a key more than once.
+pub(super) struct Part<'a, 'v> {
+    pub(super) node: Node<'a>,
+    pub(super) values: Vec<&'v Value>,
+}
+
+impl<'a> Node<'a> {
+    fn of(field: &'a Field) -> Self {
+        match (&field.ownership, field.shape) {
+            (Ownership::Atomic, _) => Self::Leaf,
+            (_, Shape::One) => Self::element_of(field),
+            (_, Shape::Map) => Self::Map(field),
+            (_, Shape::List) => Self::List(field),
+        }
+    }
+
+    fn element_of(field: &Field) -> Self {
+        field.message().filter(|message| !message.is_atomic).map_or(Self::Leaf, Self::Struct)
+    }
+
+    /// The type of a field, of an entry of a map, or of any element of a list.
+    pub(super) fn child(self, name: &str) -> Self {
+        match self {
+            Self::Leaf => Self::Leaf,
+            Self::Struct(message) => message.field(name).map_or(Self::Leaf, Self::of),
+            Self::Map(field) | Self::List(field) => Self::element_of(field),
+        }
+    }
+
+    pub(super) fn parts<'v>(self, value: &'v Value) -> BTreeMap<String, Part<'a, 'v>> {
+        let mut parts = BTreeMap::new();
+        let mut add =
+            |step, node, value| parts.entry(step).or_insert(Part { node, values: Vec::new() }).values.push(value);
+        match (self, value) {
+            (Self::Struct(_) | Self::Map(_), Value::Object(fields)) => {
+                fields.iter().for_each(|(name, value)| add(field_step(name), self.child(name), value));
+            }
+            (Self::List(field), Value::Array(items)) => {
+                items.iter().for_each(|item| add(element_step(field, item), Self::element_of(field), item));
+            }
+            _ => {}
+        }
+        parts
+    }
+}
+
+/// The step to an element of a list.
+pub(super) fn element_step(list: &Field, element: &Value) -> String {
+    let (Ownership::Keyed(keys), Some(message)) = (&list.ownership, list.message()) else { return value_step(element) };
+    let value = |field: &Field| match &element[field.name] {
+        Value::Null if field.is_always_encoded => Some(zero(field.shape, field.kind)),
+        Value::Null => field.key_default.map(Value::from),
+        given => Some(int64(given).map_or_else(|| given.clone(), Value::from)),
+    };
+    key_step(&keys.iter().filter_map(|key| Some((*key, value(message.field(key)?)?))).collect())
+}
+
+/// Adds the fields that Go encodes although they are not set. Kubernetes compares objects in that form, so it decides whether a
+/// manager has added a struct, or only fields of it.
+pub(super) fn add_zeros(value: &mut Value, message: &Message) {
+    let Value::Object(fields) = value else { return };
+    for field in &message.fields {
+        let is_struct = field.shape == Shape::One
+            && matches!(field.kind, Type::Message(_) | Type::Quantity | Type::IntOrText | Type::Time | Type::MicroTime);
+        let is_encoded = field.is_always_encoded || is_struct && !field.is_pointer && field.name != "creationTimestamp";
+        if is_encoded && !fields.contains_key(field.name) {
+            let is_nil = field.is_pointer || field.shape != Shape::One;
+            fields.insert(field.name.to_owned(), if is_nil { Value::Null } else { zero(field.shape, field.kind) });
+        }
+        // A leaf is compared with the applied value as a whole, so it stays as clients see it.
+        match (fields.get_mut(field.name), Node::of(field)) {
+            (Some(value), Node::Struct(inner)) => add_zeros(value, inner),
+            (Some(Value::Array(items)), list @ Node::List(_)) => {
+                if let Node::Struct(inner) = list.child("") {
+                    items.iter_mut().for_each(|item| add_zeros(item, inner));
+                }
+            }
+            _ => {}
+        }
+    }
+}
