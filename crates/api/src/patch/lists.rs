@@ -1,6 +1,33 @@
 //! Which lists of Kubernetes' kinds are merged, and by what. All others are replaced.
 
+use schema::{Message, PatchStrategy};
 use serde_json::Value;
+
+/// The place of a map in an object.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Place<'a> {
+    /// The field that has the map. Empty at the top.
+    pub(super) field: &'a str,
+    /// The type of the map, if the table of types is used and has it.
+    pub(super) message: Option<&'static Message>,
+}
+
+impl Place<'_> {
+    /// The place of the map in a field, or of the elements of the list there.
+    pub(super) fn enter(self, field: &str) -> Place<'_> {
+        Place { field, message: self.message.and_then(|message| message.child(field)) }
+    }
+
+    /// The key of the list in a field. For a field that the table lacks, the names decide.
+    pub(super) fn key(self, list: &str) -> Option<Key> {
+        match self.message.and_then(|message| message.patch_strategy(list)) {
+            Some(PatchStrategy::Replace) => None,
+            Some(PatchStrategy::Set) => Some(Key::Whole),
+            Some(PatchStrategy::MergeBy(field)) => Some(Key::Field(field)),
+            None => Key::of(self.field, list),
+        }
+    }
+}
 
 /// What tells the elements of a merged list apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use schema::Message;
 use serde_json::{Map, Value};
 
-use super::lists::Key;
+use super::lists::{Key, Place};
 use super::{PatchError, leaves_former_type, take_fields};
 
 /// The directive that deletes or replaces a map, an element or a list.
@@ -39,18 +40,20 @@ impl Dialect {
         if directive(patch) == Some("delete") {
             return Err(malformed(DIRECTIVE, "a patch cannot delete its object".to_owned()));
         }
-        self.check_directives("", patch)?;
-        self.merge("", object, patch)
+        let kind = object["apiVersion"].as_str().zip(object["kind"].as_str()).filter(|_| self == Self::Kubernetes);
+        let top = Place { field: "", message: kind.and_then(|(api_version, kind)| Message::find(api_version, kind)) };
+        self.check_directives(top, patch)?;
+        self.merge(top, object, patch)
     }
 
-    /// Refuses a directive that would be left out, or carried out in part. `around` is the field that has `patch`.
-    fn check_directives(self, around: &str, patch: &Value) -> Result<(), PatchError> {
+    /// Refuses a directive that would be left out, or carried out in part.
+    fn check_directives(self, place: Place<'_>, patch: &Value) -> Result<(), PatchError> {
         let Value::Object(fields) = patch else { return Ok(()) };
         for (name, value) in fields {
             match value {
-                _ if name.starts_with('$') => self.check_directive(around, name, fields)?,
+                _ if name.starts_with('$') => self.check_directive(place, name, fields)?,
                 Value::Array(items) => {
-                    let is_merged = self.key(around, name).is_some();
+                    let is_merged = self.key(place, name).is_some();
                     for item in items {
                         match directive(item) {
                             Some("delete") if !is_merged => {
@@ -59,18 +62,18 @@ impl Dialect {
                             Some("merge") if self == Self::Kubernetes => {
                                 return Err(malformed(DIRECTIVE, format!("an element of `{name}` cannot say merge")));
                             }
-                            _ => self.check_directives(name, item)?,
+                            _ => self.check_directives(place.enter(name), item)?,
                         }
                     }
                 }
-                _ => self.check_directives(name, value)?,
+                _ => self.check_directives(place.enter(name), value)?,
             }
         }
         Ok(())
     }
 
     /// Checks the directive `name` among the `fields` of a map.
-    fn check_directive(self, around: &str, name: &str, fields: &Map<String, Value>) -> Result<(), PatchError> {
+    fn check_directive(self, place: Place<'_>, name: &str, fields: &Map<String, Value>) -> Result<(), PatchError> {
         let value = &fields[name];
         if name == DIRECTIVE {
             let is_known = ["delete", "replace", "merge"].iter().any(|word| value == word);
@@ -82,7 +85,7 @@ impl Dialect {
         }
         let listed = value.as_array().ok_or_else(|| malformed(name, "expected a list".to_owned()))?;
         let missing = if let Some(list) = name.strip_prefix(SET_ORDER) {
-            let key = self.key(around, list).unwrap_or(Key::Whole);
+            let key = self.key(place, list).unwrap_or(Key::Whole);
             let listed: BTreeSet<String> = listed.iter().map(|element| key.name(element)).collect();
             let changes = fields.get(list).and_then(Value::as_array).into_iter().flatten();
             let names = changes.filter(|change| directive(change).is_none()).map(|change| key.name(change));
@@ -97,24 +100,23 @@ impl Dialect {
         missing.map_or(Ok(()), |missing| Err(malformed(name, format!("it lacks {missing}, which the patch sets"))))
     }
 
-    /// `around` is the field that has `target`.
-    fn merge(self, around: &str, target: &mut Value, patch: &Value) -> Result<(), PatchError> {
+    fn merge(self, place: Place<'_>, target: &mut Value, patch: &Value) -> Result<(), PatchError> {
         let Value::Object(fields) = patch else {
             *target = without_directives(patch);
             return Ok(());
         };
-        let is_replaced = directive(patch) == Some("replace") || leaves_former_type(around, patch, target);
+        let is_replaced = directive(patch) == Some("replace") || leaves_former_type(place.field, patch, target);
         let mut merged = if is_replaced { Map::new() } else { take_fields(target) };
-        let orders = self.orders(around, &merged, fields);
+        let orders = self.orders(place, &merged, fields);
         for (name, value) in fields.iter().filter(|(name, _)| !name.starts_with('$')) {
             let is_deleted = directive(value) == Some("delete");
-            match (merged.get_mut(name), value, self.key(around, name)) {
+            match (merged.get_mut(name), value, self.key(place, name)) {
                 (Some(Value::Object(known)), ..) if is_deleted && self == Self::Kubernetes => known.clear(),
                 _ if is_deleted || value.is_null() => drop(merged.remove(name)),
                 (Some(Value::Array(list)), Value::Array(changes), Some(key)) => {
-                    *list = self.merge_list(name, key, std::mem::take(list), changes)?;
+                    *list = self.merge_list(place.enter(name), key, std::mem::take(list), changes)?;
                 }
-                _ => self.merge(name, merged.entry(name).or_insert(Value::Null), value)?,
+                _ => self.merge(place.enter(name), merged.entry(name).or_insert(Value::Null), value)?,
             }
         }
         remove_as_directed(&mut merged, fields);
@@ -125,15 +127,20 @@ impl Dialect {
         Ok(())
     }
 
-    fn key(self, around: &str, list: &str) -> Option<Key> {
-        Key::of(around, list).filter(|_| self != Self::Kustomize { has_schema: false })
+    fn key(self, place: Place<'_>, list: &str) -> Option<Key> {
+        place.key(list).filter(|_| self != Self::Kustomize { has_schema: false })
     }
 
     /// The orders that a patch asks for, with those that the lists have before it.
-    fn orders<'a>(self, around: &str, target: &Map<String, Value>, patch: &'a Map<String, Value>) -> Vec<Order<'a>> {
+    fn orders<'a>(
+        self,
+        place: Place<'_>,
+        target: &Map<String, Value>,
+        patch: &'a Map<String, Value>,
+    ) -> Vec<Order<'a>> {
         let order = |(directive, wanted): (&'a String, &Value)| {
             let list = directive.strip_prefix(SET_ORDER)?;
-            let key = self.key(around, list).unwrap_or(Key::Whole);
+            let key = self.key(place, list).unwrap_or(Key::Whole);
             let places = |list: Option<&Value>| {
                 let elements = list.and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
                 elements.iter().enumerate().rev().map(|(at, element)| (key.name(element), at)).collect()
@@ -143,7 +150,14 @@ impl Dialect {
         patch.iter().filter_map(order).collect()
     }
 
-    fn merge_list(self, list: &str, key: Key, known: Vec<Value>, changes: &[Value]) -> Result<Vec<Value>, PatchError> {
+    fn merge_list(
+        self,
+        place: Place<'_>,
+        key: Key,
+        known: Vec<Value>,
+        changes: &[Value],
+    ) -> Result<Vec<Value>, PatchError> {
+        let list = place.field;
         let is_marker = |change: &Value| directive(change) == Some("replace");
         if self != Self::Kubernetes {
             refuse_ignored(list, key, &known, changes)?;
@@ -177,7 +191,7 @@ impl Dialect {
                 elements.push(Element { value: Value::Null, former: None, wanted: None });
             }
             elements[at].wanted.get_or_insert(wanted);
-            self.merge(list, &mut elements[at].value, change)?;
+            self.merge(place, &mut elements[at].value, change)?;
         }
         match (self, second) {
             (Self::Kubernetes, _) => {

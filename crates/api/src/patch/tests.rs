@@ -222,3 +222,35 @@ fn operations_are_carried_out_together_or_not_at_all() {
         ("operation 1: path \"/nowhere\" not found in the object", object)
     );
 }
+
+#[test]
+fn the_table_of_types_decides_for_the_fields_that_it_has() {
+    let object = |kind, spec| json!({"apiVersion": "v1", "kind": kind, "spec": spec});
+    for (kind, list, old, new, is_merged, is_merged_by_kustomize) in [
+        ("Node", "podCIDRs", json!("a"), json!("b"), true, false),
+        ("Namespace", "finalizers", json!("a"), json!("b"), false, true),
+        ("Service", "ports", json!({"port": 1}), json!({"port": 2}), true, true),
+        // The table lacks this field, and this kind.
+        ("Node", "conditions", json!({"type": "a"}), json!({"type": "b"}), true, true),
+        ("Other", "volumes", json!({"name": "a"}), json!({"name": "b"}), true, true),
+    ] {
+        for (dialect, is_merged) in [(PatchKind::Strategic, is_merged), (PatchKind::Kustomize, is_merged_by_kustomize)]
+        {
+            let expected = object(kind, if is_merged { json!({list: [new, old]}) } else { json!({list: [new]}) });
+            assert_patched(dialect, &object(kind, json!({list: [old]})), &json!({"spec": {list: [new]}}), &expected);
+        }
+    }
+}
+
+#[test]
+fn new_elements_come_first_unless_the_patch_places_them() {
+    let named = |names: &str| names.chars().map(|name| json!({"name": name})).collect::<Value>();
+    let pod = |names| json!({"apiVersion": "v1", "kind": "Pod", "spec": {"containers": named(names)}});
+    for (spec, expected) in [
+        (json!({"containers": named("c")}), "cab"),
+        (json!({"containers": named("bc")}), "abc"),
+        (json!({"containers": named("c"), "$setElementOrder/containers": named("bca")}), "bca"),
+    ] {
+        assert_patched(PatchKind::Strategic, &pod("ab"), &json!({"spec": spec}), &pod(expected));
+    }
+}
