@@ -22,6 +22,8 @@ enum Name {
     Tickets,
     /// Three pods that write to their volumes all the time.
     Ledger,
+    /// A pod without a volume and a pod with one, on one node. In a partition, only the first is replaced.
+    Contrast,
     /// Three members of etcd.
     Etcd,
     /// Three memcached servers without volumes.
@@ -42,6 +44,7 @@ impl Name {
             Self::Web => include_str!("../../../../cluster-config/examples/web.yaml"),
             Self::Tickets => include_str!("../../../../cluster-config/examples/tickets.yaml"),
             Self::Ledger => include_str!("../../../../cluster-config/examples/ledger.yaml"),
+            Self::Contrast => include_str!("../../../../cluster-config/examples/contrast.yaml"),
             Self::Etcd => include_str!("../../../../cluster-config/examples/etcd.yaml"),
             Self::Memcached => include_str!("../../../../cluster-config/examples/memcached.yaml"),
             Self::Nginx => include_str!("../../../../cluster-config/examples/nginx.yaml"),
