@@ -221,7 +221,7 @@ fn a_partition_updates_from_the_highest_down_to_itself(cluster: &Cluster) {
 
 /// Each pod is stopped, made anew and available before the next is touched, and no other is.
 #[track_caller]
-fn is_updated_one_at_a_time(events: &[Event], names: &[String]) {
+pub(crate) fn is_updated_one_at_a_time(events: &[Event], names: &[String]) {
     let steps = ["PodDeletionRequested", "PodRemoved", "PodCreated", "PodBecameAvailable"];
     let expected: Vec<_> = names.iter().flat_map(|name| steps.map(|step| (step, name.as_str()))).collect();
     assert_eq!(what_happened(events, &steps), expected);

@@ -1,76 +1,12 @@
 //! The oldest and the newest kubectl. The oldest forwards ports over SPDY, and the newest over WebSocket.
 
 use super::apply_shop;
+use super::driver::{Kubectl, NEWEST, OLDEST};
 use crate::console::Console;
-use crate::harness::{Cluster, Follower, PATIENCE, SMALL, Said};
-use crate::needs;
+use crate::harness::{Cluster, Follower, PATIENCE, SMALL};
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
-
-const OLDEST: &str = "kubectl-1.30";
-const NEWEST: &str = "kubectl";
-
-/// A kubectl for a cluster.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Kubectl<'a> {
-    cluster: &'a Cluster,
-    program: &'static str,
-    /// Whether `exec`, `attach` and `cp` use WebSocket.
-    has_websockets: bool,
-}
-
-impl<'a> Kubectl<'a> {
-    pub(crate) fn newest(cluster: &'a Cluster) -> Self {
-        Self::new(cluster, NEWEST)
-    }
-
-    fn new(cluster: &'a Cluster, program: &'static str) -> Self {
-        needs::program(program);
-        Self { cluster, program, has_websockets: true }
-    }
-
-    /// The words of `line`, and then the others.
-    fn command(self, line: &str, more: &[&str]) -> Command {
-        let (mut command, dir) = (Command::new(self.program), self.cluster.working_dir());
-        command.args(line.split_whitespace()).args(more).current_dir(dir).stdin(Stdio::null());
-        command.env("KUBECONFIG", self.cluster.path("kubeconfig")).env("HOME", dir).env("NO_PROXY", "*");
-        command.env("KUBECTL_REMOTE_COMMAND_WEBSOCKETS", self.has_websockets.to_string());
-        // Informers ask for initial events, as they do by default from version 1.35 on.
-        command.env("KUBE_FEATURE_WatchListClient", (self.program == NEWEST).to_string());
-        command
-    }
-
-    fn run(self, line: &str, more: &[&str]) -> Said {
-        self.command(line, more).output().expect("kubectl starts").into()
-    }
-
-    #[track_caller]
-    pub(crate) fn ok(self, line: &str) -> String {
-        let said = self.run(line, &[]);
-        assert_eq!(said.code, Some(0), "{line}: {said:#?}");
-        said.stdout
-    }
-
-    #[track_caller]
-    fn shows(self, line: &str, parts: &[&str]) {
-        let text = self.ok(line).split_whitespace().collect::<Vec<_>>().join(" ");
-        for part in parts {
-            assert!(text.contains(part), "{line}: {part:?} is not in\n{text}");
-        }
-    }
-
-    #[track_caller]
-    fn fails(self, line: &str, part: &str) {
-        let said = self.run(line, &[]);
-        assert!(said.code == Some(1) && said.stderr.contains(part), "{line}: {said:#?}");
-    }
-
-    fn follow(self, line: &str) -> Follower {
-        Follower::of(self.command(line, &[]))
-    }
-}
 
 /// Waits for a line of a table that has this word.
 #[track_caller]
@@ -138,7 +74,8 @@ fn reads(kubectl: Kubectl<'_>) {
     kubectl.shows("auth whoami", &["token/local-kubeconfig"]);
     kubectl.shows("version", &["+holdfast"]);
     kubectl.fails("get pod shop-7", "(NotFound): pods \"shop-7\" not found");
-    kubectl.fails("delete pod shop-0", "only reads");
+    kubectl.shows("delete pod shop-0 --dry-run=server", &["deleted", "(server dry run)"]);
+    kubectl.shows("label cm shop seen=yes", &["configmap/shop labeled"]);
     kubectl.fails("get pods --as anna", "impersonation");
 }
 

@@ -1,7 +1,16 @@
 //! The Kubernetes API, with the real programs of its users.
 
+mod both_apis;
+mod conformance;
+mod contention;
+mod deployments;
+mod driver;
+mod helm;
+mod holds;
 mod kubectl;
+mod nodes;
 mod python;
+mod tutorial;
 
 use crate::harness::{Cluster, SMALL, Said};
 use crate::needs;
@@ -9,7 +18,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
-pub(crate) use kubectl::Kubectl;
+pub(crate) use driver::Kubectl;
 
 /// Pods with a volume, a log, a port and a terminal, and an object of each other kind.
 const SHOP: &str = include_str!("shop.yaml");

@@ -5,7 +5,7 @@ use crate::harness::{Cluster, Follower, Said};
 use crate::needs;
 use std::process::Command;
 
-fn python(cluster: &Cluster, script: &str) -> Command {
+pub(super) fn python(cluster: &Cluster, script: &str) -> Command {
     needs::success_of("python3 -c 'import kubernetes'", "the Python package kubernetes");
     let mut command = Command::new("python3");
     command

@@ -1,0 +1,103 @@
+//! kubectl and `holdfast` write the same objects, with the same results.
+
+use super::driver::{Kubectl, assert_has};
+use super::{SHOP, apply_shop};
+use crate::harness::{Cluster, SMALL, what_happened};
+use crate::sandbox::sandboxes_with;
+use serde_json::{Value, json};
+
+const OWNED: &str = include_str!("manifests/owned.yaml");
+const PINNED: &str = include_str!("manifests/pinned.yaml");
+const AS_WRITTEN: &str = include_str!("manifests/as-written.yaml");
+const NAMED_POD: &str = include_str!("manifests/named-pod.yaml");
+const GUARDED: &str = include_str!("manifests/guarded.yaml");
+
+#[test]
+#[ignore = "needs kubectl, and root or user namespaces"]
+fn owners_node_names_spellings_host_names_and_finalizers_are_kept() {
+    let cluster = sandboxes_with(&["--servers=1"]);
+    let kubectl = Kubectl::newest(&cluster);
+    cluster.file("all.yaml", &[OWNED, PINNED, AS_WRITTEN, NAMED_POD, GUARDED].join("---\n"));
+    // Each program writes to the namespace of its name.
+    kubectl.ok("create namespace kubectl");
+    kubectl.ok("apply -n kubectl -f all.yaml");
+    cluster.ok(&["apply", "-n", "holdfast", "-f", "all.yaml"]);
+
+    for namespace in ["kubectl", "holdfast"] {
+        let get = |object: &str| kubectl.get(&format!("-n {namespace} {object}"));
+        assert_eq!(get("cm/owned")["metadata"]["ownerReferences"], parsed(OWNED)["metadata"]["ownerReferences"]);
+
+        kubectl.wait(&format!("wait -n {namespace} --for=condition=Ready pod/pinned pod/member-a"));
+        assert_eq!(get("pod/pinned")["spec"]["nodeName"], "n3");
+
+        let spec = &get("sts/db")["spec"];
+        assert_includes(spec, &parsed(AS_WRITTEN)["spec"], &format!("{namespace}: spec"));
+        assert_eq!(spec["template"]["spec"]["containers"][0]["resources"]["requests"], json!({"cpu": "0"}));
+
+        let address = format!("{} ", get("pod/member-a")["status"]["podIP"].as_str().unwrap());
+        let lookup =
+            format!("exec -n {namespace} member-a -- getent hosts member-a.peers.{namespace}.svc.cluster.local");
+        cluster.wait("the pod's name is found", || kubectl.run(&lookup, &[]).stdout.starts_with(&address));
+    }
+
+    kubectl.ok("delete -n kubectl secret guarded --wait=false");
+    cluster.ok(&["delete", "-n", "holdfast", "secret", "guarded", "--wait=false"]);
+    for secret in ["-n kubectl secret/guarded", "-n holdfast secret/guarded"] {
+        assert!(kubectl.get(secret)["metadata"]["deletionTimestamp"].is_string(), "{secret}");
+        kubectl.ok(&format!(r#"patch {secret} --type=merge -p {{"metadata":{{"finalizers":null}}}}"#));
+        kubectl.fails(&format!("get {secret}"), "NotFound");
+    }
+}
+
+fn parsed(manifest: &str) -> Value {
+    api::manifest::parse_value("manifest", manifest).expect("the manifest is YAML")
+}
+
+/// Fails unless everything that was written is shown, with lists in their order. Maps may have further fields.
+#[track_caller]
+fn assert_includes(shown: &Value, written: &Value, path: &str) {
+    match (shown, written) {
+        (Value::Object(_), Value::Object(fields)) => {
+            for (name, field) in fields {
+                assert_includes(&shown[name], field, &format!("{path}.{name}"));
+            }
+        }
+        (Value::Array(shown), Value::Array(written)) if shown.len() == written.len() => {
+            for (index, (shown, written)) in shown.iter().zip(written).enumerate() {
+                assert_includes(shown, written, &format!("{path}[{index}]"));
+            }
+        }
+        _ => assert_eq!(shown, written, "{path}"),
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_set_that_is_applied_by_one_program_after_the_other_keeps_its_pods() {
+    let cluster = Cluster::up_with(&SMALL);
+    apply_shop(&cluster);
+    let (kubectl, from) = (Kubectl::newest(&cluster), cluster.revision());
+    let pods = kubectl.each("pods", "metadata.uid");
+
+    kubectl.ok("apply -f shop.yaml");
+    let version = || kubectl.get("sts/shop")["metadata"]["resourceVersion"].take();
+    let before = version();
+    kubectl.ok("apply -f shop.yaml");
+    assert_eq!(version(), before, "a write that changes nothing makes no revision");
+    kubectl.ok("diff -f shop.yaml");
+    kubectl.ok("apply --server-side -f shop.yaml");
+    kubectl.ok("annotate sts shop by=kubectl");
+    cluster.ok(&["label", "sts", "shop", "by=holdfast"]);
+    assert_has(&cluster.ok(&["apply", "-f", "shop.yaml"]), &["statefulset.apps/shop"]);
+    // Another spelling of the same pod.
+    kubectl.apply(&SHOP.replace("image: busybox", "image: busybox\n        imagePullPolicy: Always"));
+    cluster.file("shown.yaml", &kubectl.ok("get sts shop -o yaml"));
+    kubectl.ok("replace -f shown.yaml");
+    cluster.ok(&["apply", "-f", "shown.yaml"]);
+
+    let metadata = kubectl.get("sts/shop")["metadata"].take();
+    assert_eq!([&metadata["annotations"]["by"], &metadata["labels"]["by"]], ["kubectl", "holdfast"]);
+    assert_eq!(kubectl.each("controllerrevisions", "revision"), ["1"]);
+    assert_eq!(what_happened(&cluster.events_since(from), &["PodDeletionRequested"]), []);
+    assert_eq!(kubectl.each("pods", "metadata.uid"), pods);
+}

@@ -1,0 +1,22 @@
+//! The cases of `tests/conformance`, which compare answers with those that kube-apiserver gave.
+
+use crate::harness::{Cluster, Said};
+use crate::needs;
+use std::process::Command;
+
+const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/conformance");
+
+#[test]
+#[ignore = "needs the Python package PyYAML, and openssl"]
+fn answers_are_those_of_kubernetes_except_for_the_known_differences() {
+    needs::success_of("python3 -c 'import yaml'", "the Python package PyYAML");
+    needs::program("openssl");
+    // The kubeconfig leads to a follower, so each write is forwarded.
+    let cluster = Cluster::up_with(&["--agents=1"]);
+    let mut command = Command::new("python3");
+    command.args(["-B", "run.py", "check", "--known=known.txt", "--jobs=8", "--leave", "--kubeconfig"]);
+    command.arg(cluster.path("kubeconfig")).current_dir(SUITE).env("TMPDIR", cluster.working_dir());
+    let said = Said::from(command.output().unwrap());
+    assert_eq!(said.code, Some(0), "{}\n{}", said.stdout, said.stderr);
+    println!("{}", said.stdout);
+}
