@@ -2,9 +2,11 @@
 //! of JSON along its type.
 
 mod conform;
+pub mod defaults;
 pub mod openapi;
 pub mod protobuf;
 mod table;
+pub mod validation;
 
 pub use conform::conform;
 pub use table::Message;

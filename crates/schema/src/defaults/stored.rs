@@ -1,0 +1,95 @@
+//! The defaults of the kinds that Holdfast stores without acting on them.
+
+use super::edit::{Edit, EditOption};
+use serde_json::{Value, json};
+
+const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
+
+pub(super) fn of_binding(binding: &mut Value) {
+    binding.child("roleRef").then(|role| role.or("apiGroup", RBAC_GROUP));
+    for subject in binding.each("subjects").filter(|subject| subject["kind"] == "User" || subject["kind"] == "Group") {
+        subject.or("apiGroup", RBAC_GROUP);
+    }
+}
+
+pub(super) fn of_network_policy(spec: &mut Value) {
+    spec.ensure("podSelector");
+    for direction in ["ingress", "egress"] {
+        spec.each(direction).flat_map(|rule| rule.each("ports")).for_each(|port| port.or("protocol", "TCP"));
+    }
+    if spec.has("egress") {
+        spec.or("policyTypes", ["Ingress", "Egress"]);
+    }
+    spec.or("policyTypes", ["Ingress"]);
+}
+
+pub(super) fn of_ingress(ingress: &mut Value) {
+    ingress.ensure("spec");
+    ingress.child("status").then(|status| status.ensure("loadBalancer"));
+}
+
+pub(super) fn of_ingress_class(spec: &mut Value) {
+    spec.get_mut("parameters").then(|parameters| parameters.or("scope", "Cluster"));
+}
+
+pub(super) fn of_autoscaler(autoscaler: &mut Value) {
+    autoscaler.child("status").then(|status| status.or("desiredReplicas", 0));
+    let Some(spec) = autoscaler.child("spec") else { return };
+    spec.or("minReplicas", 1);
+    if !spec.has("metrics") {
+        let target = json!({"type": "Utilization", "averageUtilization": 80});
+        spec.set("metrics", json!([{"type": "Resource", "resource": {"name": "cpu", "target": target}}]));
+    }
+    let Some(behavior) = spec.get_mut("behavior") else { return };
+    if let Some(up) = behavior.child("scaleUp") {
+        up.or("stabilizationWindowSeconds", 0);
+        of_scaling_rules(up, &[("Pods", 4), ("Percent", 100)]);
+    }
+    behavior.child("scaleDown").then(|down| of_scaling_rules(down, &[("Percent", 100)]));
+}
+
+fn of_scaling_rules(rules: &mut Value, policies: &[(&str, u32)]) {
+    rules.or("selectPolicy", "Max");
+    if !rules.has("policies") {
+        let policies = policies.iter().map(|(kind, value)| json!({"type": kind, "value": value, "periodSeconds": 15}));
+        rules.set("policies", policies.collect::<Value>());
+    }
+}
+
+pub(super) fn of_quota(quota: &mut Value) {
+    quota.ensure("spec");
+    quota.ensure("status");
+}
+
+pub(super) fn of_limit_range(spec: &mut Value) {
+    for limit in spec.each("limits").filter(|limit| limit["type"] == "Container") {
+        limit.complete("default", "max");
+        limit.complete("defaultRequest", "default");
+        limit.complete("defaultRequest", "min");
+    }
+}
+
+pub(super) fn of_priority_class(class: &mut Value) {
+    class.or("value", 0);
+    class.or("preemptionPolicy", "PreemptLowerPriority");
+}
+
+pub(super) fn of_admission_policy(policy: &mut Value) {
+    policy.ensure("status");
+    let Some(spec) = policy.child("spec") else { return };
+    spec.or("failurePolicy", "Fail");
+    spec.get_mut("matchConstraints").then(of_match);
+}
+
+pub(super) fn of_admission_binding(binding: &mut Value) {
+    binding.child("spec").and_then(|spec| spec.get_mut("matchResources")).then(of_match);
+}
+
+fn of_match(resources: &mut Value) {
+    resources.or("matchPolicy", "Equivalent");
+    resources.ensure("namespaceSelector");
+    resources.ensure("objectSelector");
+    for list in ["resourceRules", "excludeResourceRules"] {
+        resources.each(list).for_each(|rule| rule.or("scope", "*"));
+    }
+}
