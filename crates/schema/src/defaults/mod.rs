@@ -54,6 +54,9 @@ pub fn fill(object: &mut Value) {
 pub fn after_update(object: &mut Value, former: &Value) {
     if object["kind"] == "Service" {
         object.get_mut("spec").then(|spec| service::after_update(spec, &former["spec"]));
+    } else if object["kind"] == "Namespace" && former.has("spec") {
+        // The spec has only finalizers, which an ordinary update cannot change.
+        object.set("spec", former["spec"].clone());
     }
 }
 

@@ -13,6 +13,7 @@ pub(super) fn of_replica_set(spec: &mut Value) {
 
 pub(super) fn of_stateful_set(spec: &mut Value) {
     of_replica_set(spec);
+    spec.or("serviceName", "");
     spec.or("podManagementPolicy", "OrderedReady");
     spec.or("revisionHistoryLimit", REVISIONS_KEPT);
     if let Some(strategy) = spec.child("updateStrategy") {
