@@ -1,5 +1,7 @@
 //! The columns that `kubectl get` prints for each kind. They are made from the JSON of an object.
 
+mod stored;
+
 use crate::pod::HELD;
 use api::time::{format_duration_ms, parse_ms};
 use serde_json::{Value, json};
@@ -25,30 +27,48 @@ enum Cell {
     Made(fn(&Row<'_>) -> String),
     Number(fn(&Row<'_>) -> u64),
     Flag(&'static str),
+    /// The type that the column declares, and a cell that need not be of that type.
+    Typed(&'static str, fn(&Row<'_>) -> Value),
 }
 
-use Cell::{Flag, Made, Number, Since, Text};
+use Cell::{Flag, Made, Number, Since, Text, Typed};
 
 /// A heading and its cell. A heading that begins with `+` is for `-o wide`.
 type Column = (&'static str, Cell);
 
 const NAME: Column = ("Name", Text("/metadata/name", ""));
 const AGE: Column = ("Age", Since("/metadata/creationTimestamp"));
-const PHASE: Column = ("Status", Text("/status/phase", ""));
+const PHASE: Column = ("Status", Made(|row| row.unless_ending(row.text("/status/phase"))));
 const CLASS: Column = ("StorageClass", Text("/spec/storageClassName", ""));
 const ATTRIBUTES: Column = ("VolumeAttributesClass", Text("/spec/volumeAttributesClassName", UNSET));
 const VOLUME_MODE: Column = ("+VolumeMode", Text("/spec/volumeMode", UNSET));
+const READY: Column =
+    ("Ready", Made(|row| format!("{}/{}", row.number("/status/readyReplicas"), row.number("/spec/replicas"))));
+const DESIRED: Column = ("Desired", Number(|row| row.number("/spec/replicas")));
+const CURRENT: Column = ("Current", Number(|row| row.number("/status/replicas")));
+const READY_COUNT: Column = ("Ready", Number(|row| row.number("/status/readyReplicas")));
+const CONTAINERS: Column =
+    ("+Containers", Made(|row| row.joined("/spec/template/spec/containers", |one| text(&one["name"]))));
+const IMAGES: Column = ("+Images", Made(|row| row.joined("/spec/template/spec/containers", |one| text(&one["image"]))));
+const SELECTOR: Column = ("+Selector", Made(|row| selector(row.at("/spec/selector"))));
+const PLAIN_SELECTOR: Column = ("+Selector", Made(|row| or(pairs(row.at("/spec/selector")), NONE)));
 
 #[allow(clippy::too_many_lines, reason = "a table")]
 fn columns(kind: &str) -> &'static [Column] {
     match kind {
-        "StatefulSet" => &[
+        "StatefulSet" => &[NAME, READY, AGE, CONTAINERS, IMAGES],
+        "Deployment" => &[
             NAME,
-            ("Ready", Made(|row| format!("{}/{}", row.number("/status/readyReplicas"), row.number("/spec/replicas")))),
+            READY,
+            ("Up-to-date", Typed("string", |row| row.number("/status/updatedReplicas").into())),
+            ("Available", Typed("string", |row| row.number("/status/availableReplicas").into())),
             AGE,
-            ("+Containers", Made(|row| row.joined("/spec/template/spec/containers", |one| text(&one["name"])))),
-            ("+Images", Made(|row| row.joined("/spec/template/spec/containers", |one| text(&one["image"])))),
+            CONTAINERS,
+            IMAGES,
+            SELECTOR,
         ],
+        "ReplicaSet" => &[NAME, DESIRED, CURRENT, READY_COUNT, AGE, CONTAINERS, IMAGES, SELECTOR],
+        "ReplicationController" => &[NAME, DESIRED, CURRENT, READY_COUNT, AGE, CONTAINERS, IMAGES, PLAIN_SELECTOR],
         "Pod" => &[
             NAME,
             ("Ready", Made(pod_readiness)),
@@ -62,7 +82,7 @@ fn columns(kind: &str) -> &'static [Column] {
         ],
         "PersistentVolumeClaim" => &[
             NAME,
-            ("Status", Made(|row| row.unless_ending(row.text("/status/phase")))),
+            PHASE,
             ("Volume", Text("/spec/volumeName", "")),
             ("Capacity", Text("/status/capacity/storage", "")),
             ("Access Modes", Made(|row| row.joined("/status/accessModes", access_mode))),
@@ -89,7 +109,7 @@ fn columns(kind: &str) -> &'static [Column] {
             ("Provisioner", Text("/provisioner", "")),
             ("ReclaimPolicy", Text("/reclaimPolicy", "")),
             ("VolumeBindingMode", Text("/volumeBindingMode", "")),
-            ("AllowVolumeExpansion", Flag("/allowVolumeExpansion")),
+            ("AllowVolumeExpansion", Typed("string", |row| (*row.at("/allowVolumeExpansion") == true).into())),
             AGE,
         ],
         "VolumeAttachment" => &[
@@ -119,7 +139,7 @@ fn columns(kind: &str) -> &'static [Column] {
             ("External-IP", Text("/status/loadBalancer/ingress/0/ip", NONE)),
             ("Port(s)", Made(|row| or(row.joined("/spec/ports", service_port), NONE))),
             AGE,
-            ("+Selector", Made(|row| or(pairs(row.at("/spec/selector")), NONE))),
+            PLAIN_SELECTOR,
         ],
         "Endpoints" => &[NAME, ("Endpoints", Made(endpoints)), AGE],
         "EndpointSlice" => &[
@@ -129,8 +149,12 @@ fn columns(kind: &str) -> &'static [Column] {
             ("Endpoints", Made(|row| some_of(row.list("/endpoints").map(|one| text(&one["addresses"][0])), UNSET))),
             AGE,
         ],
-        "ConfigMap" => &[NAME, ("Data", Number(|row| row.size("/data") + row.size("/binaryData"))), AGE],
-        "Secret" => &[NAME, ("Type", Text("/type", "")), ("Data", Number(|row| row.size("/data"))), AGE],
+        "ConfigMap" => {
+            &[NAME, ("Data", Typed("string", |row| (row.size("/data") + row.size("/binaryData")).into())), AGE]
+        }
+        "Secret" => {
+            &[NAME, ("Type", Text("/type", "")), ("Data", Typed("string", |row| row.size("/data").into())), AGE]
+        }
         "ControllerRevision" => &[
             NAME,
             ("Controller", Made(|row| format!("statefulset.apps/{}", row.text("/metadata/ownerReferences/0/name")))),
@@ -157,11 +181,11 @@ fn columns(kind: &str) -> &'static [Column] {
             ("+Source", Made(|row| row.text("/reportingComponent") + &row.text("/reportingController"))),
             ("Message", Made(|row| row.text("/message") + &row.text("/note"))),
             ("+First Seen", AGE.1),
-            ("+Count", Number(|_| 1)),
+            ("+Count", Typed("string", |_| 1.into())),
             ("+Name", NAME.1),
         ],
         "Namespace" => &[NAME, PHASE, AGE],
-        _ => &[NAME, AGE],
+        _ => stored::columns(kind),
     }
 }
 
@@ -172,6 +196,7 @@ pub(crate) fn definitions(kind: &str) -> Value {
         let kind = match cell {
             Number(_) => "integer",
             Flag(_) => "boolean",
+            Typed(kind, _) => kind,
             Text(..) | Since(_) | Made(_) => "string",
         };
         let format = if name == NAME.0 { "name" } else { "" };
@@ -190,6 +215,7 @@ pub(crate) fn cells(kind: &str, row: &Row<'_>) -> Vec<Value> {
         }
         Made(make) => make(row).into(),
         Number(count) => count(row).into(),
+        Typed(_, make) => make(row),
         Flag(pointer) => (*row.at(pointer) == true).into(),
     };
     columns(kind).iter().map(cell).collect()
@@ -259,6 +285,25 @@ pub(crate) fn pairs(map: &Value) -> String {
         .map(|(key, value)| format!("{key}={}", text(value)))
         .collect::<Vec<_>>()
         .join(",")
+}
+
+/// A label selector in the syntax of `kubectl get -l`, sorted by key.
+fn selector(selector: &Value) -> String {
+    let labels = selector["matchLabels"].as_object().into_iter().flatten();
+    let mut terms: Vec<_> = labels.map(|(key, value)| (key.clone(), format!("{key}={}", text(value)))).collect();
+    for expression in elements(&selector["matchExpressions"]) {
+        let key = text(&expression["key"]);
+        let mut values: Vec<_> = elements(&expression["values"]).map(text).collect();
+        values.sort();
+        let term = match text(&expression["operator"]).as_str() {
+            "Exists" => key.clone(),
+            "DoesNotExist" => format!("!{key}"),
+            operator => format!("{key} {} ({})", operator.to_lowercase(), values.join(",")),
+        };
+        terms.push((key, term));
+    }
+    terms.sort_by(|first, second| first.0.cmp(&second.0));
+    or(terms.into_iter().map(|(_, term)| term).collect::<Vec<_>>().join(","), NONE)
 }
 
 fn some_of(mut texts: impl Iterator<Item = String>, absent: &str) -> String {
