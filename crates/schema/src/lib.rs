@@ -6,11 +6,13 @@ mod arbitrary;
 mod conform;
 pub mod managed;
 mod normalize;
+pub mod defaults;
 pub mod openapi;
 pub mod protobuf;
 mod quantity;
 mod scalar;
 mod table;
+pub mod validation;
 
 pub use conform::conform;
 pub use normalize::{Mismatch, check, normalize};
