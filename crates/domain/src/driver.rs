@@ -33,7 +33,7 @@ const ON: &str = "on";
 
 /// The properties of a driver that the control plane needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct DriverInfo {
+pub struct DriverInfo {
     /// Whether every node has the driver, even one that does not announce it.
     pub(crate) is_on_every_node: bool,
     /// Whether it creates volumes for claims.
@@ -43,7 +43,7 @@ pub(crate) struct DriverInfo {
     /// Whether a node has to enlarge the file system before a volume has its new size.
     pub(crate) grows_on_node: bool,
     /// How it treats a writer that was left behind, as the end of a sentence.
-    pub(crate) stale_writer: &'static str,
+    pub stale_writer: &'static str,
 }
 
 impl DriverInfo {
@@ -56,7 +56,9 @@ impl DriverInfo {
         stale_writer: "cannot refuse a writer that was left behind",
     };
 
-    pub(crate) fn of(driver: &Name) -> Self {
+    /// Those of the driver with this name.
+    #[must_use]
+    pub fn of(driver: &Name) -> Self {
         match driver.as_str() {
             // A directory needs nothing of its node, and nothing enforces its size.
             DRIVER_DIR => Self { is_on_every_node: true, grows_on_node: false, ..Self::EXTERNAL },

@@ -2,10 +2,12 @@
 
 use crate::resource::Resource;
 use crate::{MINOR_VERSION, git_version};
+use domain::StoredKind;
 use domain::record::Store;
 use schema::openapi::{add_schema, reference};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 /// The version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -16,6 +18,24 @@ pub const REVIEWS: [(&str, &str, &str); 3] = [
     ("authorization.k8s.io/v1", "SelfSubjectAccessReview", "selfsubjectaccessreviews"),
     ("authorization.k8s.io/v1", "SelfSubjectRulesReview", "selfsubjectrulesreviews"),
 ];
+
+/// The kinds of Kubernetes that are not served, like the reviews, with whether they have namespaces. Discovery lists them, so that
+/// clients send their requests and show the refusal. Otherwise kubectl advises to turn its validation off.
+pub const UNSERVED: [(&str, &str, &str, bool); 7] = [
+    ("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "mutatingwebhookconfigurations", false),
+    ("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "validatingwebhookconfigurations", false),
+    ("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions", false),
+    ("apiregistration.k8s.io/v1", "APIService", "apiservices", false),
+    ("apps/v1", "DaemonSet", "daemonsets", true),
+    ("batch/v1", "CronJob", "cronjobs", true),
+    ("batch/v1", "Job", "jobs", true),
+];
+
+/// Clients keep a document of OpenAPI for ever under this text, so it changes with the kinds and their verbs.
+static OPENAPI_HASH: LazyLock<String> = LazyLock::new(|| {
+    let verbs: usize = api_versions().into_iter().flat_map(Entry::all).map(|entry| entry.verbs.len()).sum();
+    format!("{VERSION}-{verbs}")
+});
 
 /// The document at a path, without its first slash. With `is_aggregated`, `api` and `apis` have all their resources.
 #[must_use]
@@ -31,13 +51,8 @@ pub fn document(path: &[&str], is_aggregated: bool) -> Option<Value> {
         }
         ["apis", name] => group(groups().find(|api_version| split(api_version).0 == *name)?),
         ["openapi", "v3"] => {
-            // Clients keep a document for ever under its hash.
-            let entry = |path: String| {
-                (path.clone(), json!({"serverRelativeURL": format!("/openapi/v3/{path}?hash={VERSION}")}))
-            };
-            let with_objects: BTreeSet<String> =
-                Resource::all().iter().map(|one| path_of(&one.row.api_version)).collect();
-            json!({"paths": with_objects.into_iter().map(entry).collect::<Value>()})
+            let entry = |path: String| (path.clone(), json!({"serverRelativeURL": format!("/openapi/v3/{path}?hash={}", *OPENAPI_HASH)}));
+            json!({"paths": api_versions().into_iter().map(path_of).map(entry).collect::<Value>()})
         }
         ["openapi", "v3", rest @ ..] => openapi(api_version_at(rest)?),
         _ => resource_list(api_version_at(path)?),
@@ -59,6 +74,7 @@ fn api_versions() -> BTreeSet<&'static str> {
         .iter()
         .map(|one| &*one.row.api_version)
         .chain(REVIEWS.map(|(api_version, ..)| api_version))
+        .chain(UNSERVED.map(|(api_version, ..)| api_version))
         .collect()
 }
 
@@ -87,7 +103,8 @@ struct Entry {
     api_version: &'static str,
     kind: &'static str,
     verbs: &'static [&'static str],
-    /// `None` for a review.
+    is_namespaced: bool,
+    /// `None` for a review, and for a kind that is not served.
     resource: Option<&'static Resource>,
 }
 
@@ -97,7 +114,8 @@ impl Entry {
             name: &resource.row.plural,
             api_version: &resource.row.api_version,
             kind: &resource.row.kind,
-            verbs: &["get", "list", "watch"],
+            verbs: resource.verbs(),
+            is_namespaced: resource.is_namespaced(),
             resource: Some(resource),
         });
         let reviews = REVIEWS.map(|(api_version, kind, name)| Self {
@@ -105,26 +123,33 @@ impl Entry {
             api_version,
             kind,
             verbs: &["create"],
+            is_namespaced: false,
             resource: None,
         });
-        stored.chain(reviews).filter(move |entry| entry.api_version == api_version)
+        let unserved = UNSERVED.map(|(api_version, kind, name, is_namespaced)| Self {
+            name,
+            api_version,
+            kind,
+            verbs: &["create", "get", "patch"],
+            is_namespaced,
+            resource: None,
+        });
+        stored.chain(reviews).chain(unserved).filter(move |entry| entry.api_version == api_version)
     }
 
     fn subresources(&self) -> impl Iterator<Item = Self> {
         self.resource.map_or(&[][..], Resource::subresources).iter().map(|&name| {
             let (api_version, kind, verbs): (_, _, &[&str]) = match name {
-                "scale" => ("autoscaling/v1", "Scale", &["get"]),
+                "scale" => ("autoscaling/v1", "Scale", &["get", "patch", "update"]),
+                "status" if self.verbs.contains(&"update") => (self.api_version, self.kind, &["get", "patch", "update"]),
+                "eviction" => ("policy/v1", "Eviction", &["create"]),
                 "attach" => ("v1", "PodAttachOptions", &["create", "get"]),
                 "exec" => ("v1", "PodExecOptions", &["create", "get"]),
                 "portforward" => ("v1", "PodPortForwardOptions", &["create", "get"]),
                 _ => (self.api_version, self.kind, &["get"]),
             };
-            Self { name, api_version, kind, verbs, resource: self.resource }
+            Self { name, api_version, kind, verbs, ..*self }
         })
-    }
-
-    fn is_namespaced(&self) -> bool {
-        self.resource.is_some_and(Resource::is_namespaced)
     }
 
     /// Adds the short names, and the category of `kubectl get all`.
@@ -133,7 +158,7 @@ impl Entry {
         if !row.short_names.is_empty() {
             entry["shortNames"] = json!(row.short_names);
         }
-        if [Store::Pods, Store::Services, Store::Sets].contains(&row.store) {
+        if matches!(row.store, Store::Pods | Store::Services | Store::Sets | Store::Workloads(_) | Store::Stored(StoredKind::HorizontalPodAutoscaler | StoredKind::ReplicationController)) {
             entry["categories"] = json!(["all"]);
         }
         entry
@@ -147,7 +172,7 @@ impl Entry {
 
 fn resource_list(api_version: &'static str) -> Value {
     let plain = |entry: &Entry, name: String, singular: String| {
-        json!({"name": name, "singularName": singular, "namespaced": entry.is_namespaced(), "kind": entry.kind,
+        json!({"name": name, "singularName": singular, "namespaced": entry.is_namespaced, "kind": entry.kind,
             "verbs": entry.verbs})
     };
     let mut resources = Vec::new();
@@ -169,7 +194,7 @@ fn aggregated(api_versions: impl Iterator<Item = &'static str>) -> Value {
     let below = |entry: Entry| json!({"subresource": entry.name, "responseKind": entry.group_version_kind(), "verbs": entry.verbs});
     let resource = |entry: Entry| {
         entry.with_aliases(json!({"resource": entry.name, "singularResource": entry.kind.to_lowercase(),
-            "responseKind": entry.group_version_kind(), "scope": if entry.is_namespaced() { "Namespaced" } else { "Cluster" },
+            "responseKind": entry.group_version_kind(), "scope": if entry.is_namespaced { "Namespaced" } else { "Cluster" },
             "verbs": entry.verbs, "subresources": entry.subresources().map(below).collect::<Value>()}))
     };
     let group = |api_version| {
@@ -184,16 +209,18 @@ fn aggregated(api_versions: impl Iterator<Item = &'static str>) -> Value {
 fn openapi(api_version: &'static str) -> Value {
     let (mut paths, mut schemas) = (Map::new(), Map::new());
     for entry in Entry::all(api_version) {
-        let Some(resource) = entry.resource else { continue };
-        let (name, kind) = (add_schema(&mut schemas, resource.message), entry.group_version_kind());
-        schemas[name]["x-kubernetes-group-version-kind"] = json!([kind]);
-        let found = json!({"200": {"description": "OK", "content": {"application/json": {"schema": reference(name)}}}});
-        // Without this operation, kubectl ends a write with a complaint about OpenAPI, and never shows the answer of the server.
-        let patch = json!({"x-kubernetes-action": "patch", "x-kubernetes-group-version-kind": kind,
-            "parameters": [{"name": "fieldValidation", "in": "query", "schema": {"type": "string"}}],
-            "responses": {"405": {"description": "Not allowed"}}});
+        let kind = entry.group_version_kind();
+        let mut found = json!({"200": {"description": "OK"}});
+        if let Some(resource) = entry.resource {
+            let name = add_schema(&mut schemas, resource.message);
+            schemas[name]["x-kubernetes-group-version-kind"] = json!([kind]);
+            found["200"]["content"] = json!({"application/json": {"schema": reference(name)}});
+        }
+        // kubectl looks for this parameter before each write. Without request bodies here, it merges by its own keys.
+        let patch = json!({"x-kubernetes-action": "patch", "x-kubernetes-group-version-kind": kind, "responses": found,
+            "parameters": [{"name": "fieldValidation", "in": "query", "schema": {"type": "string"}}]});
         let get = json!({"x-kubernetes-action": "get", "x-kubernetes-group-version-kind": kind, "responses": found});
-        let scope = if resource.is_namespaced() { "/namespaces/{namespace}" } else { "" };
+        let scope = if entry.is_namespaced { "/namespaces/{namespace}" } else { "" };
         paths.insert(
             format!("/{}{scope}/{}/{{name}}", path_of(api_version), entry.name),
             json!({"get": get, "patch": patch}),

@@ -4,13 +4,14 @@ use crate::objects::to_json;
 use api::convert::{address_text, service_to_wire};
 use domain::id::{Key, Name, Uid};
 use domain::names::{Endpoint, NamedService};
-use domain::object::Service;
+use domain::object::{Meta, Service};
 use domain::{State, uid_text};
 use serde_json::{Value, json};
 
 /// `bare` has no objects.
 pub(crate) fn slice(bare: &State, key: &Key, service: &Service, named: &NamedService) -> Value {
-    let mut metadata = to_json(&service_to_wire(bare, key, service).into())["metadata"].take();
+    let plain = Service { meta: Meta { extra: None, ..service.meta.clone() }, ..service.clone() };
+    let mut metadata = to_json(&service_to_wire(bare, key, &plain).into())["metadata"].take();
     let owner = json!({"apiVersion": "v1", "kind": "Service", "name": key.name.as_str(), "uid": metadata["uid"], "controller": true});
     (metadata["ownerReferences"], metadata["annotations"]) = (json!([owner]), Value::Null);
     metadata["uid"] = uid_text(&format!("{}/slices", bare.cluster).into(), Uid(service.meta.uid.0)).into();
@@ -26,7 +27,7 @@ pub(crate) fn slice(bare: &State, key: &Key, service: &Service, named: &NamedSer
         let target = json!({"kind": "Pod", "namespace": key.namespace.as_str(), "name": pod.as_str(),
             "uid": uid_text(&bare.cluster, endpoint.uid)});
         json!({"addresses": [address_text(endpoint.address)], "conditions": conditions, "nodeName": endpoint.node.as_str(),
-            "hostname": endpoint.is_member.then_some(pod.as_str()), "targetRef": target})
+            "hostname": endpoint.is_member.then_some(endpoint.host(pod).as_str()), "targetRef": target})
     };
     json!({"metadata": metadata, "addressType": "IPv4", "endpoints": named.pods.iter().map(endpoint).collect::<Value>(),
         "ports": ports.collect::<Value>()})

@@ -2,7 +2,7 @@
 
 use crate::pod::hold_message;
 use api::convert::{DEFAULT_NAMESPACE, sentence};
-use api::kinds::Kinds;
+use api::kinds::api_version_of;
 use api::time::format_ms;
 use domain::id::{Key, Revision, Uid};
 use domain::object::{COMPLETED, CRASHING, INITIALIZING, PodStatus};
@@ -78,9 +78,7 @@ impl Notice {
             "namespace" => object.namespace.to_string(),
             "name" => object.name.to_string(),
             "uid" => self.object_uid(),
-            "apiVersion" => {
-                Kinds::built_in().get(kind.as_str()).map(|row| row.api_version.to_string()).unwrap_or_default()
-            }
+            "apiVersion" => api_version_of(kind).unwrap_or_default().to_owned(),
             "type" => self.sort().0.to_owned(),
             "reason" => self.sort().1.to_owned(),
             "source" | "reportingComponent" | "reportingController" => self.source().to_owned(),
@@ -124,7 +122,8 @@ fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
         Event::PodResumed { .. } => (NORMAL, "Resumed"),
         Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => (WARNING, "GivenUp"),
         Event::PodRemoved { .. } | Event::PodEnded { .. } => (NORMAL, "Removed"),
-        Event::SetScaled { .. } => (NORMAL, "Scaled"),
+        Event::PodDiscounted { .. } => (NORMAL, "StartedBeside"),
+        Event::SetScaled { .. } | Event::ReplicaSetScaled { .. } => (NORMAL, "Scaled"),
         Event::RevisionTargeted { .. } => (NORMAL, "RolloutStarted"),
         Event::RolloutCompleted { .. } => (NORMAL, "RolloutCompleted"),
         Event::ClaimBound { .. } => (NORMAL, "Bound"),

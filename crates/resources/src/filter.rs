@@ -7,6 +7,7 @@ use api::selector::Selector;
 use domain::config::ConfigKind;
 use domain::record::{Store, Value};
 use domain::spec::{Exposure, Labels, RestartPolicy};
+use domain::workload::WorkloadKind;
 
 /// How many conditions a field selector can have.
 const TERMS_MAX: usize = 32;
@@ -146,6 +147,7 @@ fn selectable(resource: &Resource) -> impl Iterator<Item = &'static str> {
         Store::Configs(ConfigKind::Secret) => "type",
         Store::Services => "spec.clusterIP spec.type",
         Store::Namespaces => "status.phase",
+        Store::Workloads(WorkloadKind::ReplicaSet) => "status.replicas",
         _ => "",
     };
     fields.split_whitespace()
@@ -161,15 +163,17 @@ fn field(item: &Item, name: &str) -> String {
         (_, _, "metadata.namespace") => item.key().namespace.to_string(),
         (Item::Notice(notice), ..) => notice.field(name),
         (_, Some(Value::Pod(pod)), _) => match name {
-            "spec.nodeName" => pod::node(pod).map(ToString::to_string).unwrap_or_default(),
+            "spec.nodeName" => pod::node(pod).unwrap_or(&pod.template.node_name).to_string(),
             "spec.restartPolicy" => match pod.template.restart {
                 RestartPolicy::Always => "Always",
                 RestartPolicy::OnFailure => "OnFailure",
                 RestartPolicy::Never => "Never",
             }
             .to_owned(),
-            "spec.schedulerName" => kept(pod, "schedulerName").unwrap_or_else(|| crate::defaults::SCHEDULER.to_owned()),
-            "spec.serviceAccountName" => kept(pod, "serviceAccountName").unwrap_or_default(),
+            "spec.schedulerName" => kept(pod, "schedulerName").unwrap_or_else(|| "default-scheduler".to_owned()),
+            "spec.serviceAccountName" => {
+ kept(pod, "serviceAccountName").or_else(|| kept(pod, "serviceAccount")).unwrap_or_else(|| domain::DEFAULT_ACCOUNT.to_owned())
+},
             "spec.hostNetwork" => pod.template.has_node_network.to_string(),
             "status.phase" => pod.status.phase.as_str().to_owned(),
             "status.podIP" | "status.podIPs" => address_text(pod.binding.as_ref().map_or(0, |binding| binding.address)),
@@ -185,6 +189,8 @@ fn field(item: &Item, name: &str) -> String {
         .to_owned(),
         (_, Some(Value::Service(service)), _) if service.address == 0 => "None".to_owned(),
         (_, Some(Value::Service(service)), _) => address_text(service.address),
+        (_, Some(Value::Workload(_, workload)), _) => workload.noted().replicas.to_string(),
+        (_, Some(Value::Namespace(namespace)), _) if namespace.meta.is_deleting() => "Terminating".to_owned(),
         (_, Some(Value::Namespace(_)), _) => "Active".to_owned(),
         _ => String::new(),
     }

@@ -1,18 +1,22 @@
-//! The objects of the cluster as the Kubernetes API shows them. An object is made from its record alone, so one `resourceVersion`
+//! The objects of the cluster as the Kubernetes API shows and takes them. An object is made from its record alone, so one `resourceVersion`
 //! has one content. This crate knows neither HTTP nor a clock.
 
 mod columns;
-mod defaults;
 pub mod discovery;
 mod endpoints;
 mod events;
 mod filter;
+mod json;
+mod metadata;
 mod objects;
 mod pod;
 mod resource;
+mod spelling;
 #[cfg(test)]
 mod tests;
 mod view;
+mod workload;
+pub mod write;
 
 pub use events::Notice;
 pub use filter::Filter;

@@ -1,22 +1,21 @@
-//! The JSON of an object of each kind. Its metadata and its spec are those of the message of gRPC, with the defaults of Kubernetes. Its
+//! The JSON of an object of each kind. Its spec is that of its typed fields, with the defaults of Kubernetes and its own spelling. Its
 //! status is the one that its record has noted.
 
+use crate::json::{from_blob, put, take};
 use crate::resource::{Item, Resource};
-use crate::{defaults, endpoints, filter, git_version, pod};
-use api::convert::{access_to_wire, record_to_wire};
+use crate::{endpoints, filter, git_version, metadata, pod, spelling, workload};
+use api::convert::{access_to_wire, record_to_wire, template_to_wire};
 use api::manifest::Object;
 use api::quantity::format_bytes;
 use api::time::format_ms;
 use domain::id::Name;
 use domain::names::NamedService;
-use domain::object::{Budget, Claim, Node, Set, Volume, VolumePhase};
-use domain::record::{Record, Store, Value as Stored};
-use domain::{BudgetState, State, uid_text};
-use schema::Message;
+use domain::object::{Budget, Claim, Namespace, Node, Set, Volume, VolumePhase};
+use domain::record::{Record, Value as Typed};
+use domain::spec::Template;
+use domain::{BudgetState, State};
+use schema::{Message, defaults};
 use serde_json::{Value, json};
-
-/// The kinds that count the changes of their specs in Kubernetes.
-const WITH_GENERATION: [Store; 3] = [Store::Sets, Store::Pods, Store::Budgets];
 
 /// An object. `bare` has the name of the cluster and no objects, so nothing but the item can have an influence.
 pub(crate) fn object(resource: &Resource, bare: &State, item: &Item) -> Value {
@@ -25,55 +24,111 @@ pub(crate) fn object(resource: &Resource, bare: &State, item: &Item) -> Value {
         Item::Notice(notice) => notice.to_json(resource.row.group().is_empty()),
     };
     (object["apiVersion"], object["kind"]) = (json!(resource.row.api_version), json!(resource.row.kind));
-    let (metadata, labels) = (&mut object["metadata"], filter::labels(resource, item));
+    let metadata = &mut object["metadata"];
     metadata["resourceVersion"] = item.version().to_string().into();
-    if !labels.is_empty() {
-        metadata["labels"] = labels.iter().map(|(label, value)| (label.as_str(), value.as_str())).collect();
-    }
-    if !WITH_GENERATION.contains(&resource.row.store) {
+    metadata["labels"] = metadata::texts(&filter::labels(resource, item));
+    if !resource.has_generation() {
         metadata["generation"] = Value::Null;
     }
     schema::conform(&mut object, resource.message);
     object
 }
 
-fn of_record(resource: &Resource, bare: &State, record: &Record) -> Value {
-    let key = &record.key;
+/// An object as its typed fields give it, with defaults, and without its pod template.
+pub(crate) fn meant(resource: &Resource, bare: &State, record: &Record) -> Value {
+    let metadata = || metadata::plain(&bare.cluster, &record.key, record.meta());
     let mut object = match &record.value {
-        Stored::Pod(record) => return pod::pod(bare, key, record),
-        Stored::Endpoints { service, pods } if resource.row.kind == "EndpointSlice" => {
-            return endpoints::slice(bare, key, service, &NamedService::of(pods, key, service));
-        }
-        Stored::Namespace(namespace) => {
-            let (uid, created) = (uid_text(&bare.cluster, namespace.meta.uid), format_ms(namespace.meta.created_at_ms));
-            let metadata = json!({"name": key.name.as_str(), "uid": uid, "creationTimestamp": created});
-            return json!({"metadata": metadata, "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}});
+        Typed::Namespace(_) => json!({"metadata": metadata()}),
+        Typed::Workload(kind, record) => json!({"metadata": metadata(), "spec": workload::spec(*kind, &record.spec)}),
+        Typed::Stored(_, stored) => {
+            let mut object = from_blob(&stored.body);
+            object["metadata"] = metadata();
+            put(&mut object, "status", from_blob(&stored.status));
+            object
         }
         _ => to_json(&record_to_wire(bare, record)),
     };
-    match &record.value {
-        Stored::Set(set) => complete_set(&mut object, set),
-        Stored::Claim(claim) => complete_claim(&mut object, claim),
-        Stored::Volume(volume) => complete_volume(&mut object, volume),
-        Stored::Node(node) => complete_node(&mut object, node),
-        Stored::Budget(budget) => complete_budget(&mut object, budget),
-        Stored::Service(_) => {
-            defaults::of_service(&mut object["spec"]);
-            defaults::fill(&mut object, json!({"status": {"loadBalancer": {}}}));
-        }
-        Stored::Attachment { .. } => {
-            object["status"]["attachmentMetadata"] = json!({"fence": record.identity().to_string()});
-        }
-        Stored::Revision { .. } => {
-            let template = &mut object["data"]["spec"]["template"];
-            defaults::of_pod(&mut template["spec"]);
-            schema::conform(template, Message::find("v1", "PodTemplateSpec").expect("invariant: sets have this type"));
-            // `kubectl rollout undo` sends the data back as a patch.
-            template["$patch"] = "replace".into();
-        }
-        Stored::Pod(_) | Stored::Class(_) | Stored::Endpoints { .. } | Stored::Config(..) | Stored::Namespace(_) => {}
+    (object["apiVersion"], object["kind"]) = (json!(resource.row.api_version), json!(resource.row.kind));
+    defaults::fill(&mut object);
+    if matches!(record.value, Typed::Set(_) | Typed::Workload(..)) {
+        take(&mut object["spec"], "template");
     }
     object
+}
+
+/// A pod template as its typed fields give it, with defaults.
+pub(crate) fn meant_template(template: &Template) -> Value {
+    let mut shown = serde_json::to_value(template_to_wire(template)).expect("invariant: every message can be written as JSON");
+    defaults::of_pod_spec(&mut shown["spec"]);
+    shown
+}
+
+/// A pod template as it was written.
+pub(crate) fn template(template: &Template) -> Value {
+    let mut shown = meant_template(template);
+    spelling::restore(&mut shown, &template.spelling);
+    shown
+}
+
+fn of_record(resource: &Resource, bare: &State, record: &Record) -> Value {
+    let key = &record.key;
+    let mut object = match &record.value {
+        Typed::Pod(record) => pod::pod(bare, key, record),
+        Typed::Endpoints { service, pods } if resource.row.kind == "EndpointSlice" => {
+            return endpoints::slice(bare, key, service, &NamedService::of(pods, key, service));
+        }
+        Typed::Endpoints { .. } | Typed::Attachment { .. } | Typed::Revision { .. } => return derived(bare, record),
+        _ => meant(resource, bare, record),
+    };
+    spelling::restore(&mut object, &record.meta().extra().details.spelling);
+    match &record.value {
+        Typed::Set(set) => complete_set(&mut object, set),
+        Typed::Workload(kind, record) => workload::complete(&mut object, *kind, record),
+        Typed::Claim(claim) => complete_claim(&mut object, claim),
+        Typed::Volume(volume) => complete_volume(&mut object, volume),
+        Typed::Node(node) => complete_node(&mut object, node),
+        Typed::Budget(budget) => complete_budget(&mut object, budget),
+        Typed::Namespace(namespace) => complete_namespace(&mut object, namespace),
+        Typed::Service(_) if object["status"]["loadBalancer"].is_null() => object["status"]["loadBalancer"] = json!({}),
+        _ => {}
+    }
+    metadata::complete(&mut object, &bare.cluster, record);
+    object
+}
+
+/// An object that is a part of another record.
+fn derived(bare: &State, record: &Record) -> Value {
+    let mut object = to_json(&record_to_wire(bare, record));
+    match &record.value {
+        Typed::Attachment { .. } => object["status"]["attachmentMetadata"] = json!({"fence": record.identity().to_string()}),
+        Typed::Revision { revision, .. } => {
+            let mut shown = template(&revision.template);
+            schema::conform(&mut shown, Message::find("v1", "PodTemplateSpec").expect("invariant: sets have this type"));
+            // `kubectl rollout undo` sends the data back as a patch.
+            shown["$patch"] = "replace".into();
+            object["data"]["spec"]["template"] = shown;
+        }
+        _ => {}
+    }
+    object
+}
+
+fn complete_namespace(object: &mut Value, namespace: &Namespace) {
+    object["spec"] = json!({"finalizers": ["kubernetes"]});
+    object["status"] = json!({"phase": if namespace.meta.is_deleting() { "Terminating" } else { "Active" }});
+    let (remains, since_ms) = (namespace.noted(), namespace.meta.extra().deleting_at_ms);
+    let mut conditions = Vec::new();
+    if !remains.kinds.is_empty() {
+        let kinds = remains.kinds.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(", ");
+        let message = format!("it still has objects of these kinds: {kinds}");
+        conditions.push(condition("NamespaceContentRemaining", true, since_ms, "SomeResourcesRemain", &message));
+    }
+    if !remains.held.is_empty() {
+        let pods = remains.held.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
+        let message = format!("held pods keep it until their nodes return, or you take an exit: {pods}");
+        conditions.push(condition(pod::HELD, true, None, "NodeUnreachable", &message));
+    }
+    put(&mut object["status"], "conditions", conditions.into());
 }
 
 pub(crate) fn to_json(object: &Object) -> Value {
@@ -88,7 +143,7 @@ pub(crate) fn condition(kind: &str, is_true: bool, since_ms: Option<u64>, reason
 }
 
 fn complete_set(object: &mut Value, set: &Set) {
-    defaults::of_set(&mut object["spec"]);
+    object["spec"]["template"] = template(&set.spec.template);
     let (counts, status) = (set.noted(), &mut object["status"]);
     for (name, count) in [
         ("replicas", counts.replicas),
@@ -109,7 +164,6 @@ fn complete_set(object: &mut Value, set: &Set) {
 }
 
 fn complete_claim(object: &mut Value, claim: &Claim) {
-    defaults::of_storage(&mut object["spec"]);
     let (noted, status) = (claim.noted(), &mut object["status"]);
     if claim.volume.is_none() || claim.is_lost {
         return;
@@ -126,7 +180,6 @@ fn complete_claim(object: &mut Value, claim: &Claim) {
 }
 
 fn complete_volume(object: &mut Value, volume: &Volume) {
-    defaults::of_storage(&mut object["spec"]);
     let refusal = volume.noted();
     if volume.phase == VolumePhase::Bound && refusal != Name::default() {
         object["status"] = json!({"phase": "Pending", "message": refusal.as_str()});
@@ -153,14 +206,16 @@ fn complete_budget(object: &mut Value, budget: &Budget) {
     let BudgetState { expected, healthy, desired, allowed } = budget.noted();
     object["status"] = json!({"expectedPods": expected, "currentHealthy": healthy, "desiredHealthy": desired,
         "disruptionsAllowed": allowed, "observedGeneration": budget.meta.generation.0});
+    let reason = if 0 < allowed { "SufficientPods" } else { "InsufficientPods" };
+    object["status"]["conditions"] = json!([condition("DisruptionAllowed", 0 < allowed, Some(budget.meta.created_at_ms), reason, "")]);
 }
 
-/// The subresource `scale` of a set.
+/// The subresource `scale` of a set, a deployment or a replica set.
 pub(crate) fn scale(set: &Value) -> Value {
     let metadata: Value = ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"]
         .into_iter()
         .map(|name| (name, set["metadata"][name].clone()))
         .collect();
     json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": {"replicas": set["spec"]["replicas"]},
-        "status": {"replicas": set["status"]["replicas"], "selector": crate::columns::pairs(&set["spec"]["selector"]["matchLabels"])}})
+        "status": {"replicas": set["status"]["replicas"].as_u64().unwrap_or(0), "selector": crate::columns::selector(&set["spec"]["selector"])}})
 }

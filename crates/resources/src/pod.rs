@@ -1,8 +1,9 @@
 //! A pod. A held one looks like a pod on a lost node of Kubernetes, because programs read that: it is not ready, and its phase and its
 //! containers are as they were reported last. The reason and a condition say that it is held.
 
-use crate::defaults::{self, each};
+use crate::json::{each, put};
 use crate::objects::{condition, to_json};
+use crate::spelling;
 use api::convert::pod_to_wire;
 use api::time::format_ms;
 use domain::id::{Key, NodeName};
@@ -10,6 +11,7 @@ use domain::object::{Phase, Pod};
 use domain::status::FormerCopy;
 use domain::why::Exit;
 use domain::{State, uid_text};
+use schema::defaults;
 use serde_json::{Value, json};
 
 /// The reason of a held pod, and its condition.
@@ -25,10 +27,12 @@ pub(crate) fn node(pod: &Pod) -> Option<&NodeName> {
 /// Why a pod is held, and the three exits.
 pub(crate) fn hold_message(key: &Key, node: &NodeName) -> String {
     let exits = [Exit::RemoveNode(node.clone()), Exit::ForceDelete(key.clone()), Exit::RestartNode(node.clone())];
-    let [remove, force, restart] = exits
-        .map(|exit| exit.command().map_or_else(|| exit.meaning(), |command| format!("{command} ({})", exit.meaning())));
+    let [remove, force, restart] = exits.map(|exit| match exit.command() {
+        Some(command) => format!("{} ({})", command.replacen("holdfast", "kubectl", 1), exit.meaning()),
+        None => exit.meaning(),
+    });
     format!(
-        "node {node} is unreachable, and {} may still be running there and writing to its volumes. It is not replaced before the node \
+        "node {node} is unreachable, and {} may still be running there and writing to its volumes. It stays until the node \
          returns, or one of three exits: (1) {remove}; (2) {force}; (3) {restart}",
         key.name
     )
@@ -50,15 +54,23 @@ pub(crate) fn former_message(copies: &[FormerCopy]) -> String {
 pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
     let mut object = to_json(&pod_to_wire(bare, key, &Pod { hold: None, ..pod.clone() }).into());
     if let Some(deletion) = &pod.deletion {
-        object["metadata"]["deletionTimestamp"] = format_ms(deletion.at_ms.saturating_add(deletion.grace_ms)).into();
+        // A pod without a node has nothing to stop.
+        let grace_ms = if pod.binding.is_some() { deletion.grace_ms } else { 0 };
+        object["metadata"]["deletionTimestamp"] = format_ms(deletion.at_ms.saturating_add(grace_ms)).into();
+        if grace_ms == 0 {
+            object["metadata"]["deletionGracePeriodSeconds"] = 0.into();
+        }
     }
-    let spec = &mut object["spec"];
-    defaults::of_pod(spec);
+    let mut template = json!({"spec": object["spec"].take()});
+    defaults::of_pod_spec(&mut template["spec"]);
+    spelling::restore(&mut template, &pod.template.spelling);
+    object["spec"] = template["spec"].take();
     if !pod.is_bare() {
-        let subdomain = Some(pod.service_name.as_str()).filter(|name| !name.is_empty());
-        defaults::fill(spec, json!({"hostname": key.name.as_str(), "subdomain": subdomain}));
+        object["spec"]["hostname"] = key.name.as_str().into();
+        put(&mut object["spec"], "subdomain", json!(Some(pod.service_name.as_str()).filter(|name| !name.is_empty())));
         object["metadata"]["generateName"] = format!("{}-", pod.set).into();
     }
+    defaults::fill(&mut object);
     object["status"]["qosClass"] = quality_of_service(&object["spec"]).into();
     add_status(&mut object["status"], pod);
     add_conditions(&mut object["status"], key, pod);
@@ -90,7 +102,7 @@ fn add_status(status: &mut Value, pod: &Pod) {
             .collect();
     }
     for list in ["containerStatuses", "initContainerStatuses"] {
-        each(status, list).for_each(|container| defaults::fill(container, json!({"lastState": {}})));
+        each(status, list).filter(|container| container["lastState"].is_null()).for_each(|container| container["lastState"] = json!({}));
     }
 }
 
@@ -130,7 +142,10 @@ fn add_conditions(status: &mut Value, key: &Key, pod: &Pod) {
     }
     match &pod.hold {
         Some(hold) => {
-            let message = hold_message(key, &hold.node);
+            let mut message = hold_message(key, &hold.node);
+            if hold.is_discounted {
+                message.push_str(". It has no claims, so another pod has started beside it");
+            }
             added.push(condition(HELD, true, Some(hold.at_ms), "NodeUnreachable", &message));
             let whole = if former.is_empty() { message } else { format!("{message}; {former}") };
             (status["reason"], status["message"]) = (HELD.into(), whole.into());

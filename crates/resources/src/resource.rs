@@ -1,38 +1,68 @@
 //! The resources of the Kubernetes API: the rows of the table of kinds, and those that only this API has.
 
 use crate::events::Notice;
-use api::kinds::{self, ApiResource, Kinds, Readers, Scope};
+use api::kinds::{self, ApiResource, Kinds, Readers, Scope, Verb};
 use domain::id::{Key, Revision};
 use domain::record::{Record, Store, Value};
+use domain::workload::WorkloadKind;
+use domain::{ObjectKind, StoredKind};
 use schema::Message;
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
+/// The kinds that have no message of gRPC, with their plurals and their short names.
+const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 22] = [
+    (Store::Namespaces, "namespaces", &[Cow::Borrowed("ns")]),
+    (Store::Workloads(WorkloadKind::Deployment), "deployments", &[Cow::Borrowed("deploy")]),
+    (Store::Workloads(WorkloadKind::ReplicaSet), "replicasets", &[Cow::Borrowed("rs")]),
+    (Store::Stored(StoredKind::CSIDriver), "csidrivers", &[]),
+    (Store::Stored(StoredKind::ClusterRole), "clusterroles", &[]),
+    (Store::Stored(StoredKind::ClusterRoleBinding), "clusterrolebindings", &[]),
+    (Store::Stored(StoredKind::HorizontalPodAutoscaler), "horizontalpodautoscalers", &[Cow::Borrowed("hpa")]),
+    (Store::Stored(StoredKind::Ingress), "ingresses", &[Cow::Borrowed("ing")]),
+    (Store::Stored(StoredKind::IngressClass), "ingressclasses", &[]),
+    (Store::Stored(StoredKind::Lease), "leases", &[]),
+    (Store::Stored(StoredKind::LimitRange), "limitranges", &[Cow::Borrowed("limits")]),
+    (Store::Stored(StoredKind::NetworkPolicy), "networkpolicies", &[Cow::Borrowed("netpol")]),
+    (Store::Stored(StoredKind::PodTemplate), "podtemplates", &[]),
+    (Store::Stored(StoredKind::PriorityClass), "priorityclasses", &[Cow::Borrowed("pc")]),
+    (Store::Stored(StoredKind::ReplicationController), "replicationcontrollers", &[Cow::Borrowed("rc")]),
+    (Store::Stored(StoredKind::ResourceQuota), "resourcequotas", &[Cow::Borrowed("quota")]),
+    (Store::Stored(StoredKind::Role), "roles", &[]),
+    (Store::Stored(StoredKind::RoleBinding), "rolebindings", &[]),
+    (Store::Stored(StoredKind::RuntimeClass), "runtimeclasses", &[]),
+    (Store::Stored(StoredKind::ServiceAccount), "serviceaccounts", &[Cow::Borrowed("sa")]),
+    (Store::Stored(StoredKind::ValidatingAdmissionPolicy), "validatingadmissionpolicies", &[]),
+    (Store::Stored(StoredKind::ValidatingAdmissionPolicyBinding), "validatingadmissionpolicybindings", &[]),
+];
+
 static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
-    let row = |api_version: &'static str, kind: &'static str, plural: &'static str, like: &ApiResource| ApiResource {
-        api_version: api_version.into(),
-        kind: kind.into(),
-        plural: plural.into(),
+    let untyped = UNTYPED.map(|(store, plural, short_names)| {
+        let kind = store.kind().expect("invariant: these stores have objects of their own");
+        ApiResource {
+            api_version: kinds::api_version_of(kind).expect("invariant: these are kinds of Kubernetes").into(),
+            kind: kind.as_str().into(),
+            plural: plural.into(),
+            short_names: Cow::Borrowed(short_names),
+            scope: if kind.is_namespaced() { Scope::Namespaced } else { Scope::Cluster },
+            verbs: Verb::ALL,
+            readers: Readers::Viewers,
+            store,
+        }
+    });
+    let slices = ApiResource {
+        api_version: "discovery.k8s.io/v1".into(),
+        kind: "EndpointSlice".into(),
+        plural: "endpointslices".into(),
         short_names: Cow::Borrowed(&[]),
-        ..like.clone()
+        ..kinds::ENDPOINTS.clone()
     };
-    let namespaces = ApiResource {
-        short_names: Cow::Borrowed(&[Cow::Borrowed("ns")]),
-        scope: Scope::Cluster,
-        readers: Readers::Viewers,
-        store: Store::Namespaces,
-        ..row("v1", "Namespace", "namespaces", &kinds::ENDPOINTS)
-    };
-    let own = [
-        namespaces,
-        row("discovery.k8s.io/v1", "EndpointSlice", "endpointslices", &kinds::ENDPOINTS),
-        ApiResource { api_version: "events.k8s.io/v1".into(), ..kinds::EVENT.clone() },
-    ];
+    let other_forms = [slices, ApiResource { api_version: "events.k8s.io/v1".into(), ..kinds::EVENT.clone() }];
     let resource = |row: ApiResource| {
         let message = Message::find(&row.api_version, &row.kind).expect("invariant: the table of types has every kind");
-        Resource { row, message }
+        Resource { kind: row.store.kind(), row, message }
     };
-    Kinds::built_in().iter().cloned().chain(own).map(resource).collect()
+    Kinds::built_in().iter().cloned().chain(untyped).chain(other_forms).map(resource).collect()
 });
 
 /// A kind, with its type.
@@ -40,6 +70,8 @@ static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
 pub struct Resource {
     /// Its names, its readers and its store.
     pub row: ApiResource,
+    /// `None` if its objects are derived from others, and cannot be written.
+    pub kind: Option<ObjectKind>,
     pub(crate) message: &'static Message,
 }
 
@@ -62,20 +94,67 @@ impl Resource {
         self.row.scope == Scope::Namespaced
     }
 
+    /// The resource of a kind.
+    #[must_use]
+    pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Self> {
+        ALL.iter().find(|resource| resource.row.api_version == api_version && resource.row.kind == kind)
+    }
+
+    /// Its verbs, as discovery lists them.
+    #[must_use]
+    pub const fn verbs(&self) -> &'static [&'static str] {
+        match self.kind {
+            None => &["get", "list", "watch"],
+            Some(ObjectKind::Namespace) => &["create", "delete", "get", "list", "patch", "update", "watch"],
+            // Agents make nodes. The removal of one is an exit, so it has to be named.
+            Some(ObjectKind::Node) => &["delete", "get", "list", "patch", "update", "watch"],
+            Some(_) => &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"],
+        }
+    }
+
+    /// Whether Kubernetes counts the changes of its specs.
+    pub(crate) const fn has_generation(&self) -> bool {
+        use StoredKind as Kind;
+        matches!(
+            self.row.store,
+            Store::Sets
+                | Store::Pods
+                | Store::Budgets
+                | Store::Workloads(_)
+                | Store::Stored(
+                    Kind::Ingress
+                        | Kind::IngressClass
+                        | Kind::NetworkPolicy
+                        | Kind::PodTemplate
+                        | Kind::PriorityClass
+                        | Kind::ReplicationController
+                        | Kind::ValidatingAdmissionPolicy
+                        | Kind::ValidatingAdmissionPolicyBinding
+                )
+        )
+    }
+
     /// The last parts of the paths below one of its objects.
     #[must_use]
     pub fn subresources(&self) -> &'static [&'static str] {
         match self.row.store {
-            Store::Pods => &["attach", "exec", "log", "portforward", "status"],
-            Store::Sets => &["scale", "status"],
+            Store::Pods => &["attach", "eviction", "exec", "log", "portforward", "status"],
+            Store::Sets | Store::Workloads(_) => &["scale", "status"],
             Store::Attachments
             | Store::Budgets
             | Store::Claims
             | Store::Namespaces
             | Store::Nodes
             | Store::Services
+            | Store::Stored(
+                StoredKind::HorizontalPodAutoscaler
+                | StoredKind::Ingress
+                | StoredKind::ReplicationController
+                | StoredKind::ResourceQuota
+                | StoredKind::ValidatingAdmissionPolicy,
+            )
             | Store::Volumes => &["status"],
-            Store::Classes | Store::Configs(_) | Store::Endpoints | Store::Log | Store::Revisions => &[],
+            Store::Classes | Store::Configs(_) | Store::Endpoints | Store::Log | Store::Revisions | Store::Stored(_) => &[],
         }
     }
 }

@@ -65,7 +65,15 @@ impl View {
         }
     }
 
-    /// The subresource `scale` of a set.
+    /// An object that a dry run would create. It has no version.
+    #[must_use]
+    pub fn unstored(&self, item: &Item) -> Value {
+        let mut object = objects::object(self.resource, &self.bare, item);
+        crate::json::take(&mut object["metadata"], "resourceVersion");
+        object
+    }
+
+    /// The subresource `scale` of an object.
     #[must_use]
     pub fn scale(&self, item: &Item) -> Value {
         objects::scale(&objects::object(self.resource, &self.bare, item))

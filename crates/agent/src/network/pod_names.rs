@@ -108,7 +108,7 @@ impl PodNames {
         }
         fs::create_dir_all(&dir)?;
         let owner = Owner {
-            name: pod.pod.name.to_string(),
+            name: pod.hostname().to_owned(),
             namespace: pod.pod.namespace.to_string(),
             service: pod.service_name.to_string(),
             address: pod.address,

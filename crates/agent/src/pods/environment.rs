@@ -13,6 +13,7 @@ use container_runtime::marks::NODE_DIR_VARIABLE;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodFacts {
     pub name: String,
+    pub hostname: String,
     pub namespace: String,
     pub uid: String,
     pub ordinal: Option<u32>,
@@ -54,7 +55,7 @@ pub fn environment(facts: &PodFacts, own: &[(String, String)]) -> Result<BTreeMa
         ("POD_NAMESPACE", facts.namespace.clone()),
         ("POD_UID", facts.uid.clone()),
         ("POD_IP", facts.ip.to_string()),
-        ("HOSTNAME", facts.name.clone()),
+        ("HOSTNAME", facts.hostname.clone()),
         ("NODE_NAME", facts.node.clone()),
         ("HOLDFAST_ROOT", facts.root.display().to_string()),
         (NODE_DIR_VARIABLE, facts.node_dir.display().to_string()),
@@ -158,6 +159,7 @@ mod tests {
     fn facts() -> PodFacts {
         PodFacts {
             name: "web-1".to_owned(),
+            hostname: "web-1".to_owned(),
             namespace: "default".to_owned(),
             uid: "u-7".to_owned(),
             ordinal: Some(1),

@@ -417,6 +417,7 @@ fn facts(context: &NodeContext, root: &Path, user: &UserDirs, pod: &AssignedPod,
         container.mounts.iter().filter_map(|mount| Some((mount.volume.to_string(), mirrored(root, &mount.path)?)));
     PodFacts {
         name: pod.pod.name.to_string(),
+        hostname: pod.hostname().to_owned(),
         namespace: pod.pod.namespace.to_string(),
         uid: pod.uid_text.clone(),
         ordinal: (!pod.set.as_str().is_empty()).then_some(pod.ordinal.0),

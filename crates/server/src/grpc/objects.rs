@@ -103,7 +103,7 @@ impl Api {
 /// The reply to a change, with the changed object.
 pub(super) fn changed<R: ObjectReply>(outcome: &Outcome) -> Result<Response<R>, Status> {
     let committed = &outcome.committed;
-    let object = outcome.record()?.map(|record| message(&record, &committed.state));
+    let object = outcome.record().map(|record| message(&record, &committed.state));
     Ok(Response::new(R::new(committed.revision.0, object)))
 }
 

@@ -1,11 +1,13 @@
 //! Errors as the `Status` of Kubernetes.
 
 use super::{Response, media, output};
+use crate::registry::WriteError;
 use api::{ApiError, reason};
 use domain::id::Key;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use resources::Resource;
+use resources::write::{Cause, Class, Refusal};
 use serde_json::{Value, json};
 use tonic::Code;
 
@@ -53,13 +55,20 @@ impl Failure {
     }
 
     pub(super) fn not_found(resource: &Resource, key: &Key) -> Self {
-        let (row, name) = (&resource.row, key.name.as_str());
-        let message = format!("{} \"{name}\" not found", row.qualify(&row.plural));
-        let mut details = json!({"name": name, "kind": row.plural});
-        if !row.group().is_empty() {
-            details["group"] = row.group().into();
+        Refusal::not_found(resource, &key.name).into()
+    }
+
+    /// Nobody knows whether a write was carried out. No client repeats it by itself after this answer.
+    pub(super) fn unknown(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::GATEWAY_TIMEOUT, "Timeout", message)
+    }
+
+    pub(super) fn of_write(error: WriteError, resource: &Resource) -> Self {
+        match error {
+            WriteError::Refused(refusal) => refusal.into(),
+            WriteError::Failed(error, key) => Refusal::of(&error, resource, &key).map_or_else(|| error.into(), Self::from),
+            WriteError::Unknown(error) => Self::unknown(format!("the write may have been carried out: {}", error.message())),
         }
-        Self { details, ..Self::new(StatusCode::NOT_FOUND, "NotFound", message) }
     }
 
     /// A field of an object breaks a rule. kubectl prints the cause alone.
@@ -107,6 +116,32 @@ impl From<ApiError> for Failure {
             (Code::DeadlineExceeded, _) => timeout(),
             _ => Self::new(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", message),
         }
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(Refusal { class, message, subject, causes }: Refusal) -> Self {
+        let (code, reason) = match class {
+            Class::BadRequest => (StatusCode::BAD_REQUEST, "BadRequest"),
+            Class::Invalid => (StatusCode::UNPROCESSABLE_ENTITY, "Invalid"),
+            Class::NotFound => (StatusCode::NOT_FOUND, "NotFound"),
+            Class::AlreadyExists => (StatusCode::CONFLICT, "AlreadyExists"),
+            Class::Conflict => (StatusCode::CONFLICT, "Conflict"),
+            Class::Forbidden => (StatusCode::FORBIDDEN, "Forbidden"),
+            Class::NotAllowed => (StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed"),
+            Class::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "RequestEntityTooLarge"),
+            Class::NotNow => (StatusCode::TOO_MANY_REQUESTS, "TooManyRequests"),
+        };
+        let named = subject.into_iter().flat_map(|subject| [("group", subject.group), ("kind", subject.kind), ("name", subject.name)]);
+        let mut details: Value = named.filter(|(_, text)| !text.is_empty()).collect();
+        if !causes.is_empty() {
+            let shown = |cause: Cause| match cause.field.as_str() {
+                "" => json!({"reason": cause.reason, "message": cause.message}),
+                field => json!({"reason": cause.reason, "message": cause.message, "field": field}),
+            };
+            details["causes"] = causes.into_iter().map(shown).collect();
+        }
+        Self { code, reason, message, details }
     }
 }
 

@@ -42,7 +42,11 @@ pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Resp
     let (metadata, items) =
         kube.renderer.run(move || page(&snapshot, &filter, &first, limit.unwrap_or(usize::MAX))).await;
 
-    let view = View::new(resource, form, &kube.registry.cluster());
+    Ok(call.send(media::JSON, read, texts(View::new(resource, form, &kube.registry.cluster()), metadata, items)))
+}
+
+/// A list in pieces, each of which is made when it is asked for.
+pub(super) fn texts(view: View, metadata: Value, items: Vec<Item>) -> impl Iterator<Item = String> + Send + 'static {
     let head = view.list_head(metadata).to_string();
     let head =
         format!("{},\"{}\":[", head.strip_suffix('}').expect("invariant: a list is an object"), view.list_field());
@@ -54,8 +58,7 @@ pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Resp
         }
         text
     });
-    let texts = std::iter::once(head).chain(elements).chain(["]}\n".to_owned()]);
-    Ok(call.send(media::JSON, read, texts))
+    std::iter::once(head).chain(elements).chain(["]}\n".to_owned()])
 }
 
 /// The state that a list is of, and its first key.

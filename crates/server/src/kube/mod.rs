@@ -3,10 +3,13 @@
 //!
 //! Every request needs TLS and a token. Without that, a web page in the browser of a local cluster's owner could run commands in pods.
 
+mod body;
+mod deletes;
 mod failure;
 mod lists;
 mod logs;
 mod media;
+mod options;
 mod output;
 mod query;
 mod reviews;
@@ -16,12 +19,13 @@ mod streams;
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests;
 mod watches;
+mod writes;
 
 use crate::access::{Basis, Guard, of_role};
 use crate::agents::containers::Container;
 use crate::agents::tunnels::Tunnels;
 use crate::net::connections::Origin;
-use crate::registry::{At, Context, Registry};
+use crate::registry::{At, Context, Registry, check_role};
 use access::{Caller, Right, Role};
 use api::kinds::Verb;
 use api::{ApiError, reason};
@@ -33,6 +37,7 @@ use futures_util::future::Either;
 use hyper::Method;
 use output::Renderer;
 use query::Query;
+use resources::write::{Class, Refusal};
 use resources::{Resource, discovery};
 use route::{Route, Target};
 use std::convert::Infallible;
@@ -50,6 +55,8 @@ type Response = hyper::Response<Body>;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How many gets, lists and reviews may be under way. Each keeps its objects until its client has read it.
 const READS_MAX: usize = 256;
+/// How many writes may be under way.
+const WRITES_MAX: usize = 1_024;
 /// How many watches may be open.
 const WATCHES_MAX: usize = 4_096;
 /// How many connections may be open for commands and ports.
@@ -68,6 +75,7 @@ struct Shared {
     tunnels: Tunnels,
     renderer: Renderer,
     reads: Limit,
+    writes: Limit,
     watches: Limit,
     streams: Limit,
     bodies: Limit,
@@ -111,6 +119,7 @@ impl Kube {
             tunnels,
             renderer: Renderer::new(),
             reads: Limit::new(READS_MAX, "gets, lists and reviews"),
+            writes: Limit::new(WRITES_MAX, "writes"),
             watches: Limit::new(WATCHES_MAX, "watches"),
             streams: Limit::new(STREAMS_MAX, "connections for commands and ports"),
             bodies: Limit::new(BODIES_BYTES_MAX, "bytes of request bodies"),
@@ -167,6 +176,8 @@ impl Call {
                 reviews::answer(self, api_version, kind, request).await
             }
             Some(Route::Review { kind, .. }) => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
+            Some(Route::Unserved { has_name: true, .. }) if method == Method::GET || method == Method::DELETE => Err(Failure::no_route()),
+            Some(Route::Unserved { kind, .. }) => Err(Refusal::new(Class::Invalid, format!("Holdfast does not serve the kind {kind}")).into()),
             Some(Route::Objects(target)) => self.answer_for(target, request).await,
             None => {
                 let is_aggregated = matches!(parts[..], ["api" | "apis"]) && media::wants_aggregated(request.headers());
@@ -194,9 +205,10 @@ impl Call {
             return streams::answer(self, name, &target.key(), request).await;
         }
         if method != Method::GET {
-            return Err(Failure::not_allowed(
-                "the Kubernetes API of Holdfast only reads: change objects with `holdfast apply`, `scale`, `delete` and the like",
-            ));
+            return self.write(&target, request).await;
+        }
+        if target.subresource == Some("eviction") {
+            return Err(Failure::not_allowed("an eviction can only be posted"));
         }
         if target.subresource == Some("log") {
             return logs::answer(self, &target.key()).await;
@@ -208,6 +220,32 @@ impl Call {
             lists::get(self, &target, form).await
         } else {
             lists::list(self, &target, form).await
+        }
+    }
+
+    async fn write(self, target: &Target, request: Request) -> Result<Response, Failure> {
+        let (resource, method) = (target.resource, request.method().clone());
+        let verb = match (&method, &target.name, target.subresource) {
+            _ if target.is_watch || resource.is_namespaced() && target.namespace.is_none() => "",
+            (&Method::POST, None, _) | (&Method::POST, _, Some("eviction")) => "create",
+            (&Method::PUT, Some(_), None | Some("scale" | "status")) => "update",
+            (&Method::PATCH, Some(_), None | Some("scale" | "status")) => "patch",
+            (&Method::DELETE, Some(_), None) => "delete",
+            (&Method::DELETE, None, _) => "deletecollection",
+            _ => "",
+        };
+        if resource.kind.is_none() {
+            return Err(Refusal::derived(resource).into());
+        }
+        if !resource.verbs().contains(&verb) {
+            return Err(Failure::not_allowed(format!("this path of {} does not take {method}", resource.row.plural)));
+        }
+        check_role(&self.context.caller, if method == Method::DELETE { Verb::Delete } else { Verb::Apply }, &resource.row)?;
+        match verb {
+            "delete" => deletes::one(self, target, request).await,
+            "deletecollection" => deletes::all(self, target, request).await,
+            "create" if target.subresource.is_some() => deletes::evict(self, target, request).await,
+            _ => writes::answer(self, target, request).await,
         }
     }
 

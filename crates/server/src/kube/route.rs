@@ -3,7 +3,7 @@
 use domain::id::Key;
 use percent_encoding::percent_decode_str;
 use resources::Resource;
-use resources::discovery::REVIEWS;
+use resources::discovery::{REVIEWS, UNSERVED};
 
 /// Whether a path belongs to the Kubernetes API.
 pub(super) fn is_ours(path: &str) -> bool {
@@ -24,6 +24,8 @@ pub(super) fn parts(path: &str) -> Vec<String> {
 pub(super) enum Route {
     Objects(Target),
     Review { api_version: &'static str, kind: &'static str },
+    /// A kind that discovery lists only for its refusal. `has_name` is whether the path names one object.
+    Unserved { kind: &'static str, has_name: bool },
 }
 
 /// The objects of a resource, or one of them.
@@ -63,6 +65,9 @@ impl Route {
             _ => (None, rest),
         };
         let (plural, rest) = rest.split_first()?;
+        if let Some((_, kind, ..)) = UNSERVED.into_iter().find(|(of, _, own, _)| *of == version && own == plural) {
+            return Some(Self::Unserved { kind, has_name: !rest.is_empty() });
+        }
         let resource = Resource::find(&version, plural)?;
         let (name, subresource) = match rest {
             [] => (None, None),
@@ -93,6 +98,7 @@ mod tests {
             ("/api/v1/namespaces/a/status", "namespaces /a status"),
             ("/apis/apps/v1/namespaces/a/statefulsets/b/scale", "statefulsets a/b scale"),
             ("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", "SelfSubjectAccessReview"),
+            ("/apis/batch/v1/namespaces/a/jobs", "Job"),
             ("/api/v1/pods/b", ""),
             ("/api/v1/namespaces/a/nodes", ""),
             ("/api/v1/namespaces//pods", ""),
@@ -113,7 +119,7 @@ mod tests {
                         target.subresource.unwrap_or("-")
                     )
                 }
-                Some(Route::Review { kind, .. }) => kind.to_owned(),
+                Some(Route::Review { kind, .. } | Route::Unserved { kind, .. }) => kind.to_owned(),
                 None => String::new(),
             };
             assert_eq!(found, expected, "{path}");

@@ -5,6 +5,7 @@ use super::change::{Change, Mutation, WriteOptions};
 use super::defaulting::Defaulting;
 use super::key_of;
 use super::patch::{Edit, MASK};
+use super::relatives::Relatives;
 use api::ApiError;
 use api::convert::{self, WantedService};
 use api::kinds::Verb;
@@ -42,7 +43,8 @@ impl Change {
         {
             defaulting = if spec.volume.is_some() { Defaulting::Known } else { Defaulting::None };
         }
-        Self::new(Verb::Apply, kind, key_of_object(&object)?, Mutation::Command(command, defaulting), options)
+        let content = (Mutation::Command(command, defaulting), Relatives::of(&object, false)?);
+        Self::with_relatives(Verb::Apply, kind, key_of_object(&object)?, content, options)
     }
 }
 

@@ -3,21 +3,20 @@
 use super::authorize::authorize;
 use super::defaulting::Defaulting;
 use super::patch::Edit;
+use super::relatives::Relatives;
 use super::{Context, Registry, find};
 use crate::engine::forward::Forward;
 use api::kinds::{ApiResource, Verb};
 use api::{ApiError, reason};
 use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
-use domain::record::{Record, Store};
+use domain::record::Record;
 use domain::{Command, Draft, Request, State};
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
-/// How often a change that depends on the state is attempted if other changes come first.
-const ATTEMPTS_MAX: usize = 16;
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
 /// The options of every change.
@@ -50,6 +49,7 @@ struct Inner {
     expected: Option<Revision>,
     is_dry_run: bool,
     mutation: Mutation,
+    relatives: Relatives,
 }
 
 /// The content of a change.
@@ -87,12 +87,9 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
-    /// The object after the change. `None` if the change may have removed its last finalizer, and it is gone.
-    pub(crate) fn record(&self) -> Result<Option<Record>, ApiError> {
-        match self.kind.store {
-            Store::Pods | Store::Claims => Ok(self.kind.store.find(&self.committed.state, &self.key)),
-            _ => find(&self.committed.state, &self.kind, &self.key).map(Some),
-        }
+    /// The object after the change. `None` if it is gone: it may have lost its last finalizer, or its owner.
+    pub(crate) fn record(&self) -> Option<Record> {
+        self.kind.store.find(&self.committed.state, &self.key)
     }
 }
 
@@ -100,7 +97,7 @@ impl Registry {
     /// Executes a change, and waits until the state of this server contains it.
     pub(crate) async fn execute(&self, context: &Context, Change(change): Change) -> Result<Outcome, ApiError> {
         authorize(&context.caller, change.verb, &change.kind)?;
-        let committed = change.execute(&self.forward, context.caller.to_string().into(), context.deadline).await?;
+        let committed = change.execute(self, context.caller.to_string().into(), context.deadline).await?;
         Ok(Outcome { committed, key: change.key, kind: change.kind })
     }
 
@@ -128,7 +125,7 @@ impl Registry {
             results.extend(self.execute_together(std::mem::take(&mut together), context.deadline).await);
             results.push(match alone {
                 Ok(change) => {
-                    let committed = change.execute(&self.forward, caller.clone(), context.deadline).await;
+                    let committed = change.execute(self, caller.clone(), context.deadline).await;
                     committed.map(|committed| committed.revision)
                 }
                 Err(error) => Err(error),
@@ -169,15 +166,28 @@ impl Change {
         mutation: Mutation,
         options: WriteOptions<'_>,
     ) -> Result<Self, ApiError> {
+        Self::with_relatives(verb, kind, key, (mutation, Relatives::default()), options)
+    }
+
+    pub(super) fn with_relatives(
+        verb: Verb,
+        kind: &ApiResource,
+        key: Key,
+        (mutation, relatives): (Mutation, Relatives),
+        options: WriteOptions<'_>,
+    ) -> Result<Self, ApiError> {
         let id = request_id_of(options.request_id, |checksum| match &mutation {
-            Mutation::Command(command, defaulting) => add_command(checksum, command, defaulting),
+            Mutation::Command(command, defaulting) => {
+                add_command(checksum, command, defaulting);
+                relatives.add_to(checksum);
+            }
             Mutation::Edit(edit) => {
                 checksum.update(format!("{} {key} ", kind.kind).as_bytes());
                 edit.add_to(checksum);
             }
         })?;
         let expected = options.expected_revision.map(Revision);
-        Ok(Self(Box::new(Inner { verb, kind: kind.clone(), key, id, expected, is_dry_run: options.dry_run, mutation })))
+        Ok(Self(Box::new(Inner { verb, kind: kind.clone(), key, id, expected, is_dry_run: options.dry_run, mutation, relatives })))
     }
 
     /// The request that the change becomes in a state.
@@ -188,13 +198,13 @@ impl Change {
 }
 
 impl Inner {
-    async fn execute(&self, forward: &Forward, caller: Name, deadline: Instant) -> Result<Committed, ApiError> {
-        let mut attempt_count = 0;
+    async fn execute(&self, registry: &Registry, caller: Name, deadline: Instant) -> Result<Committed, ApiError> {
+        let (forward, has_queue) = (&registry.forward, self.needs_state() && !self.is_dry_run);
+        // Boxed, because most changes need no turn, and thousands of them wait at the same time.
+        let _turn = if has_queue { Some(Box::new(Box::pin(registry.turns.take(self.kind.store, &self.key, deadline)).await?)) } else { None };
         loop {
             let request = match &self.mutation {
-                Mutation::Command(command, Defaulting::None) if !self.is_dry_run => {
-                    Box::new(self.request(caller.clone(), command.clone(), self.expected))
-                }
+                Mutation::Command(command, _) if !self.needs_state() => Box::new(self.request(caller.clone(), command.clone(), self.expected)),
                 _ => {
                     let state = forward.read(false, deadline).await?;
                     // A repeated change cannot be completed if its object is gone.
@@ -210,9 +220,9 @@ impl Inner {
                     Box::new(self.complete(&state, caller.clone())?)
                 }
             };
-            attempt_count += 1;
+            let has_own_precondition = self.expected.is_none() && request.expected.is_some();
             match commit(forward, request, deadline).await {
-                Err(error) if self.has_lost_race(&error) && attempt_count < ATTEMPTS_MAX => {}
+                Err(error) if has_own_precondition && is_lost_race(&error) && Instant::now() < deadline => {}
                 result => return result,
             }
         }
@@ -220,8 +230,9 @@ impl Inner {
 
     /// The request, if the change is complete without the state.
     fn into_request(self: Box<Self>, caller: &Name) -> Result<Request, Box<Self>> {
+        let needs_state = self.needs_state();
         match self.mutation {
-            Mutation::Command(command, Defaulting::None) if !self.is_dry_run => Ok(Request {
+            Mutation::Command(command, _) if !needs_state => Ok(Request {
                 actor: USER.into(),
                 caller: caller.clone(),
                 id: self.id,
@@ -238,11 +249,8 @@ impl Inner {
         state.requests.of_name(id).filter(|(_, earlier)| earlier.is_same_change(id)).map(|(revision, _)| revision)
     }
 
-    /// Whether the change was refused only because the state has changed since it was read.
-    fn has_lost_race(&self, error: &ApiError) -> bool {
-        // The object may also have been deleted in between.
-        let is_conflict = [reason::REVISION_MOVED, reason::NOT_FOUND].contains(&error.reason());
-        !matches!(self.mutation, Mutation::Command(_, Defaulting::None)) && self.expected.is_none() && is_conflict
+    fn needs_state(&self) -> bool {
+        self.is_dry_run || !self.relatives.is_empty() || !matches!(self.mutation, Mutation::Command(_, Defaulting::None))
     }
 
     fn request(&self, caller: Name, command: Command, expected: Option<Revision>) -> Request {
@@ -251,16 +259,20 @@ impl Inner {
 
     /// Completes the command from `state`. The request is refused if the object has changed when it is executed.
     fn complete(&self, state: &State, caller: Name) -> Result<Request, ApiError> {
-        let (mut command, defaulting, expected) = match &self.mutation {
-            Mutation::Command(command, defaulting) => (command.clone(), defaulting.clone(), self.expected),
+        let (mut command, defaulting, relatives, expected) = match &self.mutation {
+            Mutation::Command(command, defaulting) => (command.clone(), defaulting.clone(), self.relatives.clone(), self.expected),
             Mutation::Edit(edit) => {
-                let (command, defaulting, modified) =
-                    edit.command(api::convert::record_to_wire(state, &find(state, &self.kind, &self.key)?))?;
-                (command, defaulting, self.expected.or(Some(modified)))
+                let record = find(state, &self.kind, &self.key)?;
+                let (command, defaulting, relatives) = edit.command(api::convert::record_to_wire(state, &record))?;
+                (command, defaulting, relatives, self.expected.or(Some(record.meta().modified)))
             }
         };
         let read_at = defaulting.complete(&mut command, state, expected.is_some())?;
-        Ok(self.request(caller, command, expected.or(read_at)))
+        let Some(kind) = self.kind.store.kind().filter(|_| !relatives.is_empty()) else {
+            return Ok(self.request(caller, command, expected.or(read_at)));
+        };
+        let (command, related_at) = relatives.onto(command, state, kind, &self.key)?;
+        Ok(self.request(caller, command, expected.or(read_at).or(related_at)))
     }
 
     /// Decides the change on a copy of the state, with the same refusals, and commits nothing.
@@ -272,6 +284,11 @@ impl Inner {
     }
 }
 
+/// Whether a command was refused because its object has changed, or is gone, since it was read.
+pub(super) fn is_lost_race(error: &ApiError) -> bool {
+    [reason::REVISION_MOVED, reason::NOT_FOUND].contains(&error.reason())
+}
+
 async fn commit(forward: &Forward, request: Box<Request>, deadline: Instant) -> Result<Committed, ApiError> {
     let (reply, state) = forward.change(request, deadline).await?;
     Ok(Committed { revision: reply.revision, state, changed: reply.changed })
@@ -279,7 +296,7 @@ async fn commit(forward: &Forward, request: Box<Request>, deadline: Instant) -> 
 
 /// The id of a client, with a checksum of the change. The checksum is stored, so every server of every version must compute the
 /// same one for a repeated change.
-fn request_id_of(id: &str, add_change: impl FnOnce(&mut crc32fast::Hasher)) -> Result<Option<RequestId>, ApiError> {
+pub(super) fn request_id_of(id: &str, add_change: impl FnOnce(&mut crc32fast::Hasher)) -> Result<Option<RequestId>, ApiError> {
     if id.len() > REQUEST_ID_BYTES_MAX || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
         let rule = format!("must be at most {REQUEST_ID_BYTES_MAX} visible ASCII characters");
         return Err(ApiError::invalid("requestId", &rule));

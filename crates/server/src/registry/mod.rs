@@ -12,11 +12,14 @@ mod delete;
 pub(crate) mod fixture;
 mod list;
 mod patch;
+mod relatives;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod versions;
 mod watch;
 mod watchers;
+mod write;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod written_back;
@@ -31,6 +34,7 @@ use domain::id::Key;
 use domain::record::Record;
 use std::sync::Arc;
 use tokio::time::Instant;
+use turns::Turns;
 use watchers::Watchers;
 
 pub(crate) use apply::ApplyOptions;
@@ -41,6 +45,7 @@ pub(crate) use list::{ListOptions, Page, parse_selector};
 pub(crate) use versions::{At, Follower, Snapshot, Update};
 pub(crate) use watch::WatchOptions;
 pub(crate) use watchers::Filter as WatchFilter;
+pub(crate) use write::{WriteError, Written};
 
 /// The caller of a request, and the time at which it stops waiting.
 #[derive(Clone, Debug)]
@@ -55,6 +60,7 @@ pub(crate) struct Registry {
     kinds: Arc<Kinds>,
     forward: Forward,
     watchers: Watchers,
+    turns: Turns,
 }
 
 /// An object, and the state that it was found in.
@@ -67,7 +73,7 @@ pub(crate) struct Found {
 impl Registry {
     pub(crate) fn new(forward: Forward) -> Self {
         let watchers = Watchers::new(forward.core().clone());
-        Self { kinds: Arc::new(Kinds::built_in().clone()), forward, watchers }
+        Self { kinds: Arc::new(Kinds::built_in().clone()), forward, watchers, turns: Turns::default() }
     }
 
     /// The kinds that this server has.

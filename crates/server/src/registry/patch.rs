@@ -3,12 +3,13 @@
 use super::apply::command_of;
 use super::change::{Change, Mutation, WriteOptions, now_ms};
 use super::defaulting::Defaulting;
+use super::relatives::Relatives;
 use api::ApiError;
 use api::kinds::{ApiResource, POD, STATEFUL_SET, Verb};
 use api::manifest::{Object, Typed};
 use api::mask::Mask;
 use api::v1;
-use domain::id::{Key, Name, Revision};
+use domain::id::{Key, Name};
 use domain::spec::Labels;
 use domain::{ANNOTATION_CHANGE_CAUSE, Command};
 use std::collections::BTreeMap;
@@ -75,10 +76,8 @@ pub(super) enum Edit {
 }
 
 impl Edit {
-    /// The command that applies the edited object, and the revision of the stored one.
-    pub(super) fn command(&self, stored: Object) -> Result<(Command, Defaulting, Revision), ApiError> {
-        let modified = stored.metadata().and_then(|metadata| metadata.resource_version.parse().ok());
-        let modified = Revision(modified.expect("invariant: a stored object has a revision"));
+    /// The command that applies the edited object, and the rest of that object.
+    pub(super) fn command(&self, stored: Object) -> Result<(Command, Defaulting, Relatives), ApiError> {
         let edited = match self {
             Self::Fields { given, mask } => mask.merge(&stored, given).map_err(|why| ApiError::invalid(MASK, &why))?,
             Self::Images { images, cause } => {
@@ -88,7 +87,7 @@ impl Edit {
         };
         let (command, defaulting) = command_of(&edited)?;
         // The object has all finalizers that it shall have, even if there are none.
-        Ok((command, if defaulting == Defaulting::Finalizers { Defaulting::Known } else { defaulting }, modified))
+        Ok((command, if defaulting == Defaulting::Finalizers { Defaulting::Known } else { defaulting }, Relatives::of(&edited, true)?))
     }
 
     /// Adds the content of the edit to a checksum.

@@ -136,7 +136,7 @@ async fn an_apply_creates_the_object_unless_it_is_a_dry_run_and_a_second_one_cha
         let sample = sample.unwrap_or_else(|| panic!("samples.yaml has no {}", kind.kind));
         for (dry_run, changed, exists) in [(true, true, false), (false, true, true), (false, false, true)] {
             let outcome = registry.execute(&admin, apply(sample.clone(), &[], dry_run).unwrap()).await.unwrap();
-            assert_eq!(outcome.record().unwrap().unwrap().key, key(&sample));
+            assert_eq!(outcome.record().unwrap().key, key(&sample));
             let found = get(&registry, kind, &key(&sample)).await;
             assert_eq!((outcome.committed.changed, found.is_ok()), (changed, exists), "{}", kind.kind);
         }

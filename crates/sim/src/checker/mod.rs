@@ -281,6 +281,9 @@ fn touched_sets(committed: &Committed<'_>) -> BTreeSet<Key> {
             (
                 ObjectKind::Cluster
                 | ObjectKind::ConfigMap
+                | ObjectKind::Deployment
+                | ObjectKind::ReplicaSet
+                | ObjectKind::Stored(_)
                 | ObjectKind::Namespace
                 | ObjectKind::Node
                 | ObjectKind::PersistentVolume

@@ -1,0 +1,54 @@
+//! Small steps on values of JSON.
+
+use domain::config::Blob;
+use serde_json::{Map, Value};
+
+/// The fields of an object that are not its body.
+const ENVELOPE: [&str; 4] = ["apiVersion", "kind", "metadata", "status"];
+
+/// The elements of a list that may be absent.
+pub(crate) fn each<'a>(map: &'a mut Value, list: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    map.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+/// The elements of a value, if it is a list.
+pub(crate) fn elements(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A text; any other value is an empty one.
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Sets a field of a map. Null and an empty list remove it.
+pub(crate) fn put(map: &mut Value, field: &str, value: Value) {
+    if value.is_null() || value.as_array().is_some_and(Vec::is_empty) {
+        take(map, field);
+    } else {
+        map[field] = value;
+    }
+}
+
+/// Removes a field of a map, and returns it.
+pub(crate) fn take(map: &mut Value, field: &str) -> Value {
+    map.as_object_mut().and_then(|fields| fields.remove(field)).unwrap_or_default()
+}
+
+/// An object without its kind, its metadata and its status.
+pub(crate) fn body(object: &Value) -> Value {
+    let fields = object.as_object().into_iter().flatten().filter(|(name, _)| !ENVELOPE.contains(&name.as_str()));
+    fields.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>().into()
+}
+
+/// The stored form of a value. Null has no bytes.
+pub(crate) fn to_blob(value: &Value) -> Blob {
+    if value.is_null() { Blob::default() } else { value.to_string().into() }
+}
+
+pub(crate) fn from_blob(blob: &Blob) -> Value {
+    if blob.is_empty() {
+        return Value::Null;
+    }
+    serde_json::from_slice(&blob.0).expect("invariant: only JSON is stored here")
+}

@@ -1,0 +1,71 @@
+//! The metadata that objects of every kind have.
+
+use crate::json::{elements, from_blob, put};
+use api::convert::reference_to_wire;
+use api::time::format_ms;
+use domain::extra::Owner;
+use domain::id::{Key, Name};
+use domain::object::Meta;
+use domain::record::{Record, Store, Value as Typed};
+use domain::spec::Labels;
+use domain::uid_text;
+use serde_json::{Value, json};
+
+/// The finalizer that Kubernetes shows on each claim or volume. Here it is not stored, and cannot be removed: a claim always waits for
+/// its pods, and a volume for its claim.
+pub(crate) const fn protection(store: Store) -> Option<&'static str> {
+    match store {
+        Store::Claims => Some("kubernetes.io/pvc-protection"),
+        Store::Volumes => Some("kubernetes.io/pv-protection"),
+        _ => None,
+    }
+}
+
+/// A map of texts; null if it is empty.
+pub(crate) fn texts(map: &Labels) -> Value {
+    if map.is_empty() { Value::Null } else { map.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect() }
+}
+
+/// The metadata of an object of a kind that has no message of gRPC.
+pub(crate) fn plain(cluster: &Name, key: &Key, meta: &Meta) -> Value {
+    let extra = meta.extra();
+    let mut metadata = json!({"name": key.name.as_str(), "namespace": Some(key.namespace.as_str()).filter(|name| !name.is_empty()),
+        "uid": uid_text(cluster, meta.uid), "generation": meta.generation.0, "creationTimestamp": format_ms(meta.created_at_ms),
+        "annotations": texts(&meta.annotations), "deletionTimestamp": extra.deleting_at_ms.map(format_ms)});
+    put(&mut metadata, "finalizers", extra.finalizers.iter().map(Name::as_str).collect());
+    metadata
+}
+
+fn reference(cluster: &Name, owner: &Owner) -> Value {
+    let wire = reference_to_wire(cluster, owner);
+    json!({"apiVersion": wire.api_version, "kind": wire.kind, "name": wire.name, "uid": wire.uid, "controller": owner.is_controller,
+        "blockOwnerDeletion": owner.blocks_deletion})
+}
+
+/// Adds what the messages of gRPC lack.
+pub(crate) fn complete(object: &mut Value, cluster: &Name, record: &Record) {
+    let (extra, metadata) = (record.meta().extra(), &mut object["metadata"]);
+    let has_set = matches!(&record.value, Typed::Pod(pod) if pod.owner.is_some());
+    let set = elements(&metadata["ownerReferences"]).first().filter(|_| has_set).cloned();
+    put(metadata, "ownerReferences", set.into_iter().chain(extra.owners.iter().map(|owner| reference(cluster, owner))).collect());
+    put(metadata, "managedFields", from_blob(&extra.details.managed));
+    if !extra.details.generate_name.as_str().is_empty() {
+        metadata["generateName"] = extra.details.generate_name.as_str().into();
+    }
+    if metadata["deletionTimestamp"].is_string() && metadata["deletionGracePeriodSeconds"].is_null() {
+        metadata["deletionGracePeriodSeconds"] = 0.into();
+    }
+    protect(metadata, record.store());
+    if !extra.details.conditions.is_empty() {
+        let all = [elements(&object["status"]["conditions"]), elements(&from_blob(&extra.details.conditions))].concat();
+        object["status"]["conditions"] = all.into();
+    }
+}
+
+/// Makes the protecting finalizer of a claim or a volume its last one.
+pub(crate) fn protect(metadata: &mut Value, store: Store) {
+    if let Some(own) = protection(store) {
+        let others = elements(&metadata["finalizers"]).iter().filter(|name| *name != own).cloned();
+        metadata["finalizers"] = others.chain([own.into()]).collect();
+    }
+}

@@ -1,0 +1,77 @@
+//! Warnings about what a write does here, and would not do in Kubernetes.
+
+use super::Deletion;
+use crate::pod::hold_message;
+use domain::driver::DriverInfo;
+use domain::extra::Propagation;
+use domain::id::{Key, NodeName};
+use domain::object::Pod;
+use domain::record::{Record, Value as Typed};
+use domain::{ObjectKind, State, StoredKind};
+use std::sync::Arc;
+
+/// The most pods that the warnings of one deletion name.
+const PODS_MAX: usize = 10;
+
+/// The warning for a new object of a kind without an effect.
+pub(super) fn of_new(kind: ObjectKind) -> Option<String> {
+    let ObjectKind::Stored(stored) = kind else { return None };
+    let why = match stored {
+        StoredKind::Lease | StoredKind::ServiceAccount => return None,
+        StoredKind::ClusterRole | StoredKind::ClusterRoleBinding | StoredKind::Role | StoredKind::RoleBinding => {
+            "the role of a token decides what its holder may do"
+        }
+        StoredKind::CSIDriver => "the volume drivers are those of the agents",
+        StoredKind::HorizontalPodAutoscaler => "nothing is scaled by its load",
+        StoredKind::Ingress | StoredKind::IngressClass => "no controller routes requests by it",
+        StoredKind::LimitRange | StoredKind::ResourceQuota => "no limit of a namespace is enforced",
+        StoredKind::NetworkPolicy => "every pod reaches every other",
+        StoredKind::PodTemplate | StoredKind::ReplicationController => "no pod is made of it",
+        StoredKind::PriorityClass => "no pod drives another one out",
+        StoredKind::RuntimeClass => "a node runs all pods in the same way",
+        StoredKind::ValidatingAdmissionPolicy | StoredKind::ValidatingAdmissionPolicyBinding => "its rules are not evaluated",
+    };
+    Some(format!("this {kind} is stored, and has no effect: {why}"))
+}
+
+/// What an exit means for the volumes of a pod, or why a deletion will wait.
+pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec<String> {
+    let key = &record.key;
+    let held: Vec<(&Key, &Arc<Pod>)> = match &record.value {
+        Typed::Pod(pod) if how.force => return forced(state, key, pod).into_iter().collect(),
+        Typed::Node(_) => {
+            let name = NodeName::from(key.name.shared());
+            let pods: Vec<_> = state.pods_on(&name).collect();
+            let all = format!("you assert that node {name} is gone: its {} pods are removed, and may still run there", pods.len());
+            let writers = pods.iter().filter(|(_, pod)| !pod.claims.is_empty()).take(PODS_MAX);
+            let storage = writers.map(|(key, pod)| format!("pod {}: {}", key.name, storage(state, pod)));
+            return (!pods.is_empty()).then_some(all).into_iter().chain(storage).collect();
+        }
+        Typed::Pod(pod) => vec![(key, pod)],
+        Typed::Namespace(_) => state.held().filter(|(pod, _)| pod.namespace == key.name).collect(),
+        Typed::Claim(_) => state.users(key).collect(),
+        Typed::Set(_) if how.propagation != Propagation::Orphan => state.members(key).collect(),
+        _ => Vec::new(),
+    };
+    let waits = |(key, pod): (&Key, &Arc<Pod>)| {
+        Some(format!("the deletion will wait, because pod {} is held: {}", key.name, hold_message(key, &pod.hold.as_ref()?.node)))
+    };
+    held.into_iter().filter_map(waits).take(1).collect()
+}
+
+fn forced(state: &State, key: &Key, pod: &Pod) -> Option<String> {
+    let (name, node) = (&key.name, &pod.binding.as_ref()?.node);
+    Some(match pod.hold {
+        Some(_) => format!("you assert that pod {name} is dead, and it may still run on node {node}: {}", storage(state, pod)),
+        None => format!("pod {name} stays until node {node} reports its end, or becomes unreachable"),
+    })
+}
+
+/// Whether the volumes of a pod keep it out once it is given up.
+fn storage(state: &State, pod: &Pod) -> String {
+    let sentence = |(name, volume): (_, &Arc<domain::object::Volume>)| {
+        format!("driver {} of volume {name} {}", volume.spec.driver, DriverInfo::of(&volume.spec.driver).stale_writer)
+    };
+    let volumes: Vec<String> = state.volumes_of(pod).take(PODS_MAX).map(sentence).collect();
+    if volumes.is_empty() { "it has no volume that it could write to".to_owned() } else { volumes.join("; ") }
+}

@@ -1,0 +1,46 @@
+//! Deletions and evictions.
+
+use super::incoming::is_current;
+use super::{Class, Content, Refusal, Write, advice};
+use crate::pod::hold_message;
+use domain::extra::Propagation;
+use domain::record::{Record, Value as Typed};
+use domain::{Command, ObjectKind, State, uid_text};
+
+/// How an object is deleted.
+#[derive(Clone, Debug, Default)]
+pub struct Deletion {
+    /// What becomes of its dependents.
+    pub propagation: Propagation,
+    /// How long a pod may take to stop.
+    pub grace_ms: Option<u64>,
+    /// Whether the caller asserts that the processes of a pod are dead.
+    pub force: bool,
+    /// It is deleted only if it has this uid.
+    pub uid: Option<String>,
+    /// It is deleted only at this version.
+    pub version: Option<String>,
+}
+
+/// The command, and the warnings.
+pub(super) fn plan(write: &Write, how: &Deletion, state: &State, kind: ObjectKind, record: &Record) -> Result<(Command, Vec<String>), Refusal> {
+    let (resource, key, uid) = (write.resource, &record.key, uid_text(&state.cluster, record.meta().uid));
+    if let Some(expected) = how.uid.as_ref().filter(|expected| **expected != uid) {
+        return Err(Refusal::conflict(resource, key, &format!("its uid is {uid:?}, not {expected:?}: another object has its name")));
+    }
+    if how.version.as_ref().is_some_and(|version| !is_current(version, record)) {
+        return Err(Refusal::modified(resource, key));
+    }
+    if kind == ObjectKind::Namespace && ["default", "kube-system"].contains(&key.name.as_str()) {
+        return Err(Refusal::forbidden(resource, key, "this namespace may not be deleted"));
+    }
+    let Deletion { propagation, grace_ms, force, .. } = *how;
+    match (&write.content, &record.value) {
+        (Content::Evict(_), Typed::Pod(pod)) => match &pod.hold {
+            Some(hold) => Err(Refusal::new(Class::NotNow, format!("pod {} is held: {}", key.name, hold_message(key, &hold.node)))),
+            None => Ok((Command::EvictPod { pod: key.clone(), grace_ms, uid: None }, Vec::new())),
+        },
+        (Content::Evict(_), _) => Err(Refusal::new(Class::NotAllowed, "only a pod can be evicted")),
+        _ => Ok((Command::Delete { kind, object: key.clone(), propagation, grace_ms, force }, advice::of_deletion(state, record, how))),
+    }
+}

@@ -1,0 +1,263 @@
+//! The object that a write asks for: the body or the patched object, with defaults, the fields of the server, and its managers.
+
+use super::refusal::cause;
+use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownFields, Write, copy};
+use crate::json::{elements, put, take, text};
+use crate::{metadata, objects};
+use api::patch::{PatchError, PatchKind, patch};
+use api::time::format_ms;
+use domain::id::Key;
+use domain::record::{Record, Value as Typed};
+use domain::{ObjectKind, State, StoredKind};
+use schema::managed::{self, ApplyError, Manager};
+use schema::validation::Cause;
+use schema::{Message, defaults};
+use serde_json::{Value, json};
+
+/// The metadata that only the server sets.
+const OF_THE_SERVER: [&str; 7] =
+    ["uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"];
+/// The longest prefix of a name that the server makes.
+const PREFIX_CHARS_MAX: usize = 58;
+
+/// The key of the object. A name that the server makes is free in this state.
+pub(super) fn key(write: &Write, state: &State) -> Key {
+    const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
+    let Content::Create(object, seed) = &write.content else { return write.key.clone() };
+    let named = |name: &str| Key { namespace: write.key.namespace.clone(), name: name.into() };
+    let (name, prefix) = (text(&object["metadata"]["name"]), text(&object["metadata"]["generateName"]));
+    if !name.is_empty() || prefix.is_empty() {
+        return named(name);
+    }
+    let candidate = |attempt: u64| {
+        let digits = std::iter::successors(Some(seed.wrapping_add(attempt)), |rest| Some(rest / 27)).take(5);
+        named(&prefix.chars().take(PREFIX_CHARS_MAX).chain(digits.map(|rest| char::from(ALPHABET[(rest % 27) as usize]))).collect::<String>())
+    };
+    (0..).map(candidate).find(|key| write.resource.row.store.find(state, key).is_none()).expect("invariant: there are more names than objects")
+}
+
+/// Whether a client's `resourceVersion` is that of an object. The answer to a write has the version before the status that Holdfast
+/// has noted with it, so that one counts, too.
+pub(super) fn is_current(version: &str, record: &Record) -> bool {
+    [record.version(), record.meta().modified].iter().any(|own| own.to_string() == version)
+}
+
+fn bad_request(message: impl Into<String>) -> Refusal {
+    Refusal::new(Class::BadRequest, message)
+}
+
+impl Planning<'_> {
+    /// The object after the write.
+    pub(super) fn wanted(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
+        let (write, time) = (self.write, format_ms(now_ms - now_ms % 1_000));
+        let subresource = match write.part {
+            Part::Object => "",
+            Part::Status => "status",
+            Part::Scale => "scale",
+        };
+        let manager = write.manager.as_deref().map(|name| Manager { name, api_version: &write.resource.row.api_version, subresource, time: &time });
+        if self.live.is_none() && !self.may_create() {
+            return Err(Refusal::not_found(write.resource, &self.key.name));
+        }
+        let mut object = self.given(manager.as_ref(), warnings)?;
+        if self.live.is_none() {
+            take(&mut object, "status");
+        }
+        defaults::fill(&mut object);
+        match &self.live {
+            Some(live) => self.carry_over(&mut object, live, warnings),
+            None => OF_THE_SERVER.into_iter().for_each(|field| drop(take(&mut object["metadata"], field))),
+        }
+        metadata::protect(&mut object["metadata"], write.resource.row.store);
+        match (&manager, &write.content) {
+            (_, Content::Apply { .. }) => {}
+            (Some(manager), _) => managed::update(self.former(), &mut object, write.resource.message, manager).map_err(bad_request)?,
+            (None, _) => copy(self.former().map_or(&Value::Null, |former| &former["metadata"]), &mut object["metadata"], "managedFields"),
+        }
+        self.former().into_iter().for_each(|former| managed::keep_times(former, &mut object));
+        Ok(object)
+    }
+
+    fn may_create(&self) -> bool {
+        use StoredKind::{ClusterRole, ClusterRoleBinding, Lease, LimitRange, Role, RoleBinding};
+        match self.write.content {
+            _ if self.write.part != Part::Object => false,
+            Content::Create(..) | Content::Upsert(_) | Content::Apply { .. } => true,
+            Content::Replace(_) => {
+                matches!(self.kind, ObjectKind::Service | ObjectKind::Stored(ClusterRole | ClusterRoleBinding | Lease | LimitRange | Role | RoleBinding))
+            }
+            Content::Patch(..) | Content::Delete(_) | Content::Evict(_) => false,
+        }
+    }
+
+    /// The whole object as the client means it, normalized.
+    fn given(&self, manager: Option<&Manager<'_>>, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
+        let (resource, shown) = (self.write.resource, self.live.as_ref().map(|live| &live.shown));
+        let is_scale = self.write.part == Part::Scale;
+        let message = if is_scale { Message::find("autoscaling/v1", "Scale").expect("invariant: the table has it") } else { resource.message };
+        let mut given = match &self.write.content {
+            Content::Create(object, _) | Content::Replace(object) | Content::Upsert(object) => object.clone(),
+            Content::Patch(kind, changes) => {
+                let mut object = shown.map(|shown| if is_scale { objects::scale(shown) } else { shown.clone() }).unwrap_or_default();
+                patch(&mut object, changes, *kind).map_err(|error| patch_refusal(&error, *kind))?;
+                object
+            }
+            Content::Apply { object, force } => {
+                return self.applied(object, message, manager.ok_or_else(|| bad_request("server-side apply needs a manager"))?, *force);
+            }
+            Content::Delete(_) | Content::Evict(_) => unreachable!("invariant: a deletion asks for no object"),
+        };
+        self.normalize(&mut given, message, warnings)?;
+        self.identify(&mut given)?;
+        self.check_version(&given)?;
+        match &self.live {
+            Some(live) if is_scale => {
+                let mut object = live.normal.clone();
+                object["spec"]["replicas"] = self.replicas_of(&given)?;
+                Ok(object)
+            }
+            _ => Ok(given),
+        }
+    }
+
+    fn replicas_of(&self, scale: &Value) -> Result<Value, Refusal> {
+        match scale["spec"]["replicas"].as_i64().unwrap_or(0) {
+            replicas if replicas < 0 => {
+                let subject = Subject { group: "autoscaling".to_owned(), kind: "Scale".to_owned(), name: self.key.name.to_string() };
+                Err(Refusal::invalid(subject, vec![cause("spec.replicas", format!("Invalid value: {replicas}: must not be negative"))]))
+            }
+            replicas => Ok(replicas.into()),
+        }
+    }
+
+    fn applied(&self, given: &Value, message: &Message, manager: &Manager<'_>, force: bool) -> Result<Value, Refusal> {
+        let resource = self.write.resource;
+        if text(&given["apiVersion"]).is_empty() || text(&given["kind"]).is_empty() {
+            return Err(bad_request("an applied object needs apiVersion and kind"));
+        }
+        // No manager can own an unknown field, so it is never dropped.
+        let unknown = schema::check(given, message).map_err(|why| bad_request(why.to_string()))?;
+        if !unknown.is_empty() {
+            return Err(bad_request(strict_error(&unknown)));
+        }
+        let mut given = given.clone();
+        self.identify(&mut given)?;
+        self.check_version(&given)?;
+        if self.write.part == Part::Scale {
+            let spec = if given["spec"]["replicas"].is_null() { json!({}) } else { json!({"replicas": self.replicas_of(&given)?}) };
+            given = json!({"apiVersion": resource.row.api_version, "kind": resource.row.kind, "metadata": {"name": self.key.name.as_str()}, "spec": spec});
+        }
+        let mut object = managed::apply(self.former(), &given, resource.message, manager, force).map_err(|error| match &error {
+            ApplyError::Invalid(_) => bad_request(error.to_string()),
+            ApplyError::Conflicts(conflicts) => {
+                let causes = conflicts.iter().take(100).map(|one| Cause { reason: "FieldManagerConflict", ..cause(&one.field, &one.message) });
+                Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, error.to_string()) }
+            }
+        })?;
+        schema::normalize(&mut object, resource.message).map_err(|why| bad_request(why.to_string()))?;
+        Ok(object)
+    }
+
+    fn normalize(&self, object: &mut Value, message: &Message, warnings: &mut Vec<String>) -> Result<(), Refusal> {
+        let refuse = |why: String| match self.write.content {
+            Content::Patch(..) => Refusal { causes: vec![cause("patch", &why)], ..Refusal::new(Class::Invalid, why) },
+            _ => bad_request(why),
+        };
+        if !object.is_object() {
+            return Err(refuse("expected an object".to_owned()));
+        }
+        let unknown = schema::normalize(object, message).map_err(|why| refuse(format!("this is no {}: {why}", self.write.resource.row.kind)))?;
+        match self.write.unknown_fields {
+            UnknownFields::Strict if !unknown.is_empty() => return Err(refuse(strict_error(&unknown))),
+            UnknownFields::Warn => warnings.extend(unknown.iter().map(|path| format!("unknown field {path:?}"))),
+            UnknownFields::Strict | UnknownFields::Ignore => {}
+        }
+        Ok(())
+    }
+
+    /// Gives an object the kind and the key of the request, and refuses others.
+    fn identify(&self, object: &mut Value) -> Result<(), Refusal> {
+        let row = &self.write.resource.row;
+        let (api_version, kind) = if self.write.part == Part::Scale { ("autoscaling/v1", "Scale") } else { (&*row.api_version, &*row.kind) };
+        let agree = |map: &mut Value, field: &str, wanted: &str| match text(&map[field]) {
+            given if given.is_empty() || given == wanted => {
+                put(map, field, json!(Some(wanted).filter(|wanted| !wanted.is_empty())));
+                Ok(())
+            }
+            given => Err(bad_request(format!("the {field} of the object ({given}) does not match that of the request ({wanted})"))),
+        };
+        agree(object, "apiVersion", api_version)?;
+        agree(object, "kind", kind)?;
+        if !object["metadata"].is_object() {
+            object["metadata"] = json!({});
+        }
+        if !self.write.resource.is_namespaced() {
+            take(&mut object["metadata"], "namespace");
+        }
+        agree(&mut object["metadata"], "namespace", self.key.namespace.as_str())?;
+        agree(&mut object["metadata"], "name", self.key.name.as_str())
+    }
+
+    /// The uid and the version in a body are preconditions.
+    fn check_version(&self, given: &Value) -> Result<(), Refusal> {
+        let (resource, uid, version) = (self.write.resource, text(&given["metadata"]["uid"]), text(&given["metadata"]["resourceVersion"]));
+        let needs_version = matches!(self.kind, ObjectKind::PodDisruptionBudget | ObjectKind::Stored(StoredKind::Lease));
+        match (&self.live, &self.write.content) {
+            // As in the other calls of gRPC, an object that was read elsewhere can be applied.
+            (_, Content::Upsert(_)) => Ok(()),
+            (None, Content::Create(..)) if !["", "0"].contains(&version) => Err(bad_request("resourceVersion should not be set on objects to be created")),
+            (None, Content::Apply { .. } | Content::Replace(_)) if !uid.is_empty() => {
+                Err(Refusal::conflict(resource, &self.key, &format!("the object with the uid {uid} does not exist")))
+            }
+            (None, _) => Ok(()),
+            (Some(live), _) if !uid.is_empty() && live.shown["metadata"]["uid"] != uid => {
+                Err(Refusal::conflict(resource, &self.key, &format!("its uid is {}, not {uid:?}", live.shown["metadata"]["uid"])))
+            }
+            (Some(_), Content::Replace(_)) if version.is_empty() && needs_version => {
+                let causes = vec![cause("metadata.resourceVersion", "must be specified for an update")];
+                Err(Refusal::invalid(Subject::plural(resource, &self.key.name), causes))
+            }
+            (Some(live), _) if !["", "0"].contains(&version) && !is_current(version, &live.record) => Err(Refusal::modified(resource, &self.key)),
+            (Some(_), _) => Ok(()),
+        }
+    }
+
+    /// Gives an object the parts that this write cannot change.
+    fn carry_over(&self, object: &mut Value, live: &Live, warnings: &mut Vec<String>) {
+        let former = &live.normal;
+        if self.write.part == Part::Status {
+            let mut given = std::mem::replace(object, former.clone());
+            ["labels", "annotations", "managedFields"].into_iter().for_each(|field| copy(&given["metadata"], &mut object["metadata"], field));
+            put(object, "status", super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings));
+            return;
+        }
+        defaults::after_update(object, former);
+        copy(former, object, "status");
+        let (given, known) = (&mut object["metadata"], &former["metadata"]);
+        OF_THE_SERVER.into_iter().for_each(|field| copy(known, given, field));
+        if let Some(own) = metadata::protection(live.record.store())
+            && known["deletionTimestamp"].is_string()
+            && !elements(&given["finalizers"]).contains(&own.into())
+        {
+            warnings.push(format!("the finalizer {own} stays: the object goes as soon as nothing uses it"));
+        }
+        if let Typed::Pod(pod) = &live.record.value
+            && let (Some(_), Some(set)) = (pod.owner, elements(&known["ownerReferences"]).first())
+        {
+            // A pod leaves its set by its labels.
+            let others = elements(&given["ownerReferences"]).iter().filter(|owner| owner["uid"] != set["uid"]);
+            given["ownerReferences"] = [set].into_iter().chain(others).cloned().collect();
+        }
+    }
+}
+
+/// kubectl and Helm know this error by its first words.
+fn strict_error(unknown: &[String]) -> String {
+    let fields: Vec<String> = unknown.iter().map(|path| format!("unknown field {path:?}")).collect();
+    format!("strict decoding error: {}", fields.join(", "))
+}
+
+fn patch_refusal(error: &PatchError, kind: PatchKind) -> Refusal {
+    let is_malformed = kind != PatchKind::Operations || matches!(error, PatchError::NotAList | PatchError::TooManyOperations(_));
+    Refusal::new(if is_malformed { Class::BadRequest } else { Class::Invalid }, error.to_string())
+}

@@ -1,0 +1,239 @@
+//! Turns a write into one command for the version of the object that it was made of. If the object has changed meanwhile, the
+//! command is refused, and the write is planned again.
+
+mod advice;
+mod commands;
+mod deletion;
+mod incoming;
+mod node;
+mod refusal;
+mod status;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+mod tests;
+mod typed;
+
+use crate::json::{put, text};
+use crate::objects;
+use crate::resource::{Item, Resource};
+use api::patch::PatchKind;
+pub use deletion::Deletion;
+use domain::id::{Key, Name, Revision};
+use domain::record::Record;
+use domain::{Command, DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
+pub use refusal::{Class, Refusal, Subject};
+pub use schema::validation::Cause;
+use serde_json::Value;
+
+/// The size of the JSON of an object.
+const OBJECT_BYTES_MAX: usize = 3 << 19;
+
+/// A request to change one object.
+#[derive(Clone, Debug)]
+pub struct Write {
+    /// Its resource.
+    pub resource: &'static Resource,
+    /// Its key, as the path has it. A new object brings its own name.
+    pub key: Key,
+    /// The part that is written.
+    pub part: Part,
+    /// The change.
+    pub content: Content,
+    /// The manager of the written fields. A write over gRPC has none, and needs neither a namespace nor an account.
+    pub manager: Option<String>,
+    /// What an unknown field leads to.
+    pub unknown_fields: UnknownFields,
+    /// The write is refused if the object was changed after this revision.
+    pub expected: Option<Revision>,
+}
+
+/// The object, or a subresource of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// All but its status.
+    Object,
+    /// Its status.
+    Status,
+    /// Its replicas.
+    Scale,
+}
+
+/// The ways to change an object.
+#[derive(Clone, Debug)]
+pub enum Content {
+    /// Creates it. The number is random, for a name that the server makes.
+    Create(Value, u64),
+    /// Replaces it.
+    Replace(Value),
+    /// Creates or replaces it.
+    Upsert(Value),
+    /// Changes it.
+    Patch(PatchKind, Value),
+    /// Server-side apply; with `force`, it takes the fields of other managers.
+    Apply { object: Value, force: bool },
+    /// Deletes it.
+    Delete(Deletion),
+    /// Deletes a pod if its disruption budget allows that.
+    Evict(Deletion),
+}
+
+/// The values of the parameter `fieldValidation`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnknownFields {
+    /// They are dropped.
+    Ignore,
+    /// They are dropped, each with a warning.
+    Warn,
+    /// The write is refused.
+    Strict,
+}
+
+/// What a write comes to in one state.
+#[derive(Debug)]
+pub struct Plan {
+    /// The kind of the object.
+    pub kind: ObjectKind,
+    /// Its key.
+    pub key: Key,
+    /// The object in that state.
+    pub before: Option<Record>,
+    /// `None` if nothing changes.
+    pub command: Option<Command>,
+    /// Sentences for the client.
+    pub warnings: Vec<String>,
+}
+
+impl Plan {
+    /// The revision that the command is for; 0 if the object is new.
+    #[must_use]
+    pub fn expected(&self) -> Revision {
+        self.before.as_ref().map_or(Revision(0), |record| record.meta().modified)
+    }
+}
+
+/// An object that exists.
+struct Live {
+    record: Record,
+    /// As clients read it.
+    shown: Value,
+    /// The same in the form of an object that was just written.
+    normal: Value,
+}
+
+/// A write under way.
+struct Planning<'a> {
+    write: &'a Write,
+    state: &'a State,
+    /// A state without objects.
+    bare: State,
+    kind: ObjectKind,
+    key: Key,
+    live: Option<Live>,
+}
+
+impl Write {
+    /// Plans the write on a state, at this time.
+    ///
+    /// # Errors
+    /// Why it cannot be carried out there.
+    pub fn plan(&self, state: &State, now_ms: u64) -> Result<Plan, Refusal> {
+        let kind = self.resource.kind.ok_or_else(|| Refusal::derived(self.resource))?;
+        let key = incoming::key(self, state);
+        let before = self.resource.row.store.find(state, &key);
+        let refuse_moved = |before: Option<&Record>| match (self.expected, before) {
+            (Some(expected), Some(record)) if expected < record.meta().modified => Err(Refusal::modified(self.resource, &key)),
+            (Some(expected), None) if expected != Revision(0) => Err(Refusal::not_found(self.resource, &key.name)),
+            _ => Ok(()),
+        };
+        refuse_moved(before.as_ref())?;
+        if let Content::Delete(how) | Content::Evict(how) = &self.content {
+            let record = before.ok_or_else(|| Refusal::not_found(self.resource, &key.name))?;
+            let (command, warnings) = deletion::plan(self, how, state, kind, &record)?;
+            return Ok(Plan { kind, key, before: Some(record), command: Some(command), warnings });
+        }
+        let mut bare = State::default();
+        bare.cluster = state.cluster.clone();
+        let existing = before.clone().filter(|_| !matches!(self.content, Content::Create(..)));
+        let live = existing.map(|record| Live::of(self.resource, &bare, record));
+        let planning = Planning { write: self, state, bare, kind, key, live };
+        let mut warnings = Vec::new();
+        let command = planning.command(now_ms, &mut warnings)?;
+        if planning.live.is_none() && before.is_some() {
+            return Err(Refusal::exists(self.resource, &planning.key, state.is_deleting(kind, &planning.key)));
+        }
+        Ok(Plan { kind, key: planning.key, before, command, warnings })
+    }
+}
+
+impl Live {
+    fn of(resource: &Resource, bare: &State, record: Record) -> Self {
+        let shown = objects::object(resource, bare, &Item::Record(record.clone()));
+        let mut normal = shown.clone();
+        // A field that gRPC has kept may have any type. A write of the object is then refused until it mends that field.
+        if schema::normalize(&mut normal, resource.message).is_err() {
+            normal.clone_from(&shown);
+        }
+        schema::defaults::fill(&mut normal);
+        Self { record, shown, normal }
+    }
+}
+
+impl Planning<'_> {
+    fn former(&self) -> Option<&Value> {
+        self.live.as_ref().map(|live| &live.normal)
+    }
+
+    fn invalid(&self, causes: Vec<Cause>) -> Refusal {
+        Refusal::invalid(Subject::kind(self.write.resource, &self.key.name), causes)
+    }
+
+    fn command(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Option<Command>, Refusal> {
+        let object = self.wanted(now_ms, warnings)?;
+        if self.former() == Some(&object) {
+            return Ok(None);
+        }
+        if self.live.is_none() {
+            self.check_place(&object)?;
+        }
+        let causes = schema::validation::check(&object, self.former());
+        if !causes.is_empty() {
+            return Err(self.invalid(causes));
+        }
+        if OBJECT_BYTES_MAX < object.to_string().len() {
+            return Err(Refusal::new(Class::TooLarge, format!("an object may have {OBJECT_BYTES_MAX} bytes")));
+        }
+        let commands = self.commands(&object, warnings)?;
+        warnings.extend(advice::of_new(self.kind).filter(|_| self.live.is_none()));
+        Ok(Some(Command::Put { kind: self.kind, object: self.key.clone(), commands }))
+    }
+
+    /// Refuses a new object whose namespace or account is missing.
+    fn check_place(&self, object: &Value) -> Result<(), Refusal> {
+        let (resource, namespace) = (self.write.resource, &self.key.namespace);
+        if self.kind == ObjectKind::Node {
+            return Err(Refusal::new(Class::NotAllowed, "a node cannot be created: its agent registers it"));
+        }
+        if self.state.is_ending(namespace) {
+            return Err(Refusal::ending(resource, &self.key));
+        }
+        if self.write.manager.is_none() || !resource.is_namespaced() {
+            return Ok(());
+        }
+        if !self.state.namespaces.contains_key(namespace) {
+            let namespaces = Resource::find("v1", "namespaces").expect("invariant: namespaces are built in");
+            return Err(Refusal::not_found(namespaces, namespace));
+        }
+        let account = Key { namespace: namespace.clone(), name: Name::new(text(&object["spec"]["serviceAccountName"])) };
+        let is_missing = || self.state.meta(ObjectKind::Stored(StoredKind::ServiceAccount), &account).is_none();
+        if self.kind == ObjectKind::Pod && account.name.as_str() != DEFAULT_ACCOUNT && is_missing() {
+            let why = format!("error looking up service account {account}: serviceaccount {:?} not found", account.name);
+            return Err(Refusal::forbidden(resource, &self.key, &why));
+        }
+        Ok(())
+    }
+}
+
+/// Copies a field from one map to another, or its absence.
+fn copy(from: &Value, to: &mut Value, field: &str) {
+    put(to, field, from[field].clone());
+}

@@ -1,0 +1,41 @@
+//! Writes of a status. Holdfast derives that of every kind that runs, so other programs can only add conditions to it.
+
+use crate::json::{elements, put, text};
+use crate::pod::{FORMER_COPY, HELD};
+use domain::ObjectKind;
+use serde_json::Value;
+
+/// The types of the conditions that Holdfast gives to the objects of a kind.
+const fn own_conditions(kind: ObjectKind) -> &'static [&'static str] {
+    match kind {
+        ObjectKind::Pod => &["PodScheduled", "Initialized", "ContainersReady", "Ready", HELD, FORMER_COPY],
+        ObjectKind::Node => &["Ready", FORMER_COPY],
+        ObjectKind::Deployment => &["Available", "Progressing", HELD],
+        ObjectKind::ReplicaSet | ObjectKind::StatefulSet => &[HELD],
+        ObjectKind::Namespace => &["NamespaceContentRemaining", HELD],
+        ObjectKind::PersistentVolumeClaim => &["Bound", "Resizing", "FileSystemResizePending"],
+        ObjectKind::PodDisruptionBudget => &["DisruptionAllowed"],
+        _ => &[],
+    }
+}
+
+/// The conditions of a status: those of Holdfast, and those of others.
+pub(super) fn split_conditions(kind: ObjectKind, status: &Value) -> (Vec<Value>, Vec<Value>) {
+    elements(&status["conditions"]).iter().cloned().partition(|condition| own_conditions(kind).contains(&text(&condition["type"])))
+}
+
+/// The status after a write of `given`.
+pub(super) fn merged(kind: ObjectKind, mut given: Value, former: &Value, warnings: &mut Vec<String>) -> Value {
+    if matches!(kind, ObjectKind::Stored(_)) {
+        return given;
+    }
+    let ((own, _), (given_own, added)) = (split_conditions(kind, former), split_conditions(kind, &given));
+    put(&mut given, "conditions", Value::Null);
+    let differs = |(field, value): (&String, &Value)| former[field] != *value;
+    if given.as_object().into_iter().flatten().any(differs) || given_own.iter().any(|condition| !own.contains(condition)) {
+        warnings.push(format!("Holdfast derives the status of a {}: only conditions of other types are stored", kind.word()));
+    }
+    let mut status = former.clone();
+    put(&mut status, "conditions", [own, added].concat().into());
+    status
+}

@@ -1,0 +1,110 @@
+//! The bodies of requests.
+
+use super::failure::Failure;
+use super::{Call, Request, media};
+use bytes::Bytes;
+use http_body::Body as _;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use hyper::header::CONTENT_TYPE;
+use hyper::{HeaderMap, StatusCode};
+use schema::protobuf;
+use serde_json::Value;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The size of the body of a request.
+const BYTES_MAX: u32 = 3 << 20;
+/// How deep its JSON may be nested.
+const DEPTH_MAX: usize = 100;
+const YAML: &str = "application/yaml";
+
+/// How a body is encoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Format {
+    Json,
+    Yaml,
+    Protobuf,
+}
+
+/// The media type of the body, without its parameters.
+pub(super) fn media_type(headers: &HeaderMap) -> String {
+    let named = headers.get(CONTENT_TYPE).map(|value| String::from_utf8_lossy(value.as_bytes()).to_lowercase());
+    named.unwrap_or_default().split(';').next().unwrap_or_default().trim().to_owned()
+}
+
+pub(super) fn unsupported(accepted: &[&str]) -> Failure {
+    let text = format!("the type of the body must be one of {}", accepted.join(", "));
+    Failure::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "UnsupportedMediaType", text)
+}
+
+impl Format {
+    /// That of a body which is an object. Without a type it is JSON.
+    pub(super) fn of_object(headers: &HeaderMap) -> Result<Self, Failure> {
+        match media_type(headers).as_str() {
+            "" | media::JSON => Ok(Self::Json),
+            YAML => Ok(Self::Yaml),
+            protobuf::MEDIA_TYPE => Ok(Self::Protobuf),
+            _ => Err(unsupported(&[media::JSON, YAML, protobuf::MEDIA_TYPE])),
+        }
+    }
+}
+
+/// A body that has arrived. It counts for the limit of all bodies until it is dropped.
+#[derive(Debug)]
+pub(super) struct Body {
+    bytes: Bytes,
+    _room: OwnedSemaphorePermit,
+}
+
+pub(super) async fn read(call: &Call, request: Request) -> Result<Body, Failure> {
+    let too_large = || Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "RequestEntityTooLarge", format!("a body may have {BYTES_MAX} bytes"));
+    let size = u32::try_from(request.body().size_hint().upper().unwrap_or(BYTES_MAX.into())).ok();
+    let mut room = call.kube.bodies.take(size.filter(|size| *size <= BYTES_MAX).ok_or_else(too_large)?)?;
+    let reading = Limited::new(request.into_body(), BYTES_MAX as usize).collect();
+    let bytes = match tokio::time::timeout_at(call.context.deadline, reading).await {
+        Ok(Ok(body)) => body.to_bytes(),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => return Err(too_large()),
+        Ok(Err(error)) => return Err(Failure::bad_request(format!("the body cannot be read: {error}"))),
+        Err(_) => return Err(Failure::new(StatusCode::REQUEST_TIMEOUT, "Timeout", "the body has not arrived in time")),
+    };
+    // A body without a stated length has taken the room of the largest.
+    drop(room.split(room.num_permits().saturating_sub(bytes.len())));
+    Ok(Body { bytes, _room: room })
+}
+
+impl Body {
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
+    /// Any value. This may take long.
+    pub(super) fn value(&self, format: Format) -> Result<Value, Failure> {
+        let json = || serde_json::from_slice(&self.bytes).map_err(|why| format!("the body is not JSON: {why}"));
+        let value = match format {
+            Format::Json => json(),
+            Format::Yaml => json().or_else(|_| yaml(&self.bytes)),
+            Format::Protobuf => protobuf::decode(&self.bytes).map_err(|why| why.to_string()),
+        };
+        match value.map_err(Failure::bad_request)? {
+            value if DEPTH_MAX < depth(&value) => Err(Failure::bad_request(format!("the body may have at most {DEPTH_MAX} levels"))),
+            value => Ok(value),
+        }
+    }
+
+    pub(super) fn object(&self, format: Format) -> Result<Value, Failure> {
+        Some(self.value(format)?).filter(Value::is_object).ok_or_else(|| Failure::bad_request("the body must be an object"))
+    }
+}
+
+fn yaml(bytes: &[u8]) -> Result<Value, String> {
+    let text = std::str::from_utf8(bytes).map_err(|_| "the body is not UTF-8".to_owned())?;
+    api::manifest::parse_value("body", text).map_err(|errors| errors.iter().take(1).map(ToString::to_string).collect())
+}
+
+/// All parsers have limits of their own, which bound this recursion.
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(elements) => 1 + elements.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}

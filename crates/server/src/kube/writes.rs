@@ -1,0 +1,117 @@
+//! Creates, updates and patches.
+
+use super::body::{self, Format};
+use super::failure::Failure;
+use super::options::{WriteOptions, refuse};
+use super::route::Target;
+use super::{Call, Request, Response, media};
+use crate::registry::Written;
+use api::ApiError;
+use api::patch::PatchKind;
+use hyper::header::{HeaderValue, WARNING};
+use hyper::{Method, StatusCode};
+use monitoring::clock::wall_ms;
+use resources::write::{Content, Part, Write};
+use resources::{Form, Item, View};
+use serde_json::Value;
+use tokio::sync::OwnedSemaphorePermit;
+
+const APPLY: &str = "application/apply-patch+yaml";
+const PATCHES: [(&str, PatchKind); 3] = [
+    ("application/json-patch+json", PatchKind::Operations),
+    ("application/merge-patch+json", PatchKind::Merge),
+    ("application/strategic-merge-patch+json", PatchKind::Strategic),
+];
+/// The size of all warnings of an answer, and of each. Clients limit the size of headers.
+const WARNINGS_BYTES_MAX: usize = 6 << 10;
+const WARNING_CHARS_MAX: usize = 1_000;
+
+/// Makes the content of a write of its body.
+type Reading = Box<dyn FnOnce(&body::Body) -> Result<Content, Failure> + Send>;
+
+pub(super) async fn answer(call: Call, target: &Target, request: Request) -> Result<Response, Failure> {
+    let form = media::form(request.headers(), &call.query)?;
+    let (kind, reading) = reading(&call, &request)?;
+    let options = WriteOptions::of(kind, &call.query, request.headers())?;
+    let place = call.kube.writes.take(1)?;
+    let body = body::read(&call, request).await?;
+    let (content, _body) = call.kube.renderer.run(move || (reading(&body), body)).await;
+    let part = match target.subresource {
+        Some("status") => Part::Status,
+        Some("scale") => Part::Scale,
+        _ => Part::Object,
+    };
+    let (resource, unknown_fields) = (target.resource, options.unknown_fields);
+    let write = Write { resource, key: target.key(), part, content: content?, manager: Some(options.manager), unknown_fields, expected: None };
+    let written = call.kube.registry.write(&call.context, write, "", options.is_dry_run).await;
+    let Written { record, former_version, warnings, .. } = written.map_err(|error| Failure::of_write(error, resource))?;
+    let item = Item::Record(record.ok_or_else(|| Failure::unknown("the write was carried out, and its object is gone already"))?);
+    let view = View::new(resource, if part == Part::Scale { Form::Object } else { form }, &call.kube.registry.cluster());
+    let show = move || match (part, options.is_dry_run.then_some(former_version)) {
+        (Part::Scale, _) => view.scale(&item),
+        (_, Some(None)) => view.unstored(&item),
+        (_, Some(Some(former))) => view.single(&item, former, wall_ms()),
+        (_, None) => view.single(&item, item.version(), wall_ms()),
+    };
+    let code = if former_version.is_some() { StatusCode::OK } else { StatusCode::CREATED };
+    Ok(respond(&call, code, place, &warnings, show))
+}
+
+/// The kind of the options of a request, and how its body is read.
+fn reading(call: &Call, request: &Request) -> Result<(&'static str, Reading), Failure> {
+    const KIND: &str = "PatchOptions";
+    if request.method() != Method::PATCH {
+        let format = Format::of_object(request.headers())?;
+        if request.method() == Method::PUT {
+            return Ok(("UpdateOptions", Box::new(move |body| Ok(Content::Replace(body.object(format)?)))));
+        }
+        let seed = getrandom::u64().map_err(|error| ApiError::internal(format!("no random number: {error}")))?;
+        return Ok(("CreateOptions", Box::new(move |body| Ok(Content::Create(body.object(format)?, seed)))));
+    }
+    let (media_type, force) = (body::media_type(request.headers()), call.query.choice("force"));
+    match PATCHES.into_iter().find(|(known, _)| *known == media_type) {
+        Some(_) if force.is_some() => Err(refuse(KIND, "FieldValueForbidden", "force", "is only for server-side apply")),
+        Some((_, PatchKind::Operations)) => Ok((KIND, Box::new(|body| Ok(Content::Patch(PatchKind::Operations, body.value(Format::Json)?))))),
+        Some((_, kind)) => Ok((KIND, Box::new(move |body| Ok(Content::Patch(kind, body.object(Format::Json)?))))),
+        None if media_type != APPLY => Err(body::unsupported(&[&PATCHES.map(|(known, _)| known)[..], &[APPLY]].concat())),
+        None if call.query.text("fieldManager").is_empty() => Err(refuse(KIND, "FieldValueRequired", "fieldManager", "is required for server-side apply")),
+        None => Ok((KIND, Box::new(move |body| Ok(Content::Apply { object: body.object(Format::Yaml)?, force: force == Some(true) })))),
+    }
+}
+
+/// The answer to a write.
+pub(super) fn respond(
+    call: &Call,
+    code: StatusCode,
+    place: OwnedSemaphorePermit,
+    warnings: &[String],
+    show: impl FnOnce() -> Value + Send + 'static,
+) -> Response {
+    let mut response = call.send(media::JSON, place, std::iter::once_with(move || show().to_string()));
+    *response.status_mut() = code;
+    warn(&mut response, warnings);
+    response
+}
+
+/// Adds each warning once.
+pub(super) fn warn(response: &mut Response, warnings: &[String]) {
+    let (mut room, mut said) = (WARNINGS_BYTES_MAX, Vec::new());
+    for (index, warning) in warnings.iter().enumerate() {
+        if said.contains(&warning) {
+            continue;
+        }
+        said.push(warning);
+        let Some(left) = room.checked_sub(warning.len().min(WARNING_CHARS_MAX)) else {
+            response.headers_mut().append(WARNING, header_of(&format!("{} more warnings are left out", warnings.len() - index)));
+            break;
+        };
+        room = left;
+        response.headers_mut().append(WARNING, header_of(warning));
+    }
+}
+
+fn header_of(warning: &str) -> HeaderValue {
+    let printable: String = warning.chars().take(WARNING_CHARS_MAX).map(|char| if char.is_control() { ' ' } else { char }).collect();
+    let quoted = format!("299 - \"{}\"", printable.replace('\\', "\\\\").replace('"', "\\\""));
+    HeaderValue::from_bytes(quoted.as_bytes()).expect("invariant: it has no control characters")
+}

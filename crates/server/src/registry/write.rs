@@ -1,0 +1,181 @@
+//! Writes of objects as JSON: plans one on a state, commits its command, and plans it again if another change came first.
+
+use super::change::{is_lost_race, now_ms, request_id_of};
+use super::{Context, Registry, check_role};
+use api::kinds::Verb;
+use api::{ApiError, reason};
+use domain::change::written_by;
+use domain::event::USER;
+use domain::id::{Key, Name, RequestId, Revision};
+use domain::record::Record;
+use domain::status::NOTED_SINCE;
+use domain::{Batch, Command, Draft, Outcome, Request, State};
+use resources::write::{Content, Plan, Refusal, Write};
+use std::sync::Arc;
+use tokio::time::Instant;
+use tonic::Code;
+
+/// The result of a write.
+#[derive(Debug)]
+pub(crate) struct Written {
+    /// The object after it, or as it was if it is gone. `None` only for a repeated write whose object is gone.
+    pub(crate) record: Option<Record>,
+    /// The revision after it.
+    pub(crate) revision: Revision,
+    /// The version of the object before it; `None` if it is new.
+    pub(crate) former_version: Option<Revision>,
+    pub(crate) is_changed: bool,
+    /// Whether a deletion has removed the object at once. Otherwise the record shows that it is being deleted.
+    pub(crate) is_removed: bool,
+    /// Whether the object is gone by now.
+    pub(crate) is_gone: bool,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Why a write has no result.
+#[derive(Debug)]
+pub(crate) enum WriteError {
+    /// It was refused before it became a command.
+    Refused(Refusal),
+    /// It was certainly not carried out. The key is that of its object, as far as it is known.
+    Failed(ApiError, Key),
+    /// It may have been carried out.
+    Unknown(ApiError),
+}
+
+impl From<WriteError> for ApiError {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Refused(refusal) => refusal.into(),
+            WriteError::Failed(error, _) | WriteError::Unknown(error) => error,
+        }
+    }
+}
+
+/// One attempt at a write.
+#[derive(Clone, Debug)]
+struct Attempt {
+    write: Arc<Write>,
+    state: Arc<State>,
+    caller: Name,
+    id: Option<RequestId>,
+}
+
+impl Registry {
+    /// Carries a write out. With a request id, a repetition of it is carried out once.
+    pub(crate) async fn write(&self, context: &Context, write: Write, request_id: &str, is_dry_run: bool) -> Result<Written, WriteError> {
+        let (key, store, deadline) = (write.key.clone(), write.resource.row.store, context.deadline);
+        let failed = |error| WriteError::Failed(error, key.clone());
+        let verb = if matches!(write.content, Content::Delete(_) | Content::Evict(_)) { Verb::Delete } else { Verb::Apply };
+        check_role(&context.caller, verb, &write.resource.row).map_err(failed)?;
+        let id = request_id_of(request_id, |checksum| add_write(checksum, &write)).map_err(failed)?;
+        let has_queue = !is_dry_run && !matches!(write.content, Content::Create(..));
+        let _turn = if has_queue { Some(self.turns.take(store, &key, deadline).await.map_err(failed)?) } else { None };
+        // The leader checks a command anyway. Any other answer needs a state that the leader has confirmed.
+        let mut attempt = Attempt { write: Arc::new(write), state: self.forward.core().state(), caller: context.caller.to_string().into(), id };
+        let mut is_confirmed = false;
+        loop {
+            if is_confirmed || !is_dry_run && attempt.id.is_none() && attempt.state.check_level(NOTED_SINCE).is_ok() {
+                attempt.state.check_level(NOTED_SINCE).map_err(|outdated| failed(outdated.into()))?;
+                if let Some(repeated) = attempt.repeated() {
+                    return Ok(repeated);
+                }
+                match attempt.run(|attempt| attempt.write.plan(&attempt.state, now_ms())).await? {
+                    Err(refusal) if is_confirmed => return Err(WriteError::Refused(refusal)),
+                    Ok(plan) if is_confirmed && (is_dry_run || plan.command.is_none()) => return attempt.run(|attempt| attempt.dry_run(plan)).await?,
+                    Ok(plan) if plan.command.is_some() => match self.commit_plan(&attempt, plan, deadline).await {
+                        Err(WriteError::Failed(error, _)) if is_lost_race(&error) && Instant::now() < deadline => {}
+                        result => return result,
+                    },
+                    Ok(_) | Err(_) => {}
+                }
+            }
+            attempt.state = self.forward.read(false, deadline).await.map_err(failed)?;
+            is_confirmed = true;
+        }
+    }
+
+    async fn commit_plan(&self, attempt: &Attempt, mut plan: Plan, deadline: Instant) -> Result<Written, WriteError> {
+        let request = plan.command.take().map(|command| Box::new(attempt.request(&plan, command)));
+        let committed = self.forward.change(request.expect("invariant: only a plan with a command is committed"), deadline).await;
+        let (reply, state) = committed.map_err(|error| match (error.code(), error.reason()) {
+            (_, reason::NOT_LEADER | reason::NO_LEADER) => WriteError::Failed(error, plan.key.clone()),
+            (Code::Unavailable | Code::DeadlineExceeded | Code::Internal | Code::Unknown | Code::Cancelled, _) => WriteError::Unknown(error),
+            _ => WriteError::Failed(error, plan.key.clone()),
+        })?;
+        let before = Revision(reply.revision.0.saturating_sub(1));
+        let applied = self.forward.core().ring().between(before, reply.revision).pop().filter(|_| reply.changed);
+        let answer = move |attempt: &Attempt| {
+            let written = attempt.written(plan, applied.as_ref().map(|applied| &applied.batch), &state);
+            Written { revision: reply.revision, is_changed: reply.changed, ..written }
+        };
+        attempt.run(answer).await.map_err(|error| WriteError::Unknown(error.into()))
+    }
+}
+
+impl Attempt {
+    /// Does work that grows with the object, while this thread answers other calls.
+    async fn run<T: Send + 'static>(&self, work: impl FnOnce(&Self) -> T + Send + 'static) -> Result<T, WriteError> {
+        let attempt = self.clone();
+        let done = tokio::task::spawn_blocking(move || work(&attempt)).await;
+        done.map_err(|error| WriteError::Failed(ApiError::internal(format!("a write failed: {error}")), self.write.key.clone()))
+    }
+
+    fn request(&self, plan: &Plan, command: Command) -> Request {
+        Request { actor: USER.into(), caller: self.caller.clone(), id: self.id.clone(), expected: Some(plan.expected()), command }
+    }
+
+    /// The result of this very write, if it was carried out before.
+    fn repeated(&self) -> Option<Written> {
+        let id = self.id.as_ref()?;
+        let (revision, _) = self.state.requests.of_name(id).filter(|(_, earlier)| earlier.is_same_change(id))?;
+        let record = self.write.resource.row.store.find(&self.state, &self.write.key).filter(|record| record.meta().uid.0 <= revision.0);
+        let is_gone = record.is_none();
+        Some(Written { record, revision, former_version: Some(revision), is_changed: true, is_removed: is_gone, is_gone, warnings: Vec::new() })
+    }
+
+    /// Decides the command, if there is one, on a copy of the state.
+    fn dry_run(&self, mut plan: Plan) -> Result<Written, WriteError> {
+        let mut draft = Draft::new((*self.state).clone());
+        let request = plan.command.take().map(|command| self.request(&plan, command));
+        let outcome = request.map(|request| draft.submit(&request, self.state.at_ms.max(now_ms()))).transpose();
+        let outcome = outcome.map_err(|rejection| WriteError::Failed(rejection.into(), plan.key.clone()))?;
+        let batch = if let Some(Outcome::Committed(batch)) = &outcome { Some(batch) } else { None };
+        Ok(self.written(plan, batch, draft.state()))
+    }
+
+    /// The result of a write that has led to this batch, and to `after`. Without the batch, that state has the answer.
+    fn written(&self, plan: Plan, batch: Option<&Batch>, after: &State) -> Written {
+        let is_deletion = matches!(self.write.content, Content::Delete(_) | Content::Evict(_));
+        let now = self.write.resource.row.store.find(after, &plan.key);
+        let now = now.filter(|now| plan.before.as_ref().is_none_or(|before| before.identity() == now.identity()));
+        let is_gone = now.is_none();
+        let own = batch.and_then(|batch| {
+            // The answer to a deletion shows the object before the planners end it.
+            let count = batch.events.len() - if is_deletion { batch.planned as usize } else { 0 };
+            let is_removed = batch.events[..count].iter().any(|event| event.is_removal() && event.object() == (plan.kind, plan.key.clone()));
+            let asked = is_deletion.then(|| Batch { events: batch.events[..count].to_vec(), planned: 0, ..batch.clone() });
+            Some((written_by(asked.as_ref().unwrap_or(batch), &self.state, plan.kind, &plan.key)?, is_deletion && is_removed))
+        });
+        let is_removed = own.as_ref().map_or(is_gone, |(_, is_removed)| *is_removed);
+        Written {
+            former_version: plan.before.as_ref().map(Record::version),
+            record: own.map(|(record, _)| record).or(now).or(plan.before),
+            revision: self.state.revision,
+            is_changed: batch.is_some(),
+            is_removed,
+            is_gone,
+            warnings: plan.warnings,
+        }
+    }
+}
+
+/// Adds a write to a checksum, which is stored.
+fn add_write(checksum: &mut crc32fast::Hasher, write: &Write) {
+    let content = match &write.content {
+        Content::Create(json, _) | Content::Replace(json) | Content::Upsert(json) | Content::Apply { object: json, .. } => format!("put {json}"),
+        Content::Patch(_, json) => format!("patch {json}"),
+        Content::Delete(how) | Content::Evict(how) => format!("delete {} {}", how.propagation as u8, how.force),
+    };
+    checksum.update(format!("{} {} {content}", write.resource.row.kind, write.key).as_bytes());
+}
