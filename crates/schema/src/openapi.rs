@@ -1,6 +1,6 @@
 //! The schemas of OpenAPI 3, without descriptions.
 
-use crate::table::{Field, Message, Shape, Type};
+use crate::table::{Field, Message, Ownership, PatchStrategy, Shape, Type};
 use serde_json::{Map, Value, json};
 
 /// Adds the schema of a type, and those of all types that it uses. Returns its name.
@@ -13,6 +13,9 @@ pub fn add_schema(schemas: &mut Map<String, Value>, message: &Message) -> &'stat
     let mut schema = json!({"type": "object", "properties": properties});
     if !required.is_empty() {
         schema["required"] = required.into();
+    }
+    if message.is_atomic {
+        schema["x-kubernetes-map-type"] = "atomic".into();
     }
     schemas.insert(message.name.to_owned(), schema);
     for field in &message.fields {
@@ -42,9 +45,50 @@ fn schema_of(field: &Field) -> Value {
         Type::Any => json!({"type": "object"}),
         Type::Message(name) => json!({"allOf": [reference(name)]}),
     };
-    match field.shape {
+    let mut schema = match field.shape {
         Shape::One => one,
         Shape::List => json!({"type": "array", "items": one}),
         Shape::Map => json!({"type": "object", "additionalProperties": one}),
+    };
+    add_merge_rules(&mut schema, field);
+    schema
+}
+
+/// `kubectl apply` computes its patches from these extensions. Without them, it would take every list for one that is replaced.
+fn add_merge_rules(schema: &mut Value, field: &Field) {
+    let mut add = |name: &str, value: Value| schema[format!("x-kubernetes-{name}")] = value;
+    match (field.patch_strategy, field.retains_keys) {
+        (PatchStrategy::Replace, false) => {}
+        (PatchStrategy::Replace, true) => add("patch-strategy", "retainKeys".into()),
+        (_, false) => add("patch-strategy", "merge".into()),
+        (_, true) => add("patch-strategy", "merge,retainKeys".into()),
+    }
+    if let PatchStrategy::MergeBy(key) = field.patch_strategy {
+        add("patch-merge-key", key.into());
+    }
+    match &field.ownership {
+        Ownership::Granular => {}
+        Ownership::Atomic if field.shape == Shape::List => add("list-type", "atomic".into()),
+        Ownership::Atomic => add("map-type", "atomic".into()),
+        Ownership::Set => add("list-type", "set".into()),
+        Ownership::Keyed(keys) => {
+            add("list-type", "map".into());
+            add("list-map-keys", json!(keys));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_schema_says_how_its_lists_are_merged() {
+        let mut schemas = Map::new();
+        let name = add_schema(&mut schemas, Message::find("v1", "PodSpec").unwrap());
+        let volumes = &schemas[name]["properties"]["volumes"];
+        assert_eq!(volumes["x-kubernetes-patch-strategy"], "merge,retainKeys");
+        assert_eq!(volumes["x-kubernetes-patch-merge-key"], "name");
+        assert_eq!(volumes["x-kubernetes-list-map-keys"], json!(["name"]));
     }
 }

@@ -32,7 +32,9 @@ pub(crate) struct Field {
     pub(crate) ownership: Ownership,
     /// Its value in the key of a list's element, if it is missing.
     pub(crate) key_default: Option<&'static str>,
-    patch_strategy: PatchStrategy,
+    pub(crate) patch_strategy: PatchStrategy,
+    /// Whether clients send `$retainKeys` for it.
+    pub(crate) retains_keys: bool,
 }
 
 /// The parts of a field that server-side apply gives to different managers.
@@ -170,6 +172,7 @@ fn read_field(name: &'static str, numbers: &str, kind: &'static str, marks: &[&'
         ownership,
         key_default: value("default="),
         patch_strategy,
+        retains_keys: has("retain"),
     }
 }
 
