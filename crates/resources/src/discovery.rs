@@ -51,7 +51,9 @@ pub fn document(path: &[&str], is_aggregated: bool) -> Option<Value> {
         }
         ["apis", name] => group(groups().find(|api_version| split(api_version).0 == *name)?),
         ["openapi", "v3"] => {
-            let entry = |path: String| (path.clone(), json!({"serverRelativeURL": format!("/openapi/v3/{path}?hash={}", *OPENAPI_HASH)}));
+            let entry = |path: String| {
+                (path.clone(), json!({"serverRelativeURL": format!("/openapi/v3/{path}?hash={}", *OPENAPI_HASH)}))
+            };
             json!({"paths": api_versions().into_iter().map(path_of).map(entry).collect::<Value>()})
         }
         ["openapi", "v3", rest @ ..] => openapi(api_version_at(rest)?),
@@ -141,7 +143,9 @@ impl Entry {
         self.resource.map_or(&[][..], Resource::subresources).iter().map(|&name| {
             let (api_version, kind, verbs): (_, _, &[&str]) = match name {
                 "scale" => ("autoscaling/v1", "Scale", &["get", "patch", "update"]),
-                "status" if self.verbs.contains(&"update") => (self.api_version, self.kind, &["get", "patch", "update"]),
+                "status" if self.verbs.contains(&"update") => {
+                    (self.api_version, self.kind, &["get", "patch", "update"])
+                }
                 "eviction" => ("policy/v1", "Eviction", &["create"]),
                 "attach" => ("v1", "PodAttachOptions", &["create", "get"]),
                 "exec" => ("v1", "PodExecOptions", &["create", "get"]),
@@ -158,7 +162,14 @@ impl Entry {
         if !row.short_names.is_empty() {
             entry["shortNames"] = json!(row.short_names);
         }
-        if matches!(row.store, Store::Pods | Store::Services | Store::Sets | Store::Workloads(_) | Store::Stored(StoredKind::HorizontalPodAutoscaler | StoredKind::ReplicationController)) {
+        if matches!(
+            row.store,
+            Store::Pods
+                | Store::Services
+                | Store::Sets
+                | Store::Workloads(_)
+                | Store::Stored(StoredKind::HorizontalPodAutoscaler | StoredKind::ReplicationController)
+        ) {
             entry["categories"] = json!(["all"]);
         }
         entry

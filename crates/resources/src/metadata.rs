@@ -47,7 +47,11 @@ pub(crate) fn complete(object: &mut Value, cluster: &Name, record: &Record) {
     let (extra, metadata) = (record.meta().extra(), &mut object["metadata"]);
     let has_set = matches!(&record.value, Typed::Pod(pod) if pod.owner.is_some());
     let set = elements(&metadata["ownerReferences"]).first().filter(|_| has_set).cloned();
-    put(metadata, "ownerReferences", set.into_iter().chain(extra.owners.iter().map(|owner| reference(cluster, owner))).collect());
+    put(
+        metadata,
+        "ownerReferences",
+        set.into_iter().chain(extra.owners.iter().map(|owner| reference(cluster, owner))).collect(),
+    );
     put(metadata, "managedFields", from_blob(&extra.details.managed));
     if !extra.details.generate_name.as_str().is_empty() {
         metadata["generateName"] = extra.details.generate_name.as_str().into();

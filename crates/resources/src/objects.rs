@@ -58,7 +58,8 @@ pub(crate) fn meant(resource: &Resource, bare: &State, record: &Record) -> Value
 
 /// A pod template as its typed fields give it, with defaults.
 pub(crate) fn meant_template(template: &Template) -> Value {
-    let mut shown = serde_json::to_value(template_to_wire(template)).expect("invariant: every message can be written as JSON");
+    let mut shown =
+        serde_json::to_value(template_to_wire(template)).expect("invariant: every message can be written as JSON");
     defaults::of_pod_spec(&mut shown["spec"]);
     shown
 }
@@ -100,10 +101,15 @@ fn of_record(resource: &Resource, bare: &State, record: &Record) -> Value {
 fn derived(bare: &State, record: &Record) -> Value {
     let mut object = to_json(&record_to_wire(bare, record));
     match &record.value {
-        Typed::Attachment { .. } => object["status"]["attachmentMetadata"] = json!({"fence": record.identity().to_string()}),
+        Typed::Attachment { .. } => {
+            object["status"]["attachmentMetadata"] = json!({"fence": record.identity().to_string()})
+        }
         Typed::Revision { revision, .. } => {
             let mut shown = template(&revision.template);
-            schema::conform(&mut shown, Message::find("v1", "PodTemplateSpec").expect("invariant: sets have this type"));
+            schema::conform(
+                &mut shown,
+                Message::find("v1", "PodTemplateSpec").expect("invariant: sets have this type"),
+            );
             // `kubectl rollout undo` sends the data back as a patch.
             shown["$patch"] = "replace".into();
             object["data"]["spec"]["template"] = shown;
@@ -207,7 +213,8 @@ fn complete_budget(object: &mut Value, budget: &Budget) {
     object["status"] = json!({"expectedPods": expected, "currentHealthy": healthy, "desiredHealthy": desired,
         "disruptionsAllowed": allowed, "observedGeneration": budget.meta.generation.0});
     let reason = if 0 < allowed { "SufficientPods" } else { "InsufficientPods" };
-    object["status"]["conditions"] = json!([condition("DisruptionAllowed", 0 < allowed, Some(budget.meta.created_at_ms), reason, "")]);
+    object["status"]["conditions"] =
+        json!([condition("DisruptionAllowed", 0 < allowed, Some(budget.meta.created_at_ms), reason, "")]);
 }
 
 /// The subresource `scale` of a set, a deployment or a replica set.

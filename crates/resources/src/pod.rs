@@ -102,7 +102,9 @@ fn add_status(status: &mut Value, pod: &Pod) {
             .collect();
     }
     for list in ["containerStatuses", "initContainerStatuses"] {
-        each(status, list).filter(|container| container["lastState"].is_null()).for_each(|container| container["lastState"] = json!({}));
+        each(status, list)
+            .filter(|container| container["lastState"].is_null())
+            .for_each(|container| container["lastState"] = json!({}));
     }
 }
 

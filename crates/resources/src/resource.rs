@@ -154,7 +154,12 @@ impl Resource {
                 | StoredKind::ValidatingAdmissionPolicy,
             )
             | Store::Volumes => &["status"],
-            Store::Classes | Store::Configs(_) | Store::Endpoints | Store::Log | Store::Revisions | Store::Stored(_) => &[],
+            Store::Classes
+            | Store::Configs(_)
+            | Store::Endpoints
+            | Store::Log
+            | Store::Revisions
+            | Store::Stored(_) => &[],
         }
     }
 }

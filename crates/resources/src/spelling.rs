@@ -40,7 +40,11 @@ fn by_name(list: &[Value]) -> Option<BTreeMap<String, usize>> {
 
 /// Whether two lists have their elements at the same places.
 fn are_parallel(one: &[Value], other: &[Value]) -> bool {
-    one.len() == other.len() && one.iter().zip(other).all(|(one, other)| one.is_object() && other.is_object() && one["name"] == other["name"])
+    one.len() == other.len()
+        && one
+            .iter()
+            .zip(other)
+            .all(|(one, other)| one.is_object() && other.is_object() && one["name"] == other["name"])
 }
 
 /// Removes the fields in which two values agree. The elements of lists keep their names.
@@ -86,7 +90,7 @@ fn respell(now: &mut Value, meant: &Value, written: &Value) {
             }
         }
         (Value::Array(now), Value::Array(meant), Value::Array(written)) => respell_list(now, meant, written),
-        _ if now == meant => now.clone_from(written),
+        (now, ..) if now == meant => now.clone_from(written),
         _ => {}
     }
 }
@@ -94,7 +98,9 @@ fn respell(now: &mut Value, meant: &Value, written: &Value) {
 fn respell_list(now: &mut Vec<Value>, meant: &[Value], written: &[Value]) {
     let (Some(in_meant), Some(in_written)) = (by_name(meant), by_name(written)) else {
         if are_parallel(meant, written) && are_parallel(now, meant) {
-            now.iter_mut().zip(meant.iter().zip(written)).for_each(|(now, (meant, written))| respell(now, meant, written));
+            now.iter_mut()
+                .zip(meant.iter().zip(written))
+                .for_each(|(now, (meant, written))| respell(now, meant, written));
         } else if now == meant && !are_parallel(meant, written) {
             *now = written.to_vec();
         }
@@ -109,7 +115,12 @@ fn respell_list(now: &mut Vec<Value>, meant: &[Value], written: &[Value]) {
         }
     }
     // The typed fields lack these, such as a volume with the name of a claim template.
-    now.extend(written.iter().filter(|element| place(&in_meant, element).is_none() && place(&in_now, element).is_none()).cloned());
+    now.extend(
+        written
+            .iter()
+            .filter(|element| place(&in_meant, element).is_none() && place(&in_now, element).is_none())
+            .cloned(),
+    );
     if has_meant_order {
         // Elements that were added since keep their places.
         let slots: Vec<usize> = (0..now.len()).filter(|at| place(&in_written, &now[*at]).is_some()).collect();
@@ -130,15 +141,22 @@ mod tests {
             put(&mut container, "imagePullPolicy", policy);
             json!({"containers": [container], "volumes": volumes.iter().map(|name| json!({"name": name})).collect::<Value>()})
         };
-        let (limit, both) = (json!({"limits": {"cpu": "1"}}), |limit| json!({"limits": {"cpu": limit}, "requests": {"cpu": "1"}}));
+        let (limit, both) =
+            (json!({"limits": {"cpu": "1"}}), |limit| json!({"limits": {"cpu": limit}, "requests": {"cpu": "1"}}));
         let meant = pod(Value::Null, "a", both("1"), &["claim", "config"]);
         let written = pod("Never".into(), "a", limit.clone(), &["config", "claim"]);
         let table = [
             (meant.clone(), written.clone()),
-            (pod(Value::Null, "b", both("1"), &["claim", "config"]), pod("Never".into(), "b", limit.clone(), &["config", "claim"])),
+            (
+                pod(Value::Null, "b", both("1"), &["claim", "config"]),
+                pod("Never".into(), "b", limit.clone(), &["config", "claim"]),
+            ),
             // Without the request, this would mean another pod.
             (pod(Value::Null, "a", both("2"), &["claim"]), pod("Never".into(), "a", both("2"), &["claim"])),
-            (pod(Value::Null, "a", both("1"), &["new", "claim", "config"]), pod("Never".into(), "a", limit, &["new", "config", "claim"])),
+            (
+                pod(Value::Null, "a", both("1"), &["new", "claim", "config"]),
+                pod("Never".into(), "a", limit, &["new", "config", "claim"]),
+            ),
         ];
         let spelling = of(meant.clone(), written);
         for (mut now, expected) in table {

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 /// The spec, without its template.
 pub(crate) fn spec(kind: WorkloadKind, spec: &WorkloadSpec) -> Value {
-    let selector = serde_json::to_value(workload_selector_to_wire(spec)).expect("invariant: every message can be written as JSON");
+    let selector =
+        serde_json::to_value(workload_selector_to_wire(spec)).expect("invariant: every message can be written as JSON");
     let mut shown = json!({"replicas": spec.replicas, "selector": selector});
     if 0 < spec.min_ready_ms {
         shown["minReadySeconds"] = (spec.min_ready_ms / 1000).into();
@@ -79,6 +80,7 @@ fn rollout_conditions(noted: &WorkloadStatus) -> [Value; 2] {
         Progress::TimedOut => ("False", "ProgressDeadlineExceeded", "has not advanced within its deadline"),
         Progress::Paused => ("Unknown", "DeploymentPaused", "is paused"),
     };
-    let target = if noted.newest.as_str().is_empty() { String::new() } else { format!(" of replicaset {}", noted.newest) };
+    let target =
+        if noted.newest.as_str().is_empty() { String::new() } else { format!(" of replicaset {}", noted.newest) };
     [available, timed("Progressing", status, noted.progress_at_ms, reason, format!("the rollout{target} {message}"))]
 }

@@ -4,9 +4,9 @@
 #[cfg(test)]
 mod arbitrary;
 mod conform;
+pub mod defaults;
 pub mod managed;
 mod normalize;
-pub mod defaults;
 pub mod openapi;
 pub mod protobuf;
 mod quantity;

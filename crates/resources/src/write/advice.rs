@@ -29,7 +29,9 @@ pub(super) fn of_new(kind: ObjectKind) -> Option<String> {
         StoredKind::PodTemplate | StoredKind::ReplicationController => "no pod is made of it",
         StoredKind::PriorityClass => "no pod drives another one out",
         StoredKind::RuntimeClass => "a node runs all pods in the same way",
-        StoredKind::ValidatingAdmissionPolicy | StoredKind::ValidatingAdmissionPolicyBinding => "its rules are not evaluated",
+        StoredKind::ValidatingAdmissionPolicy | StoredKind::ValidatingAdmissionPolicyBinding => {
+            "its rules are not evaluated"
+        }
     };
     Some(format!("this {kind} is stored, and has no effect: {why}"))
 }
@@ -42,7 +44,10 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
         Typed::Node(_) => {
             let name = NodeName::from(key.name.shared());
             let pods: Vec<_> = state.pods_on(&name).collect();
-            let all = format!("you assert that node {name} is gone: its {} pods are removed, and may still run there", pods.len());
+            let all = format!(
+                "you assert that node {name} is gone: its {} pods are removed, and may still run there",
+                pods.len()
+            );
             let writers = pods.iter().filter(|(_, pod)| !pod.claims.is_empty()).take(PODS_MAX);
             let storage = writers.map(|(key, pod)| format!("pod {}: {}", key.name, storage(state, pod)));
             return (!pods.is_empty()).then_some(all).into_iter().chain(storage).collect();
@@ -54,7 +59,11 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
         _ => Vec::new(),
     };
     let waits = |(key, pod): (&Key, &Arc<Pod>)| {
-        Some(format!("the deletion will wait, because pod {} is held: {}", key.name, hold_message(key, &pod.hold.as_ref()?.node)))
+        Some(format!(
+            "the deletion will wait, because pod {} is held: {}",
+            key.name,
+            hold_message(key, &pod.hold.as_ref()?.node)
+        ))
     };
     held.into_iter().filter_map(waits).take(1).collect()
 }
@@ -62,7 +71,9 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
 fn forced(state: &State, key: &Key, pod: &Pod) -> Option<String> {
     let (name, node) = (&key.name, &pod.binding.as_ref()?.node);
     Some(match pod.hold {
-        Some(_) => format!("you assert that pod {name} is dead, and it may still run on node {node}: {}", storage(state, pod)),
+        Some(_) => {
+            format!("you assert that pod {name} is dead, and it may still run on node {node}: {}", storage(state, pod))
+        }
         None => format!("pod {name} stays until node {node} reports its end, or becomes unreachable"),
     })
 }

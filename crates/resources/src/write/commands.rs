@@ -29,15 +29,22 @@ impl Planning<'_> {
     fn all_commands(&self, object: &Value, warnings: &mut Vec<String>) -> Result<Vec<Command>, Vec<Cause>> {
         let (kind, given) = (self.kind, &object["metadata"]);
         let texts = |field: &str| -> BTreeMap<String, String> {
-            given[field].as_object().into_iter().flatten().map(|(name, value)| (name.clone(), text(value).to_owned())).collect()
+            given[field]
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(|(name, value)| (name.clone(), text(value).to_owned()))
+                .collect()
         };
-        let (labels, annotations) =
-            marks_of(&texts("labels"), &texts("annotations")).map_err(|error| vec![cause(format!("metadata.{}", error.path), error.rule)])?;
+        let (labels, annotations) = marks_of(&texts("labels"), &texts("annotations"))
+            .map_err(|error| vec![cause(format!("metadata.{}", error.path), error.rule)])?;
         let known = self.live.as_ref().map(|live| &live.record);
         let mut spelling = known.map(|record| record.meta().extra().details.spelling.clone()).unwrap_or_default();
         let mut commands = match (kind, known.map(|record| &record.value)) {
             (_, Some(Typed::Node(node))) => self.node_commands(node, object, (labels, annotations), warnings)?,
-            (ObjectKind::Namespace, _) => vec![Command::ApplyNamespace { namespace: self.key.name.clone(), labels, annotations }],
+            (ObjectKind::Namespace, _) => {
+                vec![Command::ApplyNamespace { namespace: self.key.name.clone(), labels, annotations }]
+            }
             (ObjectKind::Stored(kind), _) => {
                 let stored = |value: Value| if value == json!({}) { Blob::default() } else { to_blob(&value) };
                 let (body, status) = (stored(body(object)), to_blob(&object["status"]));
@@ -63,7 +70,11 @@ impl Planning<'_> {
             generate_name: if has_own_prefix { text(&given["generateName"]).into() } else { Name::default() },
             spelling,
             managed: to_blob(&given["managedFields"]),
-            conditions: if added.is_empty() || matches!(kind, ObjectKind::Stored(_)) { Blob::default() } else { to_blob(&added.into()) },
+            conditions: if added.is_empty() || matches!(kind, ObjectKind::Stored(_)) {
+                Blob::default()
+            } else {
+                to_blob(&added.into())
+            },
         };
         let object = || self.key.clone();
         commands.extend([
@@ -98,7 +109,8 @@ impl Planning<'_> {
             controller: owner["controller"] == true,
             block_owner_deletion: owner["blockOwnerDeletion"] == true,
         };
-        let owners = owners_from_wire(&self.state.cluster, &given.iter().map(wire).collect::<Vec<_>>()).map_err(cause_of)?;
+        let owners =
+            owners_from_wire(&self.state.cluster, &given.iter().map(wire).collect::<Vec<_>>()).map_err(cause_of)?;
         let exact = |(owner, given): (Owner, &Value)| Owner {
             is_controller: given["controller"].as_bool(),
             blocks_deletion: given["blockOwnerDeletion"].as_bool(),
@@ -118,17 +130,33 @@ impl Planning<'_> {
                         && set.spec == SetSpec { replicas: set.spec.replicas, ..known.spec.clone() }
                 });
                 match is_scaled {
-                    true => Command::ScaleSet { set: key, replicas: set.spec.replicas, current: None, force_unready: false },
+                    true => {
+                        Command::ScaleSet { set: key, replicas: set.spec.replicas, current: None, force_unready: false }
+                    }
                     false => Command::ApplySet { set: key, labels, annotations, spec: set.spec.clone() },
                 }
             }
-            Typed::Pod(_) if self.live.is_some() => Command::MarkPod { pod: key, labels, annotations, finalizers: finalizers() },
-            Typed::Pod(pod) => Command::ApplyPod { pod: key, template: Arc::clone(&pod.template) },
-            Typed::Workload(kind, workload) => Command::ApplyWorkload { kind: *kind, workload: key, labels, annotations, spec: workload.spec.clone() },
-            Typed::Claim(claim) => Command::ApplyClaim { claim: key, labels, annotations, spec: claim.spec.clone(), finalizers: finalizers() },
-            Typed::Volume(volume) => {
-                Command::ApplyVolume { volume: name.into(), labels, annotations, spec: volume.spec.clone(), drops_claim: *drops_claim }
+            Typed::Pod(_) if self.live.is_some() => {
+                Command::MarkPod { pod: key, labels, annotations, finalizers: finalizers() }
             }
+            Typed::Pod(pod) => Command::ApplyPod { pod: key, template: Arc::clone(&pod.template) },
+            Typed::Workload(kind, workload) => {
+                Command::ApplyWorkload { kind: *kind, workload: key, labels, annotations, spec: workload.spec.clone() }
+            }
+            Typed::Claim(claim) => Command::ApplyClaim {
+                claim: key,
+                labels,
+                annotations,
+                spec: claim.spec.clone(),
+                finalizers: finalizers(),
+            },
+            Typed::Volume(volume) => Command::ApplyVolume {
+                volume: name.into(),
+                labels,
+                annotations,
+                spec: volume.spec.clone(),
+                drops_claim: *drops_claim,
+            },
             Typed::Class(class) => {
                 annotations.retain(|name, _| name.as_str() != DEFAULT_CLASS || !class.spec.is_default);
                 Command::ApplyClass { class: name.into(), labels, annotations, spec: class.spec.clone() }
@@ -137,9 +165,18 @@ impl Planning<'_> {
                 let address = Some(service.address).filter(|address| *address != 0);
                 Command::ApplyService { service: key, labels, annotations, spec: service.spec.clone(), address }
             }
-            Typed::Config(kind, config) => Command::ApplyConfig { kind: *kind, config: key, labels, annotations, spec: Arc::clone(&config.spec) },
-            Typed::Budget(budget) => Command::ApplyBudget { budget: key, labels, annotations, spec: budget.spec.clone() },
-            Typed::Node(_) | Typed::Namespace(_) | Typed::Stored(..) | Typed::Endpoints { .. } | Typed::Attachment { .. } | Typed::Revision { .. } => {
+            Typed::Config(kind, config) => {
+                Command::ApplyConfig { kind: *kind, config: key, labels, annotations, spec: Arc::clone(&config.spec) }
+            }
+            Typed::Budget(budget) => {
+                Command::ApplyBudget { budget: key, labels, annotations, spec: budget.spec.clone() }
+            }
+            Typed::Node(_)
+            | Typed::Namespace(_)
+            | Typed::Stored(..)
+            | Typed::Endpoints { .. }
+            | Typed::Attachment { .. }
+            | Typed::Revision { .. } => {
                 unreachable!("invariant: these kinds have commands of their own, or cannot be written")
             }
         }

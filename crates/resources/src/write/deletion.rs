@@ -23,10 +23,20 @@ pub struct Deletion {
 }
 
 /// The command, and the warnings.
-pub(super) fn plan(write: &Write, how: &Deletion, state: &State, kind: ObjectKind, record: &Record) -> Result<(Command, Vec<String>), Refusal> {
+pub(super) fn plan(
+    write: &Write,
+    how: &Deletion,
+    state: &State,
+    kind: ObjectKind,
+    record: &Record,
+) -> Result<(Command, Vec<String>), Refusal> {
     let (resource, key, uid) = (write.resource, &record.key, uid_text(&state.cluster, record.meta().uid));
     if let Some(expected) = how.uid.as_ref().filter(|expected| **expected != uid) {
-        return Err(Refusal::conflict(resource, key, &format!("its uid is {uid:?}, not {expected:?}: another object has its name")));
+        return Err(Refusal::conflict(
+            resource,
+            key,
+            &format!("its uid is {uid:?}, not {expected:?}: another object has its name"),
+        ));
     }
     if how.version.as_ref().is_some_and(|version| !is_current(version, record)) {
         return Err(Refusal::modified(resource, key));
@@ -37,10 +47,15 @@ pub(super) fn plan(write: &Write, how: &Deletion, state: &State, kind: ObjectKin
     let Deletion { propagation, grace_ms, force, .. } = *how;
     match (&write.content, &record.value) {
         (Content::Evict(_), Typed::Pod(pod)) => match &pod.hold {
-            Some(hold) => Err(Refusal::new(Class::NotNow, format!("pod {} is held: {}", key.name, hold_message(key, &hold.node)))),
+            Some(hold) => {
+                Err(Refusal::new(Class::NotNow, format!("pod {} is held: {}", key.name, hold_message(key, &hold.node))))
+            }
             None => Ok((Command::EvictPod { pod: key.clone(), grace_ms, uid: None }, Vec::new())),
         },
         (Content::Evict(_), _) => Err(Refusal::new(Class::NotAllowed, "only a pod can be evicted")),
-        _ => Ok((Command::Delete { kind, object: key.clone(), propagation, grace_ms, force }, advice::of_deletion(state, record, how))),
+        _ => Ok((
+            Command::Delete { kind, object: key.clone(), propagation, grace_ms, force },
+            advice::of_deletion(state, record, how),
+        )),
     }
 }

@@ -15,8 +15,15 @@ use schema::{Message, defaults};
 use serde_json::{Value, json};
 
 /// The metadata that only the server sets.
-const OF_THE_SERVER: [&str; 7] =
-    ["uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"];
+const OF_THE_SERVER: [&str; 7] = [
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "selfLink",
+];
 /// The longest prefix of a name that the server makes.
 const PREFIX_CHARS_MAX: usize = 58;
 
@@ -31,9 +38,18 @@ pub(super) fn key(write: &Write, state: &State) -> Key {
     }
     let candidate = |attempt: u64| {
         let digits = std::iter::successors(Some(seed.wrapping_add(attempt)), |rest| Some(rest / 27)).take(5);
-        named(&prefix.chars().take(PREFIX_CHARS_MAX).chain(digits.map(|rest| char::from(ALPHABET[(rest % 27) as usize]))).collect::<String>())
+        named(
+            &prefix
+                .chars()
+                .take(PREFIX_CHARS_MAX)
+                .chain(digits.map(|rest| char::from(ALPHABET[(rest % 27) as usize])))
+                .collect::<String>(),
+        )
     };
-    (0..).map(candidate).find(|key| write.resource.row.store.find(state, key).is_none()).expect("invariant: there are more names than objects")
+    (0..)
+        .map(candidate)
+        .find(|key| write.resource.row.store.find(state, key).is_none())
+        .expect("invariant: there are more names than objects")
 }
 
 /// Whether a client's `resourceVersion` is that of an object. The answer to a write has the version before the status that Holdfast
@@ -55,7 +71,12 @@ impl Planning<'_> {
             Part::Status => "status",
             Part::Scale => "scale",
         };
-        let manager = write.manager.as_deref().map(|name| Manager { name, api_version: &write.resource.row.api_version, subresource, time: &time });
+        let manager = write.manager.as_deref().map(|name| Manager {
+            name,
+            api_version: &write.resource.row.api_version,
+            subresource,
+            time: &time,
+        });
         if self.live.is_none() && !self.may_create() {
             return Err(Refusal::not_found(write.resource, &self.key.name));
         }
@@ -71,8 +92,14 @@ impl Planning<'_> {
         metadata::protect(&mut object["metadata"], write.resource.row.store);
         match (&manager, &write.content) {
             (_, Content::Apply { .. }) => {}
-            (Some(manager), _) => managed::update(self.former(), &mut object, write.resource.message, manager).map_err(bad_request)?,
-            (None, _) => copy(self.former().map_or(&Value::Null, |former| &former["metadata"]), &mut object["metadata"], "managedFields"),
+            (Some(manager), _) => {
+                managed::update(self.former(), &mut object, write.resource.message, manager).map_err(bad_request)?
+            }
+            (None, _) => copy(
+                self.former().map_or(&Value::Null, |former| &former["metadata"]),
+                &mut object["metadata"],
+                "managedFields",
+            ),
         }
         self.former().into_iter().for_each(|former| managed::keep_times(former, &mut object));
         Ok(object)
@@ -84,7 +111,13 @@ impl Planning<'_> {
             _ if self.write.part != Part::Object => false,
             Content::Create(..) | Content::Upsert(_) | Content::Apply { .. } => true,
             Content::Replace(_) => {
-                matches!(self.kind, ObjectKind::Service | ObjectKind::Stored(ClusterRole | ClusterRoleBinding | Lease | LimitRange | Role | RoleBinding))
+                matches!(
+                    self.kind,
+                    ObjectKind::Service
+                        | ObjectKind::Stored(
+                            ClusterRole | ClusterRoleBinding | Lease | LimitRange | Role | RoleBinding
+                        )
+                )
             }
             Content::Patch(..) | Content::Delete(_) | Content::Evict(_) => false,
         }
@@ -94,16 +127,26 @@ impl Planning<'_> {
     fn given(&self, manager: Option<&Manager<'_>>, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
         let (resource, shown) = (self.write.resource, self.live.as_ref().map(|live| &live.shown));
         let is_scale = self.write.part == Part::Scale;
-        let message = if is_scale { Message::find("autoscaling/v1", "Scale").expect("invariant: the table has it") } else { resource.message };
+        let message = if is_scale {
+            Message::find("autoscaling/v1", "Scale").expect("invariant: the table has it")
+        } else {
+            resource.message
+        };
         let mut given = match &self.write.content {
             Content::Create(object, _) | Content::Replace(object) | Content::Upsert(object) => object.clone(),
             Content::Patch(kind, changes) => {
-                let mut object = shown.map(|shown| if is_scale { objects::scale(shown) } else { shown.clone() }).unwrap_or_default();
+                let mut object =
+                    shown.map(|shown| if is_scale { objects::scale(shown) } else { shown.clone() }).unwrap_or_default();
                 patch(&mut object, changes, *kind).map_err(|error| patch_refusal(&error, *kind))?;
                 object
             }
             Content::Apply { object, force } => {
-                return self.applied(object, message, manager.ok_or_else(|| bad_request("server-side apply needs a manager"))?, *force);
+                return self.applied(
+                    object,
+                    message,
+                    manager.ok_or_else(|| bad_request("server-side apply needs a manager"))?,
+                    *force,
+                );
             }
             Content::Delete(_) | Content::Evict(_) => unreachable!("invariant: a deletion asks for no object"),
         };
@@ -123,8 +166,15 @@ impl Planning<'_> {
     fn replicas_of(&self, scale: &Value) -> Result<Value, Refusal> {
         match scale["spec"]["replicas"].as_i64().unwrap_or(0) {
             replicas if replicas < 0 => {
-                let subject = Subject { group: "autoscaling".to_owned(), kind: "Scale".to_owned(), name: self.key.name.to_string() };
-                Err(Refusal::invalid(subject, vec![cause("spec.replicas", format!("Invalid value: {replicas}: must not be negative"))]))
+                let subject = Subject {
+                    group: "autoscaling".to_owned(),
+                    kind: "Scale".to_owned(),
+                    name: self.key.name.to_string(),
+                };
+                Err(Refusal::invalid(
+                    subject,
+                    vec![cause("spec.replicas", format!("Invalid value: {replicas}: must not be negative"))],
+                ))
             }
             replicas => Ok(replicas.into()),
         }
@@ -144,16 +194,24 @@ impl Planning<'_> {
         self.identify(&mut given)?;
         self.check_version(&given)?;
         if self.write.part == Part::Scale {
-            let spec = if given["spec"]["replicas"].is_null() { json!({}) } else { json!({"replicas": self.replicas_of(&given)?}) };
+            let spec = if given["spec"]["replicas"].is_null() {
+                json!({})
+            } else {
+                json!({"replicas": self.replicas_of(&given)?})
+            };
             given = json!({"apiVersion": resource.row.api_version, "kind": resource.row.kind, "metadata": {"name": self.key.name.as_str()}, "spec": spec});
         }
-        let mut object = managed::apply(self.former(), &given, resource.message, manager, force).map_err(|error| match &error {
-            ApplyError::Invalid(_) => bad_request(error.to_string()),
-            ApplyError::Conflicts(conflicts) => {
-                let causes = conflicts.iter().take(100).map(|one| Cause { reason: "FieldManagerConflict", ..cause(&one.field, &one.message) });
-                Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, error.to_string()) }
-            }
-        })?;
+        let mut object =
+            managed::apply(self.former(), &given, resource.message, manager, force).map_err(|error| match &error {
+                ApplyError::Invalid(_) => bad_request(error.to_string()),
+                ApplyError::Conflicts(conflicts) => {
+                    let causes = conflicts
+                        .iter()
+                        .take(100)
+                        .map(|one| Cause { reason: "FieldManagerConflict", ..cause(&one.field, &one.message) });
+                    Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, error.to_string()) }
+                }
+            })?;
         schema::normalize(&mut object, resource.message).map_err(|why| bad_request(why.to_string()))?;
         Ok(object)
     }
@@ -166,7 +224,8 @@ impl Planning<'_> {
         if !object.is_object() {
             return Err(refuse("expected an object".to_owned()));
         }
-        let unknown = schema::normalize(object, message).map_err(|why| refuse(format!("this is no {}: {why}", self.write.resource.row.kind)))?;
+        let unknown = schema::normalize(object, message)
+            .map_err(|why| refuse(format!("this is no {}: {why}", self.write.resource.row.kind)))?;
         match self.write.unknown_fields {
             UnknownFields::Strict if !unknown.is_empty() => return Err(refuse(strict_error(&unknown))),
             UnknownFields::Warn => warnings.extend(unknown.iter().map(|path| format!("unknown field {path:?}"))),
@@ -178,13 +237,16 @@ impl Planning<'_> {
     /// Gives an object the kind and the key of the request, and refuses others.
     fn identify(&self, object: &mut Value) -> Result<(), Refusal> {
         let row = &self.write.resource.row;
-        let (api_version, kind) = if self.write.part == Part::Scale { ("autoscaling/v1", "Scale") } else { (&*row.api_version, &*row.kind) };
+        let (api_version, kind) =
+            if self.write.part == Part::Scale { ("autoscaling/v1", "Scale") } else { (&*row.api_version, &*row.kind) };
         let agree = |map: &mut Value, field: &str, wanted: &str| match text(&map[field]) {
             given if given.is_empty() || given == wanted => {
                 put(map, field, json!(Some(wanted).filter(|wanted| !wanted.is_empty())));
                 Ok(())
             }
-            given => Err(bad_request(format!("the {field} of the object ({given}) does not match that of the request ({wanted})"))),
+            given => Err(bad_request(format!(
+                "the {field} of the object ({given}) does not match that of the request ({wanted})"
+            ))),
         };
         agree(object, "apiVersion", api_version)?;
         agree(object, "kind", kind)?;
@@ -200,24 +262,32 @@ impl Planning<'_> {
 
     /// The uid and the version in a body are preconditions.
     fn check_version(&self, given: &Value) -> Result<(), Refusal> {
-        let (resource, uid, version) = (self.write.resource, text(&given["metadata"]["uid"]), text(&given["metadata"]["resourceVersion"]));
-        let needs_version = matches!(self.kind, ObjectKind::PodDisruptionBudget | ObjectKind::Stored(StoredKind::Lease));
+        let (resource, uid, version) =
+            (self.write.resource, text(&given["metadata"]["uid"]), text(&given["metadata"]["resourceVersion"]));
+        let needs_version =
+            matches!(self.kind, ObjectKind::PodDisruptionBudget | ObjectKind::Stored(StoredKind::Lease));
         match (&self.live, &self.write.content) {
             // As in the other calls of gRPC, an object that was read elsewhere can be applied.
             (_, Content::Upsert(_)) => Ok(()),
-            (None, Content::Create(..)) if !["", "0"].contains(&version) => Err(bad_request("resourceVersion should not be set on objects to be created")),
+            (None, Content::Create(..)) if !["", "0"].contains(&version) => {
+                Err(bad_request("resourceVersion should not be set on objects to be created"))
+            }
             (None, Content::Apply { .. } | Content::Replace(_)) if !uid.is_empty() => {
                 Err(Refusal::conflict(resource, &self.key, &format!("the object with the uid {uid} does not exist")))
             }
             (None, _) => Ok(()),
-            (Some(live), _) if !uid.is_empty() && live.shown["metadata"]["uid"] != uid => {
-                Err(Refusal::conflict(resource, &self.key, &format!("its uid is {}, not {uid:?}", live.shown["metadata"]["uid"])))
-            }
+            (Some(live), _) if !uid.is_empty() && live.shown["metadata"]["uid"] != uid => Err(Refusal::conflict(
+                resource,
+                &self.key,
+                &format!("its uid is {}, not {uid:?}", live.shown["metadata"]["uid"]),
+            )),
             (Some(_), Content::Replace(_)) if version.is_empty() && needs_version => {
                 let causes = vec![cause("metadata.resourceVersion", "must be specified for an update")];
                 Err(Refusal::invalid(Subject::plural(resource, &self.key.name), causes))
             }
-            (Some(live), _) if !["", "0"].contains(&version) && !is_current(version, &live.record) => Err(Refusal::modified(resource, &self.key)),
+            (Some(live), _) if !["", "0"].contains(&version) && !is_current(version, &live.record) => {
+                Err(Refusal::modified(resource, &self.key))
+            }
             (Some(_), _) => Ok(()),
         }
     }
@@ -227,8 +297,14 @@ impl Planning<'_> {
         let former = &live.normal;
         if self.write.part == Part::Status {
             let mut given = std::mem::replace(object, former.clone());
-            ["labels", "annotations", "managedFields"].into_iter().for_each(|field| copy(&given["metadata"], &mut object["metadata"], field));
-            put(object, "status", super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings));
+            ["labels", "annotations", "managedFields"]
+                .into_iter()
+                .for_each(|field| copy(&given["metadata"], &mut object["metadata"], field));
+            put(
+                object,
+                "status",
+                super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings),
+            );
             return;
         }
         defaults::after_update(object, former);
@@ -258,6 +334,7 @@ fn strict_error(unknown: &[String]) -> String {
 }
 
 fn patch_refusal(error: &PatchError, kind: PatchKind) -> Refusal {
-    let is_malformed = kind != PatchKind::Operations || matches!(error, PatchError::NotAList | PatchError::TooManyOperations(_));
+    let is_malformed =
+        kind != PatchKind::Operations || matches!(error, PatchError::NotAList | PatchError::TooManyOperations(_));
     Refusal::new(if is_malformed { Class::BadRequest } else { Class::Invalid }, error.to_string())
 }

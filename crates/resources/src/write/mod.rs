@@ -141,7 +141,9 @@ impl Write {
         let key = incoming::key(self, state);
         let before = self.resource.row.store.find(state, &key);
         let refuse_moved = |before: Option<&Record>| match (self.expected, before) {
-            (Some(expected), Some(record)) if expected < record.meta().modified => Err(Refusal::modified(self.resource, &key)),
+            (Some(expected), Some(record)) if expected < record.meta().modified => {
+                Err(Refusal::modified(self.resource, &key))
+            }
             (Some(expected), None) if expected != Revision(0) => Err(Refusal::not_found(self.resource, &key.name)),
             _ => Ok(()),
         };
@@ -223,10 +225,12 @@ impl Planning<'_> {
             let namespaces = Resource::find("v1", "namespaces").expect("invariant: namespaces are built in");
             return Err(Refusal::not_found(namespaces, namespace));
         }
-        let account = Key { namespace: namespace.clone(), name: Name::new(text(&object["spec"]["serviceAccountName"])) };
+        let account =
+            Key { namespace: namespace.clone(), name: Name::new(text(&object["spec"]["serviceAccountName"])) };
         let is_missing = || self.state.meta(ObjectKind::Stored(StoredKind::ServiceAccount), &account).is_none();
         if self.kind == ObjectKind::Pod && account.name.as_str() != DEFAULT_ACCOUNT && is_missing() {
-            let why = format!("error looking up service account {account}: serviceaccount {:?} not found", account.name);
+            let why =
+                format!("error looking up service account {account}: serviceaccount {:?} not found", account.name);
             return Err(Refusal::forbidden(resource, &self.key, &why));
         }
         Ok(())

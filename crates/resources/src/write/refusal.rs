@@ -53,7 +53,11 @@ impl Subject {
     /// All others name the resource.
     #[must_use]
     pub fn plural(resource: &Resource, name: &Name) -> Self {
-        Self { group: resource.row.group().to_owned(), kind: resource.row.plural.to_string(), name: shortened(name.as_str()) }
+        Self {
+            group: resource.row.group().to_owned(),
+            kind: resource.row.plural.to_string(),
+            name: shortened(name.as_str()),
+        }
     }
 
     fn title(&self) -> String {
@@ -102,7 +106,8 @@ impl Refusal {
     /// Values break rules. kubectl prints the causes alone.
     #[must_use]
     pub fn invalid(subject: Subject, causes: Vec<Cause>) -> Self {
-        let all = causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect::<Vec<_>>().join(", ");
+        let all =
+            causes.iter().map(|cause| format!("{}: {}", cause.field, cause.message)).collect::<Vec<_>>().join(", ");
         let list = if causes.len() == 1 { all } else { format!("[{all}]") };
         Self { causes, ..Self::about(Class::Invalid, subject, |title| format!("{title} is invalid: {list}")) }
     }
@@ -115,7 +120,9 @@ impl Refusal {
 
     pub(super) fn exists(resource: &Resource, key: &Key, is_deleting: bool) -> Self {
         let why = if is_deleting { "object is being deleted: " } else { "" };
-        Self::about(Class::AlreadyExists, Subject::plural(resource, &key.name), |title| format!("{why}{title} already exists"))
+        Self::about(Class::AlreadyExists, Subject::plural(resource, &key.name), |title| {
+            format!("{why}{title} already exists")
+        })
     }
 
     pub(super) fn conflict(resource: &Resource, key: &Key, why: &str) -> Self {
@@ -125,11 +132,17 @@ impl Refusal {
 
     /// Programs know this refusal by its first words.
     pub(super) fn modified(resource: &Resource, key: &Key) -> Self {
-        Self::conflict(resource, key, "the object has been modified; read it again, and apply your changes to that version")
+        Self::conflict(
+            resource,
+            key,
+            "the object has been modified; read it again, and apply your changes to that version",
+        )
     }
 
     pub(super) fn forbidden(resource: &Resource, key: &Key, why: &str) -> Self {
-        Self::about(Class::Forbidden, Subject::plural(resource, &key.name), |title| format!("{title} is forbidden: {why}"))
+        Self::about(Class::Forbidden, Subject::plural(resource, &key.name), |title| {
+            format!("{title} is forbidden: {why}")
+        })
     }
 
     pub(super) fn ending(resource: &Resource, key: &Key) -> Self {
@@ -141,7 +154,10 @@ impl Refusal {
     /// The objects of a resource cannot be written.
     #[must_use]
     pub fn derived(resource: &Resource) -> Self {
-        Self::new(Class::NotAllowed, format!("{} cannot be written: Holdfast derives them from other objects", resource.row.plural))
+        Self::new(
+            Class::NotAllowed,
+            format!("{} cannot be written: Holdfast derives them from other objects", resource.row.plural),
+        )
     }
 
     /// The refusal of a command by the leader. `None` if the error is none.
@@ -155,7 +171,9 @@ impl Refusal {
                 Self::invalid(Subject::kind(resource, &key.name), vec![cause(field, rule)])
             }
             reason::NAMESPACE_ENDING => Self::ending(resource, key),
-            reason::NODE_IS_ALIVE | reason::BUDGETS_OVERLAP | reason::REVISION_MOVED => Self::conflict(resource, key, message),
+            reason::NODE_IS_ALIVE | reason::BUDGETS_OVERLAP | reason::REVISION_MOVED => {
+                Self::conflict(resource, key, message)
+            }
             reason::POD_IS_HELD => Self::new(Class::NotNow, message),
             reason::BUDGET_EXHAUSTED => {
                 let causes = vec![Cause { reason: "DisruptionBudget", ..cause("", message) }];

@@ -21,7 +21,10 @@ const fn own_conditions(kind: ObjectKind) -> &'static [&'static str] {
 
 /// The conditions of a status: those of Holdfast, and those of others.
 pub(super) fn split_conditions(kind: ObjectKind, status: &Value) -> (Vec<Value>, Vec<Value>) {
-    elements(&status["conditions"]).iter().cloned().partition(|condition| own_conditions(kind).contains(&text(&condition["type"])))
+    elements(&status["conditions"])
+        .iter()
+        .cloned()
+        .partition(|condition| own_conditions(kind).contains(&text(&condition["type"])))
 }
 
 /// The status after a write of `given`.
@@ -32,8 +35,13 @@ pub(super) fn merged(kind: ObjectKind, mut given: Value, former: &Value, warning
     let ((own, _), (given_own, added)) = (split_conditions(kind, former), split_conditions(kind, &given));
     put(&mut given, "conditions", Value::Null);
     let differs = |(field, value): (&String, &Value)| former[field] != *value;
-    if given.as_object().into_iter().flatten().any(differs) || given_own.iter().any(|condition| !own.contains(condition)) {
-        warnings.push(format!("Holdfast derives the status of a {}: only conditions of other types are stored", kind.word()));
+    if given.as_object().into_iter().flatten().any(differs)
+        || given_own.iter().any(|condition| !own.contains(condition))
+    {
+        warnings.push(format!(
+            "Holdfast derives the status of a {}: only conditions of other types are stored",
+            kind.word()
+        ));
     }
     let mut status = former.clone();
     put(&mut status, "conditions", [own, added].concat().into());

@@ -40,7 +40,14 @@ impl Planning<'_> {
                     let mut spec = convert::set_from_wire(&wire).map_err(cause_of)?.3;
                     // Kubernetes has no such field.
                     spec.is_paused = matches!(known, Some(Typed::Set(known)) if known.spec.is_paused);
-                    let meaning = |former: &Value| Some(convert::set_from_wire(&v1::StatefulSet::of(read(former, &mut Vec::new()).ok()?)?).ok()?.3.template);
+                    let meaning = |former: &Value| {
+                        Some(
+                            convert::set_from_wire(&v1::StatefulSet::of(read(former, &mut Vec::new()).ok()?)?)
+                                .ok()?
+                                .3
+                                .template,
+                        )
+                    };
                     spec.template = self.template(spec.template, object, meaning);
                     Typed::Set(Arc::new(Set { spec, ..Set::default() }))
                 }
@@ -52,13 +59,15 @@ impl Planning<'_> {
                 }
                 (Object::PersistentVolumeClaim(wire), known) => {
                     let spec = convert::claim_from_wire(&wire).map_err(cause_of)?.3;
-                    let spec = if let Some(Typed::Claim(known)) = known { convert::claim_onto(known, spec) } else { spec };
+                    let spec =
+                        if let Some(Typed::Claim(known)) = known { convert::claim_onto(known, spec) } else { spec };
                     Typed::Claim(Arc::new(Claim { spec, ..Claim::default() }))
                 }
                 (Object::PersistentVolume(wire), known) => {
                     let mut spec = convert::volume_from_wire(&wire).map_err(cause_of)?.3;
                     if let Some(Typed::Volume(known)) = known {
-                        let has_read = !matches!(self.write.content, Content::Upsert(_)) || self.write.expected.is_some();
+                        let has_read =
+                            !matches!(self.write.content, Content::Upsert(_)) || self.write.expected.is_some();
                         let claim = wire.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref());
                         drops_claim = convert::drops_claim(self.state, known, claim, has_read);
                         spec = convert::volume_onto(known, spec, drops_claim);
@@ -73,7 +82,12 @@ impl Planning<'_> {
 
     /// A template with its spelling. If the stored one is shown as a template of the same meaning, its typed fields stay, so that no
     /// pod is replaced for a default that only Kubernetes has.
-    fn template(&self, new: Arc<Template>, object: &Value, meaning: impl Fn(&Value) -> Option<Arc<Template>>) -> Arc<Template> {
+    fn template(
+        &self,
+        new: Arc<Template>,
+        object: &Value,
+        meaning: impl Fn(&Value) -> Option<Arc<Template>>,
+    ) -> Arc<Template> {
         let written = &object["spec"]["template"];
         let known = self.live.as_ref().and_then(|live| match &live.record.value {
             Typed::Set(set) => Some((&set.spec.template, &live.normal)),
@@ -82,11 +96,18 @@ impl Planning<'_> {
         });
         let mut template = match known {
             Some((known, former)) if former["spec"]["template"] == *written => return Arc::clone(known),
-            Some((known, former)) if !known.means_same(&new) && meaning(former).is_some_and(|old| old.means_same(&new)) => (**known).clone(),
+            Some((known, former))
+                if !known.means_same(&new) && meaning(former).is_some_and(|old| old.means_same(&new)) =>
+            {
+                (**known).clone()
+            }
             _ => Arc::unwrap_or_clone(new),
         };
         template.spelling = spelling::of(objects::meant_template(&template), written.clone());
-        if template.spelling.is_empty() && self.kind == ObjectKind::StatefulSet && known.is_some_and(|(known, _)| !known.spelling.is_empty()) {
+        if template.spelling.is_empty()
+            && self.kind == ObjectKind::StatefulSet
+            && known.is_some_and(|(known, _)| !known.spelling.is_empty())
+        {
             template.spelling = spelling::plain();
         }
         Arc::new(template)
@@ -94,20 +115,29 @@ impl Planning<'_> {
 
     fn workload(&self, kind: WorkloadKind, object: &Value, warnings: &mut Vec<String>) -> Result<Typed, Causes> {
         if self.key.name.as_str().contains('.') {
-            return Err(vec![cause("metadata.name", "must not contain dots: it is a part of the host names of its pods")]);
+            return Err(vec![cause(
+                "metadata.name",
+                "must not contain dots: it is a part of the host names of its pods",
+            )]);
         }
         let given = &object["spec"];
         let number = |field: &str| given[field].as_u64().unwrap_or(0);
         let mut spec = pods_of_workload(object, warnings)?;
-        spec.replicas = convert::replicas_from_wire(number("replicas").try_into().unwrap_or(i32::MAX), "spec.replicas").map_err(cause_of)?;
+        spec.replicas = convert::replicas_from_wire(number("replicas").try_into().unwrap_or(i32::MAX), "spec.replicas")
+            .map_err(cause_of)?;
         spec.min_ready_ms = 1000 * number("minReadySeconds");
-        spec.template = self.template(spec.template, object, |former| Some(pods_of_workload(former, &mut Vec::new()).ok()?.template));
+        spec.template = self
+            .template(spec.template, object, |former| Some(pods_of_workload(former, &mut Vec::new()).ok()?.template));
         if kind == WorkloadKind::Deployment {
             let bound = |field: &str| amount(&given["strategy"]["rollingUpdate"][field], field);
-            let rolling = || Ok::<_, Causes>(Rolling { max_surge: bound("maxSurge")?, max_unavailable: bound("maxUnavailable")? });
+            let rolling = || {
+                Ok::<_, Causes>(Rolling { max_surge: bound("maxSurge")?, max_unavailable: bound("maxUnavailable")? })
+            };
             let history = u32::try_from(number("revisionHistoryLimit")).unwrap_or(u32::MAX);
             if REVISION_HISTORY_MAX < history {
-                warnings.push(format!("spec.revisionHistoryLimit: at most {REVISION_HISTORY_MAX} old replica sets are kept"));
+                warnings.push(format!(
+                    "spec.revisionHistoryLimit: at most {REVISION_HISTORY_MAX} old replica sets are kept"
+                ));
             }
             spec.rollout = Rollout {
                 rolling: (given["strategy"]["type"] != "Recreate").then(rolling).transpose()?,
@@ -122,16 +152,21 @@ impl Planning<'_> {
 
 /// An object of a kind that needs nothing of the stored one.
 fn plain(wire: &Object) -> Result<Typed, convert::FieldError> {
-    let config = |kind, (_, _, _, spec)| Typed::Config(kind, Arc::new(Config { spec: Arc::new(spec), ..Config::default() }));
+    let config =
+        |kind, (_, _, _, spec)| Typed::Config(kind, Arc::new(Config { spec: Arc::new(spec), ..Config::default() }));
     Ok(match wire {
-        Object::StorageClass(wire) => Typed::Class(Arc::new(Class { spec: convert::class_from_wire(wire)?.3, ..Class::default() })),
+        Object::StorageClass(wire) => {
+            Typed::Class(Arc::new(Class { spec: convert::class_from_wire(wire)?.3, ..Class::default() }))
+        }
         Object::Service(wire) => {
             let WantedService { spec, address, .. } = convert::service_from_wire(wire)?;
             Typed::Service(Arc::new(Service { spec, address: address.unwrap_or(0), ..Service::default() }))
         }
         Object::ConfigMap(wire) => config(ConfigKind::ConfigMap, convert::config_map_from_wire(wire)?),
         Object::Secret(wire) => config(ConfigKind::Secret, convert::secret_from_wire(wire)?),
-        Object::PodDisruptionBudget(wire) => Typed::Budget(Arc::new(Budget { spec: convert::budget_from_wire(wire)?.3, ..Budget::default() })),
+        Object::PodDisruptionBudget(wire) => {
+            Typed::Budget(Arc::new(Budget { spec: convert::budget_from_wire(wire)?.3, ..Budget::default() }))
+        }
         _ => unreachable!("invariant: the other kinds have conversions of their own, or cannot be written"),
     })
 }
@@ -144,14 +179,17 @@ fn pods_of_workload(object: &Value, warnings: &mut Vec<String>) -> Result<Worklo
     let template = v1::StatefulSet::of(read(&set, &mut notes)?).and_then(|set| set.spec?.template);
     // The pods of a replica set do get these two.
     warnings.extend(notes.into_iter().filter(|note| !note.contains("`hostname`") && !note.contains("`subdomain`")));
-    let selector = serde_json::from_value(given["selector"].clone()).map_err(|why| vec![cause("spec.selector", why.to_string())])?;
+    let selector = serde_json::from_value(given["selector"].clone())
+        .map_err(|why| vec![cause("spec.selector", why.to_string())])?;
     convert::workload_from_wire(&selector, template.as_ref()).map_err(cause_of)
 }
 
 fn amount(value: &Value, field: &str) -> Result<Amount, Causes> {
     let count = value.as_u64().and_then(|count| count.try_into().ok()).map(Amount::Count);
     let share = || text(value).strip_suffix('%')?.parse().ok().map(Amount::Percent);
-    count.or_else(share).ok_or_else(|| vec![cause(format!("spec.strategy.rollingUpdate.{field}"), "must be a number or a percentage")])
+    count
+        .or_else(share)
+        .ok_or_else(|| vec![cause(format!("spec.strategy.rollingUpdate.{field}"), "must be a number or a percentage")])
 }
 
 /// Reads an object as a manifest, without the parts that have other commands, and without the defaults that would be warned of.
@@ -159,7 +197,9 @@ fn read(object: &Value, warnings: &mut Vec<String>) -> Result<Object, Causes> {
     let mut object = object.clone();
     take(&mut object, "status");
     let mut metadata = take(&mut object, "metadata");
-    ["name", "namespace", "labels", "annotations"].into_iter().for_each(|field| put(&mut object["metadata"], field, take(&mut metadata, field)));
+    ["name", "namespace", "labels", "annotations"]
+        .into_iter()
+        .for_each(|field| put(&mut object["metadata"], field, take(&mut metadata, field)));
     let place = if object["kind"] == "StatefulSet" { "/spec/template/spec" } else { "/spec" };
     if let Some(spec) = object.pointer_mut(place) {
         take(spec, "serviceAccount");
@@ -173,7 +213,10 @@ fn read(object: &Value, warnings: &mut Vec<String>) -> Result<Object, Causes> {
         }
     }
     let (wire, notes) = manifest::read_json(&object).map_err(|errors| {
-        errors.into_iter().map(|error| Cause { reason: "FieldValueForbidden", ..cause(error.path, error.message) }).collect::<Causes>()
+        errors
+            .into_iter()
+            .map(|error| Cause { reason: "FieldValueForbidden", ..cause(error.path, error.message) })
+            .collect::<Causes>()
     })?;
     warnings.extend(notes.into_iter().map(|note| note.message));
     Ok(wire)

@@ -56,7 +56,13 @@ pub(super) struct Body {
 }
 
 pub(super) async fn read(call: &Call, request: Request) -> Result<Body, Failure> {
-    let too_large = || Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "RequestEntityTooLarge", format!("a body may have {BYTES_MAX} bytes"));
+    let too_large = || {
+        Failure::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "RequestEntityTooLarge",
+            format!("a body may have {BYTES_MAX} bytes"),
+        )
+    };
     let size = u32::try_from(request.body().size_hint().upper().unwrap_or(BYTES_MAX.into())).ok();
     let mut room = call.kube.bodies.take(size.filter(|size| *size <= BYTES_MAX).ok_or_else(too_large)?)?;
     let reading = Limited::new(request.into_body(), BYTES_MAX as usize).collect();
@@ -85,13 +91,17 @@ impl Body {
             Format::Protobuf => protobuf::decode(&self.bytes).map_err(|why| why.to_string()),
         };
         match value.map_err(Failure::bad_request)? {
-            value if DEPTH_MAX < depth(&value) => Err(Failure::bad_request(format!("the body may have at most {DEPTH_MAX} levels"))),
+            value if DEPTH_MAX < depth(&value) => {
+                Err(Failure::bad_request(format!("the body may have at most {DEPTH_MAX} levels")))
+            }
             value => Ok(value),
         }
     }
 
     pub(super) fn object(&self, format: Format) -> Result<Value, Failure> {
-        Some(self.value(format)?).filter(Value::is_object).ok_or_else(|| Failure::bad_request("the body must be an object"))
+        Some(self.value(format)?)
+            .filter(Value::is_object)
+            .ok_or_else(|| Failure::bad_request("the body must be an object"))
     }
 }
 

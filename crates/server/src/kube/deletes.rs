@@ -32,8 +32,22 @@ async fn given(call: &Call, request: Request) -> Result<Option<Value>, Failure> 
     call.kube.renderer.run(move || body.object(format?).map(Some)).await
 }
 
-async fn carry_out(call: &Call, resource: &'static Resource, key: Key, content: Content, is_dry_run: bool) -> Result<Written, WriteError> {
-    let write = Write { resource, key, part: Part::Object, content, manager: None, unknown_fields: UnknownFields::Ignore, expected: None };
+async fn carry_out(
+    call: &Call,
+    resource: &'static Resource,
+    key: Key,
+    content: Content,
+    is_dry_run: bool,
+) -> Result<Written, WriteError> {
+    let write = Write {
+        resource,
+        key,
+        part: Part::Object,
+        content,
+        manager: None,
+        unknown_fields: UnknownFields::Ignore,
+        expected: None,
+    };
     let context = Context { caller: call.context.caller.clone(), deadline: Instant::now() + PATIENCE };
     call.kube.registry.write(&context, write, "", is_dry_run).await
 }
@@ -47,13 +61,18 @@ pub(super) async fn one(call: Call, target: &Target, request: Request) -> Result
     let record = record.ok_or_else(|| Failure::not_found(resource, &target.key()))?;
     let (cluster, row) = (call.kube.registry.cluster(), &resource.row);
     // Kubernetes answers with these objects even when they are gone.
-    let is_shown = !is_removed || matches!(row.store, Store::Pods | Store::Services | Store::Volumes | Store::Stored(StoredKind::ServiceAccount));
+    let is_shown = !is_removed
+        || matches!(
+            row.store,
+            Store::Pods | Store::Services | Store::Volumes | Store::Stored(StoredKind::ServiceAccount)
+        );
     let show = move || {
         if is_shown {
             let version = record.version();
             return View::new(resource, Form::Object, &cluster).single(&Item::Record(record), version, wall_ms());
         }
-        let mut details = json!({"name": record.key.name.as_str(), "kind": row.plural, "uid": uid_text(&cluster, record.meta().uid)});
+        let mut details =
+            json!({"name": record.key.name.as_str(), "kind": row.plural, "uid": uid_text(&cluster, record.meta().uid)});
         if !row.group().is_empty() {
             details["group"] = row.group().into();
         }
@@ -78,19 +97,23 @@ pub(super) async fn all(call: Call, target: &Target, request: Request) -> Result
         (item.key().clone(), Content::Delete(Deletion { uid, ..options.deletion.clone() }))
     };
     let deletions: Vec<_> = items.iter().map(deletion_of).collect();
-    let mut results = stream::iter(deletions).map(|(key, content)| carry_out(&call, resource, key, content, options.is_dry_run)).buffered(AT_ONCE_MAX);
+    let mut results = stream::iter(deletions)
+        .map(|(key, content)| carry_out(&call, resource, key, content, options.is_dry_run))
+        .buffered(AT_ONCE_MAX);
     let mut warnings = Vec::new();
     while let Some(result) = results.next().await {
         match result {
             Ok(written) => warnings.extend(written.warnings),
             Err(WriteError::Refused(refusal)) if refusal.class == Class::NotFound => {}
-            Err(WriteError::Refused(refusal)) if refusal.class == Class::Conflict && options.deletion.version.is_none() => {}
+            Err(WriteError::Refused(refusal))
+                if refusal.class == Class::Conflict && options.deletion.version.is_none() => {}
             Err(error) => return Err(Failure::of_write(error, resource)),
         }
     }
     drop(results);
     let view = View::new(resource, Form::Object, &cluster);
-    let mut response = call.send(media::JSON, place, lists::texts(view, json!({"resourceVersion": revision.to_string()}), items));
+    let mut response =
+        call.send(media::JSON, place, lists::texts(view, json!({"resourceVersion": revision.to_string()}), items));
     warn(&mut response, &warnings);
     Ok(response)
 }
@@ -98,11 +121,13 @@ pub(super) async fn all(call: Call, target: &Target, request: Request) -> Result
 /// Evicts a pod.
 pub(super) async fn evict(call: Call, target: &Target, request: Request) -> Result<Response, Failure> {
     let (key, place) = (target.key(), call.kube.writes.take(1)?);
-    let mut eviction = given(&call, request).await?.ok_or_else(|| Failure::bad_request("the body must be an Eviction"))?;
+    let mut eviction =
+        given(&call, request).await?.ok_or_else(|| Failure::bad_request("the body must be an Eviction"))?;
     if eviction["metadata"]["name"].as_str().is_some_and(|name| !name.is_empty() && name != key.name.as_str()) {
         return Err(Failure::bad_request("the name of the eviction does not match that of the request"));
     }
-    let options = DeleteOptions::of(&call.query, Some(eviction["deleteOptions"].take()).filter(|options| !options.is_null()))?;
+    let options =
+        DeleteOptions::of(&call.query, Some(eviction["deleteOptions"].take()).filter(|options| !options.is_null()))?;
     let written = carry_out(&call, target.resource, key, Content::Evict(options.deletion), options.is_dry_run).await;
     let warnings = written.map_err(|error| Failure::of_write(error, target.resource))?.warnings;
     let show = || json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201});

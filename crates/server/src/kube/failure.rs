@@ -66,8 +66,12 @@ impl Failure {
     pub(super) fn of_write(error: WriteError, resource: &Resource) -> Self {
         match error {
             WriteError::Refused(refusal) => refusal.into(),
-            WriteError::Failed(error, key) => Refusal::of(&error, resource, &key).map_or_else(|| error.into(), Self::from),
-            WriteError::Unknown(error) => Self::unknown(format!("the write may have been carried out: {}", error.message())),
+            WriteError::Failed(error, key) => {
+                Refusal::of(&error, resource, &key).map_or_else(|| error.into(), Self::from)
+            }
+            WriteError::Unknown(error) => {
+                Self::unknown(format!("the write may have been carried out: {}", error.message()))
+            }
         }
     }
 
@@ -132,7 +136,9 @@ impl From<Refusal> for Failure {
             Class::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "RequestEntityTooLarge"),
             Class::NotNow => (StatusCode::TOO_MANY_REQUESTS, "TooManyRequests"),
         };
-        let named = subject.into_iter().flat_map(|subject| [("group", subject.group), ("kind", subject.kind), ("name", subject.name)]);
+        let named = subject
+            .into_iter()
+            .flat_map(|subject| [("group", subject.group), ("kind", subject.kind), ("name", subject.name)]);
         let mut details: Value = named.filter(|(_, text)| !text.is_empty()).collect();
         if !causes.is_empty() {
             let shown = |cause: Cause| match cause.field.as_str() {

@@ -176,8 +176,12 @@ impl Call {
                 reviews::answer(self, api_version, kind, request).await
             }
             Some(Route::Review { kind, .. }) => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
-            Some(Route::Unserved { has_name: true, .. }) if method == Method::GET || method == Method::DELETE => Err(Failure::no_route()),
-            Some(Route::Unserved { kind, .. }) => Err(Refusal::new(Class::Invalid, format!("Holdfast does not serve the kind {kind}")).into()),
+            Some(Route::Unserved { has_name: true, .. }) if method == Method::GET || method == Method::DELETE => {
+                Err(Failure::no_route())
+            }
+            Some(Route::Unserved { kind, .. }) => {
+                Err(Refusal::new(Class::Invalid, format!("Holdfast does not serve the kind {kind}")).into())
+            }
             Some(Route::Objects(target)) => self.answer_for(target, request).await,
             None => {
                 let is_aggregated = matches!(parts[..], ["api" | "apis"]) && media::wants_aggregated(request.headers());
@@ -240,7 +244,11 @@ impl Call {
         if !resource.verbs().contains(&verb) {
             return Err(Failure::not_allowed(format!("this path of {} does not take {method}", resource.row.plural)));
         }
-        check_role(&self.context.caller, if method == Method::DELETE { Verb::Delete } else { Verb::Apply }, &resource.row)?;
+        check_role(
+            &self.context.caller,
+            if method == Method::DELETE { Verb::Delete } else { Verb::Apply },
+            &resource.row,
+        )?;
         match verb {
             "delete" => deletes::one(self, target, request).await,
             "deletecollection" => deletes::all(self, target, request).await,

@@ -39,7 +39,9 @@ impl WriteOptions {
             "" | "Warn" => UnknownFields::Warn,
             "Ignore" => UnknownFields::Ignore,
             "Strict" => UnknownFields::Strict,
-            _ => return Err(refuse(kind, "FieldValueNotSupported", "fieldValidation", "must be Ignore, Warn or Strict")),
+            _ => {
+                return Err(refuse(kind, "FieldValueNotSupported", "fieldValidation", "must be Ignore, Warn or Strict"));
+            }
         };
         let manager = match query.text("fieldManager") {
             "" => {
@@ -48,7 +50,14 @@ impl WriteOptions {
                 program.chars().take(MANAGER_CHARS_MAX).collect()
             }
             name if name.chars().count() <= MANAGER_CHARS_MAX && !name.contains(char::is_control) => name.to_owned(),
-            _ => return Err(refuse(kind, "FieldValueInvalid", "fieldManager", &format!("may have {MANAGER_CHARS_MAX} printable characters"))),
+            _ => {
+                return Err(refuse(
+                    kind,
+                    "FieldValueInvalid",
+                    "fieldManager",
+                    &format!("may have {MANAGER_CHARS_MAX} printable characters"),
+                ));
+            }
         };
         Ok(Self { is_dry_run: is_dry_run(kind, query.all("dryRun"))?, manager, unknown_fields })
     }
@@ -69,26 +78,50 @@ impl DeleteOptions {
         const KIND: &str = "DeleteOptions";
         let mut given = match body {
             Some(body) => body,
-            None => json!({"gracePeriodSeconds": query.number("gracePeriodSeconds")?, "orphanDependents": query.choice("orphanDependents"),
-                "propagationPolicy": query.all("propagationPolicy").next()}),
+            None => {
+                json!({"gracePeriodSeconds": query.number("gracePeriodSeconds")?, "orphanDependents": query.choice("orphanDependents"),
+                "propagationPolicy": query.all("propagationPolicy").next()})
+            }
         };
         let message = schema::Message::find("v1", KIND).expect("invariant: the table has it");
-        schema::normalize(&mut given, message).map_err(|why| Failure::bad_request(format!("these are no {KIND}: {why}")))?;
+        schema::normalize(&mut given, message)
+            .map_err(|why| Failure::bad_request(format!("these are no {KIND}: {why}")))?;
         let propagation = match (given["propagationPolicy"].as_str(), given["orphanDependents"].as_bool()) {
             (None, None) => Propagation::Unsaid,
             (Some("Background"), None) | (None, Some(false)) => Propagation::Background,
             (Some("Foreground"), None) => Propagation::Foreground,
             (Some("Orphan"), None) | (None, Some(true)) => Propagation::Orphan,
-            (Some(_), Some(_)) => return Err(refuse(KIND, "FieldValueInvalid", "propagationPolicy", "cannot be combined with orphanDependents")),
-            (Some(_), None) => return Err(refuse(KIND, "FieldValueNotSupported", "propagationPolicy", "must be Background, Foreground or Orphan")),
+            (Some(_), Some(_)) => {
+                return Err(refuse(
+                    KIND,
+                    "FieldValueInvalid",
+                    "propagationPolicy",
+                    "cannot be combined with orphanDependents",
+                ));
+            }
+            (Some(_), None) => {
+                return Err(refuse(
+                    KIND,
+                    "FieldValueNotSupported",
+                    "propagationPolicy",
+                    "must be Background, Foreground or Orphan",
+                ));
+            }
         };
         // Only an explicit 0 is a force-delete. Kubernetes reads a negative time as 1 s.
         let seconds = given["gracePeriodSeconds"].as_i64().map(|seconds| u64::try_from(seconds).unwrap_or(1));
-        let [uid, version] = ["uid", "resourceVersion"].map(|field| given["preconditions"][field].as_str().map(str::to_owned));
+        let [uid, version] =
+            ["uid", "resourceVersion"].map(|field| given["preconditions"][field].as_str().map(str::to_owned));
         let in_body = given["dryRun"].as_array().into_iter().flatten().filter_map(Value::as_str);
         Ok(Self {
             is_dry_run: is_dry_run(KIND, in_body.chain(query.all("dryRun")))?,
-            deletion: Deletion { propagation, grace_ms: seconds.map(|seconds| seconds.saturating_mul(1000)), force: seconds == Some(0), uid, version },
+            deletion: Deletion {
+                propagation,
+                grace_ms: seconds.map(|seconds| seconds.saturating_mul(1000)),
+                force: seconds == Some(0),
+                uid,
+                version,
+            },
             is_old_cascade: given["orphanDependents"] == false,
         })
     }

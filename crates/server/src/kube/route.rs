@@ -23,9 +23,15 @@ pub(super) fn parts(path: &str) -> Vec<String> {
 #[derive(Debug)]
 pub(super) enum Route {
     Objects(Target),
-    Review { api_version: &'static str, kind: &'static str },
+    Review {
+        api_version: &'static str,
+        kind: &'static str,
+    },
     /// A kind that discovery lists only for its refusal. `has_name` is whether the path names one object.
-    Unserved { kind: &'static str, has_name: bool },
+    Unserved {
+        kind: &'static str,
+        has_name: bool,
+    },
 }
 
 /// The objects of a resource, or one of them.

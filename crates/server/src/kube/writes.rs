@@ -42,11 +42,23 @@ pub(super) async fn answer(call: Call, target: &Target, request: Request) -> Res
         _ => Part::Object,
     };
     let (resource, unknown_fields) = (target.resource, options.unknown_fields);
-    let write = Write { resource, key: target.key(), part, content: content?, manager: Some(options.manager), unknown_fields, expected: None };
+    let write = Write {
+        resource,
+        key: target.key(),
+        part,
+        content: content?,
+        manager: Some(options.manager),
+        unknown_fields,
+        expected: None,
+    };
     let written = call.kube.registry.write(&call.context, write, "", options.is_dry_run).await;
-    let Written { record, former_version, warnings, .. } = written.map_err(|error| Failure::of_write(error, resource))?;
-    let item = Item::Record(record.ok_or_else(|| Failure::unknown("the write was carried out, and its object is gone already"))?);
-    let view = View::new(resource, if part == Part::Scale { Form::Object } else { form }, &call.kube.registry.cluster());
+    let Written { record, former_version, warnings, .. } =
+        written.map_err(|error| Failure::of_write(error, resource))?;
+    let item = Item::Record(
+        record.ok_or_else(|| Failure::unknown("the write was carried out, and its object is gone already"))?,
+    );
+    let view =
+        View::new(resource, if part == Part::Scale { Form::Object } else { form }, &call.kube.registry.cluster());
     let show = move || match (part, options.is_dry_run.then_some(former_version)) {
         (Part::Scale, _) => view.scale(&item),
         (_, Some(None)) => view.unstored(&item),
@@ -70,12 +82,23 @@ fn reading(call: &Call, request: &Request) -> Result<(&'static str, Reading), Fa
     }
     let (media_type, force) = (body::media_type(request.headers()), call.query.choice("force"));
     match PATCHES.into_iter().find(|(known, _)| *known == media_type) {
-        Some(_) if force.is_some() => Err(refuse(KIND, "FieldValueForbidden", "force", "is only for server-side apply")),
-        Some((_, PatchKind::Operations)) => Ok((KIND, Box::new(|body| Ok(Content::Patch(PatchKind::Operations, body.value(Format::Json)?))))),
+        Some(_) if force.is_some() => {
+            Err(refuse(KIND, "FieldValueForbidden", "force", "is only for server-side apply"))
+        }
+        Some((_, PatchKind::Operations)) => {
+            Ok((KIND, Box::new(|body| Ok(Content::Patch(PatchKind::Operations, body.value(Format::Json)?)))))
+        }
         Some((_, kind)) => Ok((KIND, Box::new(move |body| Ok(Content::Patch(kind, body.object(Format::Json)?))))),
-        None if media_type != APPLY => Err(body::unsupported(&[&PATCHES.map(|(known, _)| known)[..], &[APPLY]].concat())),
-        None if call.query.text("fieldManager").is_empty() => Err(refuse(KIND, "FieldValueRequired", "fieldManager", "is required for server-side apply")),
-        None => Ok((KIND, Box::new(move |body| Ok(Content::Apply { object: body.object(Format::Yaml)?, force: force == Some(true) })))),
+        None if media_type != APPLY => {
+            Err(body::unsupported(&[&PATCHES.map(|(known, _)| known)[..], &[APPLY]].concat()))
+        }
+        None if call.query.text("fieldManager").is_empty() => {
+            Err(refuse(KIND, "FieldValueRequired", "fieldManager", "is required for server-side apply"))
+        }
+        None => Ok((
+            KIND,
+            Box::new(move |body| Ok(Content::Apply { object: body.object(Format::Yaml)?, force: force == Some(true) })),
+        )),
     }
 }
 
@@ -102,7 +125,9 @@ pub(super) fn warn(response: &mut Response, warnings: &[String]) {
         }
         said.push(warning);
         let Some(left) = room.checked_sub(warning.len().min(WARNING_CHARS_MAX)) else {
-            response.headers_mut().append(WARNING, header_of(&format!("{} more warnings are left out", warnings.len() - index)));
+            response
+                .headers_mut()
+                .append(WARNING, header_of(&format!("{} more warnings are left out", warnings.len() - index)));
             break;
         };
         room = left;
@@ -111,7 +136,8 @@ pub(super) fn warn(response: &mut Response, warnings: &[String]) {
 }
 
 fn header_of(warning: &str) -> HeaderValue {
-    let printable: String = warning.chars().take(WARNING_CHARS_MAX).map(|char| if char.is_control() { ' ' } else { char }).collect();
+    let printable: String =
+        warning.chars().take(WARNING_CHARS_MAX).map(|char| if char.is_control() { ' ' } else { char }).collect();
     let quoted = format!("299 - \"{}\"", printable.replace('\\', "\\\\").replace('"', "\\\""));
     HeaderValue::from_bytes(quoted.as_bytes()).expect("invariant: it has no control characters")
 }

@@ -187,7 +187,16 @@ impl Change {
             }
         })?;
         let expected = options.expected_revision.map(Revision);
-        Ok(Self(Box::new(Inner { verb, kind: kind.clone(), key, id, expected, is_dry_run: options.dry_run, mutation, relatives })))
+        Ok(Self(Box::new(Inner {
+            verb,
+            kind: kind.clone(),
+            key,
+            id,
+            expected,
+            is_dry_run: options.dry_run,
+            mutation,
+            relatives,
+        })))
     }
 
     /// The request that the change becomes in a state.
@@ -201,10 +210,16 @@ impl Inner {
     async fn execute(&self, registry: &Registry, caller: Name, deadline: Instant) -> Result<Committed, ApiError> {
         let (forward, has_queue) = (&registry.forward, self.needs_state() && !self.is_dry_run);
         // Boxed, because most changes need no turn, and thousands of them wait at the same time.
-        let _turn = if has_queue { Some(Box::new(Box::pin(registry.turns.take(self.kind.store, &self.key, deadline)).await?)) } else { None };
+        let _turn = if has_queue {
+            Some(Box::new(Box::pin(registry.turns.take(self.kind.store, &self.key, deadline)).await?))
+        } else {
+            None
+        };
         loop {
             let request = match &self.mutation {
-                Mutation::Command(command, _) if !self.needs_state() => Box::new(self.request(caller.clone(), command.clone(), self.expected)),
+                Mutation::Command(command, _) if !self.needs_state() => {
+                    Box::new(self.request(caller.clone(), command.clone(), self.expected))
+                }
                 _ => {
                     let state = forward.read(false, deadline).await?;
                     // A repeated change cannot be completed if its object is gone.
@@ -250,7 +265,9 @@ impl Inner {
     }
 
     fn needs_state(&self) -> bool {
-        self.is_dry_run || !self.relatives.is_empty() || !matches!(self.mutation, Mutation::Command(_, Defaulting::None))
+        self.is_dry_run
+            || !self.relatives.is_empty()
+            || !matches!(self.mutation, Mutation::Command(_, Defaulting::None))
     }
 
     fn request(&self, caller: Name, command: Command, expected: Option<Revision>) -> Request {
@@ -260,7 +277,9 @@ impl Inner {
     /// Completes the command from `state`. The request is refused if the object has changed when it is executed.
     fn complete(&self, state: &State, caller: Name) -> Result<Request, ApiError> {
         let (mut command, defaulting, relatives, expected) = match &self.mutation {
-            Mutation::Command(command, defaulting) => (command.clone(), defaulting.clone(), self.relatives.clone(), self.expected),
+            Mutation::Command(command, defaulting) => {
+                (command.clone(), defaulting.clone(), self.relatives.clone(), self.expected)
+            }
             Mutation::Edit(edit) => {
                 let record = find(state, &self.kind, &self.key)?;
                 let (command, defaulting, relatives) = edit.command(api::convert::record_to_wire(state, &record))?;
@@ -296,7 +315,10 @@ async fn commit(forward: &Forward, request: Box<Request>, deadline: Instant) -> 
 
 /// The id of a client, with a checksum of the change. The checksum is stored, so every server of every version must compute the
 /// same one for a repeated change.
-pub(super) fn request_id_of(id: &str, add_change: impl FnOnce(&mut crc32fast::Hasher)) -> Result<Option<RequestId>, ApiError> {
+pub(super) fn request_id_of(
+    id: &str,
+    add_change: impl FnOnce(&mut crc32fast::Hasher),
+) -> Result<Option<RequestId>, ApiError> {
     if id.len() > REQUEST_ID_BYTES_MAX || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
         let rule = format!("must be at most {REQUEST_ID_BYTES_MAX} visible ASCII characters");
         return Err(ApiError::invalid("requestId", &rule));

@@ -41,7 +41,13 @@ impl Change {
             Store::Services => Command::DeleteService { service: key.clone() },
             Store::Configs(kind) => Command::DeleteConfig { kind, config: key.clone() },
             Store::Budgets => Command::DeleteBudget { budget: key.clone() },
-            Store::Namespaces | Store::Workloads(_) | Store::Stored(_) | Store::Endpoints | Store::Attachments | Store::Revisions | Store::Log => {
+            Store::Namespaces
+            | Store::Workloads(_)
+            | Store::Stored(_)
+            | Store::Endpoints
+            | Store::Attachments
+            | Store::Revisions
+            | Store::Log => {
                 return Err(unsupported(Verb::Delete, kind));
             }
         };

@@ -87,7 +87,11 @@ impl Edit {
         };
         let (command, defaulting) = command_of(&edited)?;
         // The object has all finalizers that it shall have, even if there are none.
-        Ok((command, if defaulting == Defaulting::Finalizers { Defaulting::Known } else { defaulting }, Relatives::of(&edited, true)?))
+        Ok((
+            command,
+            if defaulting == Defaulting::Finalizers { Defaulting::Known } else { defaulting },
+            Relatives::of(&edited, true)?,
+        ))
     }
 
     /// Adds the content of the edit to a checksum.

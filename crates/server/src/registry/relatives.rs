@@ -22,10 +22,12 @@ impl Relatives {
         let Some(metadata) = object.metadata() else { return Ok(Self::default()) };
         // The commands of pods and claims have their finalizers. Kubernetes adds one to each volume, which nobody here would remove.
         let has_own = matches!(object, Object::Pod(_) | Object::PersistentVolumeClaim(_));
-        let finalizers: Vec<String> = metadata.finalizers.iter().filter(|name| *name != "kubernetes.io/pv-protection").cloned().collect();
+        let finalizers: Vec<String> =
+            metadata.finalizers.iter().filter(|name| *name != "kubernetes.io/pv-protection").cloned().collect();
         Ok(Self {
             owners: Some(metadata.owner_references.clone()).filter(|owners| is_whole || !owners.is_empty()),
-            finalizers: Some(finalizers_of(&finalizers)?).filter(|finalizers| !has_own && (is_whole || !finalizers.is_empty())),
+            finalizers: Some(finalizers_of(&finalizers)?)
+                .filter(|finalizers| !has_own && (is_whole || !finalizers.is_empty())),
         })
     }
 
@@ -38,7 +40,13 @@ impl Relatives {
     }
 
     /// The command that also sets these, and the revision of the object that it is for if that is another command.
-    pub(super) fn onto(&self, command: Command, state: &State, kind: ObjectKind, key: &Key) -> Result<(Command, Option<Revision>), ApiError> {
+    pub(super) fn onto(
+        &self,
+        command: Command,
+        state: &State,
+        kind: ObjectKind,
+        key: &Key,
+    ) -> Result<(Command, Option<Revision>), ApiError> {
         let key = if kind.is_namespaced() { key.clone() } else { Key::cluster_wide(key.name.as_str()) };
         let meta = state.meta(kind, &key);
         let known = meta.map_or(&[][..], |meta| meta.owners());
@@ -62,10 +70,20 @@ impl Relatives {
 
 /// A manifest that was exported may name owners that this cluster has never had. The collector would delete the object
 /// at once, so such a new reference is left out, as is an incomplete one.
-fn meant_owners(state: &State, given: &[v1::OwnerReference], known: &[Owner], set: Option<Uid>) -> Result<Vec<Owner>, ApiError> {
-    let is_complete = |owner: &&v1::OwnerReference| [&owner.api_version, &owner.kind, &owner.name, &owner.uid].iter().all(|text| !text.is_empty());
+fn meant_owners(
+    state: &State,
+    given: &[v1::OwnerReference],
+    known: &[Owner],
+    set: Option<Uid>,
+) -> Result<Vec<Owner>, ApiError> {
+    let is_complete = |owner: &&v1::OwnerReference| {
+        [&owner.api_version, &owner.kind, &owner.name, &owner.uid].iter().all(|text| !text.is_empty())
+    };
     let given: Vec<_> = given.iter().filter(is_complete).cloned().collect();
-    let meant = |(owner, wire): (Owner, &v1::OwnerReference)| match known.iter().find(|own| reference_to_wire(&state.cluster, own) == *wire) {
+    let meant = |(owner, wire): (Owner, &v1::OwnerReference)| match known
+        .iter()
+        .find(|own| reference_to_wire(&state.cluster, own) == *wire)
+    {
         Some(same) => Some(same.clone()),
         None => (Some(owner.uid) != set && (owner.known.is_none() || owner.uid != Uid(0))).then_some(owner),
     };

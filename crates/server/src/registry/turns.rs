@@ -52,9 +52,12 @@ impl Turns {
     /// Waits for the earlier changes of an object.
     pub(super) async fn take(&self, store: Store, key: &Key, deadline: Instant) -> Result<Turn, ApiError> {
         let object = (store, key.clone());
-        let queue = Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(object.clone()).or_default());
+        let queue =
+            Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(object.clone()).or_default());
         let place = Place { turns: self.clone(), object, queue: Some(Arc::clone(&queue)) };
-        let busy = || ApiError::new(reason::OVERLOADED, format!("too many changes of {} wait: this one was not made", key.name));
+        let busy = || {
+            ApiError::new(reason::OVERLOADED, format!("too many changes of {} wait: this one was not made", key.name))
+        };
         // Each change has two references.
         if 2 * WAITING_MAX < Arc::strong_count(&queue) {
             drop(queue);

@@ -63,16 +63,28 @@ struct Attempt {
 
 impl Registry {
     /// Carries a write out. With a request id, a repetition of it is carried out once.
-    pub(crate) async fn write(&self, context: &Context, write: Write, request_id: &str, is_dry_run: bool) -> Result<Written, WriteError> {
+    pub(crate) async fn write(
+        &self,
+        context: &Context,
+        write: Write,
+        request_id: &str,
+        is_dry_run: bool,
+    ) -> Result<Written, WriteError> {
         let (key, store, deadline) = (write.key.clone(), write.resource.row.store, context.deadline);
         let failed = |error| WriteError::Failed(error, key.clone());
-        let verb = if matches!(write.content, Content::Delete(_) | Content::Evict(_)) { Verb::Delete } else { Verb::Apply };
+        let verb =
+            if matches!(write.content, Content::Delete(_) | Content::Evict(_)) { Verb::Delete } else { Verb::Apply };
         check_role(&context.caller, verb, &write.resource.row).map_err(failed)?;
         let id = request_id_of(request_id, |checksum| add_write(checksum, &write)).map_err(failed)?;
         let has_queue = !is_dry_run && !matches!(write.content, Content::Create(..));
         let _turn = if has_queue { Some(self.turns.take(store, &key, deadline).await.map_err(failed)?) } else { None };
         // The leader checks a command anyway. Any other answer needs a state that the leader has confirmed.
-        let mut attempt = Attempt { write: Arc::new(write), state: self.forward.core().state(), caller: context.caller.to_string().into(), id };
+        let mut attempt = Attempt {
+            write: Arc::new(write),
+            state: self.forward.core().state(),
+            caller: context.caller.to_string().into(),
+            id,
+        };
         let mut is_confirmed = false;
         loop {
             if is_confirmed || !is_dry_run && attempt.id.is_none() && attempt.state.check_level(NOTED_SINCE).is_ok() {
@@ -82,7 +94,9 @@ impl Registry {
                 }
                 match attempt.run(|attempt| attempt.write.plan(&attempt.state, now_ms())).await? {
                     Err(refusal) if is_confirmed => return Err(WriteError::Refused(refusal)),
-                    Ok(plan) if is_confirmed && (is_dry_run || plan.command.is_none()) => return attempt.run(|attempt| attempt.dry_run(plan)).await?,
+                    Ok(plan) if is_confirmed && (is_dry_run || plan.command.is_none()) => {
+                        return attempt.run(|attempt| attempt.dry_run(plan)).await?;
+                    }
                     Ok(plan) if plan.command.is_some() => match self.commit_plan(&attempt, plan, deadline).await {
                         Err(WriteError::Failed(error, _)) if is_lost_race(&error) && Instant::now() < deadline => {}
                         result => return result,
@@ -97,10 +111,13 @@ impl Registry {
 
     async fn commit_plan(&self, attempt: &Attempt, mut plan: Plan, deadline: Instant) -> Result<Written, WriteError> {
         let request = plan.command.take().map(|command| Box::new(attempt.request(&plan, command)));
-        let committed = self.forward.change(request.expect("invariant: only a plan with a command is committed"), deadline).await;
+        let committed =
+            self.forward.change(request.expect("invariant: only a plan with a command is committed"), deadline).await;
         let (reply, state) = committed.map_err(|error| match (error.code(), error.reason()) {
             (_, reason::NOT_LEADER | reason::NO_LEADER) => WriteError::Failed(error, plan.key.clone()),
-            (Code::Unavailable | Code::DeadlineExceeded | Code::Internal | Code::Unknown | Code::Cancelled, _) => WriteError::Unknown(error),
+            (Code::Unavailable | Code::DeadlineExceeded | Code::Internal | Code::Unknown | Code::Cancelled, _) => {
+                WriteError::Unknown(error)
+            }
             _ => WriteError::Failed(error, plan.key.clone()),
         })?;
         let before = Revision(reply.revision.0.saturating_sub(1));
@@ -118,20 +135,42 @@ impl Attempt {
     async fn run<T: Send + 'static>(&self, work: impl FnOnce(&Self) -> T + Send + 'static) -> Result<T, WriteError> {
         let attempt = self.clone();
         let done = tokio::task::spawn_blocking(move || work(&attempt)).await;
-        done.map_err(|error| WriteError::Failed(ApiError::internal(format!("a write failed: {error}")), self.write.key.clone()))
+        done.map_err(|error| {
+            WriteError::Failed(ApiError::internal(format!("a write failed: {error}")), self.write.key.clone())
+        })
     }
 
     fn request(&self, plan: &Plan, command: Command) -> Request {
-        Request { actor: USER.into(), caller: self.caller.clone(), id: self.id.clone(), expected: Some(plan.expected()), command }
+        Request {
+            actor: USER.into(),
+            caller: self.caller.clone(),
+            id: self.id.clone(),
+            expected: Some(plan.expected()),
+            command,
+        }
     }
 
     /// The result of this very write, if it was carried out before.
     fn repeated(&self) -> Option<Written> {
         let id = self.id.as_ref()?;
         let (revision, _) = self.state.requests.of_name(id).filter(|(_, earlier)| earlier.is_same_change(id))?;
-        let record = self.write.resource.row.store.find(&self.state, &self.write.key).filter(|record| record.meta().uid.0 <= revision.0);
+        let record = self
+            .write
+            .resource
+            .row
+            .store
+            .find(&self.state, &self.write.key)
+            .filter(|record| record.meta().uid.0 <= revision.0);
         let is_gone = record.is_none();
-        Some(Written { record, revision, former_version: Some(revision), is_changed: true, is_removed: is_gone, is_gone, warnings: Vec::new() })
+        Some(Written {
+            record,
+            revision,
+            former_version: Some(revision),
+            is_changed: true,
+            is_removed: is_gone,
+            is_gone,
+            warnings: Vec::new(),
+        })
     }
 
     /// Decides the command, if there is one, on a copy of the state.
@@ -153,9 +192,15 @@ impl Attempt {
         let own = batch.and_then(|batch| {
             // The answer to a deletion shows the object before the planners end it.
             let count = batch.events.len() - if is_deletion { batch.planned as usize } else { 0 };
-            let is_removed = batch.events[..count].iter().any(|event| event.is_removal() && event.object() == (plan.kind, plan.key.clone()));
-            let asked = is_deletion.then(|| Batch { events: batch.events[..count].to_vec(), planned: 0, ..batch.clone() });
-            Some((written_by(asked.as_ref().unwrap_or(batch), &self.state, plan.kind, &plan.key)?, is_deletion && is_removed))
+            let is_removed = batch.events[..count]
+                .iter()
+                .any(|event| event.is_removal() && event.object() == (plan.kind, plan.key.clone()));
+            let asked =
+                is_deletion.then(|| Batch { events: batch.events[..count].to_vec(), planned: 0, ..batch.clone() });
+            Some((
+                written_by(asked.as_ref().unwrap_or(batch), &self.state, plan.kind, &plan.key)?,
+                is_deletion && is_removed,
+            ))
         });
         let is_removed = own.as_ref().map_or(is_gone, |(_, is_removed)| *is_removed);
         Written {
@@ -173,7 +218,10 @@ impl Attempt {
 /// Adds a write to a checksum, which is stored.
 fn add_write(checksum: &mut crc32fast::Hasher, write: &Write) {
     let content = match &write.content {
-        Content::Create(json, _) | Content::Replace(json) | Content::Upsert(json) | Content::Apply { object: json, .. } => format!("put {json}"),
+        Content::Create(json, _)
+        | Content::Replace(json)
+        | Content::Upsert(json)
+        | Content::Apply { object: json, .. } => format!("put {json}"),
         Content::Patch(_, json) => format!("patch {json}"),
         Content::Delete(how) | Content::Evict(how) => format!("delete {} {}", how.propagation as u8, how.force),
     };
