@@ -1,1 +1,285 @@
+//! Writes on a state without a server.
 
+use super::*;
+use crate::json::elements;
+use crate::{Form, View};
+use api::manifest::{self, Object};
+use domain::event::Registration;
+use domain::spec::Resources;
+use domain::{Draft, EventLevel, Outcome, Request};
+use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::RngSeed;
+use serde_json::json;
+
+/// Its typed fields give nearly every part of it back in another form.
+const SET: &str = "
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  serviceName: db
+  selector: {matchLabels: {app: db}}
+  updateStrategy: {type: RollingUpdate}
+  template:
+    metadata: {name: named, labels: {app: db}}
+    spec:
+      serviceAccountName: db
+      automountServiceAccountToken: false
+      securityContext: {fsGroup: 1, fsGroupChangePolicy: OnRootMismatch}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchExpressions: [{key: app, operator: In, values: [db]}]}}
+      tolerations: [{key: a, operator: Equal, value: b}]
+      volumes:
+      - {name: scratch, emptyDir: {}}
+      - {name: shared, persistentVolumeClaim: {claimName: shared}}
+      - {name: facts, projected: {sources: [{serviceAccountToken: {path: token}}]}}
+      containers:
+      - name: main
+        image: db:1
+        imagePullPolicy: Never
+        ports: [{containerPort: 1}, {containerPort: 2, name: sql}]
+        env: [{name: CPU, valueFrom: {resourceFieldRef: {resource: limits.cpu}}}]
+        resources: {limits: {memory: '134217728'}, requests: {cpu: '0'}}
+        readinessProbe: {tcpSocket: {port: sql}}
+        volumeMounts: [{name: data, mountPath: /data, mountPropagation: None}, {name: data, mountPath: /more}]
+  volumeClaimTemplates:
+  - {metadata: {name: data}, spec: {accessModes: [ReadWriteMany, ReadWriteOnce], resources: {requests: {storage: '1073741824'}}}}
+";
+
+const OTHERS: &str = "
+{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {type: LoadBalancer, selector: {app: db}, ports: [{port: 1, appProtocol: sql}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: names}, spec: {clusterIP: None}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: c, finalizers: [a.test/b]}, immutable: false, data: {k: ''}}
+---
+{apiVersion: v1, kind: PersistentVolume, metadata: {name: v},
+ spec: {hostPath: {path: /v}, capacity: {storage: '1024'}, accessModes: [ReadWriteOnce]}}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: shared},
+ spec: {storageClassName: '', accessModes: [ReadWriteOnce], resources: {requests: {storage: '1024'}}}}
+---
+{apiVersion: storage.k8s.io/v1, kind: StorageClass, provisioner: a.test/b, allowVolumeExpansion: false,
+ metadata: {name: s, annotations: {storageclass.kubernetes.io/is-default-class: 'false'}}}
+---
+{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: b},
+ spec: {maxUnavailable: 1, selector: {matchExpressions: [{key: app, operator: In, values: [db]}]}}}
+---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: n}, spec: {podSelector: {}, egress: [{}]}}
+---
+{apiVersion: v1, kind: Namespace, metadata: {name: own, annotations: {a: b}}}
+";
+
+struct Cluster(Draft);
+
+impl Cluster {
+    fn new() -> Self {
+        let mut cluster = Self(Draft::default());
+        cluster.submit(Command::RaiseEventLevel { level: EventLevel::NEWEST });
+        let capacity = Resources { cpu_milli: 1_000, memory_bytes: 1 << 30 };
+        let registration = Registration { boot_id: "b".into(), capacity, pods_max: 9, ..Registration::default() };
+        cluster.submit(Command::RegisterNode { node: "n1".into(), registration, running: Vec::new() });
+        cluster.put(&json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "db"}})).unwrap();
+        cluster
+    }
+
+    fn submit(&mut self, command: Command) {
+        self.0
+            .submit(&Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command }, 1)
+            .unwrap();
+    }
+
+    /// Returns whether the write has made a revision. Each has another time.
+    fn write(&mut self, object: &Value, content: Content) -> Result<bool, String> {
+        let (resource, key) = place(object);
+        let (manager, unknown_fields) = (Some("test".to_owned()), UnknownFields::Strict);
+        let write = Write { resource, key, part: Part::Object, content, manager, unknown_fields, expected: None };
+        let now_ms = 1_000 * self.0.state().revision.0;
+        let mut plan = write.plan(self.0.state(), now_ms).map_err(|refusal| refusal.message)?;
+        let Some(command) = plan.command.take() else { return Ok(false) };
+        let request =
+            Request { actor: "user".into(), caller: "".into(), id: None, expected: Some(plan.expected()), command };
+        Ok(matches!(self.0.submit(&request, now_ms).map_err(|rejection| rejection.to_string())?, Outcome::Committed(_)))
+    }
+
+    fn put(&mut self, object: &Value) -> Result<bool, String> {
+        self.write(object, Content::Upsert(object.clone()))
+    }
+
+    fn get(&self, object: &Value) -> Value {
+        let ((resource, key), state) = (place(object), self.0.state());
+        let item = Item::Record(resource.row.store.find(state, &key).unwrap());
+        View::new(resource, Form::Object, &state.cluster).single(&item, item.version(), 0)
+    }
+
+    /// Applies a set as gRPC does.
+    fn apply_typed(&mut self, set: &Value) {
+        let Object::StatefulSet(wire) = manifest::parse_json(set).unwrap() else { panic!("a set") };
+        let (set, labels, annotations, spec) = api::convert::set_from_wire(&wire).unwrap();
+        self.submit(Command::ApplySet { set, labels, annotations, spec });
+    }
+
+    fn revisions(&self) -> usize {
+        self.0.state().sets[&Key::new("default", "db")].revisions.len()
+    }
+
+    /// Creates an object, and checks that it comes back, and that neither it nor its answer is a change.
+    fn check(&mut self, object: &Value) -> Result<(), String> {
+        self.write(object, Content::Create(object.clone(), 0))?;
+        let (shown, mut expected) = (self.get(object), object.clone());
+        schema::normalize(&mut expected, place(object).0.message).unwrap();
+        schema::defaults::fill(&mut expected);
+        let mut normal = shown.clone();
+        schema::normalize(&mut normal, place(object).0.message).unwrap();
+        schema::defaults::fill(&mut normal);
+        assert_eq!(difference(&expected, &normal, ""), None, "{expected}\n{shown}");
+        assert_eq!(self.write(object, Content::Replace(shown.clone())), Ok(false), "{shown}");
+        assert_eq!(self.write(object, Content::Patch(PatchKind::Merge, json!({}))), Ok(false), "{shown}");
+        Ok(())
+    }
+}
+
+fn place(object: &Value) -> (&'static Resource, Key) {
+    let resource = Resource::of_kind(text(&object["apiVersion"]), text(&object["kind"])).unwrap();
+    (resource, Key::new(if resource.is_namespaced() { "default" } else { "" }, text(&object["metadata"]["name"])))
+}
+
+/// The first part in which an object is not as it was written. Only the server's own fields may be added.
+fn difference(written: &Value, shown: &Value, at: &str) -> Option<String> {
+    let filled = ["clusterIP", "clusterIPs", "nodePort", "volumeName", "claimRef", "nodeName", "status"];
+    match (written, shown) {
+        (Value::Object(own), Value::Object(other)) => {
+            let added = other.keys().filter(|name| at != "/metadata" && !filled.contains(&name.as_str()));
+            own.keys().chain(added).find_map(|name| difference(&written[name], &shown[name], &format!("{at}/{name}")))
+        }
+        (Value::Array(own), Value::Array(other)) if own.len() == other.len() => own
+            .iter()
+            .zip(other)
+            .enumerate()
+            .find_map(|(index, (own, other))| difference(own, other, &format!("{at}/{index}"))),
+        _ => (written != shown).then(|| format!("{at}: {written} came back as {shown}")),
+    }
+}
+
+fn set() -> Value {
+    manifest::parse_value("set.yaml", SET).unwrap()
+}
+
+fn samples() -> Vec<Value> {
+    let (set, mut all) = (set(), manifest::parse_values("others.yaml", OTHERS).unwrap());
+    let mut template = set["spec"]["template"].clone();
+    template["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "scratch", "mountPath": "/data"}]);
+    let selector = json!({"matchExpressions": [{"key": "app", "operator": "In", "values": ["db"]}]});
+    for kind in ["Deployment", "ReplicaSet"] {
+        all.push(json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"}, "spec": {"selector": selector, "template": template}}));
+    }
+    all.push(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare", "labels": {"a": "b"}}, "spec": template["spec"]}));
+    all.push(set);
+    all
+}
+
+#[test]
+fn an_object_comes_back_as_it_was_written_and_is_then_no_change() {
+    let mut cluster = Cluster::new();
+    for sample in samples() {
+        assert_eq!(cluster.check(&sample), Ok(()), "{sample}");
+    }
+}
+
+#[test]
+fn an_apply_of_the_same_object_makes_no_revision() {
+    for object in samples().into_iter().filter(|sample| sample["kind"] != "StatefulSet") {
+        let mut cluster = Cluster::new();
+        let mut apply = || cluster.write(&object, Content::Apply { object: object.clone(), force: false });
+        assert_eq!([apply(), apply()], [Ok(true), Ok(false)], "{object}");
+    }
+}
+
+#[test]
+fn another_spelling_replaces_no_pod_and_is_that_of_later_ones() {
+    let (mut cluster, set) = (Cluster::new(), set());
+    cluster.apply_typed(&set);
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db-0"}});
+    let first = cluster.get(&pod);
+    assert_eq!(cluster.put(&set), Ok(true));
+    assert_eq!((cluster.revisions(), &cluster.get(&pod)["metadata"]["uid"]), (1, &first["metadata"]["uid"]));
+    cluster.write(&pod, Content::Delete(Deletion::default())).unwrap();
+    let policies = [&first, &cluster.get(&pod)].map(|pod| pod["spec"]["containers"][0]["imagePullPolicy"].clone());
+    assert_eq!(policies, ["IfNotPresent", "Never"]);
+}
+
+#[test]
+fn a_change_of_the_typed_fields_is_seen_and_keeps_the_other_spellings() {
+    let (mut cluster, mut set) = (Cluster::new(), set());
+    cluster.put(&set).unwrap();
+    let mut expected = cluster.get(&set)["spec"].take();
+    for spec in [&mut set["spec"], &mut expected] {
+        spec["template"]["spec"]["containers"][0]["image"] = "db:2".into();
+    }
+    cluster.apply_typed(&set);
+    assert_eq!(cluster.get(&set)["spec"], expected);
+}
+
+#[test]
+fn a_spelling_that_is_taken_back_is_gone() {
+    let mut cluster = Cluster::new();
+    let set = |policy: Option<&str>| {
+        let template = json!({"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "c", "image": "i:1", "imagePullPolicy": policy}]}});
+        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db"}, "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": template}})
+    };
+    for (policy, shown) in [(Some("Never"), "Never"), (None, "IfNotPresent")] {
+        cluster.put(&set(policy)).unwrap();
+        assert_eq!(cluster.get(&set(None))["spec"]["template"]["spec"]["containers"][0]["imagePullPolicy"], shown);
+    }
+    assert_eq!(cluster.revisions(), 1);
+}
+
+#[test]
+fn people_change_only_their_own_parts_of_a_node() {
+    let (mut cluster, node) = (Cluster::new(), json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}}));
+    let mut patch = |patch: Value| cluster.write(&node, Content::Patch(PatchKind::Merge, patch));
+    assert_eq!(patch(json!({"spec": {"unschedulable": true}})), Ok(true));
+    let taints = json!([{"key": "a", "effect": "NoSchedule"}, {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}]);
+    assert_eq!(patch(json!({"spec": {"taints": taints}})), Ok(true));
+    assert_eq!(patch(json!({"spec": {"unschedulable": null}})), Ok(true));
+    assert!(patch(json!({"spec": {"providerID": "x"}})).unwrap_err().contains("the agent of the node sets it"));
+    assert!(patch(json!({"metadata": {"finalizers": ["a.test/b"]}})).unwrap_err().contains("only a person removes it"));
+    assert_eq!(elements(&cluster.get(&node)["spec"]["taints"]), [taints[0].clone()]);
+}
+
+/// The JSON pointers to all parts of a value.
+fn parts(value: &Value, at: &str) -> Vec<String> {
+    let inner: Vec<(String, &Value)> = match value {
+        Value::Object(map) => map.iter().map(|(name, inner)| (name.replace('/', "~1"), inner)).collect(),
+        Value::Array(items) => items.iter().enumerate().map(|(index, inner)| (index.to_string(), inner)).collect(),
+        _ => Vec::new(),
+    };
+    let with_parts = |(name, inner)| [parts(inner, &format!("{at}/{name}")), vec![format!("{at}/{name}")]].concat();
+    inner.into_iter().flat_map(with_parts).collect()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::with_cases(600) })]
+
+    #[test]
+    fn an_edited_object_is_refused_or_comes_back(
+        mut sample in proptest::sample::select(samples()),
+        edits in proptest::collection::vec(any::<(Index, Index)>(), 1..4),
+    ) {
+        let values = [json!(null), json!(0), json!(7), json!(false), json!(true), json!(""), json!("1"), json!("a"), json!([]), json!({}), json!([{}])];
+        for (place, choice) in edits {
+            let places: Vec<_> = parts(&sample, "").into_iter().filter(|at| !["/apiVersion", "/kind"].contains(&at.as_str())).collect();
+            let part = sample.pointer_mut(place.get::<String>(&places)).unwrap();
+            match part.as_array_mut() {
+                Some(list) if choice.index(2) == 0 => list.reverse(),
+                _ => part.clone_from(choice.get(&values)),
+            }
+        }
+        let mut cluster = Cluster::new();
+        let before = cluster.0.state().revision;
+        prop_assert!(cluster.check(&sample).is_ok() || cluster.0.state().revision == before);
+    }
+}

@@ -40,7 +40,12 @@ impl WriteOptions {
             "Ignore" => UnknownFields::Ignore,
             "Strict" => UnknownFields::Strict,
             _ => {
-                return Err(refuse(kind, "FieldValueNotSupported", "fieldValidation", "must be Ignore, Warn or Strict"));
+                return Err(refuse(
+                    kind,
+                    "FieldValueNotSupported",
+                    "fieldValidation",
+                    "must be Ignore, Warn or Strict",
+                ));
             }
         };
         let manager = match query.text("fieldManager") {
