@@ -4,6 +4,7 @@
 #[cfg(test)]
 mod arbitrary;
 mod conform;
+pub mod defaults;
 pub mod managed;
 mod normalize;
 pub mod openapi;
@@ -11,6 +12,7 @@ pub mod protobuf;
 mod quantity;
 mod scalar;
 mod table;
+pub mod validation;
 
 pub use conform::conform;
 pub use normalize::{Mismatch, check, normalize};
