@@ -10,6 +10,7 @@ use hyper::{HeaderMap, StatusCode};
 use schema::protobuf;
 use serde_json::Value;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 
 /// The size of the body of a request.
 const BYTES_MAX: u32 = 3 << 20;
@@ -55,7 +56,7 @@ pub(super) struct Body {
     _room: OwnedSemaphorePermit,
 }
 
-pub(super) async fn read(call: &Call, request: Request) -> Result<Body, Failure> {
+pub(super) async fn read(call: &Call, request: &mut Request) -> Result<Body, Failure> {
     let too_large = || {
         Failure::new(
             StatusCode::PAYLOAD_TOO_LARGE,
@@ -65,7 +66,7 @@ pub(super) async fn read(call: &Call, request: Request) -> Result<Body, Failure>
     };
     let size = u32::try_from(request.body().size_hint().upper().unwrap_or(BYTES_MAX.into())).ok();
     let mut room = call.kube.bodies.take(size.filter(|size| *size <= BYTES_MAX).ok_or_else(too_large)?)?;
-    let reading = Limited::new(request.into_body(), BYTES_MAX as usize).collect();
+    let reading = Limited::new(std::mem::take(request.body_mut()), BYTES_MAX as usize).collect();
     let bytes = match tokio::time::timeout_at(call.context.deadline, reading).await {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(error)) if error.is::<LengthLimitError>() => return Err(too_large()),
@@ -75,6 +76,19 @@ pub(super) async fn read(call: &Call, request: Request) -> Result<Body, Failure>
     // A body without a stated length has taken the room of the largest.
     drop(room.split(room.num_permits().saturating_sub(bytes.len())));
     Ok(Body { bytes, _room: room })
+}
+
+/// Reads and drops the body of a request that was refused before its body was needed. HTTP/1.1 would otherwise close the connection,
+/// and the client would see that in place of the refusal, or at its next request. A body over the limit stays unread.
+pub(super) async fn discard(request: Request, deadline: Instant) {
+    if request.body().size_hint().lower() > BYTES_MAX.into() {
+        return;
+    }
+    let mut body = Limited::new(request.into_body(), BYTES_MAX as usize);
+    let reading = async { while let Some(Ok(_)) = body.frame().await {} };
+    if tokio::time::timeout_at(deadline, reading).await.is_err() {
+        tracing::debug!("the body of a refused request has not arrived in time");
+    }
 }
 
 impl Body {

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 const AT_ONCE_MAX: usize = 32;
 
 /// The body of a request, if it has one.
-async fn given(call: &Call, request: Request) -> Result<Option<Value>, Failure> {
+async fn given(call: &Call, request: &mut Request) -> Result<Option<Value>, Failure> {
     let format = Format::of_object(request.headers());
     let body = body::read(call, request).await?;
     if body.is_empty() {
@@ -53,7 +53,7 @@ async fn carry_out(
 }
 
 /// Deletes one object.
-pub(super) async fn one(call: Call, target: &Target, request: Request) -> Result<Response, Failure> {
+pub(super) async fn one(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
     let (resource, place) = (target.resource, call.kube.writes.take(1)?);
     let options = DeleteOptions::of(&call.query, given(&call, request).await?)?;
     let written = carry_out(&call, resource, target.key(), Content::Delete(options.deletion), options.is_dry_run).await;
@@ -83,7 +83,7 @@ pub(super) async fn one(call: Call, target: &Target, request: Request) -> Result
 }
 
 /// Deletes the objects that the selectors match, one by one, and answers with their list.
-pub(super) async fn all(call: Call, target: &Target, request: Request) -> Result<Response, Failure> {
+pub(super) async fn all(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
     let (kube, resource, filter) = (&call.kube, target.resource, call.query.filter(target)?);
     let place = kube.writes.take(1)?;
     let options = DeleteOptions::of(&call.query, given(&call, request).await?)?;
@@ -119,7 +119,7 @@ pub(super) async fn all(call: Call, target: &Target, request: Request) -> Result
 }
 
 /// Evicts a pod.
-pub(super) async fn evict(call: Call, target: &Target, request: Request) -> Result<Response, Failure> {
+pub(super) async fn evict(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
     let (key, place) = (target.key(), call.kube.writes.take(1)?);
     let mut eviction =
         given(&call, request).await?.ok_or_else(|| Failure::bad_request("the body must be an Eviction"))?;

@@ -1,6 +1,7 @@
 //! Gets and lists. All pages of a list are of one revision, and any server can go on with it.
 
 use super::failure::Failure;
+use super::options::{refuse, refuse_all};
 use super::query::{Query, conflicting};
 use super::route::Target;
 use super::{Call, Response, media};
@@ -65,7 +66,11 @@ pub(super) fn texts(view: View, metadata: Value, items: Vec<Item>) -> impl Itera
 fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), Failure> {
     const MATCH: &str = "resourceVersionMatch";
     if query.choice("sendInitialEvents").is_some() {
-        return Err(conflicting("sendInitialEvents", "is for watches only"));
+        let mut fields = vec![("sendInitialEvents", "is for watches only")];
+        if !query.text(MATCH).is_empty() && query.text("resourceVersion").is_empty() {
+            fields.push((MATCH, "needs a resourceVersion"));
+        }
+        return Err(refuse_all("ListOptions", "FieldValueForbidden", &fields));
     }
     let at = match (query.at()?, query.text(MATCH), query.text("continue")) {
         (At::NotOlderThan(revision), "", "") if has_limit => At::Exactly(revision),
@@ -81,7 +86,9 @@ fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), F
         (at, "NotOlderThan", "") => at,
         (At::NotOlderThan(revision), "Exact", "") => At::Exactly(revision),
         (_, "Exact", "") => return Err(conflicting(MATCH, "Exact needs a resourceVersion other than 0")),
-        (_, _, "") => return Err(conflicting(MATCH, "must be Exact or NotOlderThan")),
+        (_, _, "") => {
+            return Err(refuse("ListOptions", "FieldValueNotSupported", MATCH, "must be Exact or NotOlderThan"));
+        }
         _ => return Err(conflicting(MATCH, "must not be given together with continue")),
     };
     Ok((at, target.key()))

@@ -162,7 +162,16 @@ impl Kube {
 }
 
 impl Call {
-    async fn answer(self, request: Request) -> Result<Response, Failure> {
+    async fn answer(self, mut request: Request) -> Result<Response, Failure> {
+        let deadline = self.context.deadline;
+        let answer = self.route(&mut request).await;
+        if answer.is_err() {
+            body::discard(request, deadline).await;
+        }
+        answer
+    }
+
+    async fn route(self, request: &mut Request) -> Result<Response, Failure> {
         if !matches!(&self.context.caller, Caller::Holder(grant) if [Role::Admin, Role::View].contains(&grant.role)) {
             return Err(Failure::forbidden("the Kubernetes API needs the role view or admin"));
         }
@@ -198,7 +207,7 @@ impl Call {
         }
     }
 
-    async fn answer_for(self, target: Target, request: Request) -> Result<Response, Failure> {
+    async fn answer_for(self, target: Target, request: &mut Request) -> Result<Response, Failure> {
         let method = request.method();
         if let Some(name) = target.subresource.filter(|name| streams::SUBRESOURCES.contains(name))
             && (method == Method::GET || method == Method::POST)
@@ -206,7 +215,7 @@ impl Call {
             if !self.context.caller.may(Right::Admin) {
                 return Err(of_role(&self.context.caller, &format!("pods/{name}"), Right::Admin).into());
             }
-            return streams::answer(self, name, &target.key(), request).await;
+            return streams::answer(self, name, &target.key(), std::mem::take(request)).await;
         }
         if method != Method::GET {
             return self.write(&target, request).await;
@@ -227,7 +236,7 @@ impl Call {
         }
     }
 
-    async fn write(self, target: &Target, request: Request) -> Result<Response, Failure> {
+    async fn write(self, target: &Target, request: &mut Request) -> Result<Response, Failure> {
         let (resource, method) = (target.resource, request.method().clone());
         let verb = match (&method, &target.name, target.subresource) {
             _ if target.is_watch || resource.is_namespaced() && target.namespace.is_none() => "",

@@ -13,8 +13,15 @@ const MANAGER_CHARS_MAX: usize = 128;
 
 /// An option has a value that is refused. `kind` is that of the options, such as `CreateOptions`.
 pub(super) fn refuse(kind: &str, reason: &'static str, field: &str, message: &str) -> Failure {
+    refuse_all(kind, reason, &[(field, message)])
+}
+
+/// The same for several options, each with its message.
+pub(super) fn refuse_all(kind: &str, reason: &'static str, fields: &[(&str, &str)]) -> Failure {
+    let cause =
+        |(field, message): &(&str, &str)| Cause { reason, field: (*field).to_owned(), message: (*message).to_owned() };
     let subject = Subject { group: "meta.k8s.io".to_owned(), kind: kind.to_owned(), name: String::new() };
-    Refusal::invalid(subject, vec![Cause { reason, field: field.to_owned(), message: message.to_owned() }]).into()
+    Refusal::invalid(subject, fields.iter().map(cause).collect()).into()
 }
 
 fn is_dry_run<'a>(kind: &str, values: impl Iterator<Item = &'a str>) -> Result<bool, Failure> {

@@ -1,6 +1,7 @@
 //! The parameters of a request.
 
 use super::failure::Failure;
+use super::options::refuse;
 use super::route::Target;
 use crate::registry::At;
 use domain::id::Revision;
@@ -75,7 +76,7 @@ impl Query {
 
 /// The error for parameters of a list or a watch that do not go together.
 pub(super) fn conflicting(field: &str, rule: &str) -> Failure {
-    Failure::invalid("ListOptions", field, rule)
+    refuse("ListOptions", "FieldValueForbidden", field, rule)
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ pub(super) async fn answer(
     call: Call,
     api_version: &'static str,
     kind: &'static str,
-    request: Request,
+    request: &mut Request,
 ) -> Result<Response, Failure> {
     let format = Format::of_object(request.headers())?;
     let body = body::read(&call, request).await?;

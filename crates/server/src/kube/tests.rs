@@ -244,8 +244,9 @@ async fn a_request_that_is_not_served_gets_a_status() {
             404,
             "statefulsets.apps \"db\" not found",
         ),
-        (Role::Admin, "GET", "/apis/apps/v1/deployments", "", 404, "could not find"),
-        (Role::Admin, "DELETE", "/api/v1/nodes/n1", "", 405, "only reads"),
+        (Role::Admin, "GET", "/apis/apps/v9/deployments", "", 404, "could not find"),
+        (Role::Admin, "DELETE", "/api/v1/nodes", "", 405, "does not take DELETE"),
+        (Role::View, "DELETE", "/api/v1/nodes/n1", "", 403, "needs the role admin"),
         (Role::Admin, "GET", "/api/v1/pods?fieldSelector=spec.colour%3Dred", "", 400, "field label not supported"),
         (Role::Admin, "GET", "/api/v1/pods?labelSelector=a+in", "", 400, "label selector"),
         (Role::Admin, "GET", &long, "", 400, "may have 8192 bytes"),
@@ -276,6 +277,23 @@ async fn a_request_that_is_not_served_gets_a_status() {
             "{path}: {status}"
         );
         assert!(status["message"].as_str().unwrap().contains(part), "{path}: {status}");
+    }
+}
+
+#[tokio::test]
+async fn the_body_of_a_refused_request_is_read_so_that_its_connection_stays_open() {
+    let kube = start().await;
+    for (role, method, query, code) in
+        [(Role::Admin, "PUT", "", 405), (Role::Admin, "POST", "?dryRun=Yes", 422), (Role::View, "POST", "", 403)]
+    {
+        let (sender, mut read) = tokio::sync::mpsc::unbounded_channel();
+        let body = Full::new(Bytes::from("{}")).map_frame(move |frame| {
+            sender.send(()).unwrap();
+            frame
+        });
+        let refused = request(method, &format!("{MAPS}{query}"), "").map(|_| Body::new(body));
+        assert_eq!(kube.send(role, refused).await.status(), code);
+        assert_eq!(read.try_recv(), Ok(()), "{code}");
     }
 }
 

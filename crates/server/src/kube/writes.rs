@@ -29,9 +29,9 @@ const WARNING_CHARS_MAX: usize = 1_000;
 /// Makes the content of a write of its body.
 type Reading = Box<dyn FnOnce(&body::Body) -> Result<Content, Failure> + Send>;
 
-pub(super) async fn answer(call: Call, target: &Target, request: Request) -> Result<Response, Failure> {
+pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
     let form = media::form(request.headers(), &call.query)?;
-    let (kind, reading) = reading(&call, &request)?;
+    let (kind, reading) = reading(&call, request)?;
     let options = WriteOptions::of(kind, &call.query, request.headers())?;
     let place = call.kube.writes.take(1)?;
     let body = body::read(&call, request).await?;

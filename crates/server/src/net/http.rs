@@ -24,6 +24,8 @@ use tonic::service::Routes;
 
 /// Whether the process works.
 const HEALTH: &str = "/healthz";
+/// The name of that route in Kubernetes.
+const LIVENESS: &str = "/livez";
 /// Whether the server can take calls.
 const READINESS: &str = "/readyz";
 /// The header in which that answer says whether the server leads.
@@ -32,10 +34,11 @@ const ROLE: &str = "holdfast-role";
 /// Adds the routes for monitoring.
 pub(crate) fn with_monitoring(mut routes: Routes, monitor: &Arc<Monitor>) -> Routes {
     let router = std::mem::take(routes.axum_router_mut());
-    let [scraped, healthy, ready] = [monitor; 3].map(Arc::clone);
+    let [scraped, healthy, live, ready] = [monitor; 4].map(Arc::clone);
     *routes.axum_router_mut() = router
         .route(metrics::PATH, get(move |headers: HeaderMap| scrape(scraped, Format::asked_in(&headers))))
         .route(HEALTH, get(move || async move { verdict(healthy.health()) }))
+        .route(LIVENESS, get(move || async move { verdict(live.health()) }))
         .route(READINESS, get(move || readiness(ready)));
     routes
 }
@@ -169,7 +172,7 @@ where
 
 /// Whether a request is for monitoring, which is open to everybody.
 fn is_monitoring(path: &str) -> bool {
-    [metrics::PATH, HEALTH, READINESS].contains(&path)
+    [metrics::PATH, HEALTH, LIVENESS, READINESS].contains(&path)
 }
 
 /// The refusal of a request that is no call.
@@ -210,6 +213,7 @@ mod tests {
             (Method::GET, "/metrics", old, "", 200),
             (Method::GET, "/metrics", new, "", 200),
             (Method::GET, "/healthz", old, "", 200),
+            (Method::GET, "/livez", old, "", 200),
             (Method::GET, "/readyz", old, "", 200),
             (Method::POST, CALL, old, "application/grpc", 505),
             (Method::POST, CALL, old, "text/plain", 415),
