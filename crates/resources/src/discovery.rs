@@ -37,6 +37,10 @@ static OPENAPI_HASH: LazyLock<String> = LazyLock::new(|| {
     format!("{VERSION}-{verbs}")
 });
 
+/// A document of OpenAPI v2 without types, in protobuf: its field 1, `swagger`, is "2.0". kubectl checks a `List`, and an object whose
+/// kind is misspelled, against this version, and sends nothing if the document is missing. Without types, it leaves the check to the server.
+pub const OPENAPI_V2: &str = "\x0a\x032.0";
+
 /// The document at a path, without its first slash. With `is_aggregated`, `api` and `apis` have all their resources.
 #[must_use]
 pub fn document(path: &[&str], is_aggregated: bool) -> Option<Value> {

@@ -22,6 +22,9 @@ fn owners_node_names_spellings_host_names_and_finalizers_are_kept() {
     kubectl.ok("create namespace kubectl");
     kubectl.ok("apply -n kubectl -f all.yaml");
     cluster.ok(&["apply", "-n", "holdfast", "-f", "all.yaml"]);
+    // gRPC carries the meaning of a set. Its spelling comes with the first write of kubectl.
+    cluster.file("set.yaml", AS_WRITTEN);
+    kubectl.ok("apply -n holdfast -f set.yaml");
 
     for namespace in ["kubectl", "holdfast"] {
         let get = |object: &str| kubectl.get(&format!("-n {namespace} {object}"));
@@ -33,6 +36,7 @@ fn owners_node_names_spellings_host_names_and_finalizers_are_kept() {
         let spec = &get("sts/db")["spec"];
         assert_includes(spec, &parsed(AS_WRITTEN)["spec"], &format!("{namespace}: spec"));
         assert_eq!(spec["template"]["spec"]["containers"][0]["resources"]["requests"], json!({"cpu": "0"}));
+        assert_eq!(kubectl.each(&format!("-n {namespace} controllerrevisions"), "revision"), ["1"]);
 
         let address = format!("{} ", get("pod/member-a")["status"]["podIP"].as_str().unwrap());
         let lookup =
@@ -85,12 +89,16 @@ fn a_set_that_is_applied_by_one_program_after_the_other_keeps_its_pods() {
     kubectl.ok("apply -f shop.yaml");
     assert_eq!(version(), before, "a write that changes nothing makes no revision");
     kubectl.ok("diff -f shop.yaml");
-    kubectl.ok("apply --server-side -f shop.yaml");
+    // As in Kubernetes: claim templates are one value, and the stored ones have defaults.
+    kubectl.fails("apply --server-side -f shop.yaml", ".spec.volumeClaimTemplates");
+    kubectl.ok("apply --server-side --force-conflicts -f shop.yaml");
     kubectl.ok("annotate sts shop by=kubectl");
     cluster.ok(&["label", "sts", "shop", "by=holdfast"]);
     assert_has(&cluster.ok(&["apply", "-f", "shop.yaml"]), &["statefulset.apps/shop"]);
     // Another spelling of the same pod.
     kubectl.apply(&SHOP.replace("image: busybox", "image: busybox\n        imagePullPolicy: Always"));
+    // A `List`, which kubectl checks against another version of OpenAPI.
+    kubectl.apply(&kubectl.ok("get sts,svc,cm -o yaml"));
     cluster.file("shown.yaml", &kubectl.ok("get sts shop -o yaml"));
     kubectl.ok("replace -f shown.yaml");
     cluster.ok(&["apply", "-f", "shown.yaml"]);

@@ -76,6 +76,7 @@ fn reads(kubectl: Kubectl<'_>) {
     kubectl.fails("get pod shop-7", "(NotFound): pods \"shop-7\" not found");
     kubectl.shows("delete pod shop-0 --dry-run=server", &["deleted", "(server dry run)"]);
     kubectl.shows("label cm shop seen=yes", &["configmap/shop labeled"]);
+    kubectl.fails("debug shop-0 --image=busybox", "ephemeral containers are disabled");
     kubectl.fails("get pods --as anna", "impersonation");
 }
 

@@ -145,7 +145,7 @@ fn corrected(mistakes: usize) -> String {
 }
 
 fn the_broken_manifest_is_refused_whole(kubectl: Kubectl<'_>) {
-    for (mistakes, error) in ["line 6", "\"statefulset\"", "containers[0].naem"].into_iter().enumerate() {
+    for (mistakes, error) in ["line 6", "(statefulset)", "containers[0].naem"].into_iter().enumerate() {
         kubectl.cluster.file("parallel.yaml", &corrected(mistakes));
         kubectl.fails("apply -f parallel.yaml", error);
     }

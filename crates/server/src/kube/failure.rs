@@ -92,7 +92,8 @@ impl Failure {
     pub(super) fn to_json(&self) -> Value {
         let mut status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "reason": self.reason,
             "code": self.code.as_u16(), "message": self.message});
-        if self.details != json!({}) {
+        // `kubectl debug` crashes on a 404 without details.
+        if self.details != json!({}) || self.code == StatusCode::NOT_FOUND {
             status["details"] = self.details.clone();
         }
         status

@@ -9,6 +9,8 @@ use resources::{Form, RowObject};
 pub(super) const JSON: &str = "application/json";
 /// Discovery with all resources in one document.
 pub(super) const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
+/// OpenAPI v2 in protobuf. Clients ask for it with `@v1.0`, which no parser of media types takes in an answer.
+pub(super) const OPENAPI_V2: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
 
 /// The entries of a header that is a list.
 pub(super) fn entries<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> + use<'a> {
@@ -35,6 +37,10 @@ fn wishes(headers: &HeaderMap) -> Vec<[&str; 3]> {
     }
     wishes.sort_by(|one, other| other.0.total_cmp(&one.0));
     wishes.into_iter().map(|(_, wish)| wish).collect()
+}
+
+pub(super) fn wants_openapi_v2(headers: &HeaderMap) -> bool {
+    entries(headers, &ACCEPT).any(|entry| entry.replace('@', ".") == OPENAPI_V2)
 }
 
 pub(super) fn wants_aggregated(headers: &HeaderMap) -> bool {

@@ -34,7 +34,7 @@ use domain::id::Key;
 use failure::Failure;
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use output::Renderer;
 use query::Query;
 use resources::write::{Class, Refusal};
@@ -192,6 +192,12 @@ impl Call {
                 Err(Refusal::new(Class::Invalid, format!("Holdfast does not serve the kind {kind}")).into())
             }
             Some(Route::Objects(target)) => self.answer_for(target, request).await,
+            None if method == Method::GET
+                && parts == ["openapi", "v2"]
+                && media::wants_openapi_v2(request.headers()) =>
+            {
+                Ok(output::whole(StatusCode::OK, media::OPENAPI_V2, discovery::OPENAPI_V2.to_owned()))
+            }
             None => {
                 let is_aggregated = matches!(parts[..], ["api" | "apis"]) && media::wants_aggregated(request.headers());
                 let read = self.kube.reads.take(1)?;
