@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/e2e/kubernetes/chart");
 
-/// Runs Helm in the namespace `shop`, and wants it to succeed without a warning.
+/// Runs Helm in the namespace `shop`, and wants it to succeed.
 #[track_caller]
 fn run(cluster: &Cluster, program: &str, arguments: &[&str]) -> String {
     let mut command = Command::new(program);
@@ -15,7 +15,9 @@ fn run(cluster: &Cluster, program: &str, arguments: &[&str]) -> String {
     command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
     command.env("KUBECONFIG", cluster.path("kubeconfig")).env("HOME", cluster.working_dir());
     let said = Said::from(command.output().expect("Helm starts"));
-    assert_eq!((said.code, said.stderr.as_str()), (Some(0), ""), "{program} {arguments:?}: {}", said.stdout);
+    assert_eq!(said.code, Some(0), "{program} {arguments:?}: {said:#?}");
+    // Helm logs failed watches and requests, and goes on. Only the warnings of fields and kinds without an effect are expected.
+    assert!(said.stderr.lines().all(|line| line.contains("has no effect")), "{program} {arguments:?}: {}", said.stderr);
     said.stdout
 }
 

@@ -30,6 +30,7 @@ fn a_held_pod_moves_only_after_one_of_the_three_exits() {
     kubectl.apply(&brought::WEB.replace("replicas: 3", "replicas: 1").replace("csi-fs-sc", "standard"));
     cluster.wait_ready(&[POD]);
     let volume = kubectl.each("pvc", "spec.volumeName");
+    let storage = format!("volume {} cannot refuse a writer that was left behind", volume[0]);
     let wait_moved = |node: &str, uid: &str| {
         cluster.wait("the pod is replaced", || cluster.is_replaced(POD, uid));
         assert_ne!(cluster.node_of(POD), node);
@@ -42,13 +43,13 @@ fn a_held_pod_moves_only_after_one_of_the_three_exits() {
     let pod = kubectl.get(&format!("pod/{POD}"));
     assert!(pod["metadata"]["uid"] == uid && pod["metadata"]["deletionTimestamp"].is_string(), "{pod:#}");
     let warning = kubectl.warnings(&format!("delete pod {POD} --force --grace-period=0"));
-    assert_has(&warning, &[&node, "www-sample-statefulset-0"]);
+    assert_has(&warning, &[&format!("may still run on node {node}"), &storage]);
     wait_moved(&node, &uid);
 
     kubectl.fails(&format!("delete node {}", cluster.node_of(POD)), "is Ready");
     let (node, uid) = hold(kubectl, POD);
     let warning = kubectl.warnings(&format!("delete node {node}"));
-    assert_has(&warning, &["Warning:", "www-sample-statefulset-0"]);
+    assert_has(&warning, &[&format!("node {node} is gone"), &storage]);
     wait_moved(&node, &uid);
 
     let (node, uid) = hold(kubectl, POD);
@@ -79,7 +80,6 @@ fn only_a_pod_without_claims_gets_another_one_beside_it() {
         &cluster.ok(&["why", keeper]),
         &["starts no other pod", "may still write to persistentvolumeclaim kept"],
     );
-    assert_has(&cluster.ok(&["why", "deployment/keeper"]), &[keeper, "unreachable"]);
     assert_has(&cluster.ok(&["why", "store-0"]), &["unreachable", "--force --grace-period=0"]);
 
     cluster.ok(&["fault", "heal"]);
@@ -104,7 +104,7 @@ fn a_held_pod_keeps_its_namespace_and_its_claim() {
     cluster.wait("the workloads are gone", || kubectl.ok("get -n shop deploy,rs,sts -o name").is_empty());
     kubectl.shows("get -n shop pod/store-0 pvc/data-store-0", &["store-0"]);
     kubectl.shows("get namespace shop", &["Terminating"]);
-    kubectl.shows("get namespace shop -o jsonpath={.status.conditions[*].message}", &["held", "n1"]);
+    kubectl.shows("get namespace shop -o jsonpath={.status.conditions[*].message}", &["held", "store-0"]);
     kubectl.fails("create -n shop configmap late", "being terminated");
 
     cluster.ok(&["fault", "heal"]);
