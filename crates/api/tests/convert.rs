@@ -145,8 +145,12 @@ fn a_set_that_breaks_a_rule_is_refused_where_it_does() {
         ("/metadata/name".into(), json!(""), "metadata.name".into()),
         ("/metadata/labels".into(), json!({"a b": "c"}), "metadata.labels".into()),
         ("/metadata/annotations".into(), json!({"note": "x".repeat(256 << 10)}), "metadata.annotations".into()),
-        ("/metadata/finalizers".into(), json!(["example.com/backup"]), "metadata.finalizers".into()),
-        ("/spec/template/metadata/finalizers".into(), json!(["backup"]), "spec.template.metadata.finalizers[0]".into()),
+        ("/metadata/finalizers".into(), json!(["a/b", "a/b"]), "metadata.finalizers[1]".into()),
+        (
+            "/spec/template/metadata/finalizers".into(),
+            json!(["back up"]),
+            "spec.template.metadata.finalizers[0]".into(),
+        ),
         (
             "/spec/volumeClaimTemplates/0/metadata/finalizers".into(),
             json!(["example.com/backup"]),

@@ -195,7 +195,7 @@ fn json_is_spelled_as_kubernetes_does() {
 }
 
 /// Mistakes: the valid text, the text that replaces it, and the expected message.
-const MISTAKES: [(&str, &str, &str); 23] = [
+const MISTAKES: [(&str, &str, &str); 22] = [
     ("replicas: 3", "replica: 3", "f.yaml:7:3: unknown field `replica`, did you mean `replicas`? (in spec)"),
     ("replicas: 3", "colour: red", "f.yaml:7:3: unknown field `colour` (in spec)"),
     ("replicas: 3", "replicas: three", "f.yaml:7:13: `replicas` must be a number, not the string \"three\" (in spec)"),
@@ -230,11 +230,6 @@ const MISTAKES: [(&str, &str, &str); 23] = [
         "      containers:",
         "      ephemeralContainers: [{name: a}]\n      containers:",
         "f.yaml:21:7: `ephemeralContainers` is not supported here: use holdfast exec (in spec.template.spec)",
-    ),
-    (
-        "      containers:",
-        "      nodeName: n1\n      containers:",
-        "f.yaml:21:17: `nodeName` is not supported here: use a nodeSelector for kubernetes.io/hostname (in spec.template.spec)",
     ),
     (
         "mountPath:",

@@ -198,7 +198,7 @@ impl Planning<'_> {
             self.check_place(&object)?;
         }
         let causes = schema::validation::check(&object, self.former());
-        if !causes.is_empty() {
+        if !causes.is_empty() && !self.is_respelled(&object) {
             return Err(self.invalid(causes));
         }
         if OBJECT_BYTES_MAX < object.to_string().len() {

@@ -132,6 +132,10 @@ impl Cluster {
         let (shown, mut expected) = (self.get(object), object.clone());
         schema::normalize(&mut expected, place(object).0.message).unwrap();
         schema::defaults::fill(&mut expected);
+        // Required fields are shown with their zeros.
+        schema::conform(&mut expected, place(object).0.message);
+        schema::normalize(&mut expected, place(object).0.message).unwrap();
+        schema::defaults::fill(&mut expected);
         let mut normal = shown.clone();
         schema::normalize(&mut normal, place(object).0.message).unwrap();
         schema::defaults::fill(&mut normal);

@@ -1,7 +1,7 @@
 //! The typed fields of an object, by the conversions that gRPC uses: one set of checks for both APIs.
 
 use super::refusal::{cause, cause_of};
-use super::{Content, Planning};
+use super::{Content, Planning, copy};
 use crate::json::{put, take, text};
 use crate::{objects, spelling};
 use api::convert::{self, WantedService};
@@ -10,10 +10,10 @@ use api::v1;
 use domain::ObjectKind;
 use domain::config::{Config, ConfigKind};
 use domain::object::{Budget, Claim, Class, Pod, Service, Set, Volume};
-use domain::record::Value as Typed;
+use domain::record::{Record, Value as Typed};
 use domain::spec::{Amount, Template};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
-use schema::validation::Cause;
+use schema::validation::{self, Cause};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -78,6 +78,36 @@ impl Planning<'_> {
             },
         };
         Ok(Converted { value, drops_claim })
+    }
+
+    /// Whether an object that came over gRPC gets its first spelling, and its fixed fields differ only in that.
+    pub(super) fn is_respelled(&self, object: &Value) -> bool {
+        let Some(live) = &self.live else { return false };
+        let details = &live.record.meta().extra().details;
+        let has_none = match &live.record.value {
+            Typed::Pod(pod) => pod.is_bare() && pod.meta.controller().is_none() && pod.template.spelling.is_empty(),
+            Typed::Set(_) | Typed::Claim(_) | Typed::Volume(_) => {
+                details.spelling.is_empty() && details.managed.is_empty()
+            }
+            _ => false,
+        };
+        if !has_none || !validation::check(object, None).is_empty() {
+            return false;
+        }
+        let Ok(Converted { value, .. }) = self.convert(object, &mut Vec::new()) else { return false };
+        let mut meant = object.clone();
+        meant["spec"] = match &value {
+            Typed::Pod(pod) => objects::meant_template(&pod.template)["spec"].take(),
+            _ => {
+                objects::meant(self.write.resource, &self.bare, &Record { key: self.key.clone(), value })["spec"].take()
+            }
+        };
+        ["template", "volumeName", "claimRef"]
+            .into_iter()
+            .for_each(|field| copy(&object["spec"], &mut meant["spec"], field));
+        let is_read = schema::normalize(&mut meant, self.write.resource.message).is_ok();
+        schema::defaults::fill(&mut meant);
+        is_read && validation::check(&meant, Some(&live.normal)).is_empty()
     }
 
     /// A template with its spelling. If the stored one is shown as a template of the same meaning, its typed fields stay, so that no
