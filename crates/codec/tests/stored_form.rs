@@ -12,7 +12,7 @@ use domain::event::{Batch, Event, Registration};
 use domain::id::{Fence, Key, Ordinal, RequestId, Revision, Uid};
 use domain::object::{LeftBehind, Node, Pod};
 use domain::spec::Template;
-use domain::{AppliedBatch, Command, EventLevel, Request, State};
+use domain::{AppliedBatch, Command, EventLevel, ObjectKind, Request, State};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -223,7 +223,8 @@ fn state_at_level(level: EventLevel) -> State {
 fn a_snapshot_has_notes_and_the_other_fields_of_level_2() {
     let mut state = state_at_level(EventLevel(2));
     assert_eq!(encode_with_level(&state).1, EventLevel(2));
-    samples::notes().iter().for_each(|event| state.apply(event));
+    samples::notes().iter().chain(&samples::owners::additions()).for_each(|event| state.apply(event));
+    assert!(!state.deployments.is_empty() && !state.replica_sets.is_empty() && !state.stored.is_empty());
     let back: State = decode_state(&encode(&state), EventLevel(2)).unwrap();
     assert_eq!(format!("{state:#?}"), format!("{back:#?}"));
 }
@@ -236,6 +237,30 @@ fn a_snapshot_at_level_1_has_no_field_of_level_2() {
 #[test]
 fn notes_need_level_2() {
     assert!(samples::notes().iter().all(|event| encode_with_level(event).1 == EventLevel(2)));
+}
+
+#[test]
+fn owners_stored_kinds_and_workloads_need_level_2() {
+    assert!(samples::owners::events().iter().all(|event| encode_with_level(event).1 == EventLevel(2)));
+    assert!(samples::owners::commands().iter().all(|command| encode_with_level(command).1 == EventLevel(2)));
+}
+
+#[test]
+fn commands_that_are_nested_too_deeply_are_refused() {
+    let put = |inner, _| Command::Put { kind: ObjectKind::Pod, object: Key::default(), commands: vec![inner] };
+    assert_comes_back(&(0..10).fold(Command::PassTime, put));
+    let refused = decode::<Command>(&encode(&(0..100).fold(Command::PassTime, put)));
+    assert_eq!(refused, Err(CodecError::TooDeep));
+    assert!(!CodecError::TooDeep.needs_newer_version());
+}
+
+#[test]
+fn an_unknown_kind_needs_a_newer_version() {
+    let mut bytes = encode(&Event::DeletionRequested { kind: ObjectKind::Pod, object: Key::default() });
+    let at = bytes.windows(3).position(|name| name == b"Pod").unwrap();
+    bytes[at..at + 3].copy_from_slice(b"Job");
+    let refused = decode::<Event>(&bytes).unwrap_err();
+    assert!(refused == CodecError::KindUnknown("Job".to_owned()) && refused.needs_newer_version(), "{refused}");
 }
 
 #[test]
@@ -264,6 +289,7 @@ fn a_template_is_digested_without_its_digest() {
     let template = samples::template();
     let hash = template_hash(&template);
     assert_eq!(hash, template_hash(&Template { hash, ..template.clone() }));
+    assert_eq!(hash, template_hash(&Template { spelling: "{}".to_owned().into(), ..template.clone() }));
     assert_ne!(hash, template_hash(&Template { grace_ms: 1, ..template }));
     // Pinned: another number would roll every set at the next upgrade.
     assert_eq!(template_hash(&Template::default()), 0xcbf2_9ce4_8422_2325);

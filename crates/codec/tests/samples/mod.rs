@@ -1,5 +1,7 @@
 //! One value of everything that is stored, with every field filled in.
 
+pub(crate) mod owners;
+
 use domain::access::Role;
 use domain::address::AddressRange;
 use domain::affinity::{NodeTerm, Operator, PodTerm, Requirement};
@@ -470,6 +472,7 @@ pub(crate) fn events() -> Vec<Event> {
         roll_call_events(),
         level_one_events(),
         notes(),
+        owners::events(),
     ]
     .concat()
 }
@@ -769,6 +772,7 @@ pub(crate) fn commands() -> Vec<Command> {
     ];
     commands.extend(storage_commands());
     commands.extend(access_commands());
+    commands.extend(owners::commands());
     commands
 }
 
