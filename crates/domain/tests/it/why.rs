@@ -2,12 +2,13 @@
 //! that ends in it. `invariants.rs` checks that `why` has an answer in every state.
 
 use crate::story::{self, Story, key, labels, node_name, set, template};
+use domain::extra::Propagation;
 use domain::id::{Name, Ordinal};
 use domain::object::{ContainerStatus, Phase, PodStatus};
 use domain::spec::{
     AccessModes, Amount, ClaimSpec, ClassSpec, Container, Labels, PodManagement, SetSpec, Template, UpdateStrategy,
 };
-use domain::{Command, Event, ObjectKind, Reason, explain, problems};
+use domain::{Command, Event, EventLevel, ObjectKind, Reason, explain, problems};
 use std::sync::Arc;
 
 /// A story, and the object that has the reason at its end.
@@ -102,7 +103,17 @@ fn case(reason: Reason) -> Case {
         | Reason::NodeShutDown
         | Reason::NodeCordoned
         | Reason::NodeEndsLeftovers => node_case(reason),
+        Reason::Finalizing | Reason::WaitsForDependent => deletion_case(reason),
     }
+}
+
+fn deletion_case(reason: Reason) -> Case {
+    let (mut story, kind) = (running(set(1)), ObjectKind::StatefulSet);
+    story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
+    story.ask(Command::SetFinalizers { kind, object: key("web"), finalizers: vec!["example.com/backup".into()] });
+    let propagation = if reason == Reason::Finalizing { Propagation::Background } else { Propagation::Foreground };
+    story.ask(Command::Delete { kind, object: key("web"), propagation, grace_ms: None, force: false });
+    (story, kind, "web")
 }
 
 fn pod_case(reason: Reason) -> Case {

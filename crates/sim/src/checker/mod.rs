@@ -281,15 +281,18 @@ fn touched_sets(committed: &Committed<'_>) -> BTreeSet<Key> {
             (
                 ObjectKind::Cluster
                 | ObjectKind::ConfigMap
+                | ObjectKind::Deployment
                 | ObjectKind::Namespace
                 | ObjectKind::Node
                 | ObjectKind::PersistentVolume
                 | ObjectKind::PersistentVolumeClaim
                 | ObjectKind::PodDisruptionBudget
+                | ObjectKind::ReplicaSet
                 | ObjectKind::Secret
                 | ObjectKind::Server
                 | ObjectKind::Service
                 | ObjectKind::StorageClass
+                | ObjectKind::Stored(_)
                 | ObjectKind::Token,
                 _,
             ) => {}
