@@ -123,6 +123,23 @@ impl State {
         from_first.take_while(move |(uid, ..)| *uid == owner).map(|(_, kind, key)| (*kind, key))
     }
 
+    /// The dependents for which the deletion of an object in the foreground waits. A reference that does not lead to the object,
+    /// such as one from another namespace, blocks nothing.
+    pub(crate) fn blockers<'a>(&'a self, kind: ObjectKind, key: &'a Key) -> impl Iterator<Item = (ObjectKind, &'a Key)> {
+        let uid = self.meta(kind, key).map(|meta| meta.uid);
+        let blocks = move |owner: &Owner, dependent: &Key| {
+            Some(owner.uid) == uid
+                && owner.blocks_deletion == Some(true)
+                && owner.place(dependent).is_some_and(|place| place.0 == kind && place.1 == *key)
+        };
+        let dependents = uid.into_iter().flat_map(|uid| self.dependents(uid)).filter(move |&(of, other)| {
+            let owners = self.meta(of, other).map_or(&[][..], Meta::owners);
+            (of, other) != (kind, key) && owners.iter().any(|owner| blocks(owner, other))
+        });
+        let members = (kind == ObjectKind::StatefulSet).then(|| self.members(key)).into_iter().flatten();
+        dependents.chain(members.map(|(pod, _)| (ObjectKind::Pod, pod)))
+    }
+
     /// Every object that has owners, or waits for its deletion. Reads the whole state.
     pub(crate) fn owned_or_deleting(&self) -> impl Iterator<Item = (ObjectKind, Key, &Meta)> {
         let of_kind = move |&kind: &ObjectKind| {

@@ -4,7 +4,7 @@ use super::pod::refuse_new_finalizers;
 use super::{Decision, not_found};
 use crate::command::Rejection;
 use crate::event::Event;
-use crate::extra::{Details, Owner};
+use crate::extra::{Details, Extra, Owner};
 use crate::id::{Key, Name};
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
@@ -63,4 +63,15 @@ pub(crate) fn finalizers_changed(state: &State, kind: ObjectKind, key: &Key, fin
         (ObjectKind::PersistentVolumeClaim, _) => Event::ClaimFinalizersChanged { claim: object, finalizers },
         _ => Event::FinalizersChanged { kind, object, finalizers },
     }
+}
+
+/// The events that give an object which is made anew the further metadata of its predecessor.
+pub(super) fn given_again(kind: ObjectKind, key: &Key, former: &Meta) -> impl Iterator<Item = Event> + use<> {
+    let Extra { owners, finalizers, details, .. } = former.extra().clone();
+    let events = [
+        (!owners.is_empty()).then(|| Event::OwnersChanged { kind, object: key.clone(), owners }),
+        (!finalizers.is_empty()).then(|| Event::FinalizersChanged { kind, object: key.clone(), finalizers }),
+        (details != Details::default()).then(|| Event::DetailsChanged { kind, object: key.clone(), details }),
+    ];
+    events.into_iter().flatten()
 }

@@ -8,6 +8,7 @@ use crate::draft::{class_of, class_or_default};
 use crate::event::Event;
 use crate::id::{ClassName, Key, Name, Uid, VolumeName};
 use crate::object::{Claim, Volume, VolumePhase};
+use crate::object_kind::ObjectKind;
 use crate::plan::claim;
 use crate::plan::claim::reclaimed;
 use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, Reclaim, ServiceSpec, VolumeSpec};
@@ -113,7 +114,8 @@ pub(super) fn apply_volume(
         let grows = growth.map(|from_bytes| Event::VolumeGrowthBegan { volume: volume.clone(), from_bytes });
         let stored = Some(known.stored_fence).filter(|fence| fence.0 != 0);
         let kept = stored.map(|fence| Event::VolumeStorageKept { volume: volume.clone(), fence });
-        return Ok([Event::VolumeRemoved { volume }, made].into_iter().chain(kept).chain(grows).collect());
+        let extra = super::extra::given_again(ObjectKind::PersistentVolume, &Key::cluster_wide(name.as_str()), &known.meta);
+        return Ok([Event::VolumeRemoved { volume }, made].into_iter().chain(kept).chain(grows).chain(extra).collect());
     }
     if known.spec == spec && known.meta.labels == labels && known.meta.annotations == annotations {
         return Ok(Vec::new());

@@ -6,7 +6,7 @@ use crate::event::Event;
 use crate::id::Key;
 use crate::spec::{Labels, SetSpec};
 use crate::state::State;
-use crate::workload::{WorkloadKind, WorkloadSpec};
+use crate::workload::{ANNOTATION_REVISION, WorkloadKind, WorkloadSpec};
 use std::sync::Arc;
 
 pub(super) fn apply(
@@ -18,12 +18,23 @@ pub(super) fn apply(
     spec: &WorkloadSpec,
 ) -> Decision {
     let (known, word) = (state.workloads(kind).get(key), kind.kind().word());
+    let invalid =
+        |field, rule: &str| Rejection::Invalid { kind: word, name: key.name.to_string(), field, rule: rule.to_owned() };
+    if known.is_some_and(|known| (&known.spec.selector, &known.spec.conditions) != (&spec.selector, &spec.conditions)) {
+        return Err(invalid("spec.selector", "field is immutable"));
+    }
+    // Its planner would make objects and release them without end.
+    if !spec.selects(&spec.template.labels) {
+        return Err(invalid("spec.template.metadata.labels", "`selector` does not match template `labels`"));
+    }
+    let mut annotations = annotations.clone();
     if let Some(known) = known {
-        if (&known.spec.selector, &known.spec.conditions) != (&spec.selector, &spec.conditions) {
-            let rule = "field is immutable".to_owned();
-            return Err(Rejection::Invalid { kind: word, name: key.name.to_string(), field: "spec.selector", rule });
+        // The planner would write the revision back, so the same manifest would be a change each time.
+        let revision = known.meta.annotations.get(&ANNOTATION_REVISION.into());
+        if let Some(revision) = revision.filter(|_| kind == WorkloadKind::Deployment) {
+            annotations.insert(ANNOTATION_REVISION.into(), revision.clone());
         }
-        if known.spec == *spec && known.meta.labels == *labels && known.meta.annotations == *annotations {
+        if known.spec == *spec && known.meta.labels == *labels && known.meta.annotations == annotations {
             return Ok(Vec::new());
         }
     }
@@ -33,6 +44,6 @@ pub(super) fn apply(
         ..SetSpec::default()
     };
     set_size::check_kind(word, key, known.map(|known| as_set(&known.spec)).as_ref(), &as_set(spec))?;
-    let (labels, annotations) = (labels.clone(), annotations.clone());
+    let labels = labels.clone();
     Ok(vec![Event::WorkloadApplied { kind, workload: key.clone(), labels, annotations, spec: spec.clone() }])
 }

@@ -133,6 +133,8 @@ pub(crate) fn has_driver(state: &State, name: &Name) -> bool {
 /// Why a claim cannot have a free volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Misfit {
+    /// It is being deleted, and its finalizers keep it.
+    Deleting,
     /// It is kept for another claim.
     KeptForAnother,
     /// It is smaller than the claim asks for.
@@ -153,7 +155,9 @@ pub(crate) fn misfit(state: &State, key: &Key, claim: &Claim, volume: &Volume) -
     // The class need not exist: without it, the name only selects existing volumes, and nothing is provisioned.
     let has_class = || spec.class == class_or_default(state, wish.class.as_ref()).unwrap_or_default();
     let has_labels = || wish.selector.iter().all(|(label, value)| volume.meta.labels.get(label) == Some(value));
-    if spec.claim.is_some() && !is_kept {
+    if volume.meta.is_deleting() {
+        Some(Misfit::Deleting)
+    } else if spec.claim.is_some() && !is_kept {
         Some(Misfit::KeptForAnother)
     } else if spec.capacity_bytes < wish.request_bytes {
         Some(Misfit::TooSmall)

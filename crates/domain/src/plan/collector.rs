@@ -65,12 +65,12 @@ fn check_owners(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Vec<
     let has_dependents = kind == ObjectKind::StatefulSet || state.dependents(meta.uid).next().is_some();
     // Two objects that own each other would wait for ever.
     let is_circle = state.dependents(meta.uid).any(|(kind, key)| awaits_dependents(state, kind, key));
-    delete(
-        state,
-        kind,
-        key,
-        if is_awaited && has_dependents && !is_circle { Propagation::Foreground } else { Propagation::Unsaid },
-    )
+    let propagation = match (is_awaited, is_circle) {
+        (true, true) => Propagation::Background,
+        (true, false) if has_dependents => Propagation::Foreground,
+        _ => Propagation::Unsaid,
+    };
+    delete(state, kind, key, propagation)
 }
 
 fn delete(state: &State, kind: ObjectKind, key: &Key, propagation: Propagation) -> Vec<Event> {
@@ -106,6 +106,7 @@ fn finalize(state: &State, kind: ObjectKind, key: &Key, meta: &Meta, objects_max
             _ if !events.is_empty() => events,
             // A set keeps this finalizer to its end, because it also saves its claims.
             Some(set) if finalizers.len() == 1 => set_removal(state, key, set, true),
+            Some(_) if has(FOREGROUND) => without(FOREGROUND),
             Some(_) => Vec::new(),
             None => without(ORPHAN),
         };
@@ -114,11 +115,7 @@ fn finalize(state: &State, kind: ObjectKind, key: &Key, meta: &Meta, objects_max
         let staying = members().filter(|(_, pod)| pod.deletion.is_none()).take(objects_max);
         let events: Vec<Event> =
             staying.flat_map(|(pod, _)| delete(state, ObjectKind::Pod, pod, Propagation::Unsaid)).collect();
-        let blocks = |owner: &Owner| owner.uid == meta.uid && owner.blocks_deletion == Some(true);
-        let is_other = |of: ObjectKind, other: &Key| (of, other) != (kind, key);
-        let waits = members().next().is_some()
-            || dependents().any(|(of, other, owners)| is_other(of, other) && owners.iter().any(blocks));
-        return if waits { events } else { without(FOREGROUND) };
+        return if state.blockers(kind, key).next().is_some() { events } else { without(FOREGROUND) };
     }
     if finalizers.is_empty() { deletion::removal(state, kind, key) } else { Vec::new() }
 }

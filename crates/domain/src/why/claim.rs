@@ -98,6 +98,7 @@ fn misfit_text(state: &State, claim: &Claim, volume: &Volume, misfit: Misfit) ->
         Misfit::KeptForAnother => {
             format!("is kept for claim {}", volume.spec.claim.as_ref().map(display_name).unwrap_or_default())
         }
+        Misfit::Deleting => "is being deleted".to_owned(),
         Misfit::TooSmall => "is smaller than the claim asks for".to_owned(),
         Misfit::AccessModes => "does not have the access modes that the claim asks for".to_owned(),
         Misfit::Class => {

@@ -49,16 +49,10 @@ fn kept(state: &State, kind: ObjectKind, key: &Key, own: &str) -> Explanation {
 
 /// An object that has to go before this one: a held pod, if there is one.
 fn awaited(state: &State, kind: ObjectKind, key: &Key) -> Option<(ObjectKind, Key)> {
-    let meta = state.meta(kind, key).filter(|meta| meta.is_deleting())?;
+    state.meta(kind, key).filter(|meta| meta.is_deleting())?;
     let mut all: Vec<(ObjectKind, Key)> = Vec::new();
     if state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND) {
-        all.extend(state.dependents(meta.uid).map(|(kind, key)| (kind, key.clone())));
-        all.extend(
-            state
-                .members(key)
-                .filter(|_| kind == ObjectKind::StatefulSet)
-                .map(|(pod, _)| (ObjectKind::Pod, pod.clone())),
-        );
+        all.extend(state.blockers(kind, key).map(|(kind, key)| (kind, key.clone())));
     }
     if kind == ObjectKind::Namespace {
         let kinds = [ObjectKind::Pod].into_iter().chain(state.kinds_in(&key.name));

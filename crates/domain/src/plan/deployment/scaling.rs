@@ -22,13 +22,18 @@ impl Member<'_> {
 }
 
 impl Family<'_> {
+    /// Whether a replica set has a pod that may have processes. Finalizers may keep the object of one that has none.
+    fn may_run(&self, member: &Member<'_>) -> bool {
+        self.state.pods_of(member.key, member.set).any(|(_, pod)| pod.end.is_none())
+    }
+
     /// Scales a replica set, but not up beyond the room that the others leave.
     fn scale(&self, member: &Member<'_>, wanted: u32) -> Option<Event> {
         let spec = &self.deployment.spec;
         let mut others = self.members.iter().filter(|other| other.key != member.key);
         let room = match spec.rollout.rolling {
             Some(_) => spec.total_max().saturating_sub(others.map(Member::occupied).sum()),
-            None if others.any(|other| 0 < other.census.total || 0 < other.replicas()) => 0,
+            None if others.any(|other| 0 < other.replicas() || self.may_run(other)) => 0,
             None => spec.replicas,
         };
         let replicas = wanted.min(room.max(member.replicas()));

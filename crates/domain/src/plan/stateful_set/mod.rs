@@ -36,6 +36,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         let events_max = STEP_EVENTS_MAX / draft.share.divisor();
         let version = (set.meta.uid, set.meta.generation);
         let creating = draft.creating.remove(key).filter(|creating| creating.set == version);
+        let creating = creating.filter(|_| !draft.state().is_ending(&key.namespace));
         let mut events = creating
             .map(|creating| creations_after(draft.state(), key, &set, creating.last, events_max))
             .unwrap_or_default();
