@@ -64,6 +64,8 @@ pub enum Stream {
     Backups,
     /// The requests of administrators.
     Administrators,
+    /// The requests about workloads, owners, finalizers and namespaces.
+    Objects,
 }
 
 /// One stream.

@@ -239,6 +239,20 @@ pub fn late_changes(seed: u64) -> Scenario {
     Scenario { setup, steps }
 }
 
+/// Workloads, owners and namespaces, while one node after another is cut off.
+#[must_use]
+pub fn objects(seed: u64) -> Scenario {
+    let mut focus = Focus::new(Setup { clients: 3, ..Setup::plain(seed) }, Stream::Faults);
+    focus.steps.extend(generate::objects::objects(seed, &focus.setup));
+    for (node, at_ms) in (1..=focus.setup.nodes).zip([10_000, 27_000, 44_000]) {
+        let (target, healed_at_ms) = (Process::Node(node), at_ms + focus.chance.between(8_000..=16_000));
+        focus.put(at_ms, Action::Partition { target, from: Vec::new(), direction: Direction::Both });
+        focus.put(healed_at_ms, Action::Heal { target: Some(target) });
+    }
+    focus.steps.sort_by_key(|step| step.at_ms);
+    Scenario { setup: focus.setup, steps: focus.steps }
+}
+
 /// Clients that use the same tokens for joining.
 #[must_use]
 pub fn tokens(seed: u64) -> Scenario {

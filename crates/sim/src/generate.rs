@@ -3,6 +3,7 @@
 
 mod backups;
 pub(crate) mod late;
+pub(crate) mod objects;
 pub(crate) mod options;
 pub(crate) mod strangers;
 pub(crate) mod tokens;
@@ -80,6 +81,9 @@ pub fn scenario(seed: u64) -> Scenario {
     steps.extend(options::wrong_options(seed, &setup));
     if late::has_late_changes(seed) {
         steps.extend(late::late_changes(seed, &setup));
+    }
+    if objects::has_objects(seed) {
+        steps.extend(objects::objects(seed, &setup));
     }
     if tokens::has_tokens(seed) {
         steps.extend(tokens::tokens(seed, &setup));

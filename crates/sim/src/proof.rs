@@ -64,6 +64,11 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         | Mutant::OldStateChecksTokens
         | Mutant::LastAdministratorRevoked
         | Mutant::FormerTokenDropped => judged(&focus::administrators(seed), |_| {}).ended,
+        Mutant::PutIgnoresExpected
+        | Mutant::OwnerFoundByName
+        | Mutant::CollectorForces
+        | Mutant::CreatedInEndingNamespace
+        | Mutant::ClaimedPodReplaced => judged(&focus::objects(seed), |_| {}).ended,
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,
         Mutant::SenderNotCompared | Mutant::AnyNumberAccepted | Mutant::AnyNodeRegistered => {

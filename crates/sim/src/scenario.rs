@@ -2,6 +2,7 @@
 //! shrinker.
 
 use domain::EventLevel;
+use domain::extra::Propagation;
 use domain::spec::{BudgetSpec, SetSpec};
 use std::fmt;
 use std::sync::Arc;
@@ -380,6 +381,43 @@ pub enum Operation {
     ChangeLate(LateChange),
     /// Make, use or revoke a token, or replace the authority.
     ChangeToken(TokenChange),
+    /// Write or delete an object, as clients of the Kubernetes API do.
+    ChangeObject(ObjectChange),
+    /// Read the counter that all clients share, and write the next number unless it has changed meanwhile.
+    Increment,
+}
+
+/// A request about the objects of the namespaces that may be deleted. `namespace` and `name` select one of a few.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ObjectChange {
+    /// Apply a deployment or a replica set. Its name determines its strategy, its claim and its affinities.
+    Workload { namespace: u64, name: u64, replicas: u32, flavor: u32 },
+    /// Scale a deployment or a replica set, even one that a deployment manages.
+    Scale { pick: u64, replicas: u32 },
+    /// Give a deployment another template.
+    Update { pick: u64, flavor: u32 },
+    /// Let the rollout of a deployment rest, or go on.
+    Pause { pick: u64, is_paused: bool },
+    /// Apply a stateful set.
+    Set { namespace: u64, name: u64, replicas: u32, flavor: u32 },
+    /// Apply the claim that workloads share.
+    Claim { namespace: u64 },
+    /// Apply a pod without a controller.
+    BarePod { namespace: u64, name: u64 },
+    /// Apply an object of a stored kind.
+    Stored { namespace: u64, name: u64, content: u64 },
+    /// Give an object one more owner. With `is_former`, that is an earlier object with the owner's name.
+    Own { pick: u64, owner: u64, blocks_deletion: bool, is_former: bool },
+    /// Give an object a finalizer.
+    Keep { pick: u64 },
+    /// Remove that finalizer from an object that has it.
+    Release { pick: u64 },
+    /// Delete an object.
+    Delete { pick: u64, propagation: Propagation },
+    /// Delete a namespace.
+    DeleteNamespace { namespace: u64 },
+    /// Give a node a taint with this effect, or none.
+    Taint { node: u64, effect: Option<&'static str> },
 }
 
 /// A request about tokens. `token` is the number of the node that a token for joining is for.

@@ -43,6 +43,23 @@ fn the_second_half_of_the_bugs_is_caught() {
 }
 
 #[test]
+fn the_bugs_of_writes_owners_and_workloads_are_caught_by_their_own_checkers() {
+    let corpus = corpus();
+    for (mutant, checker) in [
+        (Mutant::PutIgnoresExpected, "no-lost-update"),
+        (Mutant::OwnerFoundByName, "collection"),
+        (Mutant::CollectorForces, "collection"),
+        (Mutant::CreatedInEndingNamespace, "collection"),
+        (Mutant::ClaimedPodReplaced, "replicas"),
+    ] {
+        let known = corpus.iter().find(|(name, _)| *name == mutant.name()).map(|(_, seed)| *seed);
+        let caught = proof::prove(mutant, known.into_iter().chain(1..=SEEDS_MAX)).caught.expect("the bug is caught");
+        println!("{} {}", mutant.name(), caught.seed);
+        assert_eq!(caught.violation.checker, checker, "{}: {}", mutant.name(), caught.violation);
+    }
+}
+
+#[test]
 fn the_corpus_knows_every_bug_and_no_other() {
     let known: Vec<&str> = corpus().into_iter().map(|(name, _)| name).collect();
     let all: Vec<&str> = Mutant::ALL.iter().map(|mutant| mutant.name()).collect();

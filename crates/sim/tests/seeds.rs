@@ -1,9 +1,11 @@
 //! Whole runs of the world: seeds that once failed, and a few others. A failure names the command that shows it.
 
+use codec::Variants;
 use domain::Event;
 use sim::checker::SteadyLeader;
 use sim::history::What;
 use sim::{focus, generate, judged, judged_quiet};
+use std::collections::BTreeSet;
 
 /// Seeds that every change has to pass, beside those of the corpus.
 const FRESH: std::ops::RangeInclusive<u64> = 100..=112;
@@ -88,6 +90,23 @@ fn a_token_for_joining_lets_one_of_many_callers_in() {
         });
         assert_eq!(judged.ended.violation, None, "seed {seed} of the tokens");
         assert!(1 < used_count, "seed {seed} of the tokens used {used_count}");
+    }
+}
+
+#[test]
+fn workloads_owners_and_namespaces_keep_every_promise_while_nodes_are_cut_off() {
+    let mut seen = BTreeSet::new();
+    for seed in 1..=6 {
+        let judged = judged(&focus::objects(seed), |fact| {
+            let What::Applied { server: 1, batch, .. } = &fact.what else { return };
+            seen.extend(batch.events.iter().map(Variants::variant_name));
+        });
+        assert_eq!(judged.ended.violation, None, "seed {seed} of the objects");
+    }
+    for event in
+        ["BarePodCreated", "PodDiscounted", "ReplicaSetScaled", "FinalizersChanged", "NamespaceRemoved", "NodeTainted"]
+    {
+        assert!(seen.contains(event), "no seed has {event}");
     }
 }
 

@@ -2,7 +2,9 @@
 //! is a real obstacle), `nothing-leaks` (nothing is left of deleted objects), and `explained` (`why` has a reason for
 //! every object that is not as wanted).
 
-use super::{Checker, is_available, member};
+use super::ownership::is_leaving;
+use super::replicas::count;
+use super::{Checker, fit, is_available, member};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::id::{Key, NodeName, Ordinal};
@@ -46,9 +48,14 @@ impl Checker for Liveness {
         let What::Rest = &fact.what else { return Ok(()) };
         judge_servers(scene)?;
         judge_nodes(scene)?;
-        for (key, set) in &scene.log.state().sets {
+        let state = scene.log.state();
+        for (key, set) in state.sets.iter().filter(|(key, set)| !is_leaving(state, key, &set.meta)) {
             self.judged_count += 1;
             judge_set(scene, key, set)?;
+        }
+        for (key, pod) in state.pods.iter().filter(|(_, pod)| pod.is_bare()) {
+            self.judged_count += 1;
+            judge_pod(scene, key, pod)?;
         }
         Ok(())
     }
@@ -161,7 +168,8 @@ fn judge_pod(scene: &Scene, key: &Key, pod: &Pod) -> Result<bool, String> {
 
 fn judge_ripening(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
     let set = state.sets.get(&super::set_of(key, pod));
-    let ripe_at_ms = pod.ready_at_ms + set.map_or(0, |set| set.spec.min_ready_ms);
+    let of_replica_set = state.replica_set_of(key, pod).map_or(0, |(_, set)| set.spec.min_ready_ms);
+    let ripe_at_ms = pod.ready_at_ms + set.map_or(of_replica_set, |set| set.spec.min_ready_ms);
     if ripe_at_ms + SLACK_MS < state.at_ms {
         return Err(format!("pod {key} was to count as available at {ripe_at_ms} ms by the log's clock, and does not"));
     }
@@ -184,7 +192,11 @@ fn judge_unplaced(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
     if !is_plain || !are_claims_plain || pod.deletion.is_some() {
         return Ok(());
     }
-    match state.nodes.iter().find(|(_, node)| takes(state, node, pod)) {
+    match state
+        .nodes
+        .iter()
+        .find(|(name, node)| takes(state, node, pod) && fit::objection(state, key, pod, name, node).is_none())
+    {
         Some((node, _)) => Err(format!("pod {key} has no node, and {node} would take it; it says {:?}", pod.unplaced)),
         None => Ok(()),
     }
@@ -198,7 +210,6 @@ fn takes(state: &State, node: &Node, pod: &Pod) -> bool {
         && node.unreachable.is_none()
         && !node.is_cordoned
         && node.leftovers.is_empty()
-        && node.taints.is_empty()
         && load.cpu_milli <= node.capacity.cpu_milli
         && load.memory_bytes <= node.capacity.memory_bytes
         && node.pod_count < node.pods_max
@@ -332,6 +343,18 @@ impl Checker for Explained {
             for ordinal in set.spec.kept().filter(|ordinal| !state.pods.contains_key(&key.pod(*ordinal))) {
                 self.judge(state, ObjectKind::Pod, &key.pod(ordinal))?;
             }
+        }
+        for (key, deployment) in &state.deployments {
+            let sets = state.replica_sets_of(key, deployment);
+            if sets.iter().map(|(key, set)| count(state, key, set, is_available)).sum::<u32>()
+                < deployment.spec.replicas
+            {
+                self.judge(state, ObjectKind::Deployment, key)?;
+            }
+        }
+        for &kind in ObjectKind::ALL {
+            let is_deleting = |key: &Key| state.meta(kind, key).is_some_and(|meta| meta.is_deleting());
+            state.keys(kind, None).filter(is_deleting).try_for_each(|key| self.judge(state, kind, &key))?;
         }
         let waiting = state.claims.iter().filter(|(_, claim)| claim.volume.is_none() || claim.deleting_at_ms.is_some());
         waiting.into_iter().try_for_each(|(key, _)| self.judge(state, ObjectKind::PersistentVolumeClaim, key))?;

@@ -2,6 +2,7 @@
 //! only for a valid reason. Storage is removed only after its volume was released for removal. `surplus-claims`: a pod that
 //! leaves after a scale-down takes its claims with it if its set says so, however it leaves.
 
+use super::ownership::is_collected;
 use super::{Checker, Committed, Step, owner};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
@@ -205,7 +206,8 @@ fn default_class(state: &State) -> Option<ClassName> {
     state.classes.iter().find(|(_, class)| class.spec.is_default).map(|(name, _)| name.clone())
 }
 
-/// Checks that a person deleted the claim, or that the retention policy of its set demands the deletion.
+/// Checks that a person deleted the claim, that the retention policy of its set demands the deletion, or that its owners or its
+/// namespace are gone or going.
 fn judge_deletion(committed: &Committed<'_>, step: Step<'_>, claim: &Key) -> Result<(), String> {
     let owners = || {
         step.before.sets.iter().filter_map(|(key, set)| {
@@ -217,8 +219,17 @@ fn judge_deletion(committed: &Committed<'_>, step: Step<'_>, claim: &Key) -> Res
     };
     let is_scaled_away = owners()
         .any(|(_, set, ordinal)| !set.spec.keeps(ordinal) && set.spec.retention.when_scaled == Retention::Delete);
+    let removes = |key: &Key| {
+        let mut steps = committed.steps().filter(|other| other.is_planned == step.is_planned);
+        steps.any(|other| matches!(other.event, Event::SetRemoved { set } if set == key))
+    };
     if step.is_planned {
-        return if is_scaled_away { Ok(()) } else { Err(format!("claim {claim} was asked to go, by nobody")) };
+        let goes_with_set =
+            owners().any(|(key, set, _)| removes(key) && set.spec.retention.when_deleted == Retention::Delete);
+        let is_collected =
+            step.before.claims.get(claim).is_some_and(|record| is_collected(step.before, claim, &record.meta));
+        let has_reason = is_scaled_away || goes_with_set || is_collected;
+        return if has_reason { Ok(()) } else { Err(format!("claim {claim} was asked to go, by nobody")) };
     }
     if is_scaled_away {
         return Ok(());
@@ -226,8 +237,6 @@ fn judge_deletion(committed: &Committed<'_>, step: Step<'_>, claim: &Key) -> Res
     if let Some(node) = committed.agent() {
         return Err(format!("claim {claim} was asked to go by the agent of {node}"));
     }
-    let removes =
-        |key: &Key| committed.batch.events.iter().any(|e| matches!(e, Event::SetRemoved { set } if set == key));
     match owners().find(|(key, ..)| removes(key)) {
         Some((set, record, _)) if record.spec.retention.when_deleted == Retention::Retain => {
             Err(format!("claim {claim} was asked to go with its set {set}, which retains claims"))

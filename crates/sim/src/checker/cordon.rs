@@ -1,7 +1,7 @@
 //! `cordon`: no pod is bound to a node that is cordoned, unreachable, full, being shut down, or still stopping its
-//! former pods.
+//! former pods, nor to one that its taints or the affinities of the pod exclude. A pod that names its node ignores a cordon.
 
-use super::{Checker, Committed};
+use super::{Checker, Committed, fit};
 use crate::scene::Scene;
 use domain::id::{Key, NodeName};
 use domain::{Event, State};
@@ -41,7 +41,10 @@ fn judge(state: &State, key: &Key, name: &NodeName) -> Result<(), String> {
     if pod.deletion.is_some() {
         return Err("and is on its way out".to_owned());
     }
-    if node.is_cordoned {
+    if let Some(objection) = fit::objection(state, key, pod, name, node) {
+        return Err(objection.to_owned());
+    }
+    if node.is_cordoned && pod.template.node_name != *name {
         return Err("which is cordoned".to_owned());
     }
     if node.unreachable.is_some() {

@@ -7,25 +7,31 @@ mod acknowledged_is_durable;
 mod at_rest;
 mod attachments;
 mod claims;
+mod collection;
 mod cordon;
+pub(crate) mod counter;
 mod creation;
 mod data_continuity;
 mod deleted_set_inert;
 mod eviction;
+mod fit;
 mod grace;
 mod holds;
 mod known_events;
+mod lasting;
 mod leaders;
 mod linearizable;
 mod objects;
 mod one_live_pod;
 mod ordered_create;
 mod ordered_delete;
+mod ownership;
 mod parallel_independence;
 mod partition_alone_changes_nothing;
 mod patience;
 mod registers;
 mod replacement_needs_evidence;
+mod replicas;
 mod request_once;
 mod revisions;
 mod roll_call;
@@ -46,7 +52,9 @@ pub use acknowledged_is_durable::AcknowledgedIsDurable;
 pub use at_rest::{Explained, Liveness, NothingLeaks};
 pub use attachments::Attachments;
 pub use claims::{Claims, ClaimsFit, SurplusClaims};
+pub use collection::Collection;
 pub use cordon::Cordon;
+pub use counter::NoLostUpdate;
 pub use creation::{ClaimsFirst, Scope, TemplatePurity};
 pub use data_continuity::DataContinuity;
 pub use deleted_set_inert::DeletedSetInert;
@@ -65,6 +73,7 @@ pub use partition_alone_changes_nothing::PartitionAloneChangesNothing;
 pub use patience::Patience;
 pub use registers::Registers;
 pub use replacement_needs_evidence::ReplacementNeedsEvidence;
+pub use replicas::Replicas;
 pub use request_once::RequestOnce;
 pub use revisions::{Revisions, RolloutEnds};
 pub use roll_call::{RollCall, ShownPodsRun};
@@ -97,6 +106,8 @@ pub fn all_except(excused: &[String]) -> Vec<Box<dyn Checker>> {
 pub fn all() -> Vec<Box<dyn Checker>> {
     vec![
         Box::<OneLivePod>::default(),
+        Box::<Collection>::default(),
+        Box::<Replicas>::default(),
         Box::<ReplacementNeedsEvidence>::default(),
         Box::<PartitionAloneChangesNothing>::default(),
         Box::<SingleWriter>::default(),
@@ -139,6 +150,7 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<StatusNoted>::default(),
         Box::<Linearizable>::default(),
         Box::<Registers>::default(),
+        Box::<NoLostUpdate>::default(),
         Box::<RollCall>::default(),
         Box::<ShownPodsRun>::default(),
         Box::<Liveness>::default(),
@@ -266,7 +278,7 @@ fn set_of(pod_key: &Key, pod: &Pod) -> Key {
     pod.set_key(pod_key)
 }
 
-/// The sets that a batch has to do with.
+/// The sets that a batch has to do with, except for those that make no more pods.
 fn touched_sets(committed: &Committed<'_>) -> BTreeSet<Key> {
     let mut sets = BTreeSet::new();
     for step in committed.steps() {
@@ -301,6 +313,8 @@ fn touched_sets(committed: &Committed<'_>) -> BTreeSet<Key> {
             sets.extend(committed.after.sets.keys().filter(|set| set.namespace == claim.namespace).cloned());
         }
     }
+    let after = committed.after;
+    sets.retain(|key| !after.sets.get(key).is_some_and(|set| ownership::is_leaving(after, key, &set.meta)));
     sets
 }
 

@@ -2,6 +2,7 @@
 //! they are from; revisions rise, and one version of an object has one content (`object-watches`). The status that an object has noted
 //! is the true one (`status-noted`).
 
+use super::replicas::{count, is_counted};
 use super::{Checker, Committed};
 use crate::history::{Fact, Selection, What};
 use crate::scene::Scene;
@@ -11,8 +12,10 @@ use domain::names::NamedService;
 use domain::object::{Pod, Set};
 use domain::record::{Record, Value};
 use domain::status::{NOTED_SINCE, SetStatus};
+use domain::workload::Workload;
 use domain::{State, budget_state};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// `object-watches`: informers have the objects of the log.
 #[derive(Debug, Default)]
@@ -116,6 +119,8 @@ fn is_same(one: &Record, other: &Record) -> bool {
         (Value::Budget(one), Value::Budget(other)) => one == other,
         (Value::Config(_, one), Value::Config(_, other)) => one == other,
         (Value::Namespace(one), Value::Namespace(other)) => one == other,
+        (Value::Workload(_, one), Value::Workload(_, other)) => one == other,
+        (Value::Stored(_, one), Value::Stored(_, other)) => one == other,
         (Value::Revision { revision: one, .. }, Value::Revision { revision: other, .. }) => one == other,
         (Value::Attachment { volume: one, node, .. }, Value::Attachment { volume: other, .. }) => {
             one.attachments.get(node) == other.attachments.get(node)
@@ -149,6 +154,12 @@ impl Checker for StatusNoted {
         for (key, set) in &state.sets {
             equal("set", key, &set.noted(), &counted(state, key, set))?;
         }
+        for (key, set) in &state.replica_sets {
+            equal("replicaset", key, &numbers(set), &replicas(state, &[(key, set)]))?;
+        }
+        for (key, deployment) in &state.deployments {
+            equal("deployment", key, &numbers(deployment), &replicas(state, &state.replica_sets_of(key, deployment)))?;
+        }
         for (key, budget) in &state.budgets {
             equal("budget", key, &budget.noted(), &budget_state(state, key, budget))?;
         }
@@ -179,6 +190,23 @@ fn equal<T: PartialEq + std::fmt::Debug>(
     now: &T,
 ) -> Result<(), String> {
     if noted == now { Ok(()) } else { Err(format!("{kind} {name} has noted {noted:?}, and has {now:?}")) }
+}
+
+/// The noted numbers of the replicas of a workload: all, the ready ones and the available ones; and of its held pods.
+fn numbers(workload: &Workload) -> [u32; 4] {
+    let noted = workload.noted();
+    [noted.replicas, noted.ready, noted.available, noted.held]
+}
+
+/// The same numbers, counted from the pods of replica sets.
+fn replicas(state: &State, sets: &[(&Key, &Arc<Workload>)]) -> [u32; 4] {
+    let conditions: [fn(&Pod) -> bool; 4] = [
+        is_counted,
+        |pod| is_counted(pod) && pod.is_ready(),
+        |pod| is_counted(pod) && super::is_available(pod),
+        |pod| pod.hold.is_some(),
+    ];
+    conditions.map(|is_meant| sets.iter().map(|(key, set)| count(state, key, set, is_meant)).sum())
 }
 
 fn counted(state: &State, key: &Key, set: &Set) -> SetStatus {

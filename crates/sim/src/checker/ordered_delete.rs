@@ -1,6 +1,7 @@
 //! `ordered-delete`: a scale-down of an ordered set deletes the highest pod first, waits until it is completely gone
 //! before it deletes the next, and waits while a pod that stays is unavailable.
 
+use super::ownership::is_pod_collected;
 use super::{Checker, Committed, is_available, member, owner};
 use crate::scene::Scene;
 use domain::id::{Key, Ordinal, Uid};
@@ -37,7 +38,10 @@ impl Checker for OrderedDelete {
 fn judge(state: &State, key: &Key, uid: Uid) -> Result<bool, String> {
     let Some(pod) = state.pod(key, uid) else { return Ok(false) };
     let Some((set_key, set)) = owner(state, key, pod) else { return Ok(false) };
-    if set.spec.policy != PodManagement::OrderedReady || set.spec.keeps(pod.ordinal) {
+    if set.spec.policy != PodManagement::OrderedReady
+        || set.spec.keeps(pod.ordinal)
+        || is_pod_collected(state, key, pod)
+    {
         return Ok(false);
     }
     let condemned = || state.members(&set_key).filter(|(_, other)| !set.spec.keeps(other.ordinal));

@@ -136,6 +136,7 @@ impl ReplacementNeedsEvidence {
         }
         match committed.batch.request.as_ref().and_then(|id| self.asked.get(id)).map(|request| &request.command) {
             Some(Command::DeletePod { pod, force: true, .. }) if pod == key => Ok(()),
+            Some(Command::Delete { kind: domain::ObjectKind::Pod, object, force: true, .. }) if object == key => Ok(()),
             Some(other) => Err(format!("what was asked is {other:?}")),
             None => Ok(()),
         }

@@ -103,7 +103,9 @@ impl Revisions {
         self.judged_count += 1;
         let highest = self.numbers.entry(after.meta.uid).or_default();
         let known = before.revisions.iter().map(|known| known.number).max().unwrap_or(0).max(*highest);
-        if number <= known {
+        // The target keeps its number when it only gets another spelling.
+        let is_respelled = before.update_revision == *revision && number == known;
+        if number <= known && !(is_respelled && before.template(revision) != after.template(revision)) {
             return Err(format!("set {key} targets revision {revision} as number {number} after {known}"));
         }
         *highest = number;

@@ -2,9 +2,11 @@
 //! (`update-victim`); it never makes more pods unavailable than `maxUnavailable` allows (`update-budget`); and under
 //! `OnDelete`, or while it is paused, it replaces none (`on-delete-silence`).
 //!
-//! A planner deletes a pod within the range of its set for three reasons only: the pod has ended, it is stuck at a
+//! The collector deletes pods with their set or their namespace. Otherwise
+//! a planner deletes a pod within the range of its set for three reasons only: the pod has ended, it is stuck at a
 //! revision that it should not have, or it is the next one of the rollout.
 
+use super::ownership::is_pod_collected;
 use super::{Checker, Committed, is_available, member, owner};
 use crate::scene::Scene;
 use domain::id::{Key, Ordinal, RevisionName, Uid};
@@ -110,7 +112,7 @@ fn victims<'a>(committed: &'a Committed<'_>) -> impl Iterator<Item = Victim<'a>>
 }
 
 pub(super) fn victim<'a>(state: &'a State, key: &'a Key, uid: Uid) -> Option<Victim<'a>> {
-    let pod = state.pod(key, uid)?;
+    let pod = state.pod(key, uid).filter(|pod| !is_pod_collected(state, key, pod))?;
     let (set_key, set) = owner(state, key, pod)?;
     set.spec.keeps(pod.ordinal).then_some(Victim { state, key, pod, set_key, set })
 }

@@ -101,7 +101,7 @@ pub(super) fn judge_state(scene: &Scene, state: &State, as_a_whole: bool) -> Res
 }
 
 /// The outline of a state, which is quick to compare: its clock, and the number of objects of each kind.
-fn outline(state: &State) -> (u64, [usize; 11]) {
+fn outline(state: &State) -> (u64, [usize; 14]) {
     let counts = [
         state.sets.len(),
         state.pods.len(),
@@ -111,6 +111,9 @@ fn outline(state: &State) -> (u64, [usize; 11]) {
         state.services.len(),
         state.budgets.len(),
         state.namespaces.len(),
+        state.deployments.len(),
+        state.replica_sets.len(),
+        state.stored.len(),
         state.nodes.len(),
         state.node_incarnations.len(),
         state.requests.len(),

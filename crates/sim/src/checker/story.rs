@@ -9,10 +9,11 @@ use domain::event::Registration;
 use domain::id::{Key, NodeName, Ordinal, RequestId, Revision, Uid};
 use domain::object::{ContainerStatus, Phase, PodStatus};
 use domain::spec::{
-    AccessModes, ClaimSpec, ClaimTemplate, ClassSpec, Container, Labels, Mount, PodManagement, Resources, SetSpec,
-    Template,
+    AccessModes, ClaimSpec, ClaimTemplate, ClassSpec, Container, Labels, Mount, NamedClaim, PodManagement, Resources,
+    SetSpec, Template,
 };
-use domain::{Batch, Command, Draft, Event, Outcome, Request, State};
+use domain::workload::{Rolling, Rollout, WorkloadKind, WorkloadSpec};
+use domain::{Batch, Command, Draft, Event, EventLevel, Outcome, Request, State};
 use std::sync::Arc;
 
 /// A history that is being made, and the checker that judges it.
@@ -87,6 +88,30 @@ impl Story {
         for ordinal in 0..replicas {
             self.runs(&format!("{name}-{ordinal}"));
         }
+    }
+
+    /// A cluster with two nodes and the deployment `web`, whose pods are placed.
+    pub(crate) fn has_deployment(&mut self, replicas: u32, has_claim: bool) {
+        self.has_nodes(&["n1", "n2"]);
+        self.submits("server", Command::RaiseEventLevel { level: EventLevel::NEWEST });
+        let SetSpec { selector, mut template, mut claim_templates, .. } = spec(replicas, PodManagement::Parallel);
+        let (labels, annotations) = (Labels::new(), Labels::new());
+        if has_claim {
+            Arc::make_mut(&mut template).volumes.push(NamedClaim { volume: "www".into(), claim: "www".into() });
+            let (spec, labels, annotations) = (claim_templates.remove(0).spec, Labels::new(), Labels::new());
+            self.submits(
+                "user",
+                Command::ApplyClaim { claim: key("www"), labels, annotations, spec, finalizers: Vec::new() },
+            );
+        }
+        let rollout = Rollout { rolling: Some(Rolling::default()), ..Rollout::default() };
+        let spec = WorkloadSpec { replicas, selector, template, rollout, ..WorkloadSpec::default() };
+        let kind = WorkloadKind::Deployment;
+        self.submits("user", Command::ApplyWorkload { kind, workload: key("web"), labels, annotations, spec });
+    }
+
+    pub(crate) fn first_pod(&self) -> String {
+        self.state().pods.keys().next().expect("there is a pod").name.to_string()
     }
 
     pub(crate) fn has_nodes(&mut self, nodes: &[&str]) {

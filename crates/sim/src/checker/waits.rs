@@ -2,7 +2,8 @@
 //! no claim without a volume could have one, and every bound claim has the size that its set asks for, unless its class
 //! forbids growth. A leader may plan some objects of a batch a tick later, so only waits that last are judged.
 
-use super::{Checker, Committed};
+use super::lasting::Lasting;
+use super::{Checker, Committed, fit, ownership};
 use crate::scene::Scene;
 use domain::State;
 use domain::driver::{self, DRIVER_DIR, DRIVER_LOOP, NO_PROVISIONER};
@@ -11,23 +12,12 @@ use domain::object::{Claim, Class, Node, Pod, Set, Volume, VolumePhase};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How long an object may wait without an obstacle, by the clock of the leaders. They plan such objects with every tick.
-const PATIENCE_MS: u64 = 2_000;
-
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Waits {
     judged_count: u64,
     /// The objects that wait without an obstacle, by kind and key.
-    idle: BTreeMap<(&'static str, Key), Idle>,
-}
-
-/// Since when an object waits without an obstacle.
-#[derive(Debug)]
-struct Idle {
-    since_ms: u64,
-    /// The first batch after [`PATIENCE_MS`]. A leader whose clock jumped, or that stood still, may have had no tick since then.
-    overdue_since_ms: Option<u64>,
+    idle: Lasting<(&'static str, Key)>,
 }
 
 impl Checker for Waits {
@@ -52,23 +42,10 @@ impl Checker for Waits {
             self.judged_count += 1;
             found.extend(judge_claim(state, key, claim).err().map(|why| (("claim", key.clone()), why)));
         }
-        for (key, set) in &state.sets {
+        for (key, set) in state.sets.iter().filter(|(key, set)| !ownership::is_leaving(state, key, &set.meta)) {
             found.extend(judge_sizes(state, key, set).err().map(|why| (("set", key.clone()), why)));
         }
-        self.idle.retain(|object, _| found.contains_key(object));
-        found.into_iter().try_for_each(|(object, why)| self.judge_length(object, state.at_ms, why))
-    }
-}
-
-impl Waits {
-    fn judge_length(&mut self, object: (&'static str, Key), now_ms: u64, why: String) -> Result<(), String> {
-        let idle = self.idle.entry(object).or_insert(Idle { since_ms: now_ms, overdue_since_ms: None });
-        match idle.overdue_since_ms {
-            None if idle.since_ms + PATIENCE_MS < now_ms => idle.overdue_since_ms = Some(now_ms),
-            Some(overdue_since_ms) if overdue_since_ms + PATIENCE_MS < now_ms => return Err(why),
-            None | Some(_) => {}
-        }
-        Ok(())
+        self.idle.judge(state.at_ms, found)
     }
 }
 
@@ -130,7 +107,7 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
         && !node.is_cordoned
         && node.shutdown.is_none()
         && node.leftovers.is_empty()
-        && node.taints.iter().all(|taint| taint.effect.as_str() == "PreferNoSchedule");
+        && fit::objection(state, key, pod, name, node).is_none();
     let has_label = |(label, value): (&Name, &Name)| node.meta.labels.get(label) == Some(value);
     let is_avoided = template.anti_affinity.iter().filter(|rule| rule.weight.is_none()).any(|rule| {
         let mut others = state.pods_on(name).filter(|(other, _)| *other != key && other.namespace == key.namespace);
@@ -182,6 +159,7 @@ fn fits(state: &State, key: &Key, claim: &Claim, volume: &Volume) -> bool {
     let has_class = || spec.class == wish.class.clone().or_else(default).unwrap_or_default();
     let has_labels = || wish.selector.iter().all(|(label, value)| volume.meta.labels.get(label) == Some(value));
     volume.phase == VolumePhase::Available
+        && !volume.meta.is_deleting()
         && (is_kept || spec.claim.is_none())
         && wish.request_bytes <= spec.capacity_bytes
         && spec.access.cover(wish.access)
@@ -206,6 +184,7 @@ fn judge_sizes(state: &State, key: &Key, set: &Set) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::lasting::PATIENCE_MS;
     use super::*;
     use crate::checker::story::{Story, key, spec};
     use domain::Event;

@@ -87,12 +87,21 @@ impl World<'_> {
         }
     }
 
+    /// People remove their finalizers and taints, and try again if a request is lost.
+    fn clean_up_objects(&mut self, state: &State) {
+        let Some(client) = self.clients.keys().next().copied().filter(|_| self.are_clients_idle()) else { return };
+        for change in super::object_changes::clean_up(state, self.setup.nodes) {
+            self.operate(client, Operation::ChangeObject(change));
+        }
+    }
+
     pub(super) fn look(&mut self) {
         // The servers that knew of the removal may have been down when the faults ended.
         self.end_removed_servers();
         let state = self.newest_state().unwrap_or_default();
         self.remove_nodes_without_memory(&state);
         self.help_roll_call(&state);
+        self.clean_up_objects(&state);
         let is_everywhere = self
             .servers
             .values()

@@ -4,17 +4,18 @@
 use super::World;
 use crate::history::{Selection, What};
 use control_core::changes::Changes;
-use domain::State;
 use domain::config::ConfigKind;
 use domain::id::{Key, Revision};
 use domain::record::{Record, Store};
+use domain::workload::WorkloadKind;
+use domain::{State, StoredKind};
 use std::sync::Arc;
 
 /// Both are small, so that a list spans several states, and a watch is resumed in the middle of a batch.
 const PAGE_LENGTH: usize = 2;
 const CHANGES_MAX: usize = 5;
 
-const SELECTIONS: [Selection; 14] = [
+const SELECTIONS: [Selection; 18] = [
     Selection::ReadyPods,
     Selection::All(Store::Pods),
     Selection::All(Store::Sets),
@@ -29,6 +30,10 @@ const SELECTIONS: [Selection; 14] = [
     Selection::All(Store::Revisions),
     Selection::All(Store::Namespaces),
     Selection::All(Store::Configs(ConfigKind::ConfigMap)),
+    Selection::All(Store::Workloads(WorkloadKind::Deployment)),
+    Selection::All(Store::Workloads(WorkloadKind::ReplicaSet)),
+    Selection::All(Store::Stored(StoredKind::Lease)),
+    Selection::All(Store::Stored(StoredKind::ServiceAccount)),
 ];
 
 /// All informers.

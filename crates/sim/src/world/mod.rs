@@ -15,6 +15,8 @@ mod informers;
 mod late_changes;
 mod links;
 mod machine;
+mod object_changes;
+mod object_specs;
 mod options;
 mod peers;
 mod pods;

@@ -1,7 +1,7 @@
 //! The requests of clients, which are made from an operation and the state that the client sees. There are a few sets
 //! with different settings.
 
-use super::late_changes;
+use super::{late_changes, object_changes};
 use crate::history::Question;
 use crate::scenario::{Operation, TokenChange};
 use domain::access::Role;
@@ -26,7 +26,7 @@ pub(super) const SHARING_SET: &str = "co";
 pub(super) const WAITING_SET: &str = "wf";
 pub(super) const WAITING_CLASS: &str = "waiting";
 pub(super) const NAMESPACE: &str = "default";
-const VOLUME: &str = "data";
+pub(super) const VOLUME: &str = "data";
 const SHARED_CLAIM: &str = "shared";
 const RETAINING_CLASS: &str = "retaining";
 
@@ -52,10 +52,13 @@ pub(super) fn question(
     if let Operation::Read { stale } = operation {
         return Some(Question::Read { stale: *stale });
     }
-    let command =
-        if *operation == Operation::Count { counter(client, count) } else { command(operation, state, truth)? };
+    let (command, expected) = match operation {
+        Operation::Count => (counter(client, count), None),
+        Operation::Increment => object_changes::increment(state),
+        _ => (command(operation, state, truth)?, None),
+    };
     let id = Some(format!("c{client}-{count}").into());
-    Some(Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected: None, command })))
+    Some(Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected, command })))
 }
 
 fn counter(client: u64, count: u64) -> Command {
@@ -115,6 +118,7 @@ fn command(operation: &Operation, state: &State, truth: &Truth) -> Option<Comman
         }
         Operation::RemoveNamedServer { server } => Command::RemoveServer { server: ServerId(*server) },
         Operation::ChangeLate(change) => late_changes::command(change, state)?,
+        Operation::ChangeObject(change) => object_changes::command(change, state)?,
         Operation::ChangeToken(change) => token_command(change, state, truth)?,
         _ => return set_command(operation, state).or_else(|| pod_command(operation, state)),
     })
@@ -243,7 +247,7 @@ fn address_of(server: ServerId) -> Name {
     format!("{}:7000", server.name()).into()
 }
 
-fn node_name(number: u64) -> NodeName {
+pub(super) fn node_name(number: u64) -> NodeName {
     NodeName::from(format!("n{number}"))
 }
 
@@ -274,7 +278,7 @@ pub(super) fn claim(for_one_pod: bool, class: Option<ClassName>) -> ClaimSpec {
     ClaimSpec { access, request_bytes: 1 << 20, class, ..ClaimSpec::default() }
 }
 
-fn labels(set: &str) -> Labels {
+pub(super) fn labels(set: &str) -> Labels {
     Labels::from([(Name::new("app"), Name::new(set))])
 }
 
@@ -340,7 +344,7 @@ fn simulated(set: &str, given: &SetSpec) -> SetSpec {
     spec
 }
 
-fn template(set: &str, flavor: u32, has_claim: bool) -> Template {
+pub(super) fn template(set: &str, flavor: u32, has_claim: bool) -> Template {
     let mount = Mount { volume: VOLUME.into(), path: "/data".to_owned(), ..Mount::default() };
     let probe =
         Probe { period_ms: 2_000, timeout_ms: 1_000, success_threshold: 1, failure_threshold: 2, ..Probe::default() };
