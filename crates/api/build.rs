@@ -13,7 +13,7 @@ use tonic_prost_build::Builder;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "holdfast/v1/objects.proto",
     "holdfast/v1/common.proto",
     "holdfast/v1/statefulsets.proto",
@@ -23,6 +23,7 @@ const FILES: [&str; 14] = [
     "holdfast/v1/disruptions.proto",
     "holdfast/v1/configs.proto",
     "holdfast/v1/nodes.proto",
+    "holdfast/v1/dynamic.proto",
     "holdfast/v1/cluster.proto",
     "holdfast/v1/history.proto",
     "holdfast/v1/tokens.proto",

@@ -35,7 +35,7 @@ pub const fn rights_of(role: Role) -> &'static [Right] {
 }
 
 /// The methods of each service.
-const CALLS: [(&str, &[(&str, Right)]); 17] = [
+const CALLS: [(&str, &[(&str, Right)]); 18] = [
     ("grpc.health.v1.Health", &[("Check", Anybody), ("Watch", Anybody)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", Anybody)]),
     ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", Anybody)]),
@@ -77,6 +77,19 @@ const CALLS: [(&str, &[(&str, Right)]); 17] = [
             ("Mark", Admin),
             ("Remove", Admin),
             ("ConfirmRestart", Admin),
+        ],
+    ),
+    (
+        "holdfast.v1.Objects",
+        // The registry also looks at the kind: only administrators read secrets.
+        &[
+            ("ListKinds", View),
+            ("Get", View),
+            ("List", View),
+            ("Watch", View),
+            ("Apply", Admin),
+            ("Patch", Admin),
+            ("Delete", Admin),
         ],
     ),
     (

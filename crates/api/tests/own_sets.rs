@@ -85,11 +85,11 @@ fn a_field_that_would_change_the_program_is_refused_with_the_reason() {
 }
 
 #[test]
-fn objects_are_read_warned_of_skipped_or_refused_by_their_kind() {
+fn objects_are_read_warned_of_kept_as_json_or_refused_by_their_kind() {
     for (api_version, kind, expected) in [
         ("policy/v1beta1", "PodDisruptionBudget", [1, 1, 0, 0]),
-        ("rbac.authorization.k8s.io/v1", "Role", [0, 1, 0, 0]),
-        ("v1", "Namespace", [0, 1, 0, 0]),
+        ("rbac.authorization.k8s.io/v1", "Role", [0, 0, 1, 0]),
+        ("v1", "Namespace", [0, 0, 1, 0]),
         ("apps/v1", "Deployment", [0, 0, 1, 0]),
         ("example.com/v1", "Service", [0, 0, 1, 0]),
         ("apps/v1", "StatfulSet", [1, 0, 0, 1]),
@@ -97,7 +97,7 @@ fn objects_are_read_warned_of_skipped_or_refused_by_their_kind() {
     ] {
         let found = manifest::read("f", &format!("{{apiVersion: {api_version}, kind: {kind}, metadata: {{name: a}}}}"));
         assert_eq!(
-            [found.documents.len(), found.warnings.len(), found.skipped.len(), found.mistakes.len()],
+            [found.documents.len(), found.warnings.len(), found.untyped.len(), found.mistakes.len()],
             expected,
             "{kind}"
         );

@@ -74,6 +74,12 @@ pub enum Error {
     /// A server's reply lacks the object.
     #[error("the reply of the server contains no object")]
     NoObject,
+    /// The cluster serves no kind of this name.
+    #[error("the cluster does not serve the kind {0:?}")]
+    NotServed(String),
+    /// A server's reply has an object that is not JSON.
+    #[error("the reply of the server contains invalid JSON: {0}")]
+    Json(String),
     /// A rollout waits for something that the cluster cannot bring about itself.
     #[error("the rollout is stuck: {}", .0.sentence)]
     Stuck(Box<api::v1::RolloutObstacle>),

@@ -6,6 +6,7 @@
 mod address;
 mod cache;
 mod connection;
+pub mod dynamic;
 mod error;
 mod health_tracker;
 pub mod objects;

@@ -20,7 +20,9 @@ use crate::watch::{past_events, whole_history};
 use crate::{change, read};
 
 /// How many objects are asked for at once. Servers send fewer if these are large.
-const PAGE: u32 = 1_000;
+pub(crate) const PAGE: u32 = 1_000;
+
+const OWNERS_PATH: &str = "metadata.owner_references";
 
 /// Every object of a kind, and the revision of the first page: a watch from there misses no change. Every namespace if `namespace`
 /// is empty.
@@ -178,6 +180,11 @@ impl ApplyOptions {
     #[must_use]
     pub fn changing(self, before: &Object, after: &Object) -> Self {
         let mut update_mask = api::mask::paths_between(before, after);
+        // Owners of different kinds may have the same name, so their list is named as a whole.
+        for path in update_mask.iter_mut().filter(|path| path.starts_with(OWNERS_PATH)) {
+            path.truncate(OWNERS_PATH.len());
+        }
+        update_mask.dedup();
         if update_mask.is_empty() {
             update_mask.push("metadata.name".to_owned());
         }
@@ -186,7 +193,8 @@ impl ApplyOptions {
     }
 }
 
-/// Creates or changes an object. Returns the new object, and warnings.
+/// Creates or changes an object. Returns the new object, and warnings. If the change removes the last finalizer, the object may be
+/// gone already. Then the given one is returned.
 ///
 /// # Errors
 /// As [`Client::change`]; [`Error::is_conflict`] if the object was changed after `expected_revision`.
@@ -197,17 +205,18 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
     let update_mask = (!options.update_mask.is_empty()).then(|| v1::FieldMask { paths: options.update_mask.clone() });
     macro_rules! put {
         ($client:ident.$method:ident($request:ident, $object:expr)) => {{
-            let request = v1::$request { object: Some(*$object), request_id, expected_revision, dry_run, update_mask };
+            let object = Some((*$object).clone());
+            let request = v1::$request { object, request_id, expected_revision, dry_run, update_mask };
             let reply = change!(client, $client.$method(request))?;
-            Object::from(reply.object.ok_or(Error::NoObject)?)
+            Object::from(reply.object.unwrap_or(*$object))
         }};
     }
     let applied = match object {
         Object::StatefulSet(set) => {
-            let request =
-                v1::ApplyStatefulSetRequest { object: Some(*set), request_id, expected_revision, dry_run, update_mask };
+            let object = Some((*set).clone());
+            let request = v1::ApplyStatefulSetRequest { object, request_id, expected_revision, dry_run, update_mask };
             let reply = change!(client, StatefulSetsClient.apply(request))?;
-            return Ok((Object::from(reply.object.ok_or(Error::NoObject)?), reply.warnings));
+            return Ok((Object::from(reply.object.unwrap_or(*set)), reply.warnings));
         }
         Object::PersistentVolumeClaim(claim) => {
             let names = claim.metadata.as_ref().map_or_else(Vec::new, |metadata| metadata.finalizers.clone());
@@ -217,7 +226,6 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
             let request =
                 v1::ApplyClaimRequest { object, request_id, expected_revision, dry_run, finalizers, update_mask };
             let reply = change!(client, StorageClient.apply_claim(request))?;
-            // If this removed its last finalizer, the object may be gone already. Then the sent one is returned.
             Object::from(reply.object.unwrap_or(*claim))
         }
         Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod)),

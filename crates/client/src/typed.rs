@@ -11,7 +11,7 @@ use crate::read;
 use crate::resource::Resource;
 
 /// How often [`Client::update`] reads an object again because somebody else has changed it.
-const CONFLICTS_MAX: usize = 32;
+pub(crate) const CONFLICTS_MAX: usize = 32;
 
 pub(crate) fn resource<T: Typed>() -> Resource {
     Resource::of_kind(T::KIND.kind).expect("invariant: every kind is a resource")

@@ -13,7 +13,7 @@ use crate::outage::resuming;
 use crate::read;
 
 /// Servers send a bookmark at least every three seconds. One that is silent for so long is frozen, or cut off.
-const SILENCE_MAX: Duration = Duration::from_secs(7);
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(7);
 
 /// A filter for every event that the servers keep, up to the present.
 #[must_use]

@@ -1,9 +1,9 @@
-//! The names of kinds and fields that Kubernetes has and Holdfast does not.
+//! The names of kinds and fields that Kubernetes has and the messages of Holdfast do not.
 
 use super::object::KINDS;
 use crate::text::quoted;
 
-/// Kinds of Kubernetes that Holdfast lacks.
+/// Kinds of Kubernetes that have no message. A cluster serves some of them as JSON.
 const KINDS_ELSEWHERE: &[&str] = &[
     "CronJob",
     "CustomResourceDefinition",
@@ -35,6 +35,8 @@ const KINDS_ELSEWHERE: &[&str] = &[
     "CSIDriver",
     "CSINode",
     "CSIStorageCapacity",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionPolicyBinding",
     "ValidatingWebhookConfiguration",
     "VolumeAttributesClass",
 ];
@@ -253,12 +255,12 @@ pub(super) fn has_field_elsewhere(message: &str, field: &str) -> bool {
     fields.is_some_and(|(_, fields)| fields.contains(&field))
 }
 
-/// Whether Kubernetes has a kind that we lack, by its name or as people type it: Deployment, deployments, deploy.
+/// Whether a kind of Kubernetes has no message, by its name or as people type it: Deployment, deployments.apps, deploy.
 #[must_use]
 pub fn is_kind_elsewhere(kind: &str) -> bool {
-    const SHORT: [&str; 14] =
-        ["cj", "crd", "deploy", "ds", "hpa", "ing", "limits", "netpol", "pc", "quota", "rc", "rs", "sa", "vac"];
-    let typed = kind.to_lowercase();
+    const SHORT: [&str; 15] =
+        ["cj", "crd", "deploy", "ds", "hpa", "ing", "limits", "netpol", "ns", "pc", "quota", "rc", "rs", "sa", "vac"];
+    let typed = kind.split('.').next().unwrap_or_default().to_lowercase();
     let is_plural = |known: &str| {
         let stems =
             [typed.strip_suffix("ies").map(|stem| format!("{stem}y")), typed.strip_suffix("es").map(str::to_owned)];
@@ -273,13 +275,13 @@ pub(super) fn why_needless(kind: &str) -> Option<&'static str> {
     match kind {
         "Namespace" => Some("a namespace exists as soon as an object names it"),
         "ServiceAccount" | "Role" | "RoleBinding" | "ClusterRole" | "ClusterRoleBinding" => {
-            Some("there is no Kubernetes API that it would open")
+            Some("the cluster does not serve this kind, and pods run without it")
         }
         _ => None,
     }
 }
 
-/// Whether an object is of a kind that Holdfast lacks, and not a misspelt one of its own.
+/// Whether an object is of a kind without a message, and not of a misspelt one with a message.
 pub(super) fn is_foreign(api_version: &str, kind: &str) -> bool {
     let group = |api_version| str::split_once(api_version, '/').map_or("", |(group, _)| group);
     let is_own = |known: &super::Kind| known.kind == kind;
@@ -293,14 +295,19 @@ pub(super) fn is_former_version(api_version: &str, kind: super::Kind) -> bool {
     kind.api_version.contains('/') && matches!(api_version.strip_prefix(kind.api_version), Some("beta1" | "beta2"))
 }
 
+/// The kinds with a message, and the others of Kubernetes.
+pub(super) fn all_kinds() -> impl Iterator<Item = &'static str> {
+    KINDS.iter().map(|known| known.kind).chain(KINDS_ELSEWHERE.iter().copied())
+}
+
 /// The error message for a kind that neither Holdfast nor Kubernetes has.
 pub(super) fn explain_kind(kind: &str) -> String {
     let shown = quoted(kind);
-    match closest(kind, KINDS.iter().map(|known| known.kind)) {
+    match closest(kind, all_kinds()) {
         Some(meant) => format!("kind {shown}: did you mean {meant:?}?"),
         None => {
             let all: Vec<_> = KINDS.iter().map(|known| known.kind).collect();
-            format!("kind {shown} is unknown: the kinds are {}", all.join(", "))
+            format!("kind {shown} is unknown: the kinds are {}, and those that `holdfast get --help` adds", all.join(", "))
         }
     }
 }
@@ -347,12 +354,13 @@ mod tests {
     fn kinds_are_explained() {
         let table = [
             ("statefulset", "kind \"statefulset\": did you mean \"StatefulSet\"?"),
+            ("Deploymnt", "kind \"Deploymnt\": did you mean \"Deployment\"?"),
             ("StatfulSet", "kind \"StatfulSet\": did you mean \"StatefulSet\"?"),
         ];
         for (kind, message) in table {
             assert_eq!(explain_kind(kind), message);
         }
-        for typed in ["Deployment", "deployments", "deploy", "NetworkPolicies", "ingresses", "jobs"] {
+        for typed in ["Deployment", "deployments", "deploy", "NetworkPolicies", "ingresses", "jobs.batch", "ns"] {
             assert!(is_kind_elsewhere(typed), "{typed}");
         }
         assert!(!is_kind_elsewhere("pods") && !is_kind_elsewhere("statefulsets"));

@@ -1,7 +1,8 @@
 //! Manifests: objects as users write them, in YAML or JSON, in Kubernetes' shape.
 //!
 //! Every field that is unknown, unsupported or of the wrong type is reported with its position and the likely
-//! intention. All documents are read. Fields and kinds without effect here get a warning. The conversions check the values.
+//! intention. All documents are read. Fields without effect here get a warning. The conversions check the values.
+//! Objects of kinds without a message are read as JSON, which a server checks.
 
 mod advice;
 mod default;
@@ -15,6 +16,7 @@ mod reader;
 pub mod settings;
 mod syntax;
 mod unsupported;
+mod untyped;
 mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,12 +27,13 @@ pub use known::is_kind_elsewhere;
 pub use node::Place;
 pub use object::{KINDS, Kind, ListWriter, Object, Typed, list_to_json, list_to_yaml, to_json, to_yaml};
 pub(crate) use unsupported::is_kept;
+pub use untyped::UntypedDocument;
 pub use value::{parse_value, parse_values};
 
 use node::{Node, Value};
 use reader::{Finding, Notes, Reader};
 
-use crate::text::{quoted, shown};
+use crate::text::shown;
 
 /// Beyond this many, mistakes are not told.
 const ERRORS_MAX: usize = 100;
@@ -50,15 +53,19 @@ impl Document {
     /// field around it stands.
     #[must_use]
     pub fn place(&self, path: &str) -> Place {
-        let mut path = path;
-        loop {
-            if let Some(place) = self.places.get(path) {
-                return *place;
-            }
-            match path.rfind(['.', '[']) {
-                Some(end) => path = &path[..end],
-                None => return Place { line: self.line, column: 1 },
-            }
+        nearest_place(&self.places, self.line, path)
+    }
+}
+
+/// The place of a field, or of the nearest field around it, or else the first line of its document.
+fn nearest_place(places: &BTreeMap<String, Place>, line: u64, mut path: &str) -> Place {
+    loop {
+        if let Some(place) = places.get(path) {
+            return *place;
+        }
+        match path.rfind(['.', '[']) {
+            Some(end) => path = &path[..end],
+            None => return Place { line, column: 1 },
         }
     }
 }
@@ -97,9 +104,9 @@ pub struct Content {
     pub documents: Vec<Document>,
     /// If there is one, the file must not be used.
     pub mistakes: Vec<ManifestError>,
-    /// The objects of kinds that Holdfast lacks.
-    pub skipped: Vec<ManifestError>,
-    /// The fields and objects that have no effect; each sentence once.
+    /// The objects of kinds without a message.
+    pub untyped: Vec<UntypedDocument>,
+    /// The fields that have no effect; each sentence once.
     pub warnings: Vec<ManifestError>,
 }
 
@@ -115,11 +122,11 @@ pub fn read(file_name: &str, text: &str) -> Content {
         found.shift(chunk.lines_before);
         all.documents.extend(found.documents);
         all.findings.extend(found.findings);
-        all.skipped.extend(found.skipped);
+        all.untyped.extend(found.untyped);
         all.warnings.extend(found.warnings);
     }
-    let Found { documents, mut findings, skipped, mut warnings } = all;
-    if documents.is_empty() && findings.is_empty() && skipped.is_empty() && warnings.is_empty() {
+    let Found { documents, mut findings, untyped, mut warnings } = all;
+    if documents.is_empty() && findings.is_empty() && untyped.is_empty() && warnings.is_empty() {
         findings.push(Finding::at(Place { line: 1, column: 1 }, "the file contains no object".to_owned()));
     }
     if !findings.is_empty()
@@ -129,16 +136,16 @@ pub fn read(file_name: &str, text: &str) -> Content {
     }
     let mut seen = BTreeSet::new();
     warnings.retain(|warning| seen.insert(warning.message.clone()));
-    let skipped = skipped.into_iter().map(|finding| located(file_name, finding)).collect();
-    Content { documents, mistakes: errors(file_name, findings), skipped, warnings: errors(file_name, warnings) }
+    Content { documents, mistakes: errors(file_name, findings), untyped, warnings: errors(file_name, warnings) }
 }
 
 /// Reads a file all of whose objects are needed.
 ///
 /// # Errors
-/// Every mistake, or else every object of a kind that Holdfast lacks.
+/// Every mistake, or else every object of a kind without a message.
 pub fn parse(file_name: &str, text: &str) -> Result<Vec<Document>, Vec<ManifestError>> {
-    let Content { documents, mistakes, skipped, .. } = read(file_name, text);
+    let Content { documents, mistakes, untyped, .. } = read(file_name, text);
+    let skipped = errors(file_name, untyped.iter().map(UntypedDocument::refusal).collect());
     [mistakes, skipped].into_iter().find(|errors| !errors.is_empty()).map_or(Ok(documents), Err)
 }
 
@@ -150,7 +157,7 @@ pub fn parse_json(value: &serde_json::Value) -> Result<Object, Vec<ManifestError
     let mut found = Found::default();
     let node = Node::of_json(value);
     found.read(&node);
-    found.findings.append(&mut found.skipped);
+    found.findings.extend(found.untyped.iter().map(UntypedDocument::refusal));
     if found.findings.is_empty() && found.documents.len() != 1 {
         found.note(&node, "", format!("expected one object, not {}", found.documents.len()));
     }
@@ -177,7 +184,7 @@ fn located(file_name: &str, finding: Finding) -> ManifestError {
 struct Found {
     documents: Vec<Document>,
     findings: Vec<Finding>,
-    skipped: Vec<Finding>,
+    untyped: Vec<UntypedDocument>,
     warnings: Vec<Finding>,
 }
 
@@ -200,19 +207,19 @@ impl Found {
             return self.note(kind_node, "kind", message);
         };
         if let Some(item_kind) = kind.strip_suffix("List")
-            && (item_kind.is_empty() || KINDS.iter().any(|known| known.kind == item_kind))
+            && (item_kind.is_empty() || known::all_kinds().any(|known| known == item_kind))
         {
             return self.read_list(node, entries, item_kind);
         }
         if known::is_foreign(node.text("apiVersion").unwrap_or_default(), kind) {
-            return self.leave_out(node, kind);
+            return self.untyped.push(UntypedDocument::of(node));
         }
         let kind = match KINDS.iter().find(|known| known.kind == *kind) {
             Some(known) => *known,
             None => {
                 self.note(kind_node, "kind", known::explain_kind(kind));
                 // With the kind that was probably meant, the rest can be looked at, too.
-                let meant = known::closest(kind, KINDS.iter().map(|known| known.kind));
+                let meant = known::closest(kind, known::all_kinds());
                 match KINDS.iter().find(|known| Some(known.kind) == meant) {
                     Some(known) if !known::is_kind_elsewhere(kind) => *known,
                     _ => return,
@@ -223,20 +230,6 @@ impl Found {
         let is_former = self.check_api_version(node, kind);
         let document = self.read_object(node, kind, is_former);
         self.documents.extend(document.filter(|_| self.findings.len() == known_mistakes));
-    }
-
-    /// Notes an object of a kind that Holdfast lacks.
-    fn leave_out(&mut self, node: &Node, kind: &str) {
-        let name = node.entry("metadata").and_then(|(_, metadata)| metadata.text("name")).unwrap_or_default();
-        let (object, version) =
-            (format!("{} {}", shown(kind), quoted(name)), node.text("apiVersion").unwrap_or_default());
-        match known::why_needless(kind) {
-            Some(reason) => self.warnings.push(Finding::at(node.place, format!("{object} is not needed: {reason}"))),
-            None => {
-                let message = format!("{object} is skipped: Holdfast does not have this kind of {}", shown(version));
-                self.skipped.push(Finding::at(node.place, message));
-            }
-        }
     }
 
     fn note_missing_kind(&mut self, node: &Node, entries: &[(Node, Node)]) {
@@ -336,9 +329,10 @@ impl Found {
 
     /// Moves everything down, to where the document stands in its file.
     fn shift(&mut self, lines: u64) {
-        for finding in self.findings.iter_mut().chain(&mut self.skipped).chain(&mut self.warnings) {
+        for finding in self.findings.iter_mut().chain(&mut self.warnings) {
             finding.place.line += lines;
         }
+        self.untyped.iter_mut().for_each(|document| document.shift(lines));
         for document in &mut self.documents {
             document.line += lines;
             document.places.values_mut().for_each(|place| place.line += lines);

@@ -237,14 +237,14 @@ impl Object {
 /// The form in which a list of objects is printed.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct List<'a> {
+struct List<'a, T> {
     api_version: &'static str,
     kind: &'static str,
-    items: &'a [Object],
+    items: &'a [T],
 }
 
-impl<'a> List<'a> {
-    const fn new(items: &'a [Object]) -> Self {
+impl<'a, T> List<'a, T> {
+    const fn new(items: &'a [T]) -> Self {
         Self { api_version: "v1", kind: "List", items }
     }
 }
@@ -273,7 +273,7 @@ pub fn to_json(value: &impl Serialize) -> Result<String, serde_json::Error> {
 ///
 /// # Errors
 /// As [`to_yaml`].
-pub fn list_to_yaml(items: &[Object]) -> Result<String, serde_json::Error> {
+pub fn list_to_yaml<T: Serialize>(items: &[T]) -> Result<String, serde_json::Error> {
     to_yaml(&List::new(items))
 }
 
@@ -281,7 +281,7 @@ pub fn list_to_yaml(items: &[Object]) -> Result<String, serde_json::Error> {
 ///
 /// # Errors
 /// As [`to_json`].
-pub fn list_to_json(items: &[Object]) -> Result<String, serde_json::Error> {
+pub fn list_to_json<T: Serialize>(items: &[T]) -> Result<String, serde_json::Error> {
     to_json(&List::new(items))
 }
 
@@ -305,7 +305,7 @@ impl ListWriter {
     ///
     /// # Errors
     /// As [`to_json`].
-    pub fn page(&mut self, items: &[Object]) -> Result<String, serde_json::Error> {
+    pub fn page<T: Serialize>(&mut self, items: &[T]) -> Result<String, serde_json::Error> {
         if items.is_empty() {
             return Ok(String::new());
         }
@@ -325,13 +325,13 @@ impl ListWriter {
     /// As [`to_json`].
     pub fn end(self) -> Result<String, serde_json::Error> {
         match (self.has_begun, self.is_yaml) {
-            (false, _) => self.whole(&[]),
+            (false, _) => self.whole::<Object>(&[]),
             (true, true) => Ok(String::new()),
             (true, false) => Ok(Self::JSON_END.to_owned()),
         }
     }
 
-    fn whole(&self, items: &[Object]) -> Result<String, serde_json::Error> {
+    fn whole<T: Serialize>(&self, items: &[T]) -> Result<String, serde_json::Error> {
         if self.is_yaml { list_to_yaml(items) } else { list_to_json(items) }
     }
 }

@@ -258,7 +258,7 @@ const MISTAKES: [(&str, &str, &str); 23] = [
     (
         "kind: StatefulSet",
         "kind: Deployment",
-        "f.yaml:1:1: Deployment \"web\" is skipped: Holdfast does not have this kind of apps/v1",
+        "f.yaml:1:1: Deployment \"web\" of apps/v1 cannot be used here",
     ),
     (
         "spec:\n",

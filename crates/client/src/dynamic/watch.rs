@@ -1,0 +1,134 @@
+//! The changes of the objects of one kind, followed from server to server.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use api::v1;
+use api::v1::objects_client::ObjectsClient;
+use tokio::time::Instant;
+use tonic::{Status, Streaming};
+
+use super::{ApiResource, DynamicObject, ListOptions};
+use crate::connection::{Client, ROUND_PAUSE, is_worth_another_try};
+use crate::error::Error;
+use crate::outage::resuming;
+use crate::read;
+use crate::watch::SILENCE_MAX;
+
+/// The type of a change. An object that begins to match the selectors is added, and one that ceases to is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangeType {
+    /// The object is new.
+    Added,
+    /// The object has changed.
+    Modified,
+    /// The object is gone.
+    Deleted,
+}
+
+/// One change of an object.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Change {
+    /// The type of the change.
+    pub r#type: ChangeType,
+    /// The object after the change, or the last state of a deleted one.
+    pub object: DynamicObject,
+}
+
+/// Changes as they happen. When a server ends or falls silent, the watch goes on at another one: no change is missed, and none
+/// comes twice.
+#[derive(Debug)]
+pub struct Watch {
+    client: Client,
+    request: v1::WatchObjectsRequest,
+    stream: Streaming<v1::WatchObjectsReply>,
+    /// The rest of the last reply.
+    unread: VecDeque<Change>,
+    /// When the stream broke from which nothing has come since.
+    broken_at: Option<Instant>,
+    /// Since when a reply is waited for. It outlasts a call of [`Self::next`] that is dropped.
+    waiting_since: Option<Instant>,
+}
+
+impl Watch {
+    /// Starts to watch after a revision, such as that of a [list](super::list), or else from now on.
+    ///
+    /// # Errors
+    /// As [`Client::read`]; a status with the code `OUT_OF_RANGE` if the changes after `since` are not kept any more.
+    pub async fn start(
+        client: &Client,
+        resource: &ApiResource,
+        options: &ListOptions,
+        since: Option<u64>,
+    ) -> Result<Self, Error> {
+        let since = match since {
+            Some(revision) => revision,
+            // Without a revision, the watch could not go on if it breaks before its first reply.
+            None => crate::objects::status(client, false, client.answer_ms).await?.revision,
+        };
+        let ListOptions { namespace, label_selector, field_selector, with_cells } = options.clone();
+        let request = v1::WatchObjectsRequest {
+            api_version: resource.api_version().to_owned(),
+            kind: resource.kind().to_owned(),
+            namespace,
+            label_selector,
+            field_selector,
+            since_revision: Some(since),
+            with_table: with_cells,
+        };
+        let stream = read!(client, ObjectsClient.watch(request.clone()))?;
+        Ok(Self { client: client.clone(), request, stream, unread: VecDeque::new(), broken_at: None, waiting_since: None })
+    }
+
+    /// The next change.
+    ///
+    /// # Errors
+    /// As [`Watch::start`], if no server goes on with the watch.
+    pub async fn next(&mut self) -> Result<Change, Error> {
+        loop {
+            if let Some(change) = self.unread.pop_front() {
+                return Ok(change);
+            }
+            let silent_at = *self.waiting_since.get_or_insert_with(Instant::now) + SILENCE_MAX;
+            match tokio::time::timeout_at(silent_at, self.stream.message()).await {
+                Ok(Ok(Some(reply))) => self.take(reply)?,
+                Ok(Ok(None)) => self.resume(Status::unavailable("the server ended the watch")).await?,
+                Ok(Err(status)) if is_worth_another_try(&status) => self.resume(status).await?,
+                Ok(Err(status)) => return Err(Error::Status(status)),
+                Err(_) => self.resume(Status::unavailable("the server of the watch is silent")).await?,
+            }
+        }
+    }
+
+    fn take(&mut self, reply: v1::WatchObjectsReply) -> Result<(), Error> {
+        let columns = reply.columns.into();
+        let change = |change: v1::ObjectChange| {
+            let r#type = match change.r#type.as_str() {
+                "ADDED" => ChangeType::Added,
+                "DELETED" => ChangeType::Deleted,
+                _ => ChangeType::Modified,
+            };
+            Ok(Change { r#type, object: DynamicObject::from_wire(change.object, &columns)? })
+        };
+        self.unread = reply.changes.into_iter().map(change).collect::<Result<_, Error>>()?;
+        self.request.since_revision = Some(reply.revision);
+        self.broken_at = None;
+        self.waiting_since = None;
+        Ok(())
+    }
+
+    /// Continues the watch at another server.
+    async fn resume(&mut self, status: Status) -> Result<(), Error> {
+        let broken_at = *self.broken_at.get_or_insert_with(Instant::now);
+        if broken_at.elapsed() >= Duration::from_millis(self.client.answer_ms) {
+            return Err(Error::Status(status));
+        }
+        self.client.prefer_next();
+        tokio::time::sleep(ROUND_PAUSE).await;
+        let (client, request) = (&self.client, &self.request);
+        self.stream = resuming(&status, async { read!(client, ObjectsClient.watch(request.clone())) }).await?;
+        self.waiting_since = None;
+        Ok(())
+    }
+}
