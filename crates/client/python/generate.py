@@ -66,7 +66,7 @@ def write_names(files: list[FileDescriptorProto]) -> None:
 
 def write_blocking_client() -> None:
     """Writes the modules of _sync from those of _async."""
-    for name in ["cache.py", "client.py", "servers.py"]:
+    for name in ["cache.py", "client.py", "dynamic.py", "servers.py"]:
         text = (PACKAGE / "_async" / name).read_text()
         for pattern, replacement in BLOCKING.items():
             text = re.sub(pattern, replacement, text)

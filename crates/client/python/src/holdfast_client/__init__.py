@@ -1,9 +1,9 @@
 """A client of Holdfast clusters. `holdfast_client.aio` has the same for asyncio, and `.testing` clusters for tests."""
 
-from . import rpc, v1
+from . import dynamic, rpc, v1
 from ._sync.cache import Cache
 from ._sync.client import Client
-from .errors import Conflict, HoldfastError, NoCluster, NotFound, OutcomeUnknown, RolloutStuck, Unavailable
+from .errors import Conflict, HoldfastError, NoCluster, NotFound, NotServed, OutcomeUnknown, RolloutStuck, Unavailable
 
 __all__ = [
     "Cache",
@@ -12,9 +12,11 @@ __all__ = [
     "HoldfastError",
     "NoCluster",
     "NotFound",
+    "NotServed",
     "OutcomeUnknown",
     "RolloutStuck",
     "Unavailable",
+    "dynamic",
     "rpc",
     "v1",
 ]

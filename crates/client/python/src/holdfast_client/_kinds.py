@@ -6,6 +6,11 @@ from typing import Any, TypeVar
 from . import rpc, v1
 from ._method import Method
 
+# How many objects are asked for at once. Servers send fewer if these are large.
+PAGE = 1_000
+# How often update() reads an object again because somebody else has changed it.
+CONFLICTS_MAX = 32
+
 Object = TypeVar(
     "Object",
     bound=v1.StatefulSet

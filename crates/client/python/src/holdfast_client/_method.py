@@ -5,6 +5,8 @@ from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 
+from . import v1
+
 Request = TypeVar("Request", bound=Message)
 Reply = TypeVar("Reply", bound=Message)
 
@@ -14,3 +16,8 @@ class Method(Generic[Request, Reply]):
     path: str
     request: type[Request]
     reply: type[Reply]
+
+
+# The calls whose replies are a stream that can go on at another server. The module rpc has those without streams.
+HISTORY_WATCH = Method("/holdfast.v1.History/Watch", v1.WatchRequest, v1.WatchReply)
+OBJECTS_WATCH = Method("/holdfast.v1.Objects/Watch", v1.WatchObjectsRequest, v1.WatchObjectsReply)

@@ -27,6 +27,10 @@ class NotFound(HoldfastError):
     """The object does not exist."""
 
 
+class NotServed(HoldfastError):
+    """The cluster serves no kind of this name."""
+
+
 class Conflict(HoldfastError):
     """Somebody else has changed the object since it was read."""
 

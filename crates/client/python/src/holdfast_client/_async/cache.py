@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import v1
 from .._kinds import Object, calls_for
+from .._method import HISTORY_WATCH
 from ..errors import HoldfastError, Unavailable
 from .runtime import Background, Signal
 from .servers import ATTEMPT, Servers, Stop
@@ -145,7 +146,7 @@ class Cache(Mapping[str, Object]):
         """The pages of a list have several revisions, so they count only with the first whole reply of the watch."""
         kinds = [self._kind.__name__]
         request = v1.WatchRequest(since_revision=revision, kinds=kinds, namespace=self._namespace, with_objects=True)
-        async with aclosing(self._servers.watch(request, math.inf, self._stop)) as replies:
+        async with aclosing(self._servers.watch(HISTORY_WATCH, request, math.inf, self._stop)) as replies:
             async for reply in replies:
                 for watched in reply.objects:
                     field = watched.WhichOneof("object")

@@ -9,22 +9,27 @@ from contextlib import aclosing
 from typing import Any, TypeVar, cast
 
 from .. import rpc, v1
-from .._kinds import Object, calls_for
+from .._kinds import CONFLICTS_MAX, PAGE, Object, calls_for
 from .._location import find_cluster, find_token
-from .._method import Method, Reply, Request
+from .._method import HISTORY_WATCH, Method, Reply, Request
 from ..errors import Conflict, RolloutStuck
 from .cache import Cache
+from .dynamic import Dynamic
 from .runtime import sleep
 from .servers import Servers, Stop
 
-# How many objects are asked for at once. Servers send fewer if these are large.
-PAGE = 1_000
-# How often update() reads an object again because somebody else has changed it.
-CONFLICTS_MAX = 32
+# An apply without any of these keeps the stored ones, unless its mask names them.
+KEPT_IF_ABSENT = ("finalizers", "owner_references")
 # The longest time between two looks at a rollout, in seconds.
 LOOK_MAX = 0.5
 
 Self = TypeVar("Self", bound="Client")
+
+
+def all_paths(object: Any) -> list[str]:
+    """The mask for every field that a user can change."""
+    fields = [field.name for field in object.DESCRIPTOR.fields if field.name not in ("metadata", "status")]
+    return fields + [f"metadata.{field}" for field in ("labels", "annotations", *KEPT_IF_ABSENT)]
 
 
 class Client:
@@ -62,6 +67,11 @@ class Client:
         other = copy.copy(self)
         other.namespace = namespace
         return other
+
+    @property
+    def dynamic(self) -> Dynamic:
+        """Objects of every kind as JSON, also those without a message: `client.dynamic.get("deployment", "web")`."""
+        return Dynamic(self, self._servers)
 
     async def call(self, method: Method[Request, Reply], request: Request, *, timeout: float | None = None) -> Reply:
         """Any call without streams: `call(rpc.Nodes.Cordon, v1.NodeRequest(name="n1"))`. A change is carried out once."""
@@ -114,9 +124,11 @@ class Client:
         while True:
             found = await self.get(kind, name)
             revision = int(found.metadata.resource_version or 0)
+            kept = [field for field in KEPT_IF_ABSENT if getattr(found.metadata, field)]
             change(found)
+            is_emptied = not all(getattr(found.metadata, field) for field in kept)
             try:
-                return await self.apply(found, expected_revision=revision)
+                return await self.apply(found, mask=all_paths(found) if is_emptied else (), expected_revision=revision)
             except Conflict:
                 conflicts += 1
                 if conflicts > CONFLICTS_MAX:
@@ -206,7 +218,7 @@ class Client:
         request = v1.WatchRequest(
             since_revision=since, kinds=names, namespace=namespace, name=name, until_now=not follow
         )
-        async with aclosing(self._servers.watch(request, self.timeout, Stop())) as replies:
+        async with aclosing(self._servers.watch(HISTORY_WATCH, request, self.timeout, Stop())) as replies:
             async for reply in replies:
                 for event in reply.events:
                     if not self.namespace or event.namespace in ("", self.namespace):

@@ -6,8 +6,8 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any
 
 import grpc
+from google.protobuf.message import Message
 
-from .. import v1
 from .._location import OPTIONS, credentials_of
 from .._method import Method, Reply, Request
 from .._status import CLUSTER_ID, error_of
@@ -41,11 +41,9 @@ class Channel:
             call.cancel()
             raise
 
-    def watch(self, request: v1.WatchRequest, metadata: Metadata) -> "Stream":
+    def watch(self, method: Method[Request, Reply], request: Request, metadata: Metadata) -> "Stream":
         """Begins a watch."""
-        stub: Any = self._channel.unary_stream(
-            "/holdfast.v1.History/Watch", v1.WatchRequest.SerializeToString, v1.WatchReply.FromString
-        )
+        stub: Any = self._channel.unary_stream(method.path, method.request.SerializeToString, method.reply.FromString)
         return Stream(stub(request, metadata=metadata), self.address)
 
     async def close(self) -> None:
@@ -59,7 +57,7 @@ class Stream:
     def __init__(self, call: Any, address: str) -> None:
         self._call, self._address = call, address
 
-    async def read(self, timeout: float) -> v1.WatchReply | None:
+    async def read(self, timeout: float) -> Any:
         """The next reply; None at the end. After an error, the stream is of no use."""
         reading = asyncio.ensure_future(self._call.read())
         try:
@@ -71,7 +69,7 @@ class Stream:
             raise error_of(error, self._address) from None
         finally:
             reading.cancel()
-        return reply if isinstance(reply, v1.WatchReply) else None
+        return reply if isinstance(reply, Message) else None
 
     def cancel(self) -> None:
         """Ends the watch."""

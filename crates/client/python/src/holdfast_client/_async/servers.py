@@ -110,22 +110,28 @@ class Servers:
             f"no server answered in {timeout:g} s: {last}", last.code, {**last.facts, "reason": last.reason}
         )
 
-    async def watch(self, request: v1.WatchRequest, timeout: float, stop: Stop) -> AsyncGenerator[v1.WatchReply, None]:
+    async def watch(
+        self, method: Method[Any, Reply], request: v1.WatchRequest | v1.WatchObjectsRequest, timeout: float, stop: Stop
+    ) -> AsyncGenerator[Reply, None]:
         """The replies of a watch that goes on from server to server. It fails after `timeout` without any reply."""
         heard_at, has_warned = time.monotonic(), False
         while not stop.is_set:
             reasons, last = set(), HoldfastError("the server ended the watch", grpc.StatusCode.UNAVAILABLE)
             for address in self._in_turn():
                 try:
-                    stream = stop.stream = (await self._channel(address, ATTEMPT)).watch(request, self._metadata())
+                    stream = stop.stream = (await self._channel(address, ATTEMPT)).watch(
+                        method, request, self._metadata()
+                    )
                     try:
                         while not stop.is_set and (reply := await stream.read(SILENCE)) is not None:
-                            request.since_revision, request.from_oldest = reply.revision, False
+                            request.since_revision = reply.revision
+                            if isinstance(request, v1.WatchRequest):
+                                request.from_oldest = False
                             yield reply
                             heard_at, has_warned = time.monotonic(), False
                     finally:
                         stream.cancel()
-                    if request.until_now:
+                    if isinstance(request, v1.WatchRequest) and request.until_now:
                         return
                 except HoldfastError as error:
                     if not is_worth_another_try(error):

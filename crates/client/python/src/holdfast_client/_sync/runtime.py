@@ -7,7 +7,6 @@ from typing import Any
 
 import grpc
 
-from .. import v1
 from .._location import OPTIONS, credentials_of
 from .._method import Method, Reply, Request
 from .._status import CLUSTER_ID, error_of
@@ -38,11 +37,9 @@ class Channel:
             raise error_of(error, self.address) from None
         return reply, dict(call.initial_metadata()).get(CLUSTER_ID, "")
 
-    def watch(self, request: v1.WatchRequest, metadata: Metadata) -> "Stream":
+    def watch(self, method: Method[Request, Reply], request: Request, metadata: Metadata) -> "Stream":
         """Begins a watch."""
-        stub: Any = self._channel.unary_stream(
-            "/holdfast.v1.History/Watch", v1.WatchRequest.SerializeToString, v1.WatchReply.FromString
-        )
+        stub: Any = self._channel.unary_stream(method.path, method.request.SerializeToString, method.reply.FromString)
         return Stream(stub(request, metadata=metadata), self.address)
 
     def close(self) -> None:
@@ -65,7 +62,7 @@ class Stream:
             if late_at is not None and late_at <= time.monotonic():
                 self.cancel()
 
-    def read(self, timeout: float) -> v1.WatchReply | None:
+    def read(self, timeout: float) -> Any:
         """The next reply; None at the end. After an error, the stream is of no use."""
         self._late_at = time.monotonic() + timeout
         try:
