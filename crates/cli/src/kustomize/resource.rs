@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 /// Kinds of Kubernetes without a namespace.
-pub(super) const CLUSTER_WIDE: [&str; 8] = [
+pub(super) const CLUSTER_WIDE: [&str; 13] = [
     "Namespace",
     "PersistentVolume",
     "StorageClass",
@@ -14,6 +14,11 @@ pub(super) const CLUSTER_WIDE: [&str; 8] = [
     "ClusterRoleBinding",
     "CustomResourceDefinition",
     "PriorityClass",
+    "RuntimeClass",
+    "IngressClass",
+    "CSIDriver",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionPolicyBinding",
     "Node",
 ];
 

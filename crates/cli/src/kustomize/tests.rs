@@ -165,3 +165,34 @@ fn mistakes_are_refused_with_their_file_and_their_cause() {
         assert!(error.contains("kustomization.yaml: ") && error.contains(expected), "{overlay}: {error}");
     }
 }
+
+/// As with `kubectl kustomize`, which also renames the user and the cluster role, because it ignores the kind of a reference.
+#[test]
+fn bindings_and_autoscalers_follow_the_objects_that_they_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let objects = "{apiVersion: v1, kind: ServiceAccount, metadata: {name: app}}
+---
+{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: view}}
+---
+{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: own}, roleRef: {kind: Role, name: view},
+  subjects: [{kind: ServiceAccount, name: app}, {kind: User, name: app}, {kind: ServiceAccount, name: default}]}
+---
+{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: wide}, roleRef: {kind: ClusterRole, name: view},
+  subjects: [{kind: ServiceAccount, name: app, namespace: other}]}
+---
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}}
+---
+{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: scaler}, spec: {scaleTargetRef: {kind: Deployment, name: web}}}
+";
+    std::fs::write(dir.path().join("all.yaml"), objects).unwrap();
+    std::fs::write(dir.path().join("kustomization.yaml"), "{resources: [all.yaml], namePrefix: a-, namespace: shop}")
+        .unwrap();
+    let built = values("built", &build(dir.path()).unwrap()).unwrap();
+    let named = |name: &str| built.iter().find(|object| object["metadata"]["name"] == name).unwrap();
+    let account = |name, namespace| json!({"kind": "ServiceAccount", "name": name, "namespace": namespace});
+    let subjects = json!([account("a-app", "shop"), {"kind": "User", "name": "app"}, account("default", "shop")]);
+    assert_eq!((&named("a-own")["roleRef"]["name"], &named("a-own")["subjects"]), (&json!("a-view"), &subjects));
+    assert_eq!(named("a-wide")["roleRef"]["name"], "view");
+    assert_eq!(named("a-wide")["subjects"][0], account("app", "other"));
+    assert_eq!(named("a-scaler")["spec"]["scaleTargetRef"]["name"], "a-web");
+}

@@ -5,10 +5,10 @@ use regex_lite::Regex;
 use serde_json::{Map, Value, json};
 
 use super::file::{Image, Labels, Pairs};
-use super::resource::{CLUSTER_WIDE, Resource};
+use super::resource::{CLUSTER_WIDE, Place, Resource};
 
 /// The fields that name another object: the field around it, the field itself, and the kind of the object.
-const REFERENCES: [(&str, &str, &str); 15] = [
+const REFERENCES: [(&str, &str, &str); 22] = [
     ("service", "name", "Service"),
     ("configMap", "name", "ConfigMap"),
     ("configMapRef", "name", "ConfigMap"),
@@ -24,7 +24,17 @@ const REFERENCES: [(&str, &str, &str); 15] = [
     ("spec", "priorityClassName", "PriorityClass"),
     ("spec", "storageClassName", "StorageClass"),
     ("spec", "volumeName", "PersistentVolume"),
+    ("spec", "policyName", "ValidatingAdmissionPolicy"),
+    ("tls", "secretName", "Secret"),
+    ("roleRef", "name", "Role"),
+    ("roleRef", "name", "ClusterRole"),
+    ("scaleTargetRef", "name", "Deployment"),
+    ("scaleTargetRef", "name", "ReplicaSet"),
+    ("scaleTargetRef", "name", "StatefulSet"),
 ];
+
+/// The fields around a name that state the kind of the object, too.
+const TYPED_REFERENCES: [&str; 2] = ["roleRef", "scaleTargetRef"];
 
 /// Calls `visit` for every map in a value, with the name of the field that has it or its list.
 fn each_map(value: &mut Value, field: &str, visit: &mut dyn FnMut(&str, &mut Map<String, Value>)) {
@@ -54,10 +64,21 @@ pub(super) fn add_pairs(value: &mut Value, path: &[&str], pairs: &Pairs) {
 }
 
 pub(super) fn set_namespace(resource: &mut Resource, namespace: &str) -> anyhow::Result<()> {
+    if resource.kind().ends_with("RoleBinding") {
+        move_default_account(&mut resource.object, namespace);
+    }
     match resource.kind() {
         "Namespace" => resource.set("name", namespace),
         kind if CLUSTER_WIDE.contains(&kind) => Ok(()),
         _ => resource.set("namespace", namespace),
+    }
+}
+
+/// Every namespace has an account `default`. A binding that names it means that of the new namespace.
+fn move_default_account(binding: &mut Value, namespace: &str) {
+    let subjects = binding.get_mut("subjects").and_then(Value::as_array_mut).into_iter().flatten();
+    for subject in subjects.filter(|subject| subject["kind"] == "ServiceAccount" && subject["name"] == "default") {
+        subject["namespace"] = json!(namespace);
     }
 }
 
@@ -122,8 +143,31 @@ pub(super) fn set_image(resources: &mut [Resource], wanted: &Image) -> anyhow::R
     Ok(())
 }
 
+/// Lets the subjects of bindings follow their accounts, which may have moved to another namespace, too.
+fn follow_accounts(resources: &mut [Resource]) {
+    let accounts = resources.iter().filter(|one| one.kind() == "ServiceAccount");
+    let accounts: Vec<(Vec<Place>, Place)> =
+        accounts.map(|one| (one.places().cloned().collect(), one.place.clone())).collect();
+    let bindings = resources.iter_mut().filter(|one| one.kind().ends_with("RoleBinding"));
+    let subjects = bindings.filter_map(|binding| binding.object.get_mut("subjects")?.as_array_mut()).flatten();
+    for subject in subjects.filter(|subject| subject["kind"] == "ServiceAccount") {
+        let is_named = |place: &Place| {
+            subject["name"] == place.name
+                && subject["namespace"].as_str().is_none_or(|namespace| namespace == place.namespace)
+        };
+        let mut named = accounts.iter().filter(|(places, _)| places.iter().any(is_named));
+        if let (Some((places, present)), None) = (named.next(), named.next()) {
+            subject["name"] = json!(present.name);
+            if places.iter().any(|place| place.namespace != present.namespace) {
+                subject["namespace"] = json!(present.namespace);
+            }
+        }
+    }
+}
+
 /// Lets the fields that name an object by a former name follow it. Refuses a name that may mean several objects.
 pub(super) fn follow_names(resources: &mut [Resource]) -> anyhow::Result<()> {
+    follow_accounts(resources);
     let names = |one: &Resource| one.places().map(|place| place.name.clone()).collect::<Vec<_>>();
     let known =
         |one: &Resource| (one.kind().to_owned(), one.place.namespace.clone(), names(one), one.directories.clone());
@@ -135,6 +179,9 @@ pub(super) fn follow_names(resources: &mut [Resource]) -> anyhow::Result<()> {
         let mut unclear = None;
         each_map(&mut resource.object, "", &mut |around, map| {
             for (_, field, kind) in references.iter().filter(|(known, ..)| *known == around) {
+                if TYPED_REFERENCES.contains(&around) && map.get("kind").is_none_or(|stated| stated != kind) {
+                    continue;
+                }
                 let Some(Value::String(name)) = map.get_mut(*field) else { continue };
                 let reached = known
                     .iter()
