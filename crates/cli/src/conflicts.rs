@@ -1,31 +1,31 @@
 //! The check of `apply --server-side`: finds the fields that a manifest would change, and that something else has changed since the last
-//! apply. The cluster records no managers of fields, so the last applied manifest takes their place.
+//! apply. Changes over gRPC record no managers of fields, so the last applied manifest takes their place.
 
 use api::convert::LAST_APPLIED;
-use api::manifest::{self, Object};
 use client::Client;
-use client::objects::{self, ApplyOptions};
+use client::objects::ApplyOptions;
 use serde_json::Value;
 
-use crate::commands::apply::{applicable, merge, without_server_fields};
+use crate::any_object::{self, AnyObject};
+use crate::commands::apply::{check_applicable, send};
 use crate::error::CliError;
-use crate::manifests::Manifest;
+use crate::merge::{like, merge, without_server_fields};
+use crate::served::Entry;
 
 /// Refuses manifests with such fields.
-pub(crate) async fn refuse(client: &Client, given: &[Manifest]) -> Result<(), CliError> {
+pub(crate) async fn refuse(client: &Client, given: &[Entry<'_>]) -> Result<(), CliError> {
     let mut details = Vec::new();
-    for given in given {
-        let object = given.object();
-        let Some(live) = objects::find(client, applicable(object)?, object.namespace(), object.name()).await? else {
+    for Entry { manifest: given, kind, object } in given {
+        check_applicable(kind)?;
+        let Some(live) = any_object::find(client, kind, object.namespace(), object.name()).await? else {
             continue;
         };
         let last = live.metadata().and_then(|metadata| metadata.annotations.get(LAST_APPLIED));
-        let last = last.and_then(|text| manifest::parse_json(&serde_json::from_str(text).ok()?).ok());
+        let last = last.and_then(|text| like(object, serde_json::from_str(text).ok()?).ok());
         // The servers write values in their own form. The apply itself reports a manifest that they refuse.
-        let stored = async |manifest: &Object| {
+        let stored = async |manifest: &AnyObject| {
             let check = ApplyOptions { dry_run: true, ..ApplyOptions::default() };
-            without_server_fields(&objects::apply(client, merge(manifest, Some(&live)).ok()?, &check).await.ok()?.0)
-                .ok()
+            without_server_fields(&send(client, merge(manifest, Some(&live)).ok()?, None, &check).await.ok()?.0).ok()
         };
         let Some(new) = stored(object).await else { continue };
         // Without an earlier apply, every field that has a value belongs to another client.

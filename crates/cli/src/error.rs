@@ -167,16 +167,15 @@ impl From<client::Error> for CliError {
         match error {
             client::Error::Status(status) => status.into(),
             client::Error::OutcomeUnknown { request_id, status } => {
-                let hint = format!("repeat the same command with --request-id {request_id}: it is carried out only once");
+                let hint =
+                    format!("repeat the same command with --request-id {request_id}: it is carried out only once");
                 Self { message, hint: Some(hint), cause: Cause::OutcomeUnknown, ..Self::from(status) }
             }
             client::Error::NotDone(status) => Self { message, ..Self::from(status) },
-            client::Error::Distrusted(_) => {
-                Self::unreachable(message).hint("check the address and the token: one cluster does not accept the tokens of another")
-            }
-            client::Error::Token(_) => {
-                Self::usage(message).hint("holdfast token create NAME prints one; in the environment: export HOLDFAST_TOKEN=…")
-            }
+            client::Error::Distrusted(_) => Self::unreachable(message)
+                .hint("check the address and the token: one cluster does not accept the tokens of another"),
+            client::Error::Token(_) => Self::usage(message)
+                .hint("holdfast token create NAME prints one; in the environment: export HOLDFAST_TOKEN=…"),
             client::Error::NotRunning => {
                 Self { cause: Cause::NotRunning, ..Self::unreachable(message) }.hint("holdfast status")
             }
@@ -191,10 +190,7 @@ impl From<client::Error> for CliError {
                 let all = if resource.is_namespaced() { " -A" } else { "" };
                 Self::not_found(message).hint(format!("holdfast get {}{all}", resource.word()))
             }
-            client::Error::NotApplicable(_) => Self::refused(message).hint(
-                "apply a StatefulSet, Service, ConfigMap, Secret, PersistentVolumeClaim, PersistentVolume, StorageClass or \
-                 PodDisruptionBudget",
-            ),
+            client::Error::NotApplicable(_) => Self::refused(message).hint("remove it from the manifest"),
             client::Error::NotDeletable(_) => Self::refused(message).hint("holdfast why pod/NAME"),
             client::Error::EventName => Self::refused(message).hint("holdfast events --for KIND/NAME"),
             _ => Self::refused(message),

@@ -1,9 +1,144 @@
 //! Parses the kinds of objects that people type.
 
+use api::kinds::Kinds;
 use api::manifest;
-use client::Resource;
+use client::dynamic::ApiResource;
+use client::{Client, Resource};
 
 use crate::error::CliError;
+
+/// The kinds that `all` means.
+pub(crate) const ALL: [Resource; 3] = [Resource::Pod, Resource::Service, Resource::StatefulSet];
+/// The kinds that it also means, if the cluster serves them and no names are given.
+const ALL_DYNAMIC: [&str; 2] = ["deployments.apps", "replicasets.apps"];
+
+/// A kind of objects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// One with a message and a service of its own.
+    Typed(Resource),
+    /// One that the service `Objects` carries as JSON.
+    Dynamic(ApiResource),
+}
+
+impl Kind {
+    /// Such as "Deployment".
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Typed(resource) => resource.kind(),
+            Self::Dynamic(resource) => resource.kind(),
+        }
+    }
+
+    /// Such as "deployment".
+    pub fn word(&self) -> String {
+        self.name().to_lowercase()
+    }
+
+    /// Such as "deployment.apps".
+    pub(crate) fn qualified_name(&self) -> String {
+        match self {
+            Self::Typed(resource) => resource.qualified_name().to_owned(),
+            Self::Dynamic(resource) => resource.qualified_name(),
+        }
+    }
+
+    /// Such as "deployment.apps/web".
+    pub(crate) fn output_name(&self, name: &str) -> String {
+        format!("{}/{name}", self.qualified_name())
+    }
+
+    /// Whether its objects have a namespace.
+    pub fn is_namespaced(&self) -> bool {
+        match self {
+            Self::Typed(resource) => resource.is_namespaced(),
+            Self::Dynamic(resource) => resource.is_namespaced(),
+        }
+    }
+
+    pub(crate) fn is_namespace(&self) -> bool {
+        self.qualified_name() == "namespace"
+    }
+
+    pub(crate) const fn as_typed(&self) -> Option<Resource> {
+        match self {
+            Self::Typed(resource) => Some(*resource),
+            Self::Dynamic(_) => None,
+        }
+    }
+
+    /// Its row for the service `Objects`, if the kind is that of Deployments.
+    pub(crate) fn as_deployments(&self) -> Option<&ApiResource> {
+        match self {
+            Self::Dynamic(resource) if resource.qualified_name() == "deployment.apps" => Some(resource),
+            Self::Dynamic(_) | Self::Typed(_) => None,
+        }
+    }
+
+    /// The error for an object that does not exist.
+    pub(crate) fn not_found(&self, name: &str) -> CliError {
+        let (word, all) = (self.word(), if self.is_namespaced() { " -A" } else { "" });
+        CliError::not_found(format!("{word} {name:?} not found")).hint(format!("holdfast get {word}{all}"))
+    }
+
+    /// The error of a call about one object, with the same words for all kinds if the object does not exist.
+    pub(crate) fn error_about(&self, name: &str, error: client::Error) -> CliError {
+        if error.is_not_found() { self.not_found(name) } else { error.into() }
+    }
+}
+
+/// The kinds that a command line can name.
+#[derive(Debug, Default)]
+pub(crate) struct Catalogue {
+    served: Vec<ApiResource>,
+}
+
+impl Catalogue {
+    /// Asks the cluster for its kinds, if one of the words may need them. Other mistakes are found without a cluster.
+    pub(crate) async fn for_words(client: &Client, words: &[String]) -> Result<Self, CliError> {
+        let with_kinds = if words.iter().any(|word| word.contains('/')) { words } else { &words[..words.len().min(1)] };
+        let mut kinds = with_kinds.iter().flat_map(|word| word.split('/').next().unwrap_or_default().split(','));
+        let is_needed = kinds.any(|kind| {
+            kind == "all"
+                || (Resource::of_word(&kind.to_ascii_lowercase()).is_none() && manifest::is_kind_elsewhere(kind))
+        });
+        Ok(Self { served: if is_needed { ApiResource::all(client).await? } else { Vec::new() } })
+    }
+
+    /// Parses one kind.
+    pub(crate) fn parse(&self, text: &str) -> Result<Kind, CliError> {
+        if let Some(resource) = Resource::of_word(&text.to_ascii_lowercase()) {
+            return Ok(Kind::Typed(resource));
+        }
+        match self.served.iter().find(|resource| resource.is_named(text)) {
+            // Another spelling, such as statefulsets.v1.apps.
+            Some(resource) => {
+                Ok(Resource::of_kind(resource.kind()).map_or(Kind::Dynamic(resource.clone()), Kind::Typed))
+            }
+            None if is_served_as_json(text) => Err(CliError::refused(format!(
+                "the cluster does not serve {text:?}: that needs version 0.3.0 on all servers"
+            ))
+            .hint("holdfast status")),
+            None => Err(unknown_kind(text)),
+        }
+    }
+
+    /// The kinds that `all` means. With names, it means the same on every cluster.
+    pub(crate) fn all(&self, has_names: bool) -> Vec<Kind> {
+        let more = ALL_DYNAMIC.iter().filter(|_| !has_names);
+        let more = more.filter_map(|name| self.served.iter().find(|resource| resource.is_named(name)));
+        ALL.map(Kind::Typed).into_iter().chain(more.cloned().map(Kind::Dynamic)).collect()
+    }
+}
+
+/// The kinds without a message that servers of this version serve.
+fn json_kinds() -> impl Iterator<Item = &'static api::kinds::ApiResource> {
+    Kinds::built_in().iter().filter(|row| Resource::of_kind(&row.kind).is_none())
+}
+
+fn is_served_as_json(text: &str) -> bool {
+    json_kinds().any(|row| row.names().contains(&text.to_ascii_lowercase()))
+}
 
 /// Every kind with its shortest word, for the help of `get`.
 pub(crate) fn list_of_kinds() -> String {
@@ -11,45 +146,61 @@ pub(crate) fn list_of_kinds() -> String {
         short if short == resource.word() => format!("  {short}\n"),
         short => format!("  {} ({short})\n", resource.word()),
     });
-    format!("Kinds:\n{}  all: pods, services and statefulsets", kinds.collect::<String>())
+    let others = json_kinds().map(|row| match row.short_names.first() {
+        Some(short) => format!("  {} ({short})\n", row.singular()),
+        None => format!("  {}\n", row.singular()),
+    });
+    let kinds: String = kinds.chain(others).collect();
+    format!("Kinds:\n{kinds}  all: pods, services, statefulsets, deployments and replicasets")
 }
 
-/// Parses one kind.
+/// Parses one kind, for a verb that needs its message.
 pub(crate) fn parse_kind(text: &str) -> Result<Resource, CliError> {
+    match Resource::of_word(&text.to_ascii_lowercase()) {
+        Some(resource) => Ok(resource),
+        None if is_served_as_json(text) => Err(for_kubectl(text)),
+        None => Err(unknown_kind(text)),
+    }
+}
+
+/// The error of a verb that does not handle a kind.
+pub(crate) fn for_kubectl(kind: &str) -> CliError {
+    CliError::refused(format!("this command does not handle the kind {kind:?}: use kubectl"))
+        .hint("holdfast kubeconfig --help")
+}
+
+fn unknown_kind(text: &str) -> CliError {
     let typed = text.to_ascii_lowercase();
-    if let Some(resource) = Resource::of_word(&typed) {
-        return Ok(resource);
-    }
-    if matches!(typed.as_str(), "namespace" | "namespaces" | "ns") {
-        return Err(CliError::refused(
-            "there are no Namespace objects: a namespace exists as soon as it contains an object",
-        )
-        .hint("holdfast get KIND -n NAMESPACE"));
-    }
     if manifest::is_kind_elsewhere(&typed) {
-        return Err(CliError::refused(format!("{text:?} is known to Kubernetes, not supported here"))
-            .hint("holdfast get --help lists the kinds"));
+        return CliError::refused(format!("{text:?} is known to Kubernetes, not supported here"))
+            .hint("holdfast get --help lists the kinds");
     }
-    let known = Resource::all().flat_map(|resource| resource.words().iter().copied()).chain(["all"]);
-    let closest = known.map(|known| (strsim::damerau_levenshtein(known, &typed), known)).min();
+    let known = Kinds::built_in().iter().flat_map(|row| row.names()).chain(["all".to_owned()]);
+    let closest = known.map(|known| (strsim::damerau_levenshtein(&known, &typed), known)).min();
     let error = CliError::refused(format!("there is no kind {text:?}"));
-    Err(match closest {
+    match closest {
         Some((distance, known)) if distance <= 1 + typed.len() / 4 => error.hint(format!("did you mean {known:?}?")),
         _ => error.hint("holdfast get --help"),
-    })
+    }
 }
 
 /// Parses kinds joined by commas; `all` is pods, services and sets.
 pub fn parse_kinds(text: &str) -> Result<Vec<Resource>, CliError> {
-    let mut resources = Vec::new();
+    parse_list(text, &ALL, &parse_kind)
+}
+
+/// Parses kinds joined by commas. Each is in the result once.
+pub(crate) fn parse_list<K: Clone + PartialEq>(
+    text: &str,
+    all: &[K],
+    parse: &impl Fn(&str) -> Result<K, CliError>,
+) -> Result<Vec<K>, CliError> {
+    let mut kinds = Vec::new();
     for part in text.split(',').filter(|part| !part.is_empty()) {
-        let found = match part {
-            "all" => vec![Resource::Pod, Resource::Service, Resource::StatefulSet],
-            _ => vec![parse_kind(part)?],
-        };
-        resources.extend(found.into_iter().filter(|resource| !resources.contains(resource)).collect::<Vec<_>>());
+        let found = if part == "all" { all.to_vec() } else { vec![parse(part)?] };
+        kinds.extend(found.into_iter().filter(|kind| !kinds.contains(kind)).collect::<Vec<_>>());
     }
-    Ok(resources)
+    Ok(kinds)
 }
 
 #[cfg(test)]
@@ -61,5 +212,20 @@ mod tests {
         let error = parse_kind("statefulest").unwrap_err();
         assert_eq!(error.hint.as_deref(), Some("did you mean \"statefulset\"?"));
         assert!(parse_kind("podz").unwrap_err().hint.unwrap().contains("pod"));
+        assert_eq!(parse_kind("deploymnt").unwrap_err().hint.as_deref(), Some("did you mean \"deployment\"?"));
+    }
+
+    #[test]
+    fn a_kind_without_a_message_is_refused_with_the_reason() {
+        assert!(parse_kind("deploy").unwrap_err().message.contains("use kubectl"));
+        assert!(parse_kind("jobs").unwrap_err().message.contains("not supported here"));
+        assert!(Catalogue::default().parse("deploy").unwrap_err().message.contains("needs version 0.3.0"));
+    }
+
+    #[test]
+    fn the_cluster_is_asked_for_every_name_of_such_a_kind() {
+        for name in json_kinds().flat_map(|row| row.names()) {
+            assert!(manifest::is_kind_elsewhere(&name), "{name}");
+        }
     }
 }

@@ -7,11 +7,13 @@
 //! * `output/` has the tables and the other forms of output.
 //! * `past/` reads the files that local clusters and runs of scenarios leave behind.
 
+mod any_object;
 pub mod assignments;
 pub mod commands;
 mod conflicts;
 pub mod daemon;
 mod deletion;
+mod deployments;
 pub mod error;
 pub mod globals;
 pub mod kinds;
@@ -19,12 +21,14 @@ mod kubeconfig;
 mod kustomize;
 pub mod local;
 pub mod manifests;
+mod merge;
 mod missing_images;
 pub mod options;
 pub mod output;
 pub mod past;
 mod request_id;
 pub mod selectors;
+mod served;
 mod stored_object;
 pub mod targets;
 pub mod terminal;

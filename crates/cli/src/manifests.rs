@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-use api::manifest::{self, Document, ManifestError, Object};
+use api::manifest::{self, Document, ManifestError, Object, UntypedDocument};
 use clap::Args;
 use serde_json::Value;
 
@@ -24,24 +24,81 @@ const FILE_BYTES_MAX: u64 = 256 << 20;
 pub struct Manifest {
     /// The name of the file.
     pub(crate) file: String,
-    document: Document,
+    /// The namespace of the command line, for an object that names none.
+    pub(crate) namespace: Option<String>,
+    pub(crate) body: Body,
+}
+
+/// The object of a manifest.
+#[derive(Debug)]
+pub(crate) enum Body {
+    /// Of a kind with a message.
+    Typed(Document),
+    /// Of any other kind, which the cluster may serve or not.
+    Untyped(UntypedDocument),
 }
 
 impl Manifest {
-    /// The object that the document describes.
-    pub fn object(&self) -> &Object {
-        &self.document.object
+    /// The object that the document describes, if its kind has a message.
+    pub const fn object(&self) -> Option<&Object> {
+        match &self.body {
+            Body::Typed(document) => Some(&document.object),
+            Body::Untyped(_) => None,
+        }
+    }
+
+    /// The kind of its object, such as "Deployment".
+    pub fn kind(&self) -> &str {
+        match &self.body {
+            Body::Typed(document) => document.object.kind().kind,
+            Body::Untyped(document) => document.kind(),
+        }
+    }
+
+    /// The name of its object.
+    pub fn name(&self) -> &str {
+        match &self.body {
+            Body::Typed(document) => document.object.name(),
+            Body::Untyped(document) => document.name(),
+        }
+    }
+
+    /// The image of each container that will run, and whether the container has a command.
+    pub(crate) fn images(&self) -> Vec<(&str, bool)> {
+        match &self.body {
+            Body::Typed(document) => {
+                let specs = document.object.pod_spec().into_iter();
+                let containers = specs.flat_map(|(spec, _)| spec.init_containers.iter().chain(&spec.containers));
+                containers.map(|container| (container.image.as_str(), !container.command.is_empty())).collect()
+            }
+            Body::Untyped(document) if ["Deployment", "ReplicaSet"].contains(&document.kind()) => {
+                let spec = &document.json["spec"]["template"]["spec"];
+                let containers = ["initContainers", "containers"].into_iter().filter_map(|list| spec[list].as_array());
+                containers
+                    .flatten()
+                    .filter_map(|one| Some((one["image"].as_str()?, !one["command"][0].is_null())))
+                    .collect()
+            }
+            Body::Untyped(_) => Vec::new(),
+        }
+    }
+
+    fn place(&self, path: &str) -> manifest::Place {
+        match &self.body {
+            Body::Typed(document) => document.place(path),
+            Body::Untyped(document) => document.place(path),
+        }
     }
 
     /// A sentence about a field, after its file, line and column.
     pub(crate) fn located(&self, path: &str, sentence: &str) -> String {
-        let place = self.document.place(path);
+        let place = self.place(path);
         format!("{}:{}:{}: {sentence}", self.file, place.line, place.column)
     }
 
     /// The mistakes in its values that can be found without a cluster.
     pub(crate) fn findings(&self) -> Vec<String> {
-        let findings = api::convert::findings(self.object());
+        let findings = self.object().map(api::convert::findings).unwrap_or_default();
         findings.iter().map(|finding| self.located(&finding.path, &finding.to_string())).collect()
     }
 }
@@ -64,9 +121,7 @@ pub struct Sources {
 #[derive(Debug, Default)]
 pub struct Manifests {
     pub objects: Vec<Manifest>,
-    /// A line for each object of a kind that Holdfast lacks.
-    skipped: Vec<String>,
-    /// A line for each field and object without effect.
+    /// A line for each field without effect.
     warnings: Vec<String>,
 }
 
@@ -98,45 +153,32 @@ impl Manifests {
             let content = manifest::read(&name, &text);
             mistakes.extend(content.mistakes.iter().map(ToString::to_string));
             hint = hint.or_else(|| content.mistakes.into_iter().find_map(|mistake| mistake.hint));
-            all.skipped.extend(content.skipped.iter().map(ToString::to_string));
             all.warnings.extend(content.warnings.iter().map(ToString::to_string));
-            all.objects.extend(content.documents.into_iter().map(|document| Manifest { file: name.clone(), document }));
+            let bodies =
+                content.documents.into_iter().map(Body::Typed).chain(content.untyped.into_iter().map(Body::Untyped));
+            let first = all.objects.len();
+            all.objects.extend(bodies.map(|body| Manifest {
+                file: name.clone(),
+                namespace: namespace.map(str::to_owned),
+                body,
+            }));
+            all.objects[first..].sort_by_key(|given| given.place(""));
         }
         if !mistakes.is_empty() {
             mistakes.extend(all.objects.iter().flat_map(Manifest::findings));
             let check = "correct the manifest, then check it with: holdfast apply --dry-run -f FILE".to_owned();
             return Err(nothing_changed(mistakes).hint(hint.unwrap_or(check)));
         }
-        for endpoints in all.objects.extract_if(.., |given| matches!(given.object(), Object::Endpoints(_))) {
-            let name = endpoints.object().name();
-            all.skipped.push(
-                endpoints
-                    .located("", &format!("Endpoints {name:?} is skipped: only the selector of a service finds pods")),
-            );
-        }
-        if let Some(namespace) = namespace {
-            all.objects.iter_mut().for_each(|given| set_namespace(&mut given.document.object, namespace));
+        for given in &mut all.objects {
+            if let (Body::Typed(document), Some(namespace)) = (&mut given.body, namespace) {
+                set_namespace(&mut document.object, namespace);
+            }
         }
         Ok(all)
     }
 
     pub fn print_warnings(&self) {
         self.warnings.iter().for_each(|line| print::note(format!("warning: {line}")));
-    }
-
-    /// Names the skipped objects, for verbs that have done their work without them.
-    pub fn print_skipped(&self) {
-        self.skipped.iter().for_each(|line| print::note(format!("warning: {line}")));
-    }
-
-    /// The error that names the skipped objects, if there are any.
-    pub(crate) fn check_skipped(self) -> Result<(), CliError> {
-        let count = match self.skipped.len() {
-            0 => return Ok(()),
-            1 => "1 object was".to_owned(),
-            count => format!("{count} objects were"),
-        };
-        Err(CliError { details: self.skipped, ..CliError::refused(format!("{count} skipped")) })
     }
 }
 
@@ -162,13 +204,16 @@ fn refusal(beginning: &str, mistakes: Vec<String>) -> CliError {
 pub fn read_classes(text: &str) -> Vec<Manifest> {
     let file = "storage-classes.yaml";
     let documents = manifest::parse(file, text).expect("invariant: what is built in is well-formed");
-    documents.into_iter().map(|document| Manifest { file: file.to_owned(), document }).collect()
+    documents
+        .into_iter()
+        .map(|document| Manifest { file: file.to_owned(), namespace: None, body: Body::Typed(document) })
+        .collect()
 }
 
 /// The commands that make the built-in storage classes.
 pub(crate) fn class_commands() -> Vec<domain::Command> {
     let command = |given: &Manifest| {
-        let manifest::Object::StorageClass(object) = given.object() else { return None };
+        let Some(Object::StorageClass(object)) = given.object() else { return None };
         let (class, labels, annotations, spec) = api::convert::class_from_wire(object).ok()?;
         Some(domain::Command::ApplyClass { class, spec, labels, annotations })
     };

@@ -15,13 +15,12 @@ use crate::output::print;
 /// Prints a note for each missing image. The images of another cluster, or of another user, are not known here.
 pub(crate) async fn warn(address: &ClusterAddress, given: &[Manifest]) {
     let (Some(catalogue), store) = (catalogue_of(address), Store::of_user()) else { return };
-    let specs = given.iter().filter_map(|given| given.object().pod_spec());
-    let containers = specs.flat_map(|(spec, _)| spec.init_containers.iter().chain(&spec.containers));
     let has_run = |image: &str| local_dir(address).is_ok_and(|dir| agent::used_images::mark(dir, image).exists());
-    let missing = containers.filter(|one| has_run(&one.image) || !catalogue.knows(&one.image));
-    let missing = missing.filter(|one| store.find(&one.image).is_ok_and(|found| found.is_none()));
+    let missing =
+        given.iter().flat_map(Manifest::images).filter(|(image, _)| has_run(image) || !catalogue.knows(image));
+    let missing = missing.filter(|(image, _)| store.find(image).is_ok_and(|found| found.is_none()));
     let missing: BTreeSet<(&str, bool)> =
-        missing.map(|one| (one.image.as_str(), one.command.is_empty() || has_run(&one.image))).collect();
+        missing.map(|(image, has_command)| (image, !has_command || has_run(image))).collect();
     if missing.is_empty() || has_stand_in(&Client::new(address)).await {
         return;
     }

@@ -5,20 +5,27 @@ use api::manifest::{self, Object};
 use api::v1;
 use api::v1::nodes_client::NodesClient;
 use api::v1::pods_client::PodsClient;
+use client::dynamic::{self, ApiResource, Patch, WriteOptions};
 use client::objects::{self, ApplyOptions};
 use client::{Client, Resource, change, request_id_or_new};
 use serde_json::{Value, json};
 
+use crate::any_object::{self, AnyObject};
 use crate::error::CliError;
+use crate::kinds::Kind;
+use crate::output::print;
 
 /// How often a change is repeated because somebody else has changed the object meanwhile.
 pub(crate) const CONFLICTS_MAX: usize = 15;
+
+/// The fields of `metadata` that users can change.
+const CHANGEABLE_METADATA: [&str; 4] = ["labels", "annotations", "finalizers", "ownerReferences"];
 
 /// An object of the cluster that a verb changes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoredObject<'a> {
     pub(crate) client: &'a Client,
-    pub(crate) resource: Resource,
+    pub(crate) kind: &'a Kind,
     pub(crate) namespace: &'a str,
     pub(crate) name: &'a str,
     pub(crate) request_id: Option<&'a String>,
@@ -32,26 +39,49 @@ impl StoredObject<'_> {
     ) -> Result<bool, CliError> {
         let mut conflicts = 0;
         loop {
-            let (_, object) = objects::get(self.client, self.resource, self.namespace, self.name).await?;
+            let (revision, object) = any_object::get(self.client, self.kind, self.namespace, self.name).await?;
             let before = serde_json::to_value(&object)?;
             let mut after = before.clone();
             change(&mut after)?;
             if after == before {
                 return Ok(false);
             }
-            match self.put(&object, &before, &after).await {
+            let written = match &object {
+                AnyObject::Typed(Object::Pod(_) | Object::Node(_)) => {
+                    self.put_metadata(&before, &after, revision).await
+                }
+                AnyObject::Typed(object) => self.put(object, &after).await,
+                AnyObject::Dynamic(object) => self.replace(after, object.revision()).await,
+            };
+            match written {
                 Err(error) if error.is_conflict() && conflicts < CONFLICTS_MAX => conflicts += 1,
                 result => return result.map(|()| true),
             }
         }
     }
 
-    async fn put(&self, object: &Object, before: &Value, after: &Value) -> Result<(), CliError> {
-        let version = object.metadata().map_or("", |metadata| &metadata.resource_version);
-        let expected_revision = version.parse().ok();
-        if matches!(self.resource, Resource::Pod | Resource::Node) {
-            return self.put_metadata(before, after, expected_revision).await;
-        }
+    /// Patches the object on the server, with the merge keys of its kind. Returns whether that made a difference.
+    pub(crate) async fn patch(
+        &self,
+        resource: &ApiResource,
+        patch: &Patch,
+        expected_revision: Option<u64>,
+    ) -> Result<bool, CliError> {
+        let options = WriteOptions { expected_revision, request_id: self.request_id.cloned(), dry_run: false };
+        let changed = dynamic::patch(self.client, resource, self.namespace, self.name, patch, &options).await;
+        let changed = changed.map_err(|error| self.kind.error_about(self.name, error))?;
+        changed.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+        Ok(changed.is_changed)
+    }
+
+    async fn replace(&self, after: Value, expected_revision: Option<u64>) -> Result<(), CliError> {
+        let options = WriteOptions { expected_revision, request_id: self.request_id.cloned(), dry_run: false };
+        let changed = dynamic::apply(self.client, &after.into(), &options).await?;
+        changed.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+        Ok(())
+    }
+
+    async fn put(&self, object: &Object, after: &Value) -> Result<(), CliError> {
         let changed = parse(after)?;
         if (changed.kind(), changed.namespace(), changed.name()) != (object.kind(), object.namespace(), object.name()) {
             return Err(CliError::refused("the kind, namespace and name of an object cannot be changed"));
@@ -62,33 +92,34 @@ impl StoredObject<'_> {
         Ok(())
     }
 
-    /// Writes labels, annotations and finalizers: users can change nothing else of pods and nodes.
-    async fn put_metadata(
-        &self,
-        before: &Value,
-        after: &Value,
-        expected_revision: Option<u64>,
-    ) -> Result<(), CliError> {
+    /// Writes labels, annotations, finalizers and owners: users can change nothing else of pods and nodes. The object was read at
+    /// `revision`.
+    async fn put_metadata(&self, before: &Value, after: &Value, revision: u64) -> Result<(), CliError> {
+        let is_pod = *self.kind == Kind::Typed(Resource::Pod);
         let without_metadata = |object: &Value| {
             let mut object = object.clone();
             if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
-                metadata.remove("labels");
-                metadata.remove("annotations");
-                if self.resource == Resource::Pod {
-                    metadata.remove("finalizers");
-                }
+                metadata.retain(|field, _| !CHANGEABLE_METADATA.contains(&field.as_str()));
             }
             object
         };
         if without_metadata(before) != without_metadata(after) {
-            let word = self.resource.word();
-            let more = if self.resource == Resource::Pod { ", and its finalizers" } else { "" };
-            return Err(CliError::refused(format!("only labels and annotations of a {word} can be changed{more}"))
-                .hint(match self.resource {
-                    Resource::Pod => "change the template of its set",
-                    _ => "the agent sets the other fields of its node when it starts: holdfast agent --help",
-                }));
+            let word = self.kind.word();
+            let message =
+                format!("only labels and annotations of a {word} can be changed, and its finalizers and owners");
+            return Err(CliError::refused(message).hint(match is_pod {
+                true => "change the template of its set",
+                false => "the agent sets the other fields of its node when it starts: holdfast agent --help",
+            }));
         }
+        let differs = |field: &str| before["metadata"][field] != after["metadata"][field];
+        // The call Mark has no field for these.
+        if differs("ownerReferences") || (!is_pod && differs("finalizers")) {
+            let resource = ApiResource::find(self.client, self.kind.name()).await?;
+            let patch = Patch::Merge(metadata_patch(&before["metadata"], &after["metadata"]));
+            return self.patch(&resource, &patch, Some(revision)).await.map(drop);
+        }
+        let expected_revision = before["metadata"]["resourceVersion"].as_str().and_then(|version| version.parse().ok());
         let texts = |field: &str| -> Result<_, CliError> {
             let found = after.pointer(&format!("/metadata/{field}")).cloned().unwrap_or_else(|| json!({}));
             Ok(serde_json::from_value(found)?)
@@ -100,14 +131,13 @@ impl StoredObject<'_> {
             annotations: texts("annotations")?,
             request_id: request_id_or_new(self.request_id)?,
             expected_revision,
-            finalizers: Some(v1::Finalizers {
-                names: match after.pointer("/metadata/finalizers") {
-                    Some(found) => serde_json::from_value(found.clone())?,
-                    None => Vec::new(),
-                },
-            }),
+            finalizers: match after.pointer("/metadata/finalizers") {
+                _ if !is_pod => None,
+                Some(found) => Some(v1::Finalizers { names: serde_json::from_value(found.clone())? }),
+                None => Some(v1::Finalizers::default()),
+            },
         };
-        if self.resource == Resource::Pod {
+        if is_pod {
             change!(self.client, PodsClient.mark(request))?;
         } else {
             change!(self.client, NodesClient.mark(request))?;
@@ -116,8 +146,22 @@ impl StoredObject<'_> {
     }
 
     pub(crate) fn output_name(&self) -> String {
-        format!("{}/{}", self.resource.qualified_name(), self.name)
+        self.kind.output_name(self.name)
     }
+}
+
+/// The merge patch that makes the changeable fields of `before` as they are in `after`.
+fn metadata_patch(before: &Value, after: &Value) -> Value {
+    let mut patch = json!({});
+    for field in CHANGEABLE_METADATA.into_iter().filter(|field| before[field] != after[field]) {
+        patch[field] = after[field].clone();
+        if let (Value::Object(former), Value::Object(entries)) = (&before[field], &mut patch[field]) {
+            for key in former.keys() {
+                entries.entry(key).or_insert(Value::Null);
+            }
+        }
+    }
+    json!({"metadata": patch})
 }
 
 /// Parses a changed object, with the same checks as a manifest.

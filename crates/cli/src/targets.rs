@@ -9,24 +9,29 @@ use api::v1::pods_client::PodsClient;
 use api::v1::services_client::ServicesClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
-use client::{Client, Resource, objects, read};
+use client::{Client, Resource, read};
 
+use crate::any_object::Pages;
 use crate::error::CliError;
-use crate::kinds::{parse_kind, parse_kinds};
+use crate::kinds::{ALL, Catalogue, Kind, parse_kind, parse_list};
 use crate::output::print;
 
 /// The kinds or objects that a command line names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Targets {
+pub enum Targets<K = Resource> {
     /// Every object of these kinds.
-    Kinds(Vec<Resource>),
+    Kinds(Vec<K>),
     /// These objects.
-    Objects(Vec<(Resource, String)>),
+    Objects(Vec<(K, String)>),
 }
 
-impl Targets {
+impl<K: Clone + PartialEq> Targets<K> {
     /// Parses `KIND[,KIND…] [NAME…]` and `KIND/NAME…`.
-    pub fn parse(words: &[String]) -> Result<Self, CliError> {
+    fn parse_with(
+        words: &[String],
+        all: &[K],
+        parse_kind: impl Fn(&str) -> Result<K, CliError>,
+    ) -> Result<Self, CliError> {
         let Some((first, rest)) = words.split_first() else {
             return Err(CliError::usage("expected a kind, such as `pods`").hint("holdfast get --help"));
         };
@@ -37,20 +42,40 @@ impl Targets {
             };
             return Ok(Self::Objects(words.iter().map(pair).collect::<Result<_, _>>()?));
         }
-        let kinds = parse_kinds(first)?;
+        let kinds = parse_list(first, all, &parse_kind)?;
         if rest.is_empty() {
             return Ok(Self::Kinds(kinds));
         }
-        let objects = kinds.iter().flat_map(|kind| rest.iter().map(|name| (*kind, name.clone()))).collect();
+        let objects = kinds.iter().flat_map(|kind| rest.iter().map(|name| (kind.clone(), name.clone()))).collect();
         Ok(Self::Objects(objects))
+    }
+
+    /// The object, if exactly one is named.
+    pub(crate) fn one(self) -> Result<(K, String), CliError> {
+        match self {
+            Self::Objects(mut objects) if objects.len() == 1 => Ok(objects.remove(0)),
+            _ => Err(CliError::usage("expected one object: KIND NAME or KIND/NAME")),
+        }
+    }
+}
+
+impl Targets<Kind> {
+    /// Parses words that may name any kind that the cluster serves.
+    pub(crate) async fn resolve(client: &Client, words: &[String]) -> Result<Self, CliError> {
+        let catalogue = Catalogue::for_words(client, words).await?;
+        Self::parse_with(words, &catalogue.all(words.len() > 1), |kind| catalogue.parse(kind))
+    }
+}
+
+impl Targets {
+    /// Parses words that name kinds with a message.
+    pub fn parse(words: &[String]) -> Result<Self, CliError> {
+        Self::parse_with(words, &ALL, parse_kind)
     }
 
     /// Parses words that must name exactly one object.
     pub fn parse_one(words: &[String]) -> Result<(Resource, String), CliError> {
-        match Self::parse(words)? {
-            Self::Objects(objects) if objects.len() == 1 => Ok(objects[0].clone()),
-            _ => Err(CliError::usage("expected one object: KIND NAME or KIND/NAME")),
-        }
+        Self::parse(words)?.one()
     }
 
     /// Parses words that must name one set.
@@ -101,14 +126,14 @@ pub async fn find_objects(
     words: &[String],
     selection: &Selection,
     namespace: &str,
-) -> Result<Vec<(Resource, String)>, CliError> {
-    match Targets::parse(words)? {
+) -> Result<Vec<(Kind, String)>, CliError> {
+    match Targets::resolve(client, words).await? {
         Targets::Kinds(kinds) if selection.is_given() => {
             let mut chosen = Vec::new();
-            for resource in kinds {
-                let mut pages = objects::Pages::new(client, resource, namespace, &selection.selector);
+            for kind in kinds {
+                let mut pages = Pages::new(client, &kind, namespace, &selection.selector);
                 while let Some((_, found)) = pages.next().await? {
-                    chosen.extend(found.iter().map(|object| (resource, object.name().to_owned())));
+                    chosen.extend(found.iter().map(|object| (kind.clone(), object.name().to_owned())));
                 }
             }
             Ok(chosen)
@@ -129,7 +154,7 @@ pub(crate) async fn find_objects_to_change(
     words: &[String],
     selection: &Selection,
     namespace: &str,
-) -> Result<Vec<(Resource, String)>, CliError> {
+) -> Result<Vec<(Kind, String)>, CliError> {
     let objects = find_objects(client, words, selection, namespace).await?;
     if objects.is_empty() {
         print::note("No resources found");

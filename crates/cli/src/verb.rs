@@ -86,12 +86,14 @@ pub enum Verb {
     Describe(Describe),
     /// Delete objects.
     Delete(Delete),
-    /// Change the number of pods of StatefulSets.
+    /// Change the number of pods of StatefulSets, Deployments and ReplicaSets.
     Scale(Scale),
     /// Change the images, variables or resources of a StatefulSet.
     #[command(subcommand)]
     Set(Set),
     /// Follow, undo, restart or pause the rollout of a StatefulSet.
+    ///
+    /// `status` and `restart` also take a Deployment.
     #[command(subcommand)]
     Rollout(Rollout),
     /// Change the labels of objects.

@@ -307,7 +307,10 @@ pub(super) fn explain_kind(kind: &str) -> String {
         Some(meant) => format!("kind {shown}: did you mean {meant:?}?"),
         None => {
             let all: Vec<_> = KINDS.iter().map(|known| known.kind).collect();
-            format!("kind {shown} is unknown: the kinds are {}, and those that `holdfast get --help` adds", all.join(", "))
+            format!(
+                "kind {shown} is unknown: the kinds are {}, and those that `holdfast get --help` adds",
+                all.join(", ")
+            )
         }
     }
 }

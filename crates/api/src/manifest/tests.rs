@@ -255,11 +255,7 @@ const MISTAKES: [(&str, &str, &str); 23] = [
     ("apiVersion: apps/v1", "#", "f.yaml:2:1: `apiVersion` is missing: `apiVersion: apps/v1`"),
     ("kind: StatefulSet", "#", "f.yaml:1:1: `kind` is missing, such as `kind: StatefulSet`"),
     ("kind: StatefulSet", "Kind: StatefulSet", "f.yaml:2:1: unknown field `Kind`, did you mean `kind`?"),
-    (
-        "kind: StatefulSet",
-        "kind: Deployment",
-        "f.yaml:1:1: Deployment \"web\" of apps/v1 cannot be used here",
-    ),
+    ("kind: StatefulSet", "kind: Deployment", "f.yaml:1:1: Deployment \"web\" of apps/v1 cannot be used here"),
     (
         "spec:\n",
         "\u{a0}\u{a0}a: 1\nspec:\n",
@@ -376,11 +372,11 @@ fn what_tools_and_servers_write_is_read() {
 }
 
 #[test]
-fn a_deep_definition_is_skipped() {
+fn a_deep_definition_is_read() {
     let deep = format!("{}1{}", "{a: ".repeat(node::DEPTH_MAX - 2), "}".repeat(node::DEPTH_MAX - 2));
     let content =
         read("f", &format!("apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec: {deep}"));
-    assert_eq!((content.mistakes, content.skipped.len()), (Vec::new(), 1));
+    assert_eq!((content.mistakes, content.untyped.len()), (Vec::new(), 1));
 }
 
 #[test]

@@ -27,7 +27,9 @@ impl UntypedDocument {
         let mistakes = findings.into_iter().map(|finding| (finding.place, finding.message)).collect();
         let mut document = Self { json, line: node.place.line, places, mistakes };
         if document.name().is_empty() {
-            document.mistakes.push((document.place("metadata.name"), "metadata.name: must be given, as a string".to_owned()));
+            document
+                .mistakes
+                .push((document.place("metadata.name"), "metadata.name: must be given, as a string".to_owned()));
         }
         document
     }

@@ -1,18 +1,21 @@
 //! `apply`: creates and changes objects as manifests say. All manifests are checked before the first is applied.
 
-use api::convert::LAST_APPLIED;
-use api::manifest::{self, Object};
-use api::patch::three_way;
+use api::manifest::Object;
 use clap::{Args, ValueEnum};
+use client::dynamic::{self, WriteOptions};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
-use serde_json::Value;
 
+use crate::any_object::{self, AnyObject};
 use crate::commands::readiness::Waiting;
+use crate::deployments::Deployment;
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::manifests::{Manifest, Sources, nothing_changed, with_location};
+use crate::merge::{merge, without_server_fields};
 use crate::output::duration;
 use crate::output::print;
+use crate::served::{Entry, Served};
 use crate::stored_object::CONFLICTS_MAX;
 use crate::{conflicts, missing_images};
 
@@ -34,7 +37,7 @@ pub struct Apply {
     #[arg(long, num_args = 0..=1, require_equals = true, default_value = "none", default_missing_value = "server",
         hide_default_value = true, value_enum)]
     dry_run: DryRun,
-    /// Wait until all sets of the manifests are ready.
+    /// Wait until all sets and deployments of the manifests are ready.
     #[arg(long)]
     wait: bool,
     /// Time after which --wait gives up.
@@ -58,8 +61,9 @@ pub(crate) async fn run(
     request_id: Option<&String>,
 ) -> Result<(), CliError> {
     let (client, manifests) = (&Client::new(address), args.sources.read(namespace)?);
-    let given = &manifests.objects;
     manifests.print_warnings();
+    let served = Served::find(client, &manifests.objects).await?;
+    let given = &served.entries;
     if request_id.is_some() && given.len() != 1 {
         return Err(CliError::usage(format!(
             "--request-id repeats one change: expected one object, not {}",
@@ -72,15 +76,32 @@ pub(crate) async fn run(
         conflicts::refuse(client, given).await?;
     }
     let report = if args.server_side { Report::ServerSide } else { Report::Changes };
-    let sets = apply_all(client, given, &options, report).await?;
-    missing_images::warn(address, given).await;
+    apply_entries(client, given, &options, report).await?;
+    missing_images::warn(address, &manifests.objects).await;
     if args.wait && !is_dry {
+        let sets = sets_among(given);
         let mut waiting = Waiting::new(client, &sets);
         for (namespace, name) in &sets {
             waiting.until_ready(namespace, name, args.timeout).await?;
         }
+        wait_for_deployments(client, given, args.timeout).await?;
     }
-    manifests.check_skipped()
+    served.check_skipped()
+}
+
+fn sets_among(given: &[Entry<'_>]) -> Vec<(String, String)> {
+    let sets = given.iter().filter(|entry| entry.kind == Kind::Typed(Resource::StatefulSet));
+    sets.map(|entry| (entry.object.namespace().to_owned(), entry.object.name().to_owned())).collect()
+}
+
+async fn wait_for_deployments(client: &Client, given: &[Entry<'_>], within_ms: u64) -> Result<(), CliError> {
+    for Entry { kind, object, .. } in given {
+        if let Some(resource) = kind.as_deployments() {
+            let deployment = Deployment { client, resource, namespace: object.namespace(), name: object.name() };
+            deployment.follow(true, Some(within_ms), print::note).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The line that is printed for each object.
@@ -93,48 +114,49 @@ pub enum Report {
     ServerSide,
 }
 
-/// Merges a manifest into the object as it is now.
-pub(crate) fn merge(given: &Object, live: Option<&Object>) -> Result<Object, CliError> {
-    let mut new = serde_json::to_value(given)?;
-    if let Some(Value::Object(annotations)) = new.pointer_mut("/metadata/annotations") {
-        annotations.remove(LAST_APPLIED);
-    }
-    let applied = serde_json::to_string(&new)?;
-    let mut object = match live {
-        None => new,
-        Some(live) => {
-            let live = serde_json::to_value(live)?;
-            let last = live["metadata"]["annotations"][LAST_APPLIED].as_str().unwrap_or("null");
-            // Another client may have written something there that is not JSON.
-            let last: Value = serde_json::from_str(last).unwrap_or_default();
-            three_way(&last, &new, &live)
+/// Sends an object. With `before`, it is refused if the object has changed since, and only the fields that differ are changed.
+/// Returns the new object, and warnings.
+pub(crate) async fn send(
+    client: &Client,
+    object: AnyObject,
+    before: Option<&AnyObject>,
+    options: &ApplyOptions,
+) -> Result<(AnyObject, Vec<String>), CliError> {
+    match object {
+        AnyObject::Typed(object) => {
+            let options = match before.and_then(AnyObject::as_typed) {
+                Some(before) => options.clone().changing(before, &object),
+                None => options.clone(),
+            };
+            let (after, warnings) = objects::apply(client, object, &options).await?;
+            Ok((AnyObject::Typed(after), warnings))
         }
-    };
-    object["metadata"]["annotations"][LAST_APPLIED] = Value::String(applied);
-    manifest::parse_json(&object).map_err(|errors| {
-        let mistakes = errors.iter().map(|error| format!("{}: {}", error.path, error.message));
-        let mistakes = mistakes.collect::<Vec<_>>().join("; ");
-        CliError::refused(format!("the manifest cannot be merged into the existing object: {mistakes}"))
-    })
+        AnyObject::Dynamic(object) => {
+            let revision = before.and_then(|before| before.metadata()?.resource_version.parse().ok());
+            let options = WriteOptions {
+                dry_run: options.dry_run,
+                expected_revision: revision.or(options.expected_revision),
+                request_id: options.request_id.clone(),
+            };
+            let changed = dynamic::apply(client, &object, &options).await?;
+            Ok((changed.object.into(), changed.warnings))
+        }
+    }
 }
 
 /// Applies one manifest, again if the object is changed meanwhile. Returns the object before and after, and warnings.
 pub(crate) async fn apply_one(
     client: &Client,
-    given: &Manifest,
+    given: &Entry<'_>,
     options: &ApplyOptions,
-) -> Result<(Option<Object>, Object, Vec<String>), CliError> {
-    let object = given.object();
-    let resource = applicable(object)?;
+) -> Result<(Option<AnyObject>, AnyObject, Vec<String>), CliError> {
+    let Entry { kind, object, .. } = given;
+    check_applicable(kind)?;
+    let options = ApplyOptions { expected_revision: Some(0), ..options.clone() };
     let mut conflicts = 0;
     loop {
-        let before = objects::find(client, resource, object.namespace(), object.name()).await?;
-        let merged = merge(object, before.as_ref())?;
-        let options = match &before {
-            Some(before) => options.clone().changing(before, &merged),
-            None => ApplyOptions { expected_revision: Some(0), ..options.clone() },
-        };
-        match objects::apply(client, merged, &options).await {
+        let before = any_object::find(client, kind, object.namespace(), object.name()).await?;
+        match send(client, merge(object, before.as_ref())?, before.as_ref(), &options).await {
             Err(error) if error.is_conflict() && conflicts < CONFLICTS_MAX => conflicts += 1,
             result => {
                 let (after, warnings) = result?;
@@ -144,27 +166,37 @@ pub(crate) async fn apply_one(
     }
 }
 
-/// Checks all manifests, then applies them. Returns the namespaces and names of the sets among them.
+/// Checks all manifests, then applies them. Objects of kinds that the cluster does not serve get a warning. Returns the
+/// namespaces and names of the sets among them.
 pub async fn apply_all(
     client: &Client,
     given: &[Manifest],
     options: &ApplyOptions,
     report: Report,
 ) -> Result<Vec<(String, String)>, CliError> {
+    let served = Served::find(client, given).await?;
+    served.print_skipped();
+    apply_entries(client, &served.entries, options, report).await?;
+    Ok(sets_among(&served.entries))
+}
+
+async fn apply_entries(
+    client: &Client,
+    given: &[Entry<'_>],
+    options: &ApplyOptions,
+    report: Report,
+) -> Result<(), CliError> {
     let (check, mut refused) = (ApplyOptions { dry_run: true, ..ApplyOptions::default() }, Vec::new());
     for given in given {
         match apply_one(client, given, &check).await {
-            Err(error) if error.is_refusal() => refused.push((given, with_location(given, error))),
-            checked => drop(checked.map_err(|error| with_location(given, error))?),
+            Err(error) if error.is_refusal() => refused.push((given.manifest, with_location(given.manifest, error))),
+            checked => drop(checked.map_err(|error| with_location(given.manifest, error))?),
         }
     }
     refuse_all(refused)?;
-    let mut sets = Vec::new();
     for given in given {
-        let object = given.object();
-        let resource = applicable(object)?;
         let applied = apply_one(client, given, options).await;
-        let (before, after, warnings) = applied.map_err(|error| with_location(given, error))?;
+        let (before, after, warnings) = applied.map_err(|error| with_location(given.manifest, error))?;
         for warning in warnings {
             print::note(format!("warning: {warning}"));
         }
@@ -176,16 +208,13 @@ pub async fn apply_all(
         };
         let suffix = if options.dry_run { " (dry run)" } else { "" };
         if report != Report::Nothing {
-            print::line(format!("{}/{} {word}{suffix}", resource.qualified_name(), object.name()));
+            print::line(format!("{} {word}{suffix}", given.output_name()));
             if !options.dry_run {
                 print_node_ports(&after);
             }
         }
-        if resource == Resource::StatefulSet {
-            sets.push((object.namespace().to_owned(), object.name().to_owned()));
-        }
     }
-    Ok(sets)
+    Ok(())
 }
 
 /// The error with all mistakes of the manifests that the servers have refused. A server names only the first one of each.
@@ -203,8 +232,8 @@ pub(crate) fn refuse_all(mut refused: Vec<(&Manifest, CliError)>) -> Result<(), 
 }
 
 /// Says at which ports of the nodes a service is reached.
-pub(crate) fn print_node_ports(object: &Object) {
-    let Object::Service(service) = object else { return };
+pub(crate) fn print_node_ports(object: &AnyObject) {
+    let Some(Object::Service(service)) = object.as_typed() else { return };
     for port in service.spec.iter().flat_map(|spec| &spec.ports).filter(|port| port.node_port != 0) {
         print::note(format!(
             "port {} of service/{} is port {} of every node",
@@ -215,24 +244,12 @@ pub(crate) fn print_node_ports(object: &Object) {
     }
 }
 
-pub(crate) fn applicable(object: &Object) -> Result<Resource, CliError> {
-    let kind = object.kind().kind;
-    match Resource::of_kind(kind) {
-        Some(Resource::Node | Resource::Attachment | Resource::Event | Resource::Revision) | None => {
-            Err(client::Error::NotApplicable(kind).into())
+/// Refuses the kinds whose objects only the cluster creates.
+pub(crate) fn check_applicable(kind: &Kind) -> Result<(), CliError> {
+    match kind.as_typed() {
+        Some(resource @ (Resource::Node | Resource::Attachment | Resource::Event | Resource::Revision)) => {
+            Err(client::Error::NotApplicable(resource.kind()).into())
         }
-        Some(resource) => Ok(resource),
+        _ => Ok(()),
     }
-}
-
-/// The fields that a user sets, without those that the server adds.
-pub(crate) fn without_server_fields(object: &Object) -> Result<Value, CliError> {
-    let mut value = serde_json::to_value(object)?;
-    if let Value::Object(fields) = &mut value {
-        fields.remove("status");
-        if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
-            metadata.retain(|field, _| field == "labels" || field == "annotations");
-        }
-    }
-    Ok(value)
 }

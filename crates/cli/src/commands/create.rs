@@ -2,16 +2,19 @@
 
 use api::manifest;
 use clap::{Args, Subcommand};
-use client::objects::{self, ApplyOptions};
+use client::dynamic::{self, ApiResource, WriteOptions};
+use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::apply::{DryRun, applicable, merge, print_node_ports, refuse_all};
+use super::apply::{DryRun, check_applicable, print_node_ports, refuse_all, send};
 use crate::error::CliError;
 use crate::kustomize::{Generator, generate};
-use crate::manifests::{Manifest, Manifests, Sources, with_location};
+use crate::manifests::{Manifests, Sources, with_location};
+use crate::merge::merge;
 use crate::missing_images;
 use crate::output::print;
+use crate::served::{Entry, Served};
 
 #[derive(Debug, Args)]
 pub struct Create {
@@ -55,7 +58,7 @@ enum Kind {
     /// Create a secret.
     #[command(subcommand)]
     Secret(Secret),
-    /// Check the name of a namespace; a namespace exists as soon as an object names it.
+    /// Create a namespace, unless it exists; `apply` needs none, but kubectl does.
     #[command(visible_alias = "ns")]
     Namespace {
         /// Its name.
@@ -121,6 +124,9 @@ pub(crate) async fn run(
         }
         (Some(Kind::Namespace { name }), _) => {
             api::name::check_label(name).map_err(|error| CliError::refused(error.to_string()))?;
+            if args.options.dry_run == DryRun::None {
+                create_namespace(&Client::new(address), name, id).await?;
+            }
             print::line(format!("namespace/{name} created"));
             return Ok(());
         }
@@ -135,6 +141,24 @@ pub(crate) async fn run(
         }
     };
     create_one(address, &generate(kind, &generator, |name| Ok(name.into()))?, namespace, &args.options, id).await
+}
+
+/// Creates a namespace unless it exists. Scripts may do that before their cluster runs: the first object in it creates it, too.
+async fn create_namespace(client: &Client, name: &str, id: Option<&String>) -> Result<(), CliError> {
+    match ApiResource::find(client, "namespaces").await {
+        Ok(_) => {}
+        Err(error @ (client::Error::NotServed(_) | client::Error::NoCluster(_) | client::Error::NotRunning)) => {
+            print::note(format!("warning: {error}; the namespace exists as soon as an object names it"));
+            return Ok(());
+        }
+        Err(error) => return Err(error.into()),
+    }
+    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+    let options = WriteOptions { expected_revision: Some(0), request_id: id.cloned(), dry_run: false };
+    match dynamic::apply(client, &namespace.into(), &options).await {
+        Err(error) if !error.is_conflict() => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 /// Creates an object that was made of flags.
@@ -155,16 +179,19 @@ async fn create_all(
     options: &Options,
     id: Option<&String>,
 ) -> Result<(), CliError> {
-    let (client, given) = (Client::new(address), &manifests.objects);
+    let client = Client::new(address);
+    manifests.print_warnings();
+    let served = Served::find(&client, &manifests.objects).await?;
+    let given = &served.entries;
     if id.is_some() && given.len() != 1 {
         return Err(CliError::usage(format!(
             "--request-id repeats one change: expected one object, not {}",
             given.len()
         )));
     }
-    manifests.print_warnings();
-    let create = async |given: &Manifest, dry_run: bool, request_id: Option<&String>| {
-        let (object, resource) = (given.object(), applicable(given.object())?);
+    let create = async |entry: &Entry<'_>, dry_run: bool, request_id: Option<&String>| {
+        let Entry { manifest: given, kind, object } = entry;
+        check_applicable(kind)?;
         let sent = if options.save_config { merge(object, None)? } else { object.clone() };
         if options.dry_run == DryRun::Client {
             return given
@@ -179,17 +206,17 @@ async fn create_all(
             request_id: request_id.cloned(),
             update_mask: Vec::new(),
         };
-        objects::apply(&client, sent, &request).await.map_err(|error| match error.is_conflict() {
-            true => CliError::refused(format!("{}/{} already exists", resource.qualified_name(), object.name()))
+        send(&client, sent, None, &request).await.map_err(|error| match error.is_conflict() {
+            true => CliError::refused(format!("{} already exists", entry.output_name()))
                 .hint("holdfast apply changes objects"),
-            false => with_location(given, error.into()),
+            false => with_location(given, error),
         })
     };
     let mut refused = Vec::new();
     // A repeated request finds its own object.
     for given in given.iter().filter(|_| id.is_none()) {
         match create(given, true, None).await {
-            Err(error) if error.is_refusal() => refused.push((given, error)),
+            Err(error) if error.is_refusal() => refused.push((given.manifest, error)),
             checked => drop(checked?),
         }
     }
@@ -198,7 +225,7 @@ async fn create_all(
     for (index, given) in given.iter().enumerate() {
         let (object, warnings) = create(given, is_dry, id).await?;
         warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
-        let name = format!("{}/{}", applicable(&object)?.qualified_name(), object.name());
+        let name = given.output_name();
         match options.output.as_deref() {
             Some("yaml") => {
                 print::lines(&format!("{}{}", if index == 0 { "" } else { "---\n" }, manifest::to_yaml(&object)?))
@@ -213,7 +240,7 @@ async fn create_all(
         }
     }
     if options.dry_run != DryRun::Client {
-        missing_images::warn(address, given).await;
+        missing_images::warn(address, &manifests.objects).await;
     }
-    manifests.check_skipped()
+    served.check_skipped()
 }

@@ -4,18 +4,22 @@ use std::time::Duration;
 
 use api::manifest::Object;
 use clap::{Args, ValueEnum};
+use client::dynamic::{self, ApiResource, Propagation, WriteOptions};
 use client::objects::{self, DeleteOptions};
 use client::{Client, Resource};
 use tokio::time::Instant;
 
+use crate::any_object;
 use crate::commands::why;
-use crate::deletion::PendingDeletion;
+use crate::deletion::{PendingDeletion, kept_by};
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::manifests::Sources;
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print;
 use crate::request_id::check_single_change;
+use crate::served::Served;
 use crate::targets::{self, Selection};
 
 #[derive(Debug, Args)]
@@ -37,7 +41,8 @@ pub struct Delete {
     /// Delete a pod without proof that its processes are dead: you assert that they are.
     #[arg(long)]
     pub force: bool,
-    /// Delete the pods of a deleted set (background), or keep them running (orphan).
+    /// Delete the objects that it owns, such as the pods of a set, after it (background) or before it (foreground), or keep them
+    /// (orphan).
     #[arg(long, value_enum, default_value = "background")]
     pub cascade: Cascade,
     /// Wait until the objects are gone, instead of returning when the deletion is recorded.
@@ -64,6 +69,7 @@ pub(crate) enum OnlyName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Cascade {
     Background,
+    Foreground,
     Orphan,
 }
 
@@ -95,33 +101,29 @@ pub(crate) async fn run(
         request_id: request_id.cloned(),
     };
     let (mut pending, mut missing) = (Vec::new(), Vec::new());
-    for (resource, namespace, name) in &objects {
-        warn_of_assertion(*resource, name, args.force);
+    for (kind, namespace, name) in &objects {
+        warn_of_assertion(kind, name, args.force);
         // The uid must be read before the deletion: afterwards the name may belong to the pod's successor.
         let wait_for = match args.wait {
-            true => Some(PendingDeletion::find(client, *resource, namespace, name.clone()).await?),
+            true => Some(PendingDeletion::find(client, kind.clone(), namespace, name.clone()).await?),
             false => None,
         };
-        let is_gone = match objects::delete(client, *resource, namespace, name, &options).await {
+        let is_gone = match delete_one(client, (kind, namespace, name), args.cascade, &options).await {
             Err(error) if error.is_not_found() && ignores_missing => continue,
             // The other objects are deleted all the same.
             Err(error) if error.is_not_found() => {
-                missing.push(CliError::from(error));
+                missing.push(kind.not_found(name));
                 continue;
             }
             result => result?,
         };
         let word = if is_gone { "deleted" } else { "deletion requested" };
         match args.output {
-            Some(OnlyName::Name) => print::line(format!("{}/{name}", resource.qualified_name())),
-            None => print::line(format!("{} {name:?} {word}", resource.qualified_name())),
+            Some(OnlyName::Name) => print::line(kind.output_name(name)),
+            None => print::line(format!("{} {name:?} {word}", kind.qualified_name())),
         }
-        if !is_gone && *resource == Resource::Pod && is_held(client, namespace, name).await {
-            let target = format!("pod/{name}");
-            print::note(format!(
-                "{target} is held and is not deleted until its hold ends: {}",
-                why::command(namespace, &target)
-            ));
+        if !is_gone {
+            note_obstacles(client, kind, namespace, name).await;
         }
         pending.extend(wait_for.filter(|_| !is_gone));
     }
@@ -134,34 +136,74 @@ pub(crate) async fn run(
     last.map_or(Ok(()), Err)
 }
 
+/// Deletes one object; returns whether it is gone already.
+async fn delete_one(
+    client: &Client,
+    (kind, namespace, name): (&Kind, &str, &str),
+    cascade: Cascade,
+    options: &DeleteOptions,
+) -> Result<bool, client::Error> {
+    let resource = match (kind, cascade) {
+        (Kind::Dynamic(resource), _) => resource.clone(),
+        (Kind::Typed(resource), Cascade::Background)
+        | (Kind::Typed(resource @ Resource::StatefulSet), Cascade::Orphan) => {
+            return objects::delete(client, *resource, namespace, name, options).await;
+        }
+        // The services of the kinds have no field for this.
+        (Kind::Typed(resource), Cascade::Foreground | Cascade::Orphan) => {
+            match ApiResource::find(client, resource.plural()).await {
+                // In such a cluster, only sets own objects.
+                Err(client::Error::NotServed(_)) if cascade == Cascade::Orphan => {
+                    return objects::delete(client, *resource, namespace, name, options).await;
+                }
+                found => found?,
+            }
+        }
+    };
+    let options = dynamic::DeleteOptions {
+        propagation: match cascade {
+            Cascade::Background => Propagation::Background,
+            Cascade::Foreground => Propagation::Foreground,
+            Cascade::Orphan => Propagation::Orphan,
+        },
+        grace_period_seconds: options.grace_period_seconds,
+        force: options.force,
+        write: WriteOptions { request_id: options.request_id.clone(), ..WriteOptions::default() },
+    };
+    let deleted = dynamic::delete(client, &resource, namespace, name, &options).await?;
+    deleted.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+    Ok(deleted.is_gone)
+}
+
 async fn named_objects(
     client: &Client,
     args: &Delete,
     namespace: Option<&str>,
-) -> Result<Vec<(Resource, String, String)>, CliError> {
+) -> Result<Vec<(Kind, String, String)>, CliError> {
     if !args.sources.is_empty() {
         let given = args.sources.read(namespace)?;
-        given.print_skipped();
-        let objects = given.objects.iter().filter_map(|given| {
-            let object = given.object();
-            let resource = Resource::of_kind(object.kind().kind)?;
-            Some((resource, object.namespace().to_owned(), object.name().to_owned()))
-        });
-        return Ok(objects.collect());
+        let mut served = Served::find(client, &given.objects).await?;
+        served.print_skipped();
+        // A namespace takes its objects along, and they would be reported as missing.
+        served.entries.sort_by_key(|entry| entry.kind.is_namespace());
+        let objects = served.entries.into_iter();
+        return Ok(objects
+            .map(|one| (one.kind, one.object.namespace().to_owned(), one.object.name().to_owned()))
+            .collect());
     }
     let namespace = namespace.unwrap_or("default");
     let objects = targets::find_objects_to_change(client, &args.targets, &args.selection, namespace).await?;
-    Ok(objects.into_iter().map(|(resource, name)| (resource, namespace.to_owned(), name)).collect())
+    Ok(objects.into_iter().map(|(kind, name)| (kind, namespace.to_owned(), name)).collect())
 }
 
 /// Warns that the caller asserts something that the cluster cannot check.
-fn warn_of_assertion(resource: Resource, name: &str, is_forced: bool) {
-    match resource {
-        Resource::Pod if is_forced => print::note(format!(
+fn warn_of_assertion(kind: &Kind, name: &str, is_forced: bool) {
+    match kind.as_typed() {
+        Some(Resource::Pod) if is_forced => print::note(format!(
             "warning: you assert that every process of pod/{name} is dead. If one still runs, two copies may write to \
              the same volume."
         )),
-        Resource::Node => print::note(format!(
+        Some(Resource::Node) => print::note(format!(
             "warning: you assert that node/{name} is gone for good, and with it every process of its pods. If one still \
              runs, two copies may write to the same volume."
         )),
@@ -169,8 +211,15 @@ fn warn_of_assertion(resource: Resource, name: &str, is_forced: bool) {
     }
 }
 
-/// Whether a pod is held. If that cannot be read, the answer is no: the deletion has succeeded without it.
-async fn is_held(client: &Client, namespace: &str, name: &str) -> bool {
-    let found = objects::find(client, Resource::Pod, namespace, name).await;
-    matches!(found, Ok(Some(Object::Pod(pod))) if columns::is_held(&pod))
+/// Names the hold and the finalizers that keep an object. If it cannot be read, the deletion has succeeded all the same.
+async fn note_obstacles(client: &Client, kind: &Kind, namespace: &str, name: &str) {
+    let Ok(Some(object)) = any_object::find(client, kind, namespace, name).await else { return };
+    let target = format!("{}/{name}", kind.word());
+    let why = why::command(namespace, &target);
+    if matches!(object.as_typed(), Some(Object::Pod(pod)) if columns::is_held(pod)) {
+        print::note(format!("{target} is held and is not deleted until its hold ends: {why}"));
+    }
+    if let Some(finalizers) = kept_by(&object) {
+        print::note(format!("{target} is kept by {finalizers}: {why}"));
+    }
 }

@@ -11,10 +11,12 @@ use client::objects::ApplyOptions;
 use serde_json::Value;
 use similar::{Algorithm, DiffTag, capture_diff_slices_deadline, group_diff_ops};
 
+use crate::any_object::AnyObject;
 use crate::commands::apply::apply_one;
 use crate::error::CliError;
 use crate::manifests::{Sources, with_location};
 use crate::output::print;
+use crate::served::Served;
 
 /// How many equal lines are printed around a difference.
 const CONTEXT: usize = 3;
@@ -33,18 +35,19 @@ pub struct Diff {
 pub(crate) async fn run(client: &Client, args: &Diff, namespace: Option<&str>) -> Result<(), CliError> {
     let mut is_same = true;
     let manifests = args.sources.read(namespace)?;
-    manifests.print_skipped();
-    for given in manifests.objects {
-        let object = given.object();
+    let served = Served::find(client, &manifests.objects).await?;
+    served.print_skipped();
+    for given in &served.entries {
+        let object = &given.object;
         let options = ApplyOptions { dry_run: true, ..ApplyOptions::default() };
         let (live, merged, _) =
-            apply_one(client, &given, &options).await.map_err(|error| with_location(&given, error))?;
+            apply_one(client, given, &options).await.map_err(|error| with_location(given.manifest, error))?;
         let (live, merged) = mask_secrets(live, merged);
         let old = live.as_ref().map(text).transpose()?.unwrap_or_default();
         let new = text(&merged)?;
         if old != new {
             is_same = false;
-            let name = format!("{}.{}.{}", object.kind().kind, object.namespace(), object.name());
+            let name = format!("{}.{}.{}", given.kind.name(), object.namespace(), object.name());
             print::lines(&unified(&name, &old, &new));
         }
     }
@@ -52,10 +55,10 @@ pub(crate) async fn run(client: &Client, args: &Diff, namespace: Option<&str>) -
 }
 
 /// Hides the values of secrets, but not which of them would change.
-fn mask_secrets(live: Option<Object>, merged: Object) -> (Option<Object>, Object) {
-    let Object::Secret(mut new) = merged else { return (live, merged) };
+fn mask_secrets(live: Option<AnyObject>, merged: AnyObject) -> (Option<AnyObject>, AnyObject) {
+    let AnyObject::Typed(Object::Secret(mut new)) = merged else { return (live, merged) };
     let mut old = match live {
-        Some(Object::Secret(old)) => Some(old),
+        Some(AnyObject::Typed(Object::Secret(old))) => Some(old),
         _ => None,
     };
     for (key, value) in &mut new.data {
@@ -69,11 +72,11 @@ fn mask_secrets(live: Option<Object>, merged: Object) -> (Option<Object>, Object
     for (_, value) in old.iter_mut().flat_map(|old| &mut old.data).filter(|(key, _)| !new.data.contains_key(*key)) {
         *value = "***".to_owned();
     }
-    (old.map(Object::Secret), Object::Secret(new))
+    (old.map(Object::Secret).map(AnyObject::Typed), AnyObject::Typed(Object::Secret(new)))
 }
 
 /// An object as YAML, without the fields that only the server writes.
-fn text(object: &Object) -> Result<String, CliError> {
+fn text(object: &AnyObject) -> Result<String, CliError> {
     let mut value = serde_json::to_value(object)?;
     if let Value::Object(fields) = &mut value {
         fields.remove("status");

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::commands::{cordon, why};
 use crate::deletion::PendingDeletion;
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print;
@@ -26,7 +27,7 @@ pub struct Drain {
     /// Seconds for each pod to stop [default: that of the pod].
     #[arg(long, value_name = "SECONDS")]
     grace_period: Option<i64>,
-    /// Also evict pods without a set, which nothing will create again.
+    /// Also evict pods without a StatefulSet or a ReplicaSet, which nothing will create again.
     #[arg(long)]
     force: bool,
     /// Delete the pods instead of evicting them, which ignores disruption budgets.
@@ -48,7 +49,8 @@ pub(crate) async fn run(client: &Client, args: &Drain) -> Result<(), CliError> {
     let node = args.node.strip_prefix("node/").unwrap_or(&args.node).to_owned();
     cordon::run(client, std::slice::from_ref(&node), true, None).await?;
     let pods = pods_on(client, &node).await?;
-    let orphans: Vec<_> = pods.iter().filter(|pod| metadata(pod).owner_references.is_empty()).map(name).collect();
+    let has_controller = |pod: &v1::Pod| metadata(pod).owner_references.iter().any(|owner| owner.controller);
+    let orphans: Vec<_> = pods.iter().filter(|pod| !has_controller(pod)).map(name).collect();
     if !orphans.is_empty() && !args.force {
         let message = format!("these pods have no set that would create them again: {}", orphans.join(", "));
         return Err(CliError::refused(message).hint(format!("holdfast drain {node} --force")));
@@ -67,7 +69,7 @@ pub(crate) async fn run(client: &Client, args: &Drain) -> Result<(), CliError> {
         print::line(format!("pod/{} evicted", name(pod)));
     }
     let pending = pods.iter().map(metadata).map(|v1::ObjectMeta { namespace, name, uid, .. }| PendingDeletion {
-        resource: Resource::Pod,
+        kind: Kind::Typed(Resource::Pod),
         namespace,
         name,
         uid: Some(uid),

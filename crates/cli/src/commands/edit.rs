@@ -12,6 +12,7 @@ use client::{Client, new_request_id, objects};
 use serde_json::{Map, Value};
 
 use crate::error::{Cause, CliError, Failure};
+use crate::kinds::Kind;
 use crate::manifests::read_value;
 use crate::output::print;
 use crate::stored_object::StoredObject;
@@ -29,7 +30,7 @@ pub struct Edit {
 pub(crate) async fn run(client: &Client, args: &Edit, namespace: &str) -> Result<(), CliError> {
     let (resource, name) = Targets::parse_one(&args.target)?;
     let (_, object) = objects::get(client, resource, namespace, &name).await?;
-    let stored = StoredObject { client, resource, namespace, name: &name, request_id: None };
+    let stored = StoredObject { client, kind: &Kind::Typed(resource), namespace, name: &name, request_id: None };
     let before = serde_json::to_value(&object)?;
     let shown = manifest::to_yaml(&object)?;
     let mut text =

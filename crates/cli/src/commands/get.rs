@@ -1,17 +1,19 @@
 //! `get`: prints objects as tables, JSON, YAML, names or through a template, once or after every change.
 
 mod derived;
+mod feed;
 mod watch;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use api::manifest::{self, ListWriter, Object};
+use api::manifest::{self, ListWriter};
 use clap::{Args, ValueEnum as _};
-use client::{Client, Resource, objects};
+use client::Client;
 
+use crate::any_object::{self, AnyObject, Pages};
 use crate::error::CliError;
-use crate::kinds::list_of_kinds;
+use crate::kinds::{Kind, list_of_kinds};
 use crate::output::Output;
 use crate::output::columns::{self, TableOptions};
 use crate::output::filter::{self, FieldSelector};
@@ -112,8 +114,8 @@ impl Form {
 
 /// The objects of one kind that were found.
 struct Found {
-    resource: Resource,
-    objects: Vec<Object>,
+    kind: Kind,
+    objects: Vec<AnyObject>,
 }
 
 impl Found {
@@ -133,7 +135,7 @@ impl Found {
 /// Lists objects.
 pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), CliError> {
     let client = view.client_for(args.watch || args.watch_only)?;
-    let targets = Targets::parse(&args.targets)?;
+    let targets = Targets::resolve(client, &args.targets).await?;
     let namespace = if args.all_namespaces { "" } else { namespace };
     if let Targets::Kinds(kinds) = &targets
         && !args.needs_whole_list()
@@ -148,7 +150,7 @@ pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), 
     }
     let (revision, mut found, missing) = find(client, &targets, namespace, &args.selector).await?;
     for found in &mut found {
-        args.field_selector.check(found.resource.kind())?;
+        args.field_selector.check(found.kind.name())?;
         found.choose(&args.field_selector)?;
     }
     let is_single = matches!(&targets, Targets::Objects(objects) if objects.len() == 1);
@@ -177,40 +179,40 @@ pub(crate) async fn run(view: &View, args: &Get, namespace: &str) -> Result<(), 
 
 /// Joins the objects of all kinds for one table: custom columns are the same for each kind.
 fn join_kinds(found: Vec<Found>) -> Vec<Found> {
-    let Some(resource) = found.first().map(|found| found.resource) else { return found };
-    vec![Found { resource, objects: found.into_iter().flat_map(|found| found.objects).collect() }]
+    let Some(kind) = found.first().map(|found| found.kind.clone()) else { return found };
+    vec![Found { kind, objects: found.into_iter().flat_map(|found| found.objects).collect() }]
 }
 
 async fn find(
     client: &Client,
-    targets: &Targets,
+    targets: &Targets<Kind>,
     namespace: &str,
     selector: &str,
 ) -> Result<(u64, Vec<Found>, Vec<CliError>), CliError> {
     let (mut revision, mut found, mut missing) = (u64::MAX, Vec::<Found>::new(), Vec::new());
     match targets {
         Targets::Kinds(kinds) => {
-            for &resource in kinds {
-                let (at, objects) = objects::list(client, resource, namespace, selector).await?;
+            for kind in kinds {
+                let (at, objects) = Pages::new(client, kind, namespace, selector).all().await?;
                 revision = revision.min(at);
-                found.push(Found { resource, objects });
+                found.push(Found { kind: kind.clone(), objects });
             }
         }
         Targets::Objects(objects) => {
             if namespace.is_empty() {
                 return Err(CliError::usage("a name cannot be combined with --all-namespaces"));
             }
-            for (resource, name) in objects {
-                match objects::get(client, *resource, namespace, name).await {
+            for (kind, name) in objects {
+                match any_object::get(client, kind, namespace, name).await {
                     Ok((at, object)) => {
                         revision = revision.min(at);
-                        match found.iter_mut().find(|found| found.resource == *resource) {
+                        match found.iter_mut().find(|found| found.kind == *kind) {
                             Some(found) => found.objects.push(object),
-                            None => found.push(Found { resource: *resource, objects: vec![object] }),
+                            None => found.push(Found { kind: kind.clone(), objects: vec![object] }),
                         }
                     }
-                    Err(error) if error.is_not_found() => missing.push(error.into()),
-                    Err(error) => return Err(error.into()),
+                    Err(error) if error.is_not_found() => missing.push(error),
+                    Err(error) => return Err(error),
                 }
             }
         }
@@ -219,7 +221,7 @@ async fn find(
 }
 
 fn print_documents(form: &Form, found: Vec<Found>, is_single: bool) -> Result<(), CliError> {
-    let mut objects: Vec<Object> = found.into_iter().flat_map(|found| found.objects).collect();
+    let mut objects: Vec<AnyObject> = found.into_iter().flat_map(|found| found.objects).collect();
     if is_single && objects.is_empty() {
         return Ok(());
     }
@@ -243,7 +245,7 @@ struct Printer<'a> {
     args: &'a Get,
     is_mixed: bool,
     /// The widths of the columns so far: for each kind, or for the only table.
-    widths: BTreeMap<Option<Resource>, Vec<usize>>,
+    widths: BTreeMap<Option<String>, Vec<usize>>,
     is_first: bool,
     /// For a watch: the objects without events of their own, as they were last printed.
     derived: derived::Seen,
@@ -256,7 +258,7 @@ impl<'a> Printer<'a> {
 
     fn print_all(&mut self, found: &[Found], namespace: &str) -> Result<(), CliError> {
         for found in found.iter().filter(|found| !found.objects.is_empty()) {
-            self.print(found.resource, &found.objects, true)?;
+            self.print(&found.kind, &found.objects, true)?;
         }
         self.note_if_empty(namespace);
         Ok(())
@@ -264,26 +266,26 @@ impl<'a> Printer<'a> {
 
     /// Prints each page when it arrives, as kubectl does: a column gets wider if a later page needs that. Returns the revision from
     /// which a watch misses no change.
-    async fn print_pages(&mut self, client: &Client, kinds: &[Resource], namespace: &str) -> Result<u64, CliError> {
+    async fn print_pages(&mut self, client: &Client, kinds: &[Kind], namespace: &str) -> Result<u64, CliError> {
         let args = self.args;
-        kinds.iter().try_for_each(|resource| args.field_selector.check(resource.kind()))?;
+        kinds.iter().try_for_each(|kind| args.field_selector.check(kind.name()))?;
         let document = args.output.as_ref().filter(|form| form.is_document() && !args.watch && !args.watch_only);
         let mut list = document.map(|form| ListWriter::new(*form == Form::Common(Output::Yaml)));
         let mut revision = u64::MAX;
-        for &resource in kinds {
-            let mut pages = objects::Pages::new(client, resource, namespace, &args.selector);
+        for kind in kinds {
+            let mut pages = Pages::new(client, kind, namespace, &args.selector);
             let mut has_header = self.is_first || self.is_mixed;
             while let Some((at, objects)) = pages.next().await? {
                 revision = revision.min(at);
                 if args.watch_only || print::is_closed() {
                     break;
                 }
-                let mut found = Found { resource, objects };
+                let mut found = Found { kind: kind.clone(), objects };
                 found.choose(&args.field_selector)?;
                 match &mut list {
                     Some(list) => print::data(list.page(&found.objects)?.as_bytes()),
                     None if found.objects.is_empty() => {}
-                    None => self.print(resource, &found.objects, std::mem::take(&mut has_header))?,
+                    None => self.print(kind, &found.objects, std::mem::take(&mut has_header))?,
                 }
             }
         }
@@ -304,14 +306,14 @@ impl<'a> Printer<'a> {
         }
     }
 
-    fn print(&mut self, resource: Resource, objects: &[Object], has_header: bool) -> Result<(), CliError> {
+    fn print(&mut self, kind: &Kind, objects: &[AnyObject], has_header: bool) -> Result<(), CliError> {
         for object in objects {
-            if self.args.watch {
+            if let Some(object) = object.as_typed().filter(|_| self.args.watch) {
                 self.derived.add(object);
             }
             match &self.args.output {
                 Some(Form::Common(Output::Name)) => {
-                    print::line(format!("{}/{}", resource.qualified_name(), object.name()));
+                    print::line(kind.output_name(object.name()));
                 }
                 Some(Form::Common(Output::Json)) => print::data(manifest::to_json(object)?.as_bytes()),
                 Some(Form::Common(Output::Yaml)) => {
@@ -333,12 +335,12 @@ impl<'a> Printer<'a> {
             };
             let table = match &self.args.output {
                 Some(Form::Columns(columns)) => table_of(columns, objects)?,
-                _ => columns::table(resource, objects, options),
+                _ => columns::table(kind, objects, options),
             };
             if self.is_mixed && has_header && !self.is_first {
                 print::line("");
             }
-            let widths = self.widths.entry(self.is_mixed.then_some(resource)).or_default();
+            let widths = self.widths.entry(self.is_mixed.then(|| kind.qualified_name())).or_default();
             *widths = table.widths(widths);
             print::data(table.render(widths, has_header && !self.args.no_headers).as_bytes());
         }
@@ -347,7 +349,7 @@ impl<'a> Printer<'a> {
     }
 }
 
-fn table_of(columns: &[(String, Path)], objects: &[Object]) -> Result<Table, CliError> {
+fn table_of(columns: &[(String, Path)], objects: &[AnyObject]) -> Result<Table, CliError> {
     let mut table = Table::new(columns.iter().map(|(header, _)| header.as_str()));
     for object in objects {
         let object = serde_json::to_value(object)?;

@@ -50,8 +50,8 @@ pub(crate) async fn run(
         MetadataField::Labels => ("labels", "labeled"),
         MetadataField::Annotations => ("annotations", "annotated"),
     };
-    for (resource, name) in &objects {
-        let stored = StoredObject { client, resource: *resource, namespace, name, request_id };
+    for (kind, name) in &objects {
+        let stored = StoredObject { client, kind, namespace, name, request_id };
         let is_changed = match stored.modify(|object| change_values(object, field, &changes, args.overwrite)).await {
             // It was deleted after it was listed.
             Err(error) if error.is_not_found() && args.selection.is_given() => continue,

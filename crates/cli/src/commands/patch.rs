@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use api::patch::{PatchKind, patch as apply_patch};
 use clap::{Args, ValueEnum};
-use client::Client;
+use client::{Client, dynamic};
 use serde_json::Value;
 
 use crate::error::{CliError, Failure};
+use crate::kinds::Kind;
 use crate::manifests::{read_text, read_value};
 use crate::output::print;
 use crate::stored_object::StoredObject;
@@ -43,7 +44,7 @@ pub(crate) async fn run(
     namespace: &str,
     request_id: Option<&String>,
 ) -> Result<(), CliError> {
-    let (resource, name) = Targets::parse_one(&args.target)?;
+    let (kind, name) = Targets::resolve(client, &args.target).await?.one()?;
     let (source, text) = match &args.patch_file {
         None => ("--patch".to_owned(), args.patch.clone()),
         Some(file) => read_text(file)?,
@@ -52,15 +53,24 @@ pub(crate) async fn run(
         let message = format!("invalid patch: {}", error.message);
         CliError { failure: Failure::Usage, message, ..error }
     })?;
-    let kind = match args.kind {
-        PatchType::Strategic => PatchKind::Strategic,
-        PatchType::Merge => PatchKind::Merge,
-        PatchType::Json => PatchKind::Operations,
+    let stored = StoredObject { client, kind: &kind, namespace, name: &name, request_id };
+    let is_changed = if let Kind::Dynamic(resource) = &kind {
+        let patch = match args.kind {
+            PatchType::Strategic => dynamic::Patch::Strategic(change),
+            PatchType::Merge => dynamic::Patch::Merge(change),
+            PatchType::Json => dynamic::Patch::Json(change),
+        };
+        stored.patch(resource, &patch, None).await?
+    } else {
+        let kind = match args.kind {
+            PatchType::Strategic => PatchKind::Strategic,
+            PatchType::Merge => PatchKind::Merge,
+            PatchType::Json => PatchKind::Operations,
+        };
+        let refused = |error: api::patch::PatchError| CliError::refused(error.to_string());
+        stored.modify(|object: &mut Value| apply_patch(object, &change, kind).map_err(refused)).await?
     };
-    let stored = StoredObject { client, resource, namespace, name: &name, request_id };
-    let apply =
-        |object: &mut Value| apply_patch(object, &change, kind).map_err(|error| CliError::refused(error.to_string()));
-    let word = if stored.modify(apply).await? { "patched" } else { "patched (no change)" };
+    let word = if is_changed { "patched" } else { "patched (no change)" };
     print::line(format!("{} {word}", stored.output_name()));
     Ok(())
 }

@@ -74,8 +74,9 @@ impl<'a> Waiting<'a> {
     async fn pods(&self) -> Result<Vec<v1::Pod>, CliError> {
         let mut pods = Vec::new();
         for namespace in self.sets.iter().map(|(namespace, _)| namespace).collect::<BTreeSet<_>>() {
-            let is_awaited =
-                |owner: &v1::OwnerReference| self.sets.iter().any(|set| (&set.0, &set.1) == (namespace, &owner.name));
+            let is_awaited = |owner: &v1::OwnerReference| {
+                owner.kind == "StatefulSet" && self.sets.iter().any(|set| (&set.0, &set.1) == (namespace, &owner.name))
+            };
             for object in objects::list(self.client, Resource::Pod, namespace, "").await?.1 {
                 if let Object::Pod(pod) = object
                     && pod.metadata.iter().flat_map(|metadata| &metadata.owner_references).any(is_awaited)

@@ -9,11 +9,13 @@ use clap::Subcommand;
 use client::{Client, change, read, request_id_or_new};
 use tokio::time::Instant;
 
+use crate::deployments::Deployment;
 use crate::error::CliError;
+use crate::kinds::{Kind, for_kubectl};
 use crate::output::columns::change_cause;
 use crate::output::duration;
 use crate::output::print::{self, Table};
-use crate::targets::Targets;
+use crate::targets::{Targets, name_of_set};
 
 /// The pause between two reads of a rollout that is followed.
 const READ_PAUSE_MS: u64 = 100;
@@ -22,7 +24,7 @@ const READ_PAUSE_MS: u64 = 100;
 pub enum Rollout {
     /// Follow a rollout until it is complete.
     Status {
-        /// The set: sts NAME or sts/NAME.
+        /// The set or deployment: KIND NAME or KIND/NAME.
         #[arg(required = true, num_args = 1..=2)]
         target: Vec<String>,
         /// Follow the rollout; --watch=false prints its state once.
@@ -52,7 +54,7 @@ pub enum Rollout {
     },
     /// Replace all pods, one after another.
     Restart {
-        /// The set: sts NAME or sts/NAME.
+        /// The set or deployment: KIND NAME or KIND/NAME.
         #[arg(required = true, num_args = 1..=2)]
         target: Vec<String>,
     },
@@ -78,7 +80,12 @@ pub async fn run(
     request_id: Option<&String>,
 ) -> Result<(), CliError> {
     match verb {
-        Rollout::Status { target, watch, timeout } => status(client, target, namespace, *watch, *timeout).await,
+        Rollout::Status { target, watch, timeout } => match Targets::resolve(client, target).await?.one()? {
+            (Kind::Typed(resource), name) => {
+                status(client, name_of_set((resource, name))?, namespace, *watch, *timeout).await
+            }
+            (kind, name) => deployment(client, &kind, namespace, &name)?.follow(*watch, *timeout, print::line).await,
+        },
         Rollout::History { target, revision } => history(client, target, namespace, *revision).await,
         Rollout::Undo { target, to_revision } => {
             let name = Targets::parse_set(target)?;
@@ -101,35 +108,49 @@ pub async fn run(
             Ok(())
         }
         Rollout::Restart { target } => {
-            let (name, request) = request(target, namespace, request_id)?;
-            change!(client, StatefulSetsClient.restart(request))?;
-            print::line(format!("statefulset.apps/{name} restarted"));
+            let (kind, name) = Targets::resolve(client, target).await?.one()?;
+            if let Kind::Typed(resource) = kind {
+                let request = request(name_of_set((resource, name.clone()))?, namespace, request_id)?;
+                change!(client, StatefulSetsClient.restart(request))?;
+            } else {
+                deployment(client, &kind, namespace, &name)?.restart(request_id).await?;
+            }
+            print::line(format!("{} restarted", kind.output_name(&name)));
             Ok(())
         }
         Rollout::Pause { target } => {
-            let (name, request) = request(target, namespace, request_id)?;
-            change!(client, StatefulSetsClient.pause(request))?;
+            let name = Targets::parse_set(target)?;
+            change!(client, StatefulSetsClient.pause(request(name.clone(), namespace, request_id)?))?;
             print::line(format!("statefulset.apps/{name} paused"));
             Ok(())
         }
         Rollout::Resume { target } => {
-            let (name, request) = request(target, namespace, request_id)?;
-            change!(client, StatefulSetsClient.resume(request))?;
+            let name = Targets::parse_set(target)?;
+            change!(client, StatefulSetsClient.resume(request(name.clone(), namespace, request_id)?))?;
             print::line(format!("statefulset.apps/{name} resumed"));
             Ok(())
         }
     }
 }
 
-/// Follows a rollout to its end.
+fn deployment<'a>(
+    client: &'a Client,
+    kind: &'a Kind,
+    namespace: &'a str,
+    name: &'a str,
+) -> Result<Deployment<'a>, CliError> {
+    let resource = kind.as_deployments().ok_or_else(|| for_kubectl(&kind.word()))?;
+    Ok(Deployment { client, resource, namespace, name })
+}
+
+/// Follows the rollout of a set to its end.
 async fn status(
     client: &Client,
-    target: &[String],
+    name: String,
     namespace: &str,
     is_followed: bool,
     within_ms: Option<u64>,
 ) -> Result<(), CliError> {
-    let name = Targets::parse_set(target)?;
     let deadline = within_ms.map(|ms| Instant::now() + Duration::from_millis(ms));
     let mut shown = String::new();
     loop {
@@ -151,19 +172,9 @@ async fn status(
     }
 }
 
-fn request(
-    target: &[String],
-    namespace: &str,
-    request_id: Option<&String>,
-) -> Result<(String, v1::RolloutRequest), CliError> {
-    let name = Targets::parse_set(target)?;
-    let request = v1::RolloutRequest {
-        namespace: namespace.to_owned(),
-        name: name.clone(),
-        request_id: request_id_or_new(request_id)?,
-        expected_revision: None,
-    };
-    Ok((name, request))
+fn request(name: String, namespace: &str, request_id: Option<&String>) -> Result<v1::RolloutRequest, CliError> {
+    let request_id = request_id_or_new(request_id)?;
+    Ok(v1::RolloutRequest { namespace: namespace.to_owned(), name, request_id, expected_revision: None })
 }
 
 async fn history(client: &Client, target: &[String], namespace: &str, revision: Option<i64>) -> Result<(), CliError> {

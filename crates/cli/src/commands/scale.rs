@@ -1,18 +1,25 @@
-//! `scale`: changes how many pods sets have.
+//! `scale`: changes how many pods sets, deployments and replica sets have.
 
 use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
-use client::{Client, change, request_id_or_new};
+use client::dynamic::{ApiResource, Patch};
+use client::{Client, Resource, change, request_id_or_new};
+use serde_json::{Value, json};
 
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::output::print;
 use crate::request_id::check_single_change;
-use crate::targets::{self, Selection, name_of_set};
+use crate::stored_object::StoredObject;
+use crate::targets::{self, Selection};
+
+/// The kinds that have replicas.
+const SCALABLE: [&str; 4] = ["StatefulSet", "Deployment", "ReplicaSet", "ReplicationController"];
 
 #[derive(Debug, Args)]
 pub struct Scale {
-    /// The sets: sts NAME… or sts/NAME….
+    /// The sets: sts NAME… or sts/NAME…; or the same with deploy or rs.
     #[arg(required = true)]
     pub targets: Vec<String>,
     /// New number of pods of each set.
@@ -37,25 +44,61 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let objects = targets::find_objects_to_change(client, &args.targets, &args.selection, namespace).await?;
     check_single_change(request_id, objects.len())?;
-    let names = objects.into_iter().map(name_of_set).collect::<Result<Vec<_>, _>>()?;
-    for name in names {
-        let request = v1::ScaleStatefulSetRequest {
-            namespace: namespace.to_owned(),
-            name: name.clone(),
-            replicas: Some(args.replicas),
-            current_replicas: args.current_replicas,
-            request_id: request_id_or_new(request_id)?,
-            expected_revision: None,
-            force_unready: args.force_unready,
+    for (kind, _) in &objects {
+        if !SCALABLE.contains(&kind.name()) {
+            return Err(CliError::refused(format!("expected a statefulset, not a {}", kind.word()))
+                .hint("deployments and replicasets can be scaled, too"));
+        }
+        if args.force_unready && *kind != Kind::Typed(Resource::StatefulSet) {
+            return Err(CliError::usage(format!("--force-unready is for statefulsets, not for a {}", kind.word())));
+        }
+    }
+    for (kind, name) in &objects {
+        let stored = StoredObject { client, kind, namespace, name, request_id };
+        let scaled = match kind {
+            Kind::Typed(_) => scale_set(&stored, args).await,
+            Kind::Dynamic(resource) => scale_other(&stored, resource, args).await,
         };
-        match change!(client, StatefulSetsClient.scale(request)) {
+        match scaled {
             // It was deleted after it was listed.
             Err(error) if error.is_not_found() && args.selection.is_given() => {}
             result => {
                 result?;
-                print::line(format!("statefulset.apps/{name} scaled"));
+                print::line(format!("{} scaled", stored.output_name()));
             }
         }
     }
     Ok(())
+}
+
+async fn scale_set(set: &StoredObject<'_>, args: &Scale) -> Result<(), CliError> {
+    let request = v1::ScaleStatefulSetRequest {
+        namespace: set.namespace.to_owned(),
+        name: set.name.to_owned(),
+        replicas: Some(args.replicas),
+        current_replicas: args.current_replicas,
+        request_id: request_id_or_new(set.request_id)?,
+        expected_revision: None,
+        force_unready: args.force_unready,
+    };
+    change!(set.client, StatefulSetsClient.scale(request))?;
+    Ok(())
+}
+
+async fn scale_other(stored: &StoredObject<'_>, resource: &ApiResource, args: &Scale) -> Result<(), CliError> {
+    let Some(expected) = args.current_replicas else {
+        return stored
+            .patch(resource, &Patch::Merge(json!({"spec": {"replicas": args.replicas}})), None)
+            .await
+            .map(drop);
+    };
+    let change = |object: &mut Value| {
+        let replicas = &mut object["spec"]["replicas"];
+        if *replicas != expected {
+            return Err(CliError::refused(format!("{} has {replicas} replicas, not {expected}", stored.output_name())));
+        }
+        *replicas = args.replicas.into();
+        Ok(())
+    };
+    stored.modify(change).await.map(drop)
 }

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::assignments;
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::output::print;
 use crate::stored_object::StoredObject;
 use crate::targets::Targets;
@@ -57,7 +58,7 @@ pub(crate) async fn run(
         Set::Resources { target, .. } => (target.as_slice(), [].as_slice()),
     };
     let name = Targets::parse_set(target)?;
-    let stored = StoredObject { client, resource: Resource::StatefulSet, namespace, name: &name, request_id };
+    let stored = StoredObject { client, kind: &Kind::Typed(Resource::StatefulSet), namespace, name: &name, request_id };
     let (is_changed, what) = match verb {
         Set::Image { .. } => (stored.modify(|set| set_images(set, changes)).await?, "image"),
         Set::Env { container, .. } => (stored.modify(|set| set_env(set, changes, container)).await?, "env"),

@@ -6,8 +6,10 @@ use clap::Args;
 use client::{ANSWER_MS_MAX, Client, ClusterAddress, Resource, objects};
 use local_cluster::{Control, ProcessStatus};
 
+use crate::any_object::AnyObject;
 use crate::commands::{member, why};
 use crate::error::{CliError, Failure};
+use crate::kinds::Kind;
 use crate::output::Output;
 use crate::output::columns;
 use crate::output::duration;
@@ -126,7 +128,8 @@ async fn show_nodes_and_holds(client: &Client) -> Result<(), CliError> {
     let (_, nodes) = objects::list(client, Resource::Node, "", "").await?;
     if !nodes.is_empty() {
         print::line("");
-        columns::table(Resource::Node, &nodes, columns::TableOptions::default()).print();
+        let rows: Vec<_> = nodes.iter().cloned().map(AnyObject::Typed).collect();
+        columns::table(&Kind::Typed(Resource::Node), &rows, columns::TableOptions::default()).print();
     }
     let (_, pods) = objects::list(client, Resource::Pod, "", "").await?;
     let mut lines = Vec::new();

@@ -132,7 +132,6 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     // Errors in the manifests are reported before anything is started.
     let manifests = Sources { files: args.files.clone(), ..Sources::default() }.read(namespace)?;
     manifests.print_warnings();
-    manifests.print_skipped();
     let given = manifests.objects;
     // With --new-cluster, the directory may be a copy, which no other command accepts.
     if !args.files.is_empty() && !args.new_cluster && local_cluster::is_running(data_dir)? {
@@ -238,7 +237,7 @@ pub async fn create_classes(client: &Client) -> Result<Vec<Object>, CliError> {
     let mut missing = Vec::new();
     for class in read_classes(&storage_classes(&nodes)) {
         // A class that exists may have been changed, and stays as it is.
-        if objects::find(client, Resource::Class, "", class.object().name()).await?.is_none() {
+        if objects::find(client, Resource::Class, "", class.name()).await?.is_none() {
             missing.push(class);
         }
     }

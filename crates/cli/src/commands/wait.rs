@@ -5,13 +5,15 @@ use std::time::Duration;
 use api::v1;
 use api::v1::history_client::HistoryClient;
 use clap::Args;
-use client::{Client, Resource, objects, read};
+use client::{Client, Resource, read};
 use serde_json::Value;
 use tokio::time::Instant;
 
+use crate::any_object;
 use crate::commands::why;
 use crate::deletion::PendingDeletion;
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::output::duration;
 use crate::output::jsonpath::{Path, outside_of_brackets, split_braces};
 use crate::output::print;
@@ -100,20 +102,20 @@ pub async fn run(client: &Client, args: &Wait, namespace: &str) -> Result<(), Cl
     let deadline = Instant::now() + Duration::from_millis(args.timeout);
     if wanted == WaitFor::Deletion {
         let mut pending = Vec::new();
-        for (resource, name) in objects {
-            pending.push(PendingDeletion::find(client, resource, namespace, name).await?);
+        for (kind, name) in objects {
+            pending.push(PendingDeletion::find(client, kind, namespace, name).await?);
         }
         for pending in pending {
             pending.wait_gone(client, Some(deadline)).await?;
-            print::line(format!("{}/{} deleted", pending.resource.qualified_name(), pending.name));
+            print::line(format!("{} deleted", pending.kind.output_name(&pending.name)));
         }
         return Ok(());
     }
     let mut is_any_met = false;
-    for (resource, name) in objects {
-        let target = format!("{}/{name}", resource.word());
-        if wait_until_met(client, args, &wanted, deadline, (resource, namespace, &name)).await? {
-            print::line(format!("{}/{name} condition met", resource.qualified_name()));
+    for (kind, name) in objects {
+        let target = format!("{}/{name}", kind.word());
+        if wait_until_met(client, args, &wanted, deadline, (&kind, namespace, &name)).await? {
+            print::line(format!("{} condition met", kind.output_name(&name)));
             is_any_met = true;
         } else {
             print::note(format!("{target} was deleted meanwhile"));
@@ -129,27 +131,26 @@ async fn wait_until_met(
     args: &Wait,
     wanted: &WaitFor,
     deadline: Instant,
-    (resource, namespace, name): (Resource, &str, &str),
+    (kind, namespace, name): (&Kind, &str, &str),
 ) -> Result<bool, CliError> {
     // Selected objects have existed.
     let is_selected = args.selection.is_given();
+    let is_pod = *kind == Kind::Typed(Resource::Pod);
     let mut has_existed = is_selected;
     loop {
-        match objects::find(client, resource, namespace, name).await? {
+        match any_object::find(client, kind, namespace, name).await? {
             Some(object) if wanted.is_met(&serde_json::to_value(&object)?) => return Ok(true),
             Some(_) => has_existed = true,
-            None if !has_existed => {
-                return Err(client::Error::NotFound { resource, name: name.to_owned() }.into());
-            }
-            None if is_selected && !is_owed(client, resource, namespace, name).await? => return Ok(false),
-            None if resource == Resource::Pod && !is_owed(client, resource, namespace, name).await? => {
+            None if !has_existed => return Err(kind.not_found(name)),
+            None if is_selected && !(is_pod && is_owed(client, namespace, name).await?) => return Ok(false),
+            None if is_pod && !is_owed(client, namespace, name).await? => {
                 return Err(CliError::refused(format!("pod/{name} was deleted meanwhile, and no set wants it")));
             }
             // It may be created again: a pod that is replaced, for example.
             None => {}
         }
         if deadline <= Instant::now() {
-            let target = format!("{}/{name}", resource.word());
+            let target = format!("{}/{name}", kind.word());
             let error = CliError::refused(format!("timed out: {target} does not meet --for={}", args.wanted));
             return Err(error.hint(why::command(namespace, &target)));
         }
@@ -157,13 +158,9 @@ async fn wait_until_met(
     }
 }
 
-/// Whether an object that does not exist will be created again: a pod that its set still wants. The servers explain only
-/// those.
-async fn is_owed(client: &Client, resource: Resource, namespace: &str, name: &str) -> Result<bool, CliError> {
-    if resource != Resource::Pod {
-        return Ok(false);
-    }
-    let (kind, namespace, name) = (resource.kind().to_owned(), namespace.to_owned(), name.to_owned());
+/// Whether a pod that does not exist will be created again, because its set still wants it. The servers explain only those.
+async fn is_owed(client: &Client, namespace: &str, name: &str) -> Result<bool, CliError> {
+    let (kind, namespace, name) = (Resource::Pod.kind().to_owned(), namespace.to_owned(), name.to_owned());
     match read!(client, HistoryClient.why(v1::WhyRequest { kind, namespace, name, stale: false })) {
         Ok(_) => Ok(true),
         Err(error) if error.is_not_found() => Ok(false),

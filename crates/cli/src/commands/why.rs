@@ -4,10 +4,12 @@ use api::v1;
 use api::v1::cluster_client::ClusterClient;
 use api::v1::history_client::HistoryClient;
 use clap::Args;
+use client::dynamic::ApiResource;
 use client::{Client, Resource, read};
 use tonic::Code;
 
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::output::duration;
 use crate::output::namespace;
 use crate::output::print::{self, Table, section};
@@ -20,7 +22,7 @@ const PROBLEMS_MAX: u32 = 20;
 /// The flags of `why`.
 #[derive(Debug, Args)]
 pub struct Why {
-    /// The object: NAME, KIND/NAME or KIND NAME. A name alone is that of a pod, set, claim or node [default: list all
+    /// The object: NAME, KIND/NAME or KIND NAME. A name alone is that of a pod, set, claim, node or deployment [default: list all
     /// problems].
     #[arg(num_args = 1..=2)]
     target: Vec<String>,
@@ -72,51 +74,62 @@ async fn list_problems(view: &View, namespace: &str) -> Result<(), CliError> {
 fn problem_cells(problem: &v1::Problem) -> Vec<String> {
     let first = problem.first.clone().unwrap_or_default();
     let resource = Resource::of_kind(&first.kind);
-    let kind = resource.map_or(first.kind.as_str(), |resource| resource.short());
+    let kind = resource.map_or(first.kind.to_lowercase(), |resource| resource.short().to_owned());
     let summary = match (problem.count, resource) {
         (2.., Some(resource)) => format!("{} ({} {})", problem.summary, problem.count, resource.plural()),
+        (2.., None) => format!("{} ({} of this kind)", problem.summary, problem.count),
         _ => problem.summary.clone(),
     };
     vec![command(&first.namespace, &format!("{kind}/{}", first.name)), summary]
 }
 
-/// Explains the state of an object. A name without a kind is that of a pod, or else of a set, a claim or a node.
+/// Explains the state of an object. A name without a kind is that of a pod, or else of a set, a claim, a node or a deployment.
 async fn explain(client: &Client, args: &Why, namespace: &str) -> Result<(), CliError> {
-    let candidates = match args.target.as_slice() {
-        [name] if !name.contains('/') => [Resource::Pod, Resource::StatefulSet, Resource::Claim, Resource::Node]
-            .map(|resource| (resource, name.clone()))
-            .to_vec(),
-        _ => vec![Targets::parse_one(&args.target)?],
+    let not_found = |message| CliError::not_found(message).hint("holdfast get all,pvc,nodes -A");
+    let name = match args.target.as_slice() {
+        [name] if !name.contains('/') => name,
+        words => {
+            let (kind, name) = Targets::resolve(client, words).await?.one()?;
+            let reply = ask(client, &kind, namespace, &name).await?;
+            return reply
+                .map(|reply| show_why(&reply))
+                .ok_or_else(|| not_found(format!("{} {name:?} not found", kind.word())));
+        }
     };
-    for (resource, name) in &candidates {
-        let request = v1::WhyRequest {
-            kind: resource.kind().to_owned(),
-            namespace: if resource.is_namespaced() { namespace.to_owned() } else { String::new() },
-            name: name.clone(),
-            stale: false,
-        };
-        match read!(client, HistoryClient.why(request)) {
-            Ok(reply) => {
-                show_why(&reply);
-                return Ok(());
-            }
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error.into()),
+    for resource in [Resource::Pod, Resource::StatefulSet, Resource::Claim, Resource::Node] {
+        if let Some(reply) = ask(client, &Kind::Typed(resource), namespace, name).await? {
+            show_why(&reply);
+            return Ok(());
         }
     }
-    let name = candidates.first().map_or("", |(_, name)| name);
-    let message = match candidates.as_slice() {
-        [(resource, _)] => format!("{} {name:?} not found", resource.word()),
-        _ => format!("no pod, statefulset, persistentvolumeclaim or node {name:?} found"),
+    let mut served = ApiResource::all(client).await?.into_iter().map(Kind::Dynamic);
+    let reply = match served.find(|kind| kind.as_deployments().is_some()) {
+        Some(deployments) => ask(client, &deployments, namespace, name).await?,
+        None => None,
     };
-    Err(CliError::not_found(message).hint("holdfast get all,pvc,nodes -A"))
+    let message = format!("no pod, statefulset, persistentvolumeclaim, node or deployment {name:?} found");
+    reply.map(|reply| show_why(&reply)).ok_or_else(|| not_found(message))
+}
+
+/// The explanation of an object, or nothing if it does not exist.
+pub async fn ask(client: &Client, kind: &Kind, namespace: &str, name: &str) -> Result<Option<v1::WhyReply>, CliError> {
+    let request = v1::WhyRequest {
+        kind: kind.name().to_owned(),
+        namespace: if kind.is_namespaced() { namespace.to_owned() } else { String::new() },
+        name: name.to_owned(),
+        stale: false,
+    };
+    match read!(client, HistoryClient.why(request)) {
+        Err(error) if error.is_not_found() => Ok(None),
+        reply => Ok(Some(reply?)),
+    }
 }
 
 /// Prints an explanation.
 pub fn show_why(reply: &v1::WhyReply) {
     print::sentence(&reply.sentence);
     if let Some(blocking) = &reply.blocked_by {
-        let word = Resource::of_kind(&blocking.kind).map_or(blocking.kind.as_str(), |resource| resource.word());
+        let word = blocking.kind.to_lowercase();
         let name = &blocking.name;
         print::line(if word.is_empty() { format!("blocked by: {name}") } else { format!("blocked by: {word}/{name}") });
     }

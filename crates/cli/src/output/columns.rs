@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use api::manifest::Object;
 use api::v1;
 use client::Resource;
+use client::dynamic::DynamicObject;
 
+use crate::any_object::AnyObject;
+use crate::kinds::Kind;
 use crate::output::duration::{self, age};
 use crate::output::namespace;
 use crate::output::print::{NONE, Table};
@@ -29,34 +32,59 @@ pub(crate) struct TableOptions<'a> {
 }
 
 /// The objects of one kind as a table.
-pub(crate) fn table(resource: Resource, objects: &[Object], options: TableOptions<'_>) -> Table {
-    let (narrow, wide) = columns(resource);
-    let namespace = (options.has_namespace && resource.is_namespaced()).then_some("NAMESPACE");
-    let extra = if options.is_wide { wide } else { &[] };
+pub(crate) fn table(kind: &Kind, objects: &[AnyObject], options: TableOptions<'_>) -> Table {
+    let namespace = (options.has_namespace && kind.is_namespaced()).then_some("NAMESPACE");
     let labels = options.has_labels.then_some("LABELS");
-    let header = namespace.into_iter().chain(["NAME"]).chain(narrow.iter().chain(extra).copied());
+    let header =
+        namespace.into_iter().chain(["NAME"]).map(str::to_owned).chain(headings(kind, objects, options.is_wide));
     // Only the part after the slash, as in kubectl.
     let chosen = options.labels.iter().map(|label| label.rsplit('/').next().unwrap_or(label).to_uppercase());
-    let mut table = Table::new(header.map(str::to_owned).chain(chosen).chain(labels.map(str::to_owned)));
+    let mut table = Table::new(header.chain(chosen).chain(labels.map(str::to_owned)));
     for object in objects {
-        let (narrow, wide) = cells(object);
-        let name = match (resource, options.has_kind) {
-            (_, true) => format!("{}/{}", resource.qualified_name(), object.name()),
-            (Resource::Class, false) => class_name(object),
+        let own: Vec<String> = match object {
+            AnyObject::Typed(object) => {
+                let (narrow, wide) = cells(object);
+                narrow.into_iter().chain(wide.into_iter().filter(|_| options.is_wide)).collect()
+            }
+            AnyObject::Dynamic(object) => {
+                server_cells(object, options.is_wide).map(|(_, cell)| cell.to_owned()).collect()
+            }
+        };
+        let name = match object.as_typed() {
+            _ if options.has_kind => kind.output_name(object.name()),
+            Some(class @ Object::StorageClass(_)) => class_name(class),
             _ => object.name().to_owned(),
         };
         let namespace = namespace.map(|_| object.namespace().to_owned());
-        let extra = if options.is_wide { wide } else { Vec::new() };
         let of_object = object.metadata().map(|metadata| &metadata.labels);
         let value = |label: &String| of_object.and_then(|labels| labels.get(label)).cloned().unwrap_or_default();
         let chosen = options.labels.iter().map(value);
         let labels = labels.map(|_| labels_of(object));
-        table.row(namespace.into_iter().chain([name]).chain(narrow).chain(extra).chain(chosen).chain(labels).collect());
+        table.row(namespace.into_iter().chain([name]).chain(own).chain(chosen).chain(labels).collect());
     }
     table
 }
 
-fn labels_of(object: &Object) -> String {
+/// The headings after that of the name. The server sends those of a kind without a message with each object.
+fn headings(kind: &Kind, objects: &[AnyObject], is_wide: bool) -> Vec<String> {
+    match (kind, objects.first()) {
+        (Kind::Typed(resource), _) => {
+            let (narrow, wide) = columns(*resource);
+            narrow.iter().chain(wide.iter().filter(|_| is_wide)).map(|&heading| heading.to_owned()).collect()
+        }
+        (Kind::Dynamic(_), Some(AnyObject::Dynamic(object))) => {
+            server_cells(object, is_wide).map(|(column, _)| column.name.to_uppercase()).collect()
+        }
+        (Kind::Dynamic(_), _) => Vec::new(),
+    }
+}
+
+/// The cells that the server has made, without that of the name.
+fn server_cells(object: &DynamicObject, is_wide: bool) -> impl Iterator<Item = (&v1::TableColumn, &str)> {
+    object.cells().filter(move |(column, _)| column.name != "Name" && (is_wide || !column.wide))
+}
+
+fn labels_of(object: &AnyObject) -> String {
     let labels = object.metadata().map_or_else(String::new, |metadata| pairs(&metadata.labels));
     if labels.is_empty() { NONE.to_owned() } else { labels }
 }
@@ -167,6 +195,8 @@ pub(crate) fn ordinal(pod: &v1::Pod) -> String {
     let metadata = pod.metadata.clone().unwrap_or_default();
     match metadata.labels.get("apps.kubernetes.io/pod-index") {
         Some(index) => index.clone(),
+        // The random suffix of its name may consist of digits.
+        None if metadata.owner_references.iter().any(|owner| owner.kind == "ReplicaSet") => String::new(),
         None => match metadata.name.rsplit_once('-') {
             Some((_, index)) if index.parse::<u32>().is_ok() => index.to_owned(),
             _ => String::new(),
@@ -412,7 +442,7 @@ mod tests {
     fn listings_have_the_columns_of_kubectl() {
         let options =
             TableOptions { is_wide: true, has_namespace: true, has_kind: true, has_labels: true, labels: &[] };
-        let table = table(Resource::Pod, &[pod().into()], options);
+        let table = table(&Kind::Typed(Resource::Pod), &[AnyObject::Typed(pod().into())], options);
         let text = table.render(&table.widths(&[]), true);
         assert!(text.starts_with("NAMESPACE   NAME        READY   STATUS    RESTARTS   AGE         IP"), "{text}");
         assert!(text.contains("\ndefault     pod/web-1   1/1     Running   2"), "{text}");

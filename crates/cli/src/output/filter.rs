@@ -3,8 +3,9 @@
 use std::cmp::Ordering;
 use std::str::FromStr;
 
-use api::manifest::{self, KINDS, Object};
+use api::manifest::{self, KINDS};
 use api::quantity::parse_bytes;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::error::CliError;
@@ -63,7 +64,7 @@ impl FieldSelector {
     }
 
     /// Whether an object meets all conditions. A missing field has its default value: empty, false or 0.
-    pub(crate) fn selects(&self, object: &Object) -> Result<bool, CliError> {
+    pub(crate) fn selects(&self, object: &impl Serialize) -> Result<bool, CliError> {
         if self.0.is_empty() {
             return Ok(true);
         }
@@ -78,8 +79,8 @@ impl FieldSelector {
 
 /// Sorts the objects of each list by the value at a path. Objects without a value come first, and equal ones keep their
 /// order.
-pub(crate) fn sort(lists: Vec<&mut Vec<Object>>, path: &Path) -> Result<(), CliError> {
-    let key = |object: Object| {
+pub(crate) fn sort<T: Serialize>(lists: Vec<&mut Vec<T>>, path: &Path) -> Result<(), CliError> {
+    let key = |object: T| {
         let key = path.values(&serde_json::to_value(&object)?).first().map(|&value| value.clone());
         Ok::<_, CliError>((key, object))
     };
@@ -152,6 +153,7 @@ fn runs(text: &str) -> impl Iterator<Item = (Option<char>, u64)> {
 
 #[cfg(test)]
 mod tests {
+    use api::manifest::Object;
     use api::v1;
 
     use super::*;

@@ -78,7 +78,14 @@ impl Watch {
             with_table: with_cells,
         };
         let stream = read!(client, ObjectsClient.watch(request.clone()))?;
-        Ok(Self { client: client.clone(), request, stream, unread: VecDeque::new(), broken_at: None, waiting_since: None })
+        Ok(Self {
+            client: client.clone(),
+            request,
+            stream,
+            unread: VecDeque::new(),
+            broken_at: None,
+            waiting_since: None,
+        })
     }
 
     /// The next change.

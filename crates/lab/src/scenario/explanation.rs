@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use api::v1;
-use api::v1::history_client::HistoryClient;
-use cli::commands::why::show_why;
+use cli::commands::why::{ask, show_why};
 use cli::error::CliError;
+use cli::kinds::Kind;
 use cli::output::print;
 use cli::targets;
 use cli::verb::Verb;
-use client::{Client, Resource, read};
+use client::{Client, Resource};
 
 use super::command::StepCommand;
 use super::names::{self, ObjectName};
@@ -54,25 +54,18 @@ impl Explained {
         }
     }
 
-    async fn read(mut self, client: &Client) -> Result<Vec<(String, v1::WhyReply)>, CliError> {
+    async fn read(self, client: &Client) -> Result<Vec<(String, v1::WhyReply)>, CliError> {
+        let mut objects: Vec<_> =
+            self.objects.into_iter().map(|(resource, name)| (Kind::Typed(resource), name)).collect();
         if let Some((words, selection, namespace)) = &self.selected {
             let found = targets::find_objects(client, words, selection, namespace).await?;
-            self.objects.extend(found.into_iter().map(|(resource, name)| (resource, (namespace.clone(), name))));
+            objects.extend(found.into_iter().map(|(kind, name)| (kind, (namespace.clone(), name))));
         }
         let mut replies = Vec::new();
-        for (resource, (namespace, name)) in self.objects.into_iter().take(EXPLAINED_MAX) {
-            let request = v1::WhyRequest {
-                kind: resource.kind().to_owned(),
-                namespace: if resource.is_namespaced() { namespace } else { String::new() },
-                name: name.clone(),
-                stale: false,
-            };
-            match read!(client, HistoryClient.why(request)) {
-                Ok(reply) => replies.push((format!("{}/{name}", resource.word()), reply)),
-                // The error of the step says that it does not exist.
-                Err(error) if error.is_not_found() => {}
-                Err(error) => return Err(error.into()),
-            }
+        for (kind, (namespace, name)) in objects.into_iter().take(EXPLAINED_MAX) {
+            // The error of the step says if it does not exist.
+            let reply = ask(client, &kind, &namespace, &name).await?;
+            replies.extend(reply.map(|reply| (format!("{}/{name}", kind.word()), reply)));
         }
         Ok(replies)
     }

@@ -28,7 +28,6 @@ pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>
             None => of_text(entry.to_string())?,
         };
         manifests.print_warnings();
-        manifests.print_skipped();
         objects.extend(manifests.objects);
     }
     Ok(objects)

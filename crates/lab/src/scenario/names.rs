@@ -9,6 +9,7 @@ use cli::assignments;
 use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
 use cli::commands::set::Set;
+use cli::manifests::Manifest;
 use cli::output::print;
 use cli::selectors::Selector;
 use cli::targets::{PodTarget, Targets};
@@ -140,7 +141,7 @@ impl Inventory {
                 let is_stdin = apply.sources.files.iter().any(|file| file.as_os_str() == "-");
                 let manifests = (!is_stdin).then(|| apply.sources.read(command.globals.namespace.as_deref()));
                 match manifests {
-                    Some(Ok(manifests)) => manifests.objects.iter().for_each(|given| self.note_object(given.object())),
+                    Some(Ok(manifests)) => manifests.objects.iter().for_each(|given| self.note_manifest(given)),
                     // An earlier step may write the file. If none does, this step reports the error.
                     Some(Err(_)) | None => self.is_open = true,
                 }
@@ -148,6 +149,11 @@ impl Inventory {
             Verb::Patch(_) | Verb::Edit(_) | Verb::Create(_) | Verb::Run(_) => self.is_open = true,
             _ => {}
         }
+    }
+
+    /// Adds the object of a manifest that is applied.
+    pub(crate) fn note_manifest(&mut self, given: &Manifest) {
+        given.object().into_iter().for_each(|object| self.note_object(object));
     }
 
     /// Adds an object that exists.

@@ -26,11 +26,15 @@ pub(super) async fn check_requirements(
             return Err(CliError::refused(format!("the scenario needs {needs} {what}, and the cluster has {has}")));
         }
     }
-    for set in scenario.sets.keys().filter(|set| applied.iter().all(|given| given.object().name() != *set)) {
+    for set in scenario
+        .sets
+        .keys()
+        .filter(|set| applied.iter().filter_map(Manifest::object).all(|object| object.name() != *set))
+    {
         objects::get(client, Resource::StatefulSet, "default", set).await?;
     }
     let mut inventory = take_inventory(client, status, scenario).await?;
-    applied.iter().for_each(|given| inventory.note_object(given.object()));
+    applied.iter().for_each(|given| inventory.note_manifest(given));
     inventory.check(scenario).map_err(|reason| CliError::refused(reason).hint("holdfast status"))
 }
 

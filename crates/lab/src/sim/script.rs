@@ -15,6 +15,7 @@ use cli::commands::member::Member;
 use cli::commands::rollout::Rollout;
 use cli::error::CliError;
 use cli::manifests::Manifest;
+use cli::output::print;
 use cli::past::source::Source;
 use cli::selectors::Selector;
 use cli::targets::{Selection, Targets};
@@ -84,7 +85,7 @@ impl Script {
             sets: file.sets.iter().map(|(set, replicas)| ((NAMESPACE.to_owned(), set.clone()), 0..*replicas)).collect(),
             ..Inventory::default()
         };
-        manifests.iter().for_each(|given| inventory.note_object(given.object()));
+        manifests.iter().for_each(|given| inventory.note_manifest(given));
         inventory.check(file).map_err(|reason| source.refusal(reason))?;
         Ok(Self { source, objects, plan: Arc::new(plan) })
     }
@@ -126,7 +127,14 @@ fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, St
         }
         operations.push(Operation::Apply { set: set.clone(), replicas: *replicas, flavor: 0 });
     }
-    for object in manifests.iter().map(Manifest::object) {
+    for given in manifests {
+        let Some(object) = given.object().filter(|object| !matches!(object, Object::Endpoints(_))) else {
+            let (kind, name) = (given.kind(), given.name());
+            print::note(format!(
+                "warning: apply: {kind} {name:?} is skipped: the simulator takes only sets and disruption budgets"
+            ));
+            continue;
+        };
         let refusal =
             |reason: &dyn std::fmt::Display| format!("apply: {} {:?}: {reason}", object.kind().kind, object.name());
         if !["", NAMESPACE].contains(&object.namespace()) {

@@ -1,5 +1,6 @@
 //! `describe`: prints all details of an object for users.
 
+mod dynamic;
 mod pod;
 
 use api::convert::LAST_APPLIED;
@@ -8,7 +9,9 @@ use api::v1;
 use clap::Args;
 use client::{Client, ClusterAddress, Resource, objects, past_events, whole_history};
 
+use crate::any_object::{self, AnyObject, Pages};
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print::{self, NONE, section};
@@ -39,32 +42,35 @@ pub(crate) async fn run(
     namespace: &str,
 ) -> Result<(), CliError> {
     let (client, address) = (&view.client, Some(address).filter(|_| !view.is_past));
-    let objects = match Targets::parse(&args.targets)? {
+    let objects = match Targets::resolve(client, &args.targets).await? {
         Targets::Objects(objects) => objects,
         Targets::Kinds(kinds) => {
             let mut objects = Vec::new();
-            for resource in kinds {
-                let (_, found) = objects::list(client, resource, namespace, "").await?;
-                objects.extend(found.iter().map(|object| (resource, object.name().to_owned())));
+            for kind in kinds {
+                let (_, found) = Pages::new(client, &kind, namespace, "").all().await?;
+                objects.extend(found.iter().map(|object| (kind.clone(), object.name().to_owned())));
             }
             objects
         }
     };
-    for (index, (resource, name)) in objects.iter().enumerate() {
-        let (_, object) = objects::get(client, *resource, namespace, name).await?;
+    for (index, (kind, name)) in objects.iter().enumerate() {
+        let (_, object) = any_object::get(client, kind, namespace, name).await?;
         if 0 < index {
             print::line("");
             print::line("");
         }
-        show(client, address, &object).await?;
-        show_events(client, *resource, &object).await?;
+        show_metadata(&object);
+        match &object {
+            AnyObject::Typed(object) => show(client, address, object).await?,
+            AnyObject::Dynamic(object) => dynamic::show(client, object).await?,
+        }
+        show_events(client, kind, &object).await?;
     }
     Ok(())
 }
 
 /// `address` is `None` for the past, of which neither launcher nor nodes know anything.
 async fn show(client: &Client, address: Option<&ClusterAddress>, object: &Object) -> Result<(), CliError> {
-    show_metadata(object);
     match object {
         Object::Pod(pod) => match address {
             Some(address) => pod::show(pod, &pod::ways_from_machine(address, pod).await),
@@ -77,12 +83,17 @@ async fn show(client: &Client, address: Option<&ClusterAddress>, object: &Object
         Object::Node(node) => show_node(client, node).await?,
         Object::ConfigMap(config) => show_config_map(config),
         Object::Secret(secret) => show_secret(secret),
-        other => {
-            let mut value = serde_json::to_value(other)?;
-            if let Some(fields) = value.as_object_mut() {
-                fields.retain(|field, _| !matches!(field.as_str(), "metadata" | "kind" | "apiVersion"));
-            }
-            print::lines(&api::manifest::to_yaml(&value)?);
+        other => show_fields(serde_json::to_value(other)?)?,
+    }
+    Ok(())
+}
+
+/// Prints the fields beside the kind and the metadata as YAML.
+fn show_fields(mut object: serde_json::Value) -> Result<(), CliError> {
+    if let Some(fields) = object.as_object_mut() {
+        fields.retain(|field, _| !matches!(field.as_str(), "metadata" | "kind" | "apiVersion"));
+        if !fields.is_empty() {
+            print::lines(&api::manifest::to_yaml(fields)?);
         }
     }
     Ok(())
@@ -93,10 +104,10 @@ fn field(name: &str, value: impl AsRef<str>) {
     print::line(format!("{:<18}{}", format!("{name}:"), if value.is_empty() { NONE } else { value }));
 }
 
-fn show_metadata(object: &Object) {
+fn show_metadata(object: &AnyObject) {
     let metadata = object.metadata().cloned().unwrap_or_default();
     field("Name", &metadata.name);
-    if object.kind().is_namespaced {
+    if !object.namespace().is_empty() {
         field("Namespace", object.namespace());
     }
     field("UID", &metadata.uid);
@@ -110,8 +121,11 @@ fn show_metadata(object: &Object) {
     if !annotations.is_empty() {
         field("Annotations", columns::pairs(&annotations));
     }
-    if let Some(owner) = metadata.owner_references.first() {
-        field("Controlled By", format!("{}/{}", owner.kind, owner.name));
+    for owner in &metadata.owner_references {
+        field(if owner.controller { "Controlled By" } else { "Owned By" }, format!("{}/{}", owner.kind, owner.name));
+    }
+    if !metadata.finalizers.is_empty() {
+        field("Finalizers", metadata.finalizers.join(", "));
     }
 }
 
@@ -316,13 +330,13 @@ async fn show_node(client: &Client, node: &v1::Node) -> Result<(), CliError> {
     Ok(())
 }
 
-async fn show_events(client: &Client, resource: Resource, object: &Object) -> Result<(), CliError> {
-    if domain::ObjectKind::from_name(resource.kind()).is_none() {
+async fn show_events(client: &Client, kind: &Kind, object: &AnyObject) -> Result<(), CliError> {
+    if domain::ObjectKind::from_name(kind.name()).is_none() {
         return Ok(());
     }
-    let uid = object.metadata().map_or("", |metadata| &metadata.uid);
+    let uid = object.uid();
     let request = v1::WatchRequest {
-        kinds: vec![resource.kind().to_owned()],
+        kinds: vec![kind.name().to_owned()],
         namespace: object.namespace().to_owned(),
         name: object.name().to_owned(),
         ..whole_history()

@@ -1,4 +1,5 @@
-//! `get --watch`: asks for the events of the wanted objects, and prints an object again after each.
+//! `get --watch`: asks for the events of the wanted objects, and prints an object again after each. Objects of kinds
+//! without a message come with their changes.
 
 use std::collections::BTreeSet;
 
@@ -6,13 +7,17 @@ use api::manifest::Object;
 use api::selector::Selector;
 use api::v1;
 use api::watched::SELECTOR_BYTES_MAX;
-use client::{Client, Resource, Watch, objects};
+use client::dynamic::ApiResource;
+use client::{Client, Resource, objects};
 use domain::ObjectKind;
 use domain::spec::Labels;
 
 use super::Printer;
 use super::derived::{self, Seen};
+use super::feed::{Feed, Update};
+use crate::any_object::{AnyObject, list_options};
 use crate::error::CliError;
+use crate::kinds::Kind;
 use crate::output::print;
 use crate::targets::Targets;
 
@@ -54,48 +59,75 @@ fn labels_of(object: &Object) -> Labels {
 /// Prints an object again whenever it changes after a revision.
 pub(super) async fn run(
     client: &Client,
-    targets: &Targets,
+    targets: &Targets<Kind>,
     namespace: &str,
     revision: u64,
     printer: &mut Printer<'_>,
 ) -> Result<(), CliError> {
-    let mut kinds: Vec<Resource> = match targets {
-        Targets::Kinds(kinds) => kinds.clone(),
-        Targets::Objects(objects) => objects.iter().map(|(resource, _)| *resource).collect(),
-    };
-    kinds.sort();
-    kinds.dedup();
-    // Servers of version 0.1.0 send no event for a set whose pods change.
-    let needs_pods =
-        kinds.contains(&Resource::StatefulSet) && objects::status(client, false, STATUS_MS).await?.event_level == 0;
     // An empty list of events has the revision 0.
     let since_revision = (revision != u64::MAX && revision != 0).then_some(revision);
     let selector = &printer.args.selector;
-    let request = v1::WatchRequest { since_revision, ..filter(targets, &kinds, namespace, selector, needs_pods) };
     // The server has accepted the selector already, when it listed the objects.
     let labels = Selector::parse(selector).map_err(CliError::usage)?;
-    let wanted = Wanted { client, targets, kinds, namespace, selector };
+    let mut feed = Feed::new();
+    let (typed, others) = split(targets);
+    for (resource, name) in others {
+        let mut options = list_options(namespace, selector);
+        options.field_selector = name.map(|name| format!("metadata.name={name}")).unwrap_or_default();
+        feed.add_changes(client, resource, &options, since_revision).await?;
+    }
+    let wanted = Wanted::new(client, &typed, namespace, selector);
+    if !wanted.kinds.is_empty() {
+        feed.add_events(client, v1::WatchRequest { since_revision, ..wanted.request().await? }).await?;
+    }
     if printer.args.watch_only {
         for &resource in wanted.kinds.iter().filter(|resource| !derived::sources(**resource).is_empty()) {
             printer.derived.replace(resource, wanted.read_all(resource).await?);
         }
     }
-    let mut watch = Watch::start(client, request).await?;
-    while let Some(reply) = watch.next().await? {
-        for (resource, object) in wanted.changed_by(reply.events, &mut printer.derived).await? {
-            if labels.selects(&labels_of(&object)) && printer.args.field_selector.selects(&object)? {
-                let is_first = printer.is_first;
-                printer.print(resource, &[object], is_first)?;
+    while !print::is_closed()
+        && let Some(update) = feed.next().await?
+    {
+        let changed = match update {
+            Update::Events(events) => {
+                let changed = wanted.changed_by(events, &mut printer.derived).await?.into_iter();
+                let changed = changed.filter(|(_, object)| labels.selects(&labels_of(object)));
+                changed.map(|(resource, object)| (Kind::Typed(resource), AnyObject::Typed(object))).collect()
             }
-        }
-        if print::is_closed() {
-            return Ok(());
+            Update::Changed(resource, object) => vec![(Kind::Dynamic(resource), object.into())],
+        };
+        for (kind, object) in changed {
+            if printer.args.field_selector.selects(&object)? {
+                let is_first = printer.is_first;
+                printer.print(&kind, &[object], is_first)?;
+            }
         }
     }
     Ok(())
 }
 
-/// The objects that are watched.
+/// The targets of kinds with a message, and the other kinds, each with the name of one object if names are given.
+fn split(targets: &Targets<Kind>) -> (Targets, Vec<(&ApiResource, Option<&String>)>) {
+    let (typed, all): (_, Vec<_>) = match targets {
+        Targets::Kinds(kinds) => (
+            Targets::Kinds(kinds.iter().filter_map(Kind::as_typed).collect()),
+            kinds.iter().map(|kind| (kind, None)).collect(),
+        ),
+        Targets::Objects(objects) => (
+            Targets::Objects(
+                objects.iter().filter_map(|(kind, name)| Some((kind.as_typed()?, name.clone()))).collect(),
+            ),
+            objects.iter().map(|(kind, name)| (kind, Some(name))).collect(),
+        ),
+    };
+    let others = all.into_iter().filter_map(|(kind, name)| match kind {
+        Kind::Dynamic(resource) => Some((resource, name)),
+        Kind::Typed(_) => None,
+    });
+    (typed, others.collect())
+}
+
+/// The watched objects of kinds with a message.
 struct Wanted<'a> {
     client: &'a Client,
     targets: &'a Targets,
@@ -104,7 +136,25 @@ struct Wanted<'a> {
     selector: &'a str,
 }
 
-impl Wanted<'_> {
+impl<'a> Wanted<'a> {
+    fn new(client: &'a Client, targets: &'a Targets, namespace: &'a str, selector: &'a str) -> Self {
+        let mut kinds: Vec<Resource> = match targets {
+            Targets::Kinds(kinds) => kinds.clone(),
+            Targets::Objects(objects) => objects.iter().map(|(resource, _)| *resource).collect(),
+        };
+        kinds.sort();
+        kinds.dedup();
+        Self { client, targets, kinds, namespace, selector }
+    }
+
+    /// The request for their events.
+    async fn request(&self) -> Result<v1::WatchRequest, CliError> {
+        // Servers of version 0.1.0 send no event for a set whose pods change.
+        let needs_pods = self.kinds.contains(&Resource::StatefulSet)
+            && objects::status(self.client, false, STATUS_MS).await?.event_level == 0;
+        Ok(filter(self.targets, &self.kinds, self.namespace, self.selector, needs_pods))
+    }
+
     fn has(&self, resource: Resource, namespace: &str, name: &str) -> bool {
         let is_here = self.namespace.is_empty() || !resource.is_namespaced() || self.namespace == namespace;
         is_here

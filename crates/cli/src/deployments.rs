@@ -1,0 +1,138 @@
+//! The rollouts of Deployments: how far one is, by the rules of `kubectl rollout status`, and a restart.
+
+use std::time::Duration;
+
+use client::Client;
+use client::dynamic::{self, ApiResource, Patch, WriteOptions};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::commands::why;
+use crate::error::CliError;
+use crate::kinds::Kind;
+use crate::output::{duration, print};
+
+/// The pause between two reads of a rollout that is followed.
+const READ_PAUSE: Duration = Duration::from_millis(100);
+
+/// One Deployment of a cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deployment<'a> {
+    pub(crate) client: &'a Client,
+    pub(crate) resource: &'a ApiResource,
+    pub(crate) namespace: &'a str,
+    pub(crate) name: &'a str,
+}
+
+/// How far a rollout is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Progress {
+    /// With the words after "Waiting for the rollout to finish".
+    Waiting(String),
+    DeadlineExceeded,
+    Done,
+}
+
+impl Deployment<'_> {
+    async fn read(&self) -> Result<Value, CliError> {
+        let found = dynamic::get(self.client, self.resource, self.namespace, self.name).await;
+        Ok(found.map_err(|error| Kind::Dynamic(self.resource.clone()).error_about(self.name, error))?.into_json())
+    }
+
+    /// Gives each new state of the rollout to `show`: once, or if it `is_followed`, until it is complete.
+    pub(crate) async fn follow(
+        &self,
+        is_followed: bool,
+        within_ms: Option<u64>,
+        show: fn(String),
+    ) -> Result<(), CliError> {
+        let name = self.name;
+        let deadline = within_ms.map(|ms| Instant::now() + Duration::from_millis(ms));
+        let refused = |text| CliError::refused(text).hint(why::command(self.namespace, &format!("deployment/{name}")));
+        let mut shown = String::new();
+        loop {
+            match progress(&self.read().await?) {
+                Progress::Done => {
+                    show(format!("deployment {name:?} successfully rolled out"));
+                    return Ok(());
+                }
+                Progress::DeadlineExceeded => {
+                    return Err(refused(format!("deployment {name:?} exceeded its progress deadline")));
+                }
+                Progress::Waiting(words) if words == shown => {}
+                Progress::Waiting(words) => {
+                    show(format!("Waiting for deployment {name:?} rollout to finish: {words}..."));
+                    shown = words;
+                }
+            }
+            if !is_followed || print::is_closed() {
+                return Ok(());
+            }
+            if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                return Err(refused(format!("timed out: the rollout of {name} is not complete")));
+            }
+            tokio::time::sleep(READ_PAUSE).await;
+        }
+    }
+
+    /// Changes the template as kubectl does, so that all pods are replaced.
+    pub(crate) async fn restart(&self, request_id: Option<&String>) -> Result<(), CliError> {
+        let name = self.name;
+        if self.read().await?["spec"]["paused"] == true {
+            return Err(CliError::refused(format!("deployment {name:?} is paused, and cannot be restarted"))
+                .hint(format!("kubectl rollout resume deployment/{name}")));
+        }
+        let annotations = json!({"kubectl.kubernetes.io/restartedAt": api::time::format_ms(duration::now_ms())});
+        let patch = Patch::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
+        let options = WriteOptions { request_id: request_id.cloned(), ..WriteOptions::default() };
+        dynamic::patch(self.client, self.resource, self.namespace, name, &patch, &options).await?;
+        Ok(())
+    }
+}
+
+fn progress(deployment: &Value) -> Progress {
+    let status = &deployment["status"];
+    let [observed, all, updated, available] =
+        ["observedGeneration", "replicas", "updatedReplicas", "availableReplicas"]
+            .map(|field| status[field].as_u64().unwrap_or(0));
+    let wanted = deployment["spec"]["replicas"].as_u64().unwrap_or(1);
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    if observed < deployment["metadata"]["generation"].as_u64().unwrap_or(0) {
+        Progress::Waiting("the change has not been observed yet".to_owned())
+    } else if conditions.any(|condition| condition["reason"] == "ProgressDeadlineExceeded") {
+        Progress::DeadlineExceeded
+    } else if updated < wanted {
+        Progress::Waiting(format!("{updated} out of {wanted} new replicas have been updated"))
+    } else if all > updated {
+        Progress::Waiting(format!("{} old replicas are pending termination", all - updated))
+    } else if available < updated {
+        Progress::Waiting(format!("{available} of {updated} updated replicas are available"))
+    } else {
+        Progress::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rollout_is_done_when_only_new_pods_are_left_and_all_are_available() {
+        let of = |[observed, all, updated, available]: [u64; 4], reason: &str| {
+            let status = json!({"observedGeneration": observed, "replicas": all, "updatedReplicas": updated,
+                "availableReplicas": available, "conditions": [{"type": "Progressing", "reason": reason}]});
+            progress(&json!({"metadata": {"generation": 2}, "spec": {"replicas": 3}, "status": status}))
+        };
+        let table = [
+            ([1, 3, 3, 3], "the change has not been observed yet"),
+            ([2, 4, 1, 3], "1 out of 3 new replicas have been updated"),
+            ([2, 4, 3, 3], "1 old replicas are pending termination"),
+            ([2, 3, 3, 2], "2 of 3 updated replicas are available"),
+        ];
+        for (counts, words) in table {
+            assert_eq!(of(counts, ""), Progress::Waiting(words.to_owned()));
+        }
+        assert_eq!(of([2, 3, 3, 3], ""), Progress::Done);
+        assert_eq!(of([2, 4, 1, 3], "ProgressDeadlineExceeded"), Progress::DeadlineExceeded);
+    }
+}

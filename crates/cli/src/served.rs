@@ -1,0 +1,128 @@
+//! Finds the kinds of manifests in a cluster, and leaves out the objects of kinds that it does not serve.
+
+use api::manifest::Object;
+use client::dynamic::ApiResource;
+use client::{Client, Resource};
+use serde_json::Value;
+
+use crate::any_object::AnyObject;
+use crate::error::CliError;
+use crate::kinds::Kind;
+use crate::manifests::{Body, Manifest, nothing_changed};
+use crate::output::print;
+
+/// A manifest of a kind that the cluster serves.
+#[derive(Debug)]
+pub(crate) struct Entry<'a> {
+    pub(crate) manifest: &'a Manifest,
+    pub(crate) kind: Kind,
+    /// The object of the manifest.
+    pub(crate) object: AnyObject,
+}
+
+impl Entry<'_> {
+    /// Such as "deployment.apps/web".
+    pub(crate) fn output_name(&self) -> String {
+        self.kind.output_name(self.object.name())
+    }
+}
+
+/// The manifests for one cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Served<'a> {
+    /// Namespaces first, and otherwise in the order of the files.
+    pub(crate) entries: Vec<Entry<'a>>,
+    /// A line for each object that is left out, although pods may need it.
+    skipped: Vec<String>,
+}
+
+impl<'a> Served<'a> {
+    /// Asks the cluster for its kinds if a manifest needs that. Prints a warning for each object that is left out and not needed.
+    pub(crate) async fn find(client: &Client, given: &'a [Manifest]) -> Result<Self, CliError> {
+        let is_any_untyped = given.iter().any(|given| given.object().is_none());
+        let resources = if is_any_untyped { ApiResource::all(client).await? } else { Vec::new() };
+        let (mut served, mut mistakes) = (Self::default(), Vec::new());
+        for manifest in given {
+            let document = match &manifest.body {
+                Body::Typed(document) => {
+                    served.add_typed(manifest, &document.object);
+                    continue;
+                }
+                Body::Untyped(document) => document,
+            };
+            let is_its_own = |resource: &&ApiResource| {
+                (resource.api_version(), resource.kind()) == (document.api_version(), document.kind())
+            };
+            let left_out = || manifest.located("", &document.why_left_out());
+            match resources.iter().find(is_its_own).filter(|resource| resource.supports("apply")) {
+                Some(resource) => {
+                    mistakes.extend(document.mistakes(&manifest.file).iter().map(ToString::to_string));
+                    let json = as_request(document.json.clone(), resource, manifest.namespace.as_deref());
+                    let object = AnyObject::Dynamic(json.into());
+                    served.entries.push(Entry { manifest, kind: Kind::Dynamic(resource.clone()), object });
+                }
+                None if document.is_needless() => print::note(format!("warning: {}", left_out())),
+                None => served.skipped.push(left_out()),
+            }
+        }
+        served.entries.sort_by_key(|entry| !entry.kind.is_namespace());
+        if mistakes.is_empty() { Ok(served) } else { Err(nothing_changed(mistakes)) }
+    }
+
+    fn add_typed(&mut self, manifest: &'a Manifest, object: &Object) {
+        let resource = Resource::of_kind(object.kind().kind).expect("invariant: every message is a resource");
+        if resource == Resource::Endpoints {
+            let sentence =
+                format!("Endpoints {:?} is skipped: only the selector of a service finds pods", object.name());
+            self.skipped.push(manifest.located("", &sentence));
+        } else {
+            self.entries.push(Entry {
+                manifest,
+                kind: Kind::Typed(resource),
+                object: AnyObject::Typed(object.clone()),
+            });
+        }
+    }
+
+    /// Names the skipped objects, for verbs that do their work without them.
+    pub(crate) fn print_skipped(&self) {
+        self.skipped.iter().for_each(|line| print::note(format!("warning: {line}")));
+    }
+
+    /// The error that names the skipped objects, if there are any.
+    pub(crate) fn check_skipped(self) -> Result<(), CliError> {
+        let count = match self.skipped.len() {
+            0 => return Ok(()),
+            1 => "1 object was".to_owned(),
+            count => format!("{count} objects were"),
+        };
+        Err(CliError { details: self.skipped, ..CliError::refused(format!("{count} skipped")) })
+    }
+}
+
+/// The fields of `metadata` that only servers write.
+pub(crate) const SERVER_METADATA: [&str; 7] = [
+    "creationTimestamp",
+    "deletionGracePeriodSeconds",
+    "deletionTimestamp",
+    "generation",
+    "managedFields",
+    "resourceVersion",
+    "uid",
+];
+
+/// An object with its namespace, and without the fields that servers write: the output of `get` can be applied again.
+fn as_request(mut json: Value, resource: &ApiResource, namespace: Option<&str>) -> Value {
+    if let Value::Object(fields) = &mut json {
+        fields.remove("status");
+    }
+    if let Some(Value::Object(metadata)) = json.get_mut("metadata") {
+        metadata.retain(|field, _| !SERVER_METADATA.contains(&field.as_str()));
+        if !resource.is_namespaced() {
+            metadata.remove("namespace");
+        } else if metadata.get("namespace").is_none_or(|own| own.is_null() || own == "") {
+            metadata.insert("namespace".to_owned(), namespace.unwrap_or("default").into());
+        }
+    }
+    json
+}
