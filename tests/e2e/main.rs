@@ -44,6 +44,7 @@ mod names;
 mod needs;
 mod network;
 mod nodes;
+mod other_kinds;
 mod output;
 mod overlays;
 mod own_sets;

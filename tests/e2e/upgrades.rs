@@ -9,6 +9,7 @@ use crate::kubernetes::Kubectl;
 use crate::local::kill_launcher;
 use crate::needs::released_program;
 use crate::nodes::{goes_on, life};
+use crate::other_kinds::deployment;
 use crate::output;
 use crate::procs;
 use crate::sets::{unplaceable, writers};
@@ -49,6 +50,17 @@ fn a_cluster_of_the_first_release_is_stopped_and_started_by_this_program() {
     stop_and_start(&first_release());
 }
 
+/// The servers of a release lack the service `Objects`.
+fn other_kinds_are_left_out(cluster: &Cluster) {
+    cluster.file("account.yaml", "{apiVersion: v1, kind: ServiceAccount, metadata: {name: app}}");
+    let said = cluster.run(&["apply", "-f", "account.yaml"]);
+    assert!(said.code == Some(0) && said.stderr.contains("is not needed"), "{said:#?}");
+    cluster.file("front.yaml", &deployment("front", 1));
+    assert!(cluster.refused(&["apply", "-f", "front.yaml"]).contains("Deployment \"front\" is skipped"));
+    assert!(cluster.refused(&["get", "deploy"]).contains("needs version 0.3.0"));
+    assert!(cluster.ok(&["get", "all"]).contains("statefulset.apps/web"));
+}
+
 fn stop_and_start(released: &Path) {
     let mut cluster = Cluster::prepared(&[]);
     cluster.use_program(released);
@@ -59,6 +71,7 @@ fn stop_and_start(released: &Path) {
     before.iter().zip(PODS).for_each(|(uid, pod)| cluster.wait_written(&format!("data-{pod}"), uid));
 
     cluster.use_program(Path::new(PRESENT));
+    other_kinds_are_left_out(&cluster);
     cluster.ok(&["down"]);
     assert_eq!(procs::of_directory(Path::new(&cluster.data_dir())), [0; 0], "it ends what the other one started");
     cluster.up_again();

@@ -1,6 +1,7 @@
 //! The contract of the API, and the crate that keeps it for Rust programs. The clusters are those of its own fixture.
 
 mod changes;
+mod dynamic;
 mod errors;
 mod lasting;
 mod watches;

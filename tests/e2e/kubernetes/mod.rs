@@ -1,5 +1,6 @@
 //! The Kubernetes API, with the real programs of its users.
 
+mod in_turn;
 mod kubectl;
 mod python;
 

@@ -1,0 +1,70 @@
+//! One object is changed by kubectl, by `holdfast` and over gRPC in turn, and loses nothing.
+
+use client::dynamic::{self, ApiResource};
+use client::{Client, ClusterAddress, v1};
+use serde_json::{Value, json};
+
+use super::Kubectl;
+use crate::harness::{Cluster, SMALL};
+use crate::other_kinds::deployment;
+use crate::sets::idle;
+
+/// A field that only the Kubernetes API shows, one that Holdfast keeps without effect, and a spelling of its own.
+const PATCH: &str = r#"{"metadata":{"finalizers":["example.com/kubectl"]},"spec":{"template":{"spec":{"priorityClassName":"high","containers":[{"name":"idle","resources":{"limits":{"cpu":"1500m","memory":"1G"}}}]}}}}"#;
+
+fn over_grpc(cluster: &Cluster, calls: impl AsyncFnOnce(Client)) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it starts");
+    runtime
+        .block_on(async { Box::pin(calls(Client::new(&ClusterAddress::Directory(cluster.data_dir().into())))).await });
+}
+
+/// The fields of an object that its writers decide.
+fn written(kubectl: Kubectl<'_>, kind: &str) -> Value {
+    let object: Value = serde_json::from_str(&kubectl.ok(&format!("get {kind} web -o json"))).expect("it is JSON");
+    let metadata = &object["metadata"];
+    json!({"spec": object["spec"], "labels": metadata["labels"], "finalizers": metadata["finalizers"],
+        "note": metadata["annotations"]["note"], "uid": metadata["uid"]})
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn an_object_loses_nothing_between_kubectl_holdfast_and_grpc() {
+    let cluster = Cluster::up_with(&SMALL);
+    let kubectl = Kubectl::newest(&cluster);
+    let set = idle("web", 0, "").replace("{name: web}", "{name: web, labels: {app: web}}");
+    for (kind, manifest) in [("sts", set), ("deploy", deployment("web", 0))] {
+        cluster.file("web.yaml", &manifest);
+        kubectl.ok("apply -f web.yaml");
+        kubectl.ok(&format!("patch {kind} web -p {PATCH}"));
+        kubectl.ok(&format!("annotate {kind} web note=kubectl"));
+        let mut expected = written(kubectl, kind);
+
+        cluster.ok(&["label", kind, "web", "by=holdfast"]);
+        expected["labels"]["by"] = "holdfast".into();
+        cluster.apply(
+            &cluster.file("web.yaml", &manifest.replace("  replicas: 0", "  replicas: 0\n  minReadySeconds: 3")),
+        );
+        expected["spec"]["minReadySeconds"] = 3.into();
+        assert_eq!(written(kubectl, kind), expected, "{kind}");
+
+        over_grpc(&cluster, async |client| {
+            let resource = ApiResource::find(&client, kind).await.unwrap();
+            let limit = |object: &mut Value| object["spec"]["revisionHistoryLimit"] = 4.into();
+            dynamic::update(&client, &resource, "", "web", limit).await.unwrap();
+            if kind == "sts" {
+                // A whole message, from a program that does not know finalizers.
+                let mut set: v1::StatefulSet = client.get("", "web").await.unwrap();
+                set.metadata.get_or_insert_default().finalizers.clear();
+                client.apply(set).await.unwrap();
+            }
+        });
+        expected["spec"]["revisionHistoryLimit"] = 4.into();
+        assert_eq!(written(kubectl, kind), expected, "{kind}");
+
+        // kubectl removes the field that the manifest of `holdfast apply` had.
+        cluster.file("web.yaml", &manifest);
+        kubectl.ok("apply -f web.yaml");
+        expected["spec"].as_object_mut().unwrap().remove("minReadySeconds");
+        assert_eq!(written(kubectl, kind), expected, "{kind}");
+    }
+}

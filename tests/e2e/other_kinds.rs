@@ -1,0 +1,238 @@
+//! The command line with the kinds that have no message: Deployments, ReplicaSets, Namespaces and the stored ones. Also owners and
+//! finalizers, which every kind has.
+
+use serde_json::json;
+
+use crate::harness::{Cluster, Follower, SMALL, Said};
+use crate::sets::idle;
+
+/// A Deployment whose pods do nothing.
+pub(crate) fn deployment(name: &str, replicas: u32) -> String {
+    format!(
+        "apiVersion: apps/v1
+kind: Deployment
+metadata: {{name: {name}, labels: {{app: {name}}}}}
+spec:
+  replicas: {replicas}
+  selector: {{matchLabels: {{app: {name}}}}}
+  template:
+    metadata: {{labels: {{app: {name}}}, creationTimestamp: null}}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers:
+      - {{name: idle, image: busybox, command: [sleep, \"100000\"]}}
+"
+    )
+}
+
+const SHOP: &str = "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: shop}}
+---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: closed, namespace: shop}, spec: {podSelector: {}}}
+---
+{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {team: a}}}
+---
+{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: reader}}
+";
+
+fn run(cluster: &Cluster, line: &str) -> Said {
+    cluster.run(&line.split(' ').collect::<Vec<_>>())
+}
+
+#[track_caller]
+fn ok(cluster: &Cluster, line: &str) -> String {
+    cluster.ok(&line.split(' ').collect::<Vec<_>>())
+}
+
+#[track_caller]
+fn shows(cluster: &Cluster, line: &str, part: &str) {
+    let text = ok(cluster, line).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains(part), "{line}: {part:?} is not in\n{text}");
+}
+
+#[track_caller]
+fn fails(cluster: &Cluster, line: &str, part: &str) {
+    let said = run(cluster, line);
+    assert!(said.code == Some(1) && said.stderr.contains(part), "{line}: {said:#?}");
+}
+
+#[test]
+fn a_deployment_is_applied_shown_scaled_and_restarted() {
+    let cluster = Cluster::up_with(&SMALL);
+    cluster.apply(&cluster.file("db.yaml", &idle("db", 0, "")));
+    assert_eq!(ok(&cluster, "get all -o name"), "statefulset.apps/db\n");
+    cluster.file("web.yaml", &deployment("web", 1));
+    assert_eq!(ok(&cluster, "apply -f web.yaml --dry-run"), "deployment.apps/web created (dry run)\n");
+    fails(&cluster, "get deploy web", "deployment \"web\" not found");
+    assert_eq!(ok(&cluster, "apply -f web.yaml --wait"), "deployment.apps/web created\n");
+    assert_eq!(
+        ok(&cluster, "apply -f web.yaml") + &ok(&cluster, "diff -f web.yaml"),
+        "deployment.apps/web unchanged\n"
+    );
+
+    shows(&cluster, "get deploy", "NAME READY UP-TO-DATE AVAILABLE AGE web 1/1 1 1");
+    shows(&cluster, "get deployments.apps -A -o wide --show-labels", "idle busybox app=web app=web");
+    shows(&cluster, "get all", "deployment.apps/web 1/1");
+    shows(&cluster, "get all -o name", "replicaset.apps/web-");
+    shows(&cluster, "get deploy/web sts/db -o custom-columns=N:.metadata.name,R:.spec.replicas", "N R web 1 db 0");
+    assert_eq!(
+        ok(&cluster, "get deploy -l app=web --field-selector spec.replicas=1 -o jsonpath={.items[*].kind}"),
+        "Deployment"
+    );
+    assert_eq!(ok(&cluster, "get deploy -l app=other -o name"), "");
+    shows(&cluster, "describe deploy web", "Replicas: 1 desired, 1 there, 1 ready");
+    shows(&cluster, "describe rs", "Controlled By: Deployment/web");
+    shows(&cluster, "describe pods", "Controlled By: ReplicaSet/web-");
+    assert_eq!(ok(&cluster, "why deploy/web"), ok(&cluster, "why web"));
+
+    let watch =
+        Follower::start(&cluster, &["get", "deploy,sts", "-w", "-o", "jsonpath={.kind} {.spec.replicas}{\"\\n\"}"]);
+    watch.expect("Deployment 1");
+    fails(&cluster, "scale deploy/web --current-replicas=5 --replicas=2", "has 1 replicas, not 5");
+    assert_eq!(ok(&cluster, "scale deploy/web --replicas=2"), "deployment.apps/web scaled\n");
+    watch.expect("Deployment 2");
+    ok(&cluster, "scale sts/db --replicas=1");
+    watch.expect("StatefulSet 1");
+    ok(&cluster, "wait deploy/web --for=jsonpath={.status.readyReplicas}=2 --timeout=60s");
+    assert_eq!(ok(&cluster, "rollout restart deploy/web"), "deployment.apps/web restarted\n");
+    shows(&cluster, "rollout status deploy/web --timeout=60s", "successfully rolled out");
+    assert_eq!(cluster.list("rs").len(), 2);
+    for line in ["rollout undo deploy/web", "edit deploy/web", "logs deploy/web", "set image deploy/web a=b"] {
+        fails(&cluster, line, "use kubectl");
+    }
+    fails(&cluster, "get jobs", "not supported here");
+}
+
+#[test]
+fn an_apply_merges_into_a_deployment_and_keeps_the_changes_of_others() {
+    let cluster = Cluster::up_with(&SMALL);
+    let first = deployment("web", 0).replace("  replicas: 0", "  replicas: 0\n  minReadySeconds: 3");
+    cluster.apply(&cluster.file("web.yaml", &first));
+    assert_eq!(ok(&cluster, "label deploy web tier=front"), "deployment.apps/web labeled\n");
+    ok(&cluster, "annotate deploy --all note=kept");
+    let patch =
+        r#"patch deploy web -p {"spec":{"template":{"spec":{"containers":[{"name":"idle","workingDir":"/"}]}}}}"#;
+    assert_eq!(
+        ok(&cluster, patch) + &ok(&cluster, patch),
+        "deployment.apps/web patched\ndeployment.apps/web patched (no change)\n"
+    );
+
+    cluster.file(
+        "web.yaml",
+        &deployment("web", 0).replace("  replicas: 0", "  replicas: 0\n  strategy: {type: Recreate}"),
+    );
+    let diff = run(&cluster, "diff -f web.yaml");
+    assert!(diff.code == Some(1) && diff.stdout.contains("\n-  minReadySeconds: 3\n"), "{diff:#?}");
+    assert_eq!(ok(&cluster, "apply -f web.yaml"), "deployment.apps/web configured\n");
+    let web = cluster.get("deploy", "web").unwrap();
+    assert_eq!((&web["spec"]["strategy"], web["spec"].get("minReadySeconds")), (&json!({"type": "Recreate"}), None));
+    assert_eq!(
+        (&web["metadata"]["labels"]["tier"], &web["metadata"]["annotations"]["note"]),
+        (&json!("front"), &json!("kept"))
+    );
+    assert_eq!(web["spec"]["template"]["spec"]["containers"][0]["workingDir"], "/");
+
+    ok(&cluster, "scale deploy web --current-replicas=0 --replicas=1");
+    fails(&cluster, "apply --server-side -f web.yaml", "spec.replicas of web");
+    cluster.file("exported.yaml", &ok(&cluster, "get deploy web -o yaml"));
+    ok(&cluster, "delete -f exported.yaml --wait");
+    assert_eq!(ok(&cluster, "create -f exported.yaml"), "deployment.apps/web created\n");
+    fails(&cluster, "create -f exported.yaml", "deployment.apps/web already exists");
+}
+
+#[test]
+fn manifests_are_checked_whole_and_namespaces_come_first_and_go_last() {
+    let cluster = Cluster::up_with(&SMALL);
+    let wrong = deployment("a", 1).replace("replicas", "replcas")
+        + "---\n"
+        + &deployment("b", 1).replace("s: 1\n  sel", "s: -1\n  sel");
+    cluster.file("wrong.yaml", &format!("{wrong}---\n{SHOP}"));
+    let said = cluster.refused(&["apply", "-f", "wrong.yaml"]);
+    assert!(
+        ["2 mistakes", "wrong.yaml:5:", "replcas", "wrong.yaml:18:"].iter().all(|part| said.contains(part)),
+        "{said}"
+    );
+    assert!(cluster.get("ns", "shop").is_none() && cluster.get("clusterrole", "reader").is_none());
+
+    cluster.file("shop.yaml", &format!("{SHOP}---\n{{apiVersion: batch/v1, kind: Job, metadata: {{name: once}}}}"));
+    let said = run(&cluster, "apply -f shop.yaml");
+    let created = "namespace/shop created\nconfigmap/settings created\nnetworkpolicy.networking.k8s.io/closed created\n\
+                   clusterrole.rbac.authorization.k8s.io/reader created\n";
+    assert_eq!((said.code, said.stdout.as_str()), (Some(1), created), "{said:#?}");
+    assert!(said.stderr.contains("warning: ") && said.stderr.contains("Job \"once\" is skipped"), "{said:#?}");
+    shows(&cluster, "get ns -l team=a", "NAME STATUS AGE shop Active");
+    shows(&cluster, "describe netpol closed -n shop", "podSelector");
+    ok(&cluster, "why netpol/closed -n shop");
+    ok(&cluster, "why ns shop");
+
+    assert!(ok(&cluster, "delete -f shop.yaml --wait -o name").ends_with("/reader\nnamespace/shop\n"));
+    assert!(cluster.get("ns", "shop").is_none());
+    cluster.file("lease.yaml", "{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: lock}}");
+    assert_eq!(ok(&cluster, "apply -f lease.yaml -n blue"), "lease.coordination.k8s.io/lock created\n");
+    assert_eq!(
+        ok(&cluster, "create ns blue") + &ok(&cluster, "create ns red"),
+        "namespace/blue created\nnamespace/red created\n"
+    );
+    assert_eq!(ok(&cluster, "get ns blue red -o name"), "namespace/blue\nnamespace/red\n");
+}
+
+#[test]
+fn the_pods_of_a_deployment_are_drained_replaced_and_deleted_with_it() {
+    let cluster = Cluster::prepared(&["--servers=1", "--agents=2"]);
+    cluster.up_again();
+    cluster.file("web.yaml", &deployment("web", 1));
+    ok(&cluster, "up -f web.yaml");
+    ok(&cluster, "rollout status deploy/web --timeout=60s");
+    let pod = || ok(&cluster, "get pods -o jsonpath={.items[*].metadata.name}");
+    let first = pod();
+    shows(&cluster, &format!("drain {} --timeout=60s", cluster.node_of(&first)), "drained");
+    ok(&cluster, "rollout status deploy/web --timeout=60s");
+    let second = pod();
+    ok(&cluster, &format!("delete pod {second} --wait"));
+    let third = pod();
+    assert!(first != second && second != third && !third.is_empty());
+
+    ok(&cluster, "delete deploy web --cascade=orphan --wait");
+    assert_eq!((cluster.list("rs").len(), pod()), (1, third));
+    ok(&cluster, "delete rs --all --cascade=foreground --wait");
+    assert_eq!(pod(), "");
+    fails(&cluster, "delete deploy web", "deployment \"web\" not found");
+    assert_eq!(ok(&cluster, "delete deploy web --ignore-not-found"), "");
+}
+
+#[test]
+fn finalizers_and_owners_of_the_kinds_with_messages_are_set_and_removed() {
+    let cluster = Cluster::up_with(&SMALL);
+    let map = |name: &str, more: &str| {
+        let text = format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: {name}, {more}}}}}");
+        cluster.apply(&cluster.file("map.yaml", &text))
+    };
+    map("owner", "finalizers: [example.com/backup]");
+    let uid = cluster.field("cm", "owner", "/metadata/uid").unwrap();
+    let owners = format!(r#"[{{"apiVersion":"v1","kind":"ConfigMap","name":"owner","uid":{uid}}}]"#);
+    map("freed", &format!("ownerReferences: {owners}"));
+    map("owned", &format!("ownerReferences: {owners}"));
+    shows(&cluster, "describe cm freed", "Owned By: ConfigMap/owner");
+    assert_eq!(map("freed", ""), "configmap/freed configured\n");
+    ok(&cluster, "run bare --image=busybox --command -- sleep 100000");
+    for (kind, name) in [("pod", "bare"), ("node", "n1")] {
+        let (field, value) = if kind == "pod" { ("ownerReferences", &*owners) } else { ("finalizers", r#"["a.b/c"]"#) };
+        let stored = || cluster.field(kind, name, &format!("/metadata/{field}"));
+        ok(&cluster, &format!(r#"patch {kind} {name} -p {{"metadata":{{"{field}":{value}}}}}"#));
+        ok(&cluster, &format!("label {kind} {name} a=b"));
+        assert!(stored().is_some(), "{kind}");
+        ok(&cluster, &format!(r#"patch {kind} {name} -p {{"metadata":{{"{field}":null}}}}"#));
+        assert_eq!(stored(), None, "{kind}");
+    }
+
+    let said = run(&cluster, "delete cm owner");
+    assert_eq!(said.stdout, "configmap \"owner\" deletion requested\n");
+    assert!(said.stderr.contains("is kept by the finalizer example.com/backup"), "{said:#?}");
+    fails(&cluster, "delete cm owner --wait --timeout=1ms", "it is kept by the finalizer example.com/backup");
+    shows(&cluster, "why cm/owner", "example.com/backup");
+    let mut edit = cluster.command(&["edit", "cm", "owner"]);
+    let edited =
+        Said::from(edit.env("KUBE_EDITOR", "sed -i -e '/^ *finalizers:/d' -e '/^ *- example.com/d'").output().unwrap());
+    assert_eq!(edited.stdout, "configmap/owner edited\n", "{edited:#?}");
+    ok(&cluster, "wait cm/owner cm/owned --for=delete");
+    assert_eq!(ok(&cluster, "get cm -o name"), "configmap/freed\n");
+}
