@@ -4,6 +4,7 @@ use api::kinds::Kinds;
 use api::manifest;
 use client::dynamic::ApiResource;
 use client::{Client, Resource};
+use resources::untyped_rows;
 
 use crate::error::CliError;
 
@@ -131,13 +132,9 @@ impl Catalogue {
     }
 }
 
-/// The kinds without a message that servers of this version serve.
-fn json_kinds() -> impl Iterator<Item = &'static api::kinds::ApiResource> {
-    Kinds::built_in().iter().filter(|row| Resource::of_kind(&row.kind).is_none())
-}
-
+/// Whether a word names a kind without a message that servers of this version serve.
 fn is_served_as_json(text: &str) -> bool {
-    json_kinds().any(|row| row.names().contains(&text.to_ascii_lowercase()))
+    untyped_rows().any(|row| row.names().contains(&text.to_ascii_lowercase()))
 }
 
 /// Every kind with its shortest word, for the help of `get`.
@@ -146,7 +143,7 @@ pub(crate) fn list_of_kinds() -> String {
         short if short == resource.word() => format!("  {short}\n"),
         short => format!("  {} ({short})\n", resource.word()),
     });
-    let others = json_kinds().map(|row| match row.short_names.first() {
+    let others = untyped_rows().map(|row| match row.short_names.first() {
         Some(short) => format!("  {} ({short})\n", row.singular()),
         None => format!("  {}\n", row.singular()),
     });
@@ -175,7 +172,8 @@ fn unknown_kind(text: &str) -> CliError {
         return CliError::refused(format!("{text:?} is known to Kubernetes, not supported here"))
             .hint("holdfast get --help lists the kinds");
     }
-    let known = Kinds::built_in().iter().flat_map(|row| row.names()).chain(["all".to_owned()]);
+    let known =
+        Kinds::built_in().iter().cloned().chain(untyped_rows()).flat_map(|row| row.names()).chain(["all".to_owned()]);
     let closest = known.map(|known| (strsim::damerau_levenshtein(&known, &typed), known)).min();
     let error = CliError::refused(format!("there is no kind {text:?}"));
     match closest {
@@ -224,7 +222,7 @@ mod tests {
 
     #[test]
     fn the_cluster_is_asked_for_every_name_of_such_a_kind() {
-        for name in json_kinds().flat_map(|row| row.names()) {
+        for name in untyped_rows().flat_map(|row| row.names()) {
             assert!(manifest::is_kind_elsewhere(&name), "{name}");
         }
     }

@@ -221,9 +221,12 @@ pub(crate) fn class_commands() -> Vec<domain::Command> {
     commands.expect("invariant: the built-in classes are valid")
 }
 
-/// Adds the file, line and column to a server's error, which begins with the path of a field.
+/// Adds the file, line and column to a server's error. The path of its field is at its beginning, or stands as in the errors of
+/// Kubernetes.
 pub(crate) fn with_location(given: &Manifest, error: CliError) -> CliError {
-    let path = error.message.split([':', ' ']).next().unwrap_or_default();
+    let after = |mark: &str| error.message.split_once(mark).filter(|_| given.object().is_none()).map(|(_, rest)| rest);
+    let rest = after(" is invalid: ").or_else(|| after("unknown field ")).unwrap_or(&error.message);
+    let path = rest.trim_start_matches(['[', '"']).split([':', ' ', '"']).next().unwrap_or_default();
     CliError { message: given.located(path, &error.message), ..error }
 }
 

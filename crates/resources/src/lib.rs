@@ -20,7 +20,7 @@ pub mod write;
 
 pub use events::Notice;
 pub use filter::Filter;
-pub use resource::{Item, Resource};
+pub use resource::{Item, Resource, untyped_rows};
 pub use view::{Form, RowObject, View};
 
 /// The minor version of Kubernetes whose API this is.

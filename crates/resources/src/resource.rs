@@ -36,8 +36,9 @@ const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 22] = [
     (Store::Stored(StoredKind::ValidatingAdmissionPolicyBinding), "validatingadmissionpolicybindings", &[]),
 ];
 
-static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
-    let untyped = UNTYPED.map(|(store, plural, short_names)| {
+/// The rows of the kinds that can be written, and have no message of gRPC. It does not load the table of types.
+pub fn untyped_rows() -> impl Iterator<Item = ApiResource> {
+    UNTYPED.into_iter().map(|(store, plural, short_names)| {
         let kind = store.kind().expect("invariant: these stores have objects of their own");
         ApiResource {
             api_version: kinds::api_version_of(kind).expect("invariant: these are kinds of Kubernetes").into(),
@@ -49,7 +50,10 @@ static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
             readers: Readers::Viewers,
             store,
         }
-    });
+    })
+}
+
+static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
     let slices = ApiResource {
         api_version: "discovery.k8s.io/v1".into(),
         kind: "EndpointSlice".into(),
@@ -62,7 +66,7 @@ static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
         let message = Message::find(&row.api_version, &row.kind).expect("invariant: the table of types has every kind");
         Resource { kind: row.store.kind(), row, message }
     };
-    Kinds::built_in().iter().cloned().chain(untyped).chain(other_forms).map(resource).collect()
+    Kinds::built_in().iter().cloned().chain(untyped_rows()).chain(other_forms).map(resource).collect()
 });
 
 /// A kind, with its type.

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::convert::{node_to_wire, pod_to_wire};
-use domain::State;
 use domain::config::ConfigKind;
 use domain::id::Key;
+use domain::{DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
 use serde::Serialize;
 
 use super::spans::short;
@@ -59,6 +59,11 @@ pub fn compare(before: &State, after: &State) -> Vec<Compared> {
     before.keys().chain(after.keys()).collect::<BTreeSet<_>>().into_iter().map(compared).collect()
 }
 
+/// Whether every namespace has this object.
+fn is_built_in(kind: StoredKind, key: &Key) -> bool {
+    kind == StoredKind::ServiceAccount && key.name.as_str() == DEFAULT_ACCOUNT
+}
+
 /// Each object with the revision of its last change, and its fields.
 fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
     let mut all = BTreeMap::new();
@@ -74,6 +79,16 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
     for (key, set) in &state.sets {
         let fields = vec![("replicas", set.spec.replicas.to_string()), ("revision", set.update_revision.to_string())];
         add("sts", &name(key), &set.meta, fields);
+    }
+    for (kind, workloads) in [("deploy", &state.deployments), ("rs", &state.replica_sets)] {
+        for (key, workload) in workloads {
+            add(kind, &name(key), &workload.meta, vec![("replicas", workload.spec.replicas.to_string())]);
+        }
+    }
+    for ((kind, key), stored) in state.stored.iter().filter(|((kind, key), _)| !is_built_in(*kind, key)) {
+        let kind = ObjectKind::Stored(*kind);
+        let name = if kind.is_namespaced() { name(key) } else { key.name.to_string() };
+        add(kind.word(), &name, &stored.meta, Vec::new());
     }
     for (key, pod) in &state.pods {
         let restarts: u32 = pod.status.containers.iter().map(|container| container.restart_count).sum();

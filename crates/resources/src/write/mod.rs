@@ -28,6 +28,21 @@ use serde_json::Value;
 /// The size of the JSON of an object.
 const OBJECT_BYTES_MAX: usize = 3 << 19;
 
+/// The size of the text of an object or a patch in a request.
+pub const JSON_BYTES_MAX: u32 = 3 << 20;
+/// How deep its JSON may be nested.
+pub const JSON_DEPTH_MAX: usize = 100;
+
+/// How deep a value is nested. All parsers have limits of their own, which bound this recursion.
+#[must_use]
+pub fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(elements) => 1 + elements.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
 /// A request to change one object.
 #[derive(Clone, Debug)]
 pub struct Write {

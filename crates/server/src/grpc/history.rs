@@ -10,16 +10,13 @@ use api::v1::{ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, 
 use api::watched::SELECTOR_BYTES_MAX;
 use domain::id::{Key, NodeName, Revision};
 use domain::{ObjectKind, State};
+use resources::Resource;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use tokio::task::spawn_blocking;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status};
-
-/// The kinds of objects that `why` explains.
-const EXPLAINED: [ObjectKind; 4] =
-    [ObjectKind::Pod, ObjectKind::StatefulSet, ObjectKind::PersistentVolumeClaim, ObjectKind::Node];
 
 /// The service.
 #[derive(Clone, Debug)]
@@ -44,9 +41,12 @@ impl history_server::History for History {
     async fn why(&self, request: Request<WhyRequest>) -> Result<Response<WhyReply>, Status> {
         let context = context(&request);
         let request = request.into_inner();
-        let kind = kind_of("kind", &request.kind, &EXPLAINED)?;
+        let explained: Vec<_> = Resource::all().iter().filter_map(|resource| resource.kind).collect();
+        let kind = kind_of("kind", &request.kind, &explained)?;
         let key = key_of(&request.namespace, &request.name)?;
-        let row = self.0.registry.kinds().get(kind.as_str()).expect("invariant: only built-in kinds are explained");
+        let key = if kind.is_namespaced() { key } else { Key::cluster_wide(&request.name) };
+        let resource = Resource::all().iter().find(|resource| resource.kind == Some(kind));
+        let row = &resource.expect("invariant: the kind is that of a resource").row;
         let state = self.0.registry.read(&context, row, request.stale).await?;
         let explanation = domain::explain(&state, kind, &key)
             .ok_or_else(|| ApiError::not_found(&kind.as_str().to_lowercase(), key.name.as_str()))?;

@@ -6,6 +6,7 @@ mod commit;
 mod configs;
 mod digests;
 mod disruptions;
+mod dynamic;
 pub(crate) mod envelope;
 mod exec;
 mod history;
@@ -108,6 +109,7 @@ pub(crate) fn add_all(routes: Routes, api: &Api, guard: &Guard) -> Routes {
         .add_service(v1::disruptions_server::DisruptionsServer::new(disruptions::Disruptions(api())))
         .add_service(v1::configs_server::ConfigsServer::new(configs::Configs(api())))
         .add_service(v1::nodes_server::NodesServer::new(nodes::Nodes(api())))
+        .add_service(v1::objects_server::ObjectsServer::new(dynamic::Objects(api())))
         .add_service(v1::cluster_server::ClusterServer::new(cluster::Cluster(api())))
         .add_service(v1::history_server::HistoryServer::new(history::History(api())))
         .add_service(v1::backups_server::BackupsServer::new(backups::Backups::new(api(), guard.clone())))

@@ -184,7 +184,7 @@ fn uid(text: &str) -> Option<Name> {
     (!text.is_empty()).then(|| text.into())
 }
 
-fn grace_ms(seconds: Option<i64>) -> Result<Option<u64>, ApiError> {
+pub(super) fn grace_ms(seconds: Option<i64>) -> Result<Option<u64>, ApiError> {
     match seconds.map(u64::try_from) {
         None => Ok(None),
         Some(Ok(seconds)) if seconds <= GRACE_SECONDS_MAX => Ok(Some(seconds * 1_000)),

@@ -9,8 +9,8 @@ use tonic::codegen::{Service, http};
 use tonic::service::Routes;
 
 /// The services whose calls are about objects.
-const SERVICES: [&str; 8] =
-    ["Configs", "Disruptions", "History", "Nodes", "Pods", "Services", "StatefulSets", "Storage"];
+const SERVICES: [&str; 9] =
+    ["Configs", "Disruptions", "History", "Nodes", "Objects", "Pods", "Services", "StatefulSets", "Storage"];
 /// Calls of those services that are no verb on one kind. Only their paths guard them.
 const BY_PATH_ALONE: [&str; 5] = ["Attach", "Copy", "Exec", "ListProblems", "PortForward"];
 
@@ -21,7 +21,10 @@ fn request(descriptor: MessageDescriptor) -> DynamicMessage {
     for field in descriptor.fields() {
         let value = match field.name() {
             "name" | "boot_id" | "ended_boot_id" => text("web"),
-            "kind" if descriptor.name() == "WhyRequest" => text("Pod"),
+            "kind" if descriptor.name().ends_with("Request") => text("Pod"),
+            "api_version" if descriptor.name().ends_with("Request") => text("v1"),
+            "type" if descriptor.name() == "PatchObjectRequest" => text("merge"),
+            "json" | "patch" => text(r#"{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}}"#),
             "replicas" => Value::I32(1),
             "images" => Value::Map([(MapKey::String("web".to_owned()), text("nginx"))].into()),
             "paths" => Value::List(vec![text("metadata.labels")]),

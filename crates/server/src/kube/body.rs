@@ -7,14 +7,11 @@ use http_body::Body as _;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use hyper::header::CONTENT_TYPE;
 use hyper::{HeaderMap, StatusCode};
+use resources::write::{JSON_BYTES_MAX as BYTES_MAX, JSON_DEPTH_MAX as DEPTH_MAX, depth};
 use schema::protobuf;
 use serde_json::Value;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// The size of the body of a request.
-const BYTES_MAX: u32 = 3 << 20;
-/// How deep its JSON may be nested.
-const DEPTH_MAX: usize = 100;
 const YAML: &str = "application/yaml";
 
 /// How a body is encoded.
@@ -108,13 +105,4 @@ impl Body {
 fn yaml(bytes: &[u8]) -> Result<Value, String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "the body is not UTF-8".to_owned())?;
     api::manifest::parse_value("body", text).map_err(|errors| errors.iter().take(1).map(ToString::to_string).collect())
-}
-
-/// All parsers have limits of their own, which bound this recursion.
-fn depth(value: &Value) -> usize {
-    match value {
-        Value::Array(elements) => 1 + elements.iter().map(depth).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
-        _ => 0,
-    }
 }

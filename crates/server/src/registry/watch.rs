@@ -16,7 +16,7 @@ use domain::{AppliedBatch, Event, ObjectKind, Rejection, State, revisions_of, ui
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
 /// How many replies may wait for a watcher. A watcher that reads too slowly falls behind, and finally gets an error.
@@ -46,6 +46,11 @@ pub(crate) struct WatchOptions {
 }
 
 impl Registry {
+    /// A permit for a watch that an adapter runs itself. It counts until it is dropped.
+    pub(crate) fn watch_permit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        self.watchers.permit()
+    }
+
     /// Starts a watch. It ends with an error, or when the receiver is dropped.
     pub(crate) async fn watch(
         &self,

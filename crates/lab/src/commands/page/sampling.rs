@@ -23,6 +23,21 @@ const PAUSE: Duration = Duration::from_millis(250);
 const OBJECTS_WITHIN: Duration = Duration::from_secs(5);
 const STATUS_MS_MAX: u64 = 1_000;
 
+/// The kinds whose events the page shows. An older server refuses a watch that names a kind which it does not know.
+const WATCHED: [ObjectKind; 11] = [
+    ObjectKind::Cluster,
+    ObjectKind::Node,
+    ObjectKind::PersistentVolume,
+    ObjectKind::PersistentVolumeClaim,
+    ObjectKind::Pod,
+    ObjectKind::PodDisruptionBudget,
+    ObjectKind::Server,
+    ObjectKind::Service,
+    ObjectKind::StatefulSet,
+    ObjectKind::StorageClass,
+    ObjectKind::Token,
+];
+
 /// Never ends. `dir` is that of a local cluster.
 pub(super) async fn follow(client: &Client, dir: Option<&Path>, film: &Film) {
     let shown = RefCell::new(None::<Shown>);
@@ -69,10 +84,7 @@ async fn read_servers(client: &Client, dir: Option<&Path>, shown: &mut Shown) ->
 
 /// Reads the objects again if there are events after `revision`.
 async fn read_objects(client: &Client, shown: &mut Shown, revision: &mut Option<u64>) -> Result<(), CliError> {
-    // Namespaces have only notes, and older servers refuse their kind.
-    let left_out = [ObjectKind::ConfigMap, ObjectKind::Namespace, ObjectKind::Secret];
-    let kinds = ObjectKind::ALL.iter().filter(|kind| !left_out.contains(kind));
-    let kinds = kinds.map(|kind| kind.as_str().to_owned()).collect();
+    let kinds = WATCHED.iter().map(|kind| kind.as_str().to_owned()).collect();
     let events = past_events(client, v1::WatchRequest { kinds, since_revision: *revision, ..whole_history() }).await?;
     let events: Vec<_> = events.into_iter().filter(|event| *revision < Some(event.revision)).collect();
     if events.is_empty() && revision.is_some() {

@@ -1,0 +1,126 @@
+//! The kinds, gets and lists.
+
+use super::render::Renderer;
+use super::{key_in, resource_of};
+use crate::engine::long_work::make_room;
+use crate::registry::{At, Context, Registry, parse_selector};
+use api::ApiError;
+use api::kinds::Verb;
+use api::v1;
+use domain::id::Key;
+use domain::record::Store;
+use prost::Message as _;
+use resources::{Filter, Item, Resource};
+
+/// A longer selector is refused, because each object is compared with all of it.
+const SELECTOR_BYTES_MAX: usize = 64 << 10;
+/// A page ends before it has more, unless it is one object: most gRPC clients take 4 MiB at once.
+const PAGE_BYTES_MAX: usize = 3 << 20;
+
+pub(super) async fn kinds(registry: &Registry, context: &Context) -> Result<v1::ListKindsReply, ApiError> {
+    // A cluster whose event level is too low serves no kind.
+    registry.state_for(context, Verb::List, resource_of("v1", "Namespace")?, At::Present).await?;
+    let served = |Resource { row, kind, .. }: &Resource| v1::ServedKind {
+        api_version: row.api_version.to_string(),
+        kind: row.kind.to_string(),
+        plural: row.plural.to_string(),
+        short_names: row.short_names.iter().map(ToString::to_string).collect(),
+        namespaced: row.scope == api::kinds::Scope::Namespaced,
+        verbs: Verb::ALL.iter().filter(|verb| verb.is_read_only() || kind.is_some()).map(ToString::to_string).collect(),
+    };
+    Ok(v1::ListKindsReply { items: Resource::all().iter().map(served).collect() })
+}
+
+pub(super) async fn get(
+    registry: &Registry,
+    context: &Context,
+    request: &v1::GetObjectRequest,
+) -> Result<v1::GetObjectReply, ApiError> {
+    let resource = resource_of(&request.api_version, &request.kind)?;
+    let key = key_in(resource, &request.namespace, &request.name)?;
+    let (revision, item) = if resource.row.store == Store::Log {
+        let snapshot = registry.snapshot(context, Verb::Get, resource, at(request.stale)).await?;
+        (snapshot.revision, make_room(|| snapshot.items(&key).next().filter(|item| *item.key() == key)))
+    } else {
+        let state = registry.state_for(context, Verb::Get, resource, at(request.stale)).await?;
+        (state.revision, resource.row.store.find(&state, &key).map(Item::Record))
+    };
+    let item = item.ok_or_else(|| ApiError::not_found(&resource.row.singular(), &request.name))?;
+    let renderer = Renderer::new(registry, resource, request.with_table);
+    let object = make_room(|| renderer.object(&item, item.version()));
+    Ok(v1::GetObjectReply { revision: revision.0, object: Some(object), columns: renderer.columns() })
+}
+
+pub(super) async fn list(
+    registry: &Registry,
+    context: &Context,
+    request: &v1::ListObjectsRequest,
+) -> Result<v1::ListObjectsReply, ApiError> {
+    let resource = resource_of(&request.api_version, &request.kind)?;
+    let filter = filter_of(resource, &request.namespace, &request.label_selector, &request.field_selector)?;
+    let first = parse_token(&request.continue_token)?.max(Key::new(filter.namespace().unwrap_or_default(), ""));
+    let snapshot = registry.snapshot(context, Verb::List, resource, at(request.stale)).await?;
+    let renderer = Renderer::new(registry, resource, request.with_table);
+    let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
+    let (items, next) = make_room(|| {
+        let is_within = |item: &Item| filter.namespace().is_none_or(|own| item.key().namespace.as_str() == own);
+        fill_page(snapshot.items(&first).take_while(is_within).filter(|item| filter.selects(item)), limit, &renderer)
+    });
+    let continue_token = next.map(|next| format!("{}/{}", next.namespace, next.name)).unwrap_or_default();
+    Ok(v1::ListObjectsReply { revision: snapshot.revision.0, items, continue_token, columns: renderer.columns() })
+}
+
+/// The first objects, and the key of the next one if there are more.
+fn fill_page(
+    items: impl Iterator<Item = Item>,
+    limit: usize,
+    renderer: &Renderer,
+) -> (Vec<v1::JsonObject>, Option<Key>) {
+    let mut page = Vec::new();
+    let mut bytes = 0;
+    for item in items {
+        if page.len() == limit {
+            return (page, Some(item.key().clone()));
+        }
+        let object = renderer.object(&item, item.version());
+        bytes += object.encoded_len();
+        if bytes > PAGE_BYTES_MAX && !page.is_empty() {
+            return (page, Some(item.key().clone()));
+        }
+        page.push(object);
+    }
+    (page, None)
+}
+
+/// The first key of a page.
+fn parse_token(token: &str) -> Result<Key, ApiError> {
+    match token.split_once('/') {
+        Some((namespace, name)) => Ok(Key::new(namespace, name)),
+        None if token.is_empty() => Ok(Key::default()),
+        None => Err(ApiError::invalid("continueToken", "must be the token of the previous reply, or empty")),
+    }
+}
+
+/// Reads the namespace and the selectors of a list or a watch.
+pub(super) fn filter_of(
+    resource: &'static Resource,
+    namespace: &str,
+    labels: &str,
+    fields: &str,
+) -> Result<Filter, ApiError> {
+    let namespace = Some(namespace).filter(|namespace| resource.is_namespaced() && !namespace.is_empty());
+    for (field, text) in [("labelSelector", labels), ("fieldSelector", fields)] {
+        if text.len() > SELECTOR_BYTES_MAX {
+            return Err(ApiError::invalid(
+                field,
+                &format!("may have {SELECTOR_BYTES_MAX} bytes, and has {}", text.len()),
+            ));
+        }
+    }
+    parse_selector(labels, SELECTOR_BYTES_MAX)?;
+    Filter::new(resource, namespace, labels, fields).map_err(|why| ApiError::invalid("fieldSelector", &why))
+}
+
+const fn at(stale: bool) -> At {
+    if stale { At::Any } else { At::Present }
+}
