@@ -1,5 +1,5 @@
 //! The command line with the kinds that have no message: Deployments, ReplicaSets, Namespaces and the stored ones. Also owners and
-//! finalizers, which every kind has.
+//! finalizers, on the kinds that have one.
 
 use serde_json::json;
 
@@ -214,15 +214,14 @@ fn finalizers_and_owners_of_the_kinds_with_messages_are_set_and_removed() {
     shows(&cluster, "describe cm freed", "Owned By: ConfigMap/owner");
     assert_eq!(map("freed", ""), "configmap/freed configured\n");
     ok(&cluster, "run bare --image=busybox --command -- sleep 100000");
-    for (kind, name) in [("pod", "bare"), ("node", "n1")] {
-        let (field, value) = if kind == "pod" { ("ownerReferences", &*owners) } else { ("finalizers", r#"["a.b/c"]"#) };
-        let stored = || cluster.field(kind, name, &format!("/metadata/{field}"));
-        ok(&cluster, &format!(r#"patch {kind} {name} -p {{"metadata":{{"{field}":{value}}}}}"#));
-        ok(&cluster, &format!("label {kind} {name} a=b"));
-        assert!(stored().is_some(), "{kind}");
-        ok(&cluster, &format!(r#"patch {kind} {name} -p {{"metadata":{{"{field}":null}}}}"#));
-        assert_eq!(stored(), None, "{kind}");
-    }
+    let stored = || cluster.field("pod", "bare", "/metadata/ownerReferences");
+    ok(&cluster, &format!(r#"patch pod bare -p {{"metadata":{{"ownerReferences":{owners}}}}}"#));
+    ok(&cluster, "label pod bare a=b");
+    assert!(stored().is_some());
+    fails(&cluster, "drain n1", "no set that would create them again: bare");
+    ok(&cluster, r#"patch pod bare -p {"metadata":{"ownerReferences":null}}"#);
+    assert_eq!(stored(), None);
+    fails(&cluster, r#"patch node n1 -p {"metadata":{"finalizers":["a.b/c"]}}"#, "a node cannot have any");
 
     let said = run(&cluster, "delete cm owner");
     assert_eq!(said.stdout, "configmap \"owner\" deletion requested\n");
