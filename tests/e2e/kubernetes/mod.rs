@@ -7,6 +7,7 @@ mod deployments;
 mod driver;
 mod helm;
 mod holds;
+mod in_turn;
 mod kubectl;
 mod nodes;
 mod python;

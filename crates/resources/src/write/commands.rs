@@ -42,6 +42,14 @@ impl Planning<'_> {
         let mut spelling = known.map(|record| record.meta().extra().details.spelling.clone()).unwrap_or_default();
         let mut commands = match (kind, known.map(|record| &record.value)) {
             (_, Some(Typed::Node(node))) => self.node_commands(node, object, (labels, annotations), warnings)?,
+            (ObjectKind::Namespace, _)
+                if elements(&object["spec"]["finalizers"]).iter().any(|name| name != "kubernetes") =>
+            {
+                return Err(vec![cause(
+                    "spec.finalizers",
+                    "may only have kubernetes: put others into metadata.finalizers",
+                )]);
+            }
             (ObjectKind::Namespace, _) => {
                 vec![Command::ApplyNamespace { namespace: self.key.name.clone(), labels, annotations }]
             }

@@ -18,6 +18,7 @@ mod streams;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests;
+mod unserved;
 mod watches;
 mod writes;
 
@@ -37,7 +38,7 @@ use futures_util::future::Either;
 use hyper::{Method, StatusCode};
 use output::Renderer;
 use query::Query;
-use resources::write::{Class, Refusal};
+use resources::write::Refusal;
 use resources::{Resource, discovery};
 use route::{Route, Target};
 use std::convert::Infallible;
@@ -185,12 +186,7 @@ impl Call {
                 reviews::answer(self, api_version, kind, request).await
             }
             Some(Route::Review { kind, .. }) => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
-            Some(Route::Unserved { has_name: true, .. }) if method == Method::GET || method == Method::DELETE => {
-                Err(Failure::no_route())
-            }
-            Some(Route::Unserved { kind, .. }) => {
-                Err(Refusal::new(Class::Invalid, format!("Holdfast does not serve the kind {kind}")).into())
-            }
+            Some(Route::Unserved(unserved)) => unserved.answer(&self, &method),
             Some(Route::Objects(target)) => self.answer_for(target, request).await,
             None if method == Method::GET
                 && parts == ["openapi", "v2"]

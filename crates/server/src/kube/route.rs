@@ -1,9 +1,10 @@
 //! What the path of a request names.
 
+use super::unserved::Unserved;
 use domain::id::Key;
 use percent_encoding::percent_decode_str;
 use resources::Resource;
-use resources::discovery::{REVIEWS, UNSERVED};
+use resources::discovery::REVIEWS;
 
 /// Whether a path belongs to the Kubernetes API.
 pub(super) fn is_ours(path: &str) -> bool {
@@ -23,15 +24,8 @@ pub(super) fn parts(path: &str) -> Vec<String> {
 #[derive(Debug)]
 pub(super) enum Route {
     Objects(Target),
-    Review {
-        api_version: &'static str,
-        kind: &'static str,
-    },
-    /// A kind that discovery lists only for its refusal. `has_name` is whether the path names one object.
-    Unserved {
-        kind: &'static str,
-        has_name: bool,
-    },
+    Review { api_version: &'static str, kind: &'static str },
+    Unserved(Unserved),
 }
 
 /// The objects of a resource, or one of them.
@@ -67,13 +61,15 @@ impl Route {
         }
         let (is_watch, rest) = rest.strip_prefix(&["watch"]).map_or((false, rest), |rest| (true, rest));
         let (namespace, rest) = match rest {
-            ["namespaces", namespace, below @ ..] if !matches!(below, [] | ["status"]) => (Some(*namespace), below),
+            ["namespaces", namespace, below @ ..] if !matches!(below, [] | ["status" | "finalize"]) => {
+                (Some(*namespace), below)
+            }
             _ => (None, rest),
         };
-        let (plural, rest) = rest.split_first()?;
-        if let Some((_, kind, ..)) = UNSERVED.into_iter().find(|(of, _, own, _)| *of == version && own == plural) {
-            return Some(Self::Unserved { kind, has_name: !rest.is_empty() });
+        if let Some(unserved) = Unserved::of(&version, rest) {
+            return Some(Self::Unserved(unserved));
         }
+        let (plural, rest) = rest.split_first()?;
         let resource = Resource::find(&version, plural)?;
         let (name, subresource) = match rest {
             [] => (None, None),
@@ -125,7 +121,8 @@ mod tests {
                         target.subresource.unwrap_or("-")
                     )
                 }
-                Some(Route::Review { kind, .. } | Route::Unserved { kind, .. }) => kind.to_owned(),
+                Some(Route::Review { kind, .. } | Route::Unserved(Unserved::Kind { kind, .. })) => kind.to_owned(),
+                Some(Route::Unserved(Unserved::Part(why))) => why,
                 None => String::new(),
             };
             assert_eq!(found, expected, "{path}");

@@ -9,6 +9,9 @@ use domain::id::{Key, Name, Revision, Uid};
 use domain::status::NOTED_SINCE;
 use domain::{Command, ObjectKind, State};
 
+/// Exported manifests have these finalizers, which nobody here would remove.
+const OF_KUBERNETES: [&str; 2] = ["kubernetes.io/pv-protection", "service.kubernetes.io/load-balancer-cleanup"];
+
 /// The parts that a change replaces.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Relatives {
@@ -20,10 +23,10 @@ impl Relatives {
     /// Those of an object. With `is_whole`, an empty list is meant.
     pub(super) fn of(object: &Object, is_whole: bool) -> Result<Self, ApiError> {
         let Some(metadata) = object.metadata() else { return Ok(Self::default()) };
-        // The commands of pods and claims have their finalizers. Kubernetes adds one to each volume, which nobody here would remove.
+        // The commands of pods and claims have their finalizers.
         let has_own = matches!(object, Object::Pod(_) | Object::PersistentVolumeClaim(_));
         let finalizers: Vec<String> =
-            metadata.finalizers.iter().filter(|name| *name != "kubernetes.io/pv-protection").cloned().collect();
+            metadata.finalizers.iter().filter(|name| !OF_KUBERNETES.contains(&name.as_str())).cloned().collect();
         Ok(Self {
             owners: Some(metadata.owner_references.clone()).filter(|owners| is_whole || !owners.is_empty()),
             finalizers: Some(finalizers_of(&finalizers)?)
