@@ -125,7 +125,11 @@ impl State {
 
     /// The dependents for which the deletion of an object in the foreground waits. A reference that does not lead to the object,
     /// such as one from another namespace, blocks nothing.
-    pub(crate) fn blockers<'a>(&'a self, kind: ObjectKind, key: &'a Key) -> impl Iterator<Item = (ObjectKind, &'a Key)> {
+    pub(crate) fn blockers<'a>(
+        &'a self,
+        kind: ObjectKind,
+        key: &'a Key,
+    ) -> impl Iterator<Item = (ObjectKind, &'a Key)> {
         let uid = self.meta(kind, key).map(|meta| meta.uid);
         let blocks = move |owner: &Owner, dependent: &Key| {
             Some(owner.uid) == uid

@@ -114,7 +114,8 @@ pub(super) fn apply_volume(
         let grows = growth.map(|from_bytes| Event::VolumeGrowthBegan { volume: volume.clone(), from_bytes });
         let stored = Some(known.stored_fence).filter(|fence| fence.0 != 0);
         let kept = stored.map(|fence| Event::VolumeStorageKept { volume: volume.clone(), fence });
-        let extra = super::extra::given_again(ObjectKind::PersistentVolume, &Key::cluster_wide(name.as_str()), &known.meta);
+        let extra =
+            super::extra::given_again(ObjectKind::PersistentVolume, &Key::cluster_wide(name.as_str()), &known.meta);
         return Ok([Event::VolumeRemoved { volume }, made].into_iter().chain(kept).chain(grows).chain(extra).collect());
     }
     if known.spec == spec && known.meta.labels == labels && known.meta.annotations == annotations {

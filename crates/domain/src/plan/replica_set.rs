@@ -13,6 +13,7 @@ use crate::state::State;
 use crate::workload::{StandIn, Workload};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// One step makes or deletes no more pods than this.
 const STEP_PODS_MAX: usize = 4_096;
@@ -92,15 +93,7 @@ fn surplus(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
     let wanted = set.spec.replicas as usize;
     let excess = counted.len().saturating_sub(wanted);
     if 0 < excess {
-        let mut on_node = BTreeMap::new();
-        let node_of = |pod: &Pod| pod.binding.as_ref().map(|binding| binding.node.clone());
-        counted.iter().for_each(|(_, pod)| *on_node.entry(node_of(pod)).or_insert(0u32) += 1);
-        // The order of Kubernetes: a pod that serves less goes first.
-        counted.sort_by_cached_key(|(_, pod)| {
-            let cost = pod.meta.annotations.get(&ANNOTATION_COST.into()).and_then(|cost| cost.as_str().parse().ok());
-            let health = (pod.binding.is_some(), pod.status.phase == Phase::Running, pod.is_ready(), pod.is_available);
-            (health, cost.unwrap_or(0i32), Reverse((on_node[&node_of(pod)], pod.ready_at_ms, pod.meta.uid)))
-        });
+        sort_for_deletion(&mut counted);
     }
     let leaving = counted.into_iter().take(excess).chain(ended).chain(discounted.into_iter().skip(wanted));
     let stop = |key: &Key, pod: &Pod| Event::PodDeletionRequested {
@@ -110,4 +103,22 @@ fn surplus(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
         is_forced: false,
     };
     leaving.map(|(key, pod)| stop(key, pod)).collect()
+}
+
+/// The order of Kubernetes: a pod that serves less goes first, then a cheaper one, one from a fuller node, and a newer one.
+fn sort_for_deletion(pods: &mut [(&Key, &Arc<Pod>)]) {
+    let worth = |pod: &Pod| {
+        let cost = pod.meta.annotations.get(&ANNOTATION_COST.into()).and_then(|cost| cost.as_str().parse().ok());
+        let health = (pod.binding.is_some(), pod.status.phase == Phase::Running, pod.is_ready(), pod.is_available);
+        (health, cost.unwrap_or(0i32))
+    };
+    pods.sort_by_cached_key(|(_, pod)| (worth(pod), Reverse((pod.ready_at_ms, pod.meta.uid))));
+    // The pods that a node still has when it is the turn of each. With one number for all its pods, a node would lose them all.
+    let (mut on_node, mut crowds) = (BTreeMap::new(), BTreeMap::new());
+    for (_, pod) in pods.iter().rev() {
+        let count = on_node.entry(pod.binding.as_ref().map(|binding| binding.node.clone())).or_insert(0u32);
+        *count += 1;
+        crowds.insert(pod.meta.uid, *count);
+    }
+    pods.sort_by_cached_key(|(_, pod)| (worth(pod), Reverse(crowds[&pod.meta.uid])));
 }

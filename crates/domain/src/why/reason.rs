@@ -71,7 +71,7 @@ reasons! {
     WaitsForConsumer,
     /// No free volume fits, and nothing provisions one.
     NoVolumeFits,
-    /// It is to go, and its finalizers keep it.
+    /// It is to go, and its finalizers keep it, or the storage of a volume is not removed yet.
     ClaimFinalizing,
     /// Its class does not exist, and no free volume fits.
     ClassNotFound,

@@ -173,6 +173,12 @@ fn judge_scaling(step: Step<'_>, key: &Key, is_resizing: &mut bool) -> Result<()
     if grows && total_max < total {
         return Err(format!("deployment {owner} may have {total_max} pods, and scaled up {key} to {total} in all"));
     }
+    let held = sum(after, &|state, other, set| {
+        count(state, other, set, |pod| other != key && pod.hold.is_some() && !pod.claims.is_empty())
+    });
+    if grows && 0 < held && wanted < held + after.replica_sets[key].spec.replicas {
+        return Err(format!("deployment {owner} scaled up {key} into the place of a held pod that has a claim"));
+    }
     let staying = |state: &State, key: &Key, set: &Workload| {
         count(state, key, set, |pod| is_counted(pod) && is_available(pod)).min(set.spec.replicas)
     };

@@ -2,7 +2,7 @@
 
 use super::{Family, Member};
 use crate::event::Event;
-use crate::workload::ANNOTATION_DESIRED;
+use crate::workload::{ANNOTATION_DESIRED, StandIn};
 use std::cmp::Reverse;
 
 impl Member<'_> {
@@ -27,6 +27,13 @@ impl Family<'_> {
         self.state.pods_of(member.key, member.set).any(|(_, pod)| pod.end.is_none())
     }
 
+    /// The held pods with claims that the other replica sets have.
+    fn held_elsewhere(&self, member: &Member<'_>) -> u32 {
+        let others = self.members.iter().filter(|other| other.key != member.key && 0 < other.census.held);
+        let pods = others.flat_map(|other| self.state.pods_of(other.key, other.set));
+        pods.map(|(key, pod)| u32::from(self.state.stand_in(key, pod) == Some(StandIn::HasClaim))).sum()
+    }
+
     /// Scales a replica set, but not up beyond the room that the others leave.
     fn scale(&self, member: &Member<'_>, wanted: u32) -> Option<Event> {
         let spec = &self.deployment.spec;
@@ -35,6 +42,11 @@ impl Family<'_> {
             Some(_) => spec.total_max().saturating_sub(others.map(Member::occupied).sum()),
             None if others.any(|other| 0 < other.replicas() || self.may_run(other)) => 0,
             None => spec.replicas,
+        };
+        // Not even a surge gives the place of a held pod with a claim to another replica set.
+        let room = match self.held_elsewhere(member) {
+            0 => room,
+            held => room.min(spec.replicas.saturating_sub(held)),
         };
         let replicas = wanted.min(room.max(member.replicas()));
         let is_current = member.set.number(ANNOTATION_DESIRED) == Some(spec.replicas.into());
@@ -63,9 +75,11 @@ impl Family<'_> {
         if !is_resized {
             return Vec::new();
         }
-        active.sort_by_key(|member| Reverse((member.replicas(), member.set.meta.uid)));
         let (total, allowed) =
             (active.iter().map(|member| u64::from(member.replicas())).sum::<u64>(), spec.total_max());
+        // The shares with the largest fractions are rounded up.
+        let fraction = |member: &Member<'_>| u64::from(member.replicas()) * u64::from(allowed) % total;
+        active.sort_by_key(|member| Reverse((fraction(member), member.replicas(), member.set.meta.uid)));
         let share = |member: &Member<'_>| {
             u32::try_from(u64::from(member.replicas()) * u64::from(allowed) / total).unwrap_or(allowed)
         };
