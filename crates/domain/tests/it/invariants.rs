@@ -1,6 +1,8 @@
 //! Random commands, faults and agents. The invariants are checked after each batch. At the end all faults are healed,
 //! and every set must get the pods that it asks for.
 
+mod objects;
+
 use crate::story::{self, Story, key, set, template};
 use domain::access::Role;
 use domain::agent::{AssignedPod, Assignment, AssignmentChange, VolumeRemoval};
@@ -129,6 +131,7 @@ enum Step {
         token: usize,
         change: TokenChange,
     },
+    Object(objects::Change),
     AgentsAct,
     PassTime {
         ms: u64,
@@ -443,6 +446,7 @@ impl World {
                 }
                 assert!(self.uids.insert(Uid(state.revision.0 + 1)), "an identity is never given twice");
             }
+            Event::OwnedPodCreated { owner, .. } => objects::check_creation(state, owner),
             Event::PodBound { node, .. } => {
                 let record = &state.nodes[node];
                 let is_free = !record.is_cordoned
@@ -451,11 +455,12 @@ impl World {
                     && record.leftovers.is_empty();
                 assert!(is_free, "{node} takes no pods");
             }
-            Event::PodDeletionRequested { pod, uid, grace_ms, .. } => {
+            Event::PodDeletionRequested { pod, uid, grace_ms, is_forced } => {
+                assert!(!(is_planned && *is_forced), "no planner forces");
                 let record = state.pod(pod, *uid).expect("the pod is there");
                 if let Some(deletion) = &record.deletion {
                     assert!(*grace_ms <= deletion.grace_ms, "grace only shrinks");
-                } else if is_planned {
+                } else if is_planned && pod.namespace.as_str() != objects::NAMESPACE {
                     check_planned_deletion(state, pod, record);
                 }
             }
@@ -587,6 +592,7 @@ impl World {
         }
         self.check_processes();
         self.check_reasons();
+        objects::check_reasons(state);
         assert_eq!(self.draft.overlooked(), [], "something waits for what is there");
     }
 
@@ -599,7 +605,7 @@ impl World {
         };
         let serves = |pod: &Pod| pod.is_ready() && pod.is_available && pod.deletion.is_none();
         state.pods.iter().for_each(|(key, pod)| check(ObjectKind::Pod, key, serves(pod)));
-        for (key, record) in &state.sets {
+        for (key, record) in state.sets.iter().filter(|(_, set)| !set.meta.is_deleting()) {
             let member = |ordinal| state.pods.get(&key.pod(ordinal)).filter(|pod| pod.owner == Some(record.meta.uid));
             let are_there = record.spec.kept().all(|ordinal| member(ordinal).is_some_and(|pod| serves(pod)));
             let mut members = state.members(key);
@@ -850,6 +856,7 @@ impl World {
                 self.submit(Command::DeleteConfig { kind: ConfigKind::ConfigMap, config: key("settings") });
             }
             Step::Token { token, change } => self.change_token(TOKENS[token], change),
+            Step::Object(change) => self.change_object(change),
             Step::AgentsAct => self.agents_act(),
             Step::PassTime { ms } => {
                 self.now_ms += ms;
@@ -875,6 +882,22 @@ impl World {
         }
     }
 
+    /// Removes finalizers and taints, and lets agents act and time pass, until nothing more happens.
+    fn come_to_rest(&mut self) {
+        for round in 0.. {
+            let before = self.state().revision;
+            self.release_all();
+            self.release_objects();
+            self.agents_act();
+            self.now_ms += 1_000;
+            self.submit(Command::PassTime);
+            if before == self.state().revision {
+                break;
+            }
+            assert!(round < 500, "the cluster does not come to rest");
+        }
+    }
+
     /// Ends all faults, and checks that every set then has all of its pods, except where a user has prevented it.
     fn check_liveness(&mut self) {
         self.broken.clear();
@@ -885,17 +908,8 @@ impl World {
             self.submit(Command::UncordonNode { node: node.into() });
             self.note_shutdown(node, false);
         }
-        for round in 0.. {
-            let before = self.state().revision;
-            self.release_all();
-            self.agents_act();
-            self.now_ms += 1_000;
-            self.submit(Command::PassTime);
-            if before == self.state().revision {
-                break;
-            }
-            assert!(round < 500, "the cluster does not come to rest");
-        }
+        self.come_to_rest();
+        self.check_objects_at_rest();
         let state = self.state();
         assert!(state.pods.values().all(|pod| pod.deletion.is_none()), "what was to go is gone");
         for (claim, _) in state.claims.iter().filter(|(_, record)| record.deleting_at_ms.is_some()) {
@@ -996,6 +1010,17 @@ proptest! {
 
     #[test]
     fn whatever_happens_the_invariants_hold_and_the_wishes_come_true(steps in prop::collection::vec(step(), 1..90)) {
+        let mut world = World::new();
+        for step in steps {
+            world.take(step);
+        }
+        world.check_liveness();
+    }
+
+    #[test]
+    fn the_same_holds_with_workloads_owners_and_finalizers(
+        steps in prop::collection::vec(prop_oneof![step(), objects::change().prop_map(Step::Object)], 1..120),
+    ) {
         let mut world = World::new();
         for step in steps {
             world.take(step);

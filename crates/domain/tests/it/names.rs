@@ -327,3 +327,25 @@ fn pods_of_a_node_with_a_range_of_its_own_have_addresses_of_it() {
     assert_eq!(elsewhere.len(), 7);
     assert!(elsewhere.iter().all(|binding| domain::address::PODS.has(binding.address)));
 }
+
+#[test]
+fn a_bare_pod_has_a_name_below_its_subdomain_only_with_a_host_name() {
+    let mut told = Told::new();
+    told.serve("web", web());
+    for (pod, fields) in
+        [("one", &[("hostname", "\"alpha\""), ("subdomain", "\"web\"")][..]), ("two", &[("subdomain", "\"web\"")])]
+    {
+        let template =
+            Arc::new(domain::spec::Template { kept: labels(fields), ..(*crate::story::template("a")).clone() });
+        told.story.ask(Command::ApplyPod { pod: key(pod), template });
+    }
+    told.story.settle();
+    assert_eq!(told.find("alpha.web.default.svc"), told.addresses(&["one"]));
+    assert_eq!((told.find("one.web.default.svc"), told.find("two.web.default.svc")), (Found::NoName, Found::NoName));
+    let binding = told.story.pod("one").unwrap().binding.clone().unwrap();
+    for name in [told.names.name_of(binding.address), told.listed.name_of(binding.address)] {
+        assert!(name.as_ref().is_some_and(|name| name.starts_with("alpha.web.default.svc")), "{name:?}");
+    }
+    let assignment = domain::assignment(told.story.draft.state(), &binding.node).unwrap();
+    assert!(assignment.pods.iter().any(|pod| pod.hostname() == "alpha" && pod.service_name.as_str() == "web"));
+}

@@ -1,5 +1,7 @@
 //! A small world for tests: one draft, and agents that do their work at once.
 
+pub(crate) mod objects;
+
 use domain::command::PodReport;
 use domain::event::Registration;
 use domain::id::{Key, NodeName, Ordinal, Revision, Uid};
@@ -19,6 +21,8 @@ pub(crate) struct Story {
     pub(crate) cut: BTreeSet<NodeName>,
     /// Pods that never get ready, by name.
     pub(crate) broken: BTreeSet<String>,
+    /// The same by image.
+    pub(crate) broken_images: BTreeSet<String>,
 }
 
 pub(crate) fn key(name: &str) -> Key {
@@ -150,7 +154,8 @@ impl Story {
         for node in nodes.into_iter().filter(|n| !self.cut.contains(n)).collect::<Vec<_>>() {
             let Some(assignment) = domain::assignment(self.draft.state(), &node) else { continue };
             let reports = assignment.pods.iter().map(|pod| {
-                let is_ready = !self.broken.contains(pod.pod.name.as_str());
+                let is_ready = !self.broken.contains(pod.pod.name.as_str())
+                    && !pod.template.containers.iter().any(|one| self.broken_images.contains(one.image.as_str()));
                 let status = PodStatus { phase: Phase::Running, is_ready, ..PodStatus::default() };
                 let is_gone = pod.stop_within_ms.is_some();
                 PodReport { pod: pod.pod.clone(), uid: pod.uid, status, has_volumes: true, is_gone, grown: Vec::new() }
