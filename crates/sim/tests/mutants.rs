@@ -54,7 +54,6 @@ fn the_bugs_of_writes_owners_and_workloads_are_caught_by_their_own_checkers() {
     ] {
         let known = corpus.iter().find(|(name, _)| *name == mutant.name()).map(|(_, seed)| *seed);
         let caught = proof::prove(mutant, known.into_iter().chain(1..=SEEDS_MAX)).caught.expect("the bug is caught");
-        println!("{} {}", mutant.name(), caught.seed);
         assert_eq!(caught.violation.checker, checker, "{}: {}", mutant.name(), caught.violation);
     }
 }
