@@ -160,7 +160,7 @@ variants! {
         164: StoredRemoved { 1: kind, 2: object } since 2,
         170: WorkloadApplied { 1: kind, 2: workload, 3: labels, 4: annotations, 5: spec } since 2,
         171: WorkloadAnnotated { 1: kind, 2: workload, 3: annotations } since 2,
-        172: ReplicaSetScaled { 1: set, 2: replicas, 3: desired, 4: total_max } since 2,
+        172: ReplicaSetScaled { 1: set, 2: replicas, 3: desired, 4: total_max, 5: deployment, 6: deployment_uid } since 2,
         173: WorkloadRemoved { 1: kind, 2: workload } since 2,
     }
 

@@ -200,7 +200,7 @@ pub enum Event {
     /// Only its annotations changed.
     WorkloadAnnotated { kind: WorkloadKind, workload: Key, annotations: Labels },
     /// A deployment that wants `desired` pods, and may have `total_max`, scaled one of its replica sets.
-    ReplicaSetScaled { set: Key, replicas: u32, desired: u32, total_max: u32 },
+    ReplicaSetScaled { set: Key, replicas: u32, desired: u32, total_max: u32, deployment: Name, deployment_uid: Uid },
     /// A deployment or a replica set is gone.
     WorkloadRemoved { kind: WorkloadKind, workload: Key },
     /// An object of a stored kind was made or changed.

@@ -144,14 +144,19 @@ impl State {
         dependents.chain(members.map(|(pod, _)| (ObjectKind::Pod, pod)))
     }
 
-    /// Every object that has owners, or waits for its deletion. Reads the whole state.
-    pub(crate) fn owned_or_deleting(&self) -> impl Iterator<Item = (ObjectKind, Key, &Meta)> {
-        let of_kind = move |&kind: &ObjectKind| {
-            self.keys(kind, None).filter_map(move |key| {
-                let meta = self.meta(kind, &key)?;
-                (!meta.owners().is_empty() || self.is_deleting(kind, &key)).then_some((kind, key, meta))
-            })
-        };
-        ObjectKind::ALL.iter().flat_map(of_kind)
+    /// The keys of all objects that have owners, or wait for their finalizers or their contents.
+    pub(crate) fn owned_or_deleting(&self) -> impl Iterator<Item = Key> {
+        // These three kinds may have too many objects to look each one up.
+        let many = [ObjectKind::Pod, ObjectKind::PersistentVolumeClaim, ObjectKind::PersistentVolume];
+        let pods = self.pods.iter().filter(|(_, pod)| !pod.finalizers.is_empty()).map(|(key, _)| key.clone());
+        let claims = self.claims.iter().filter(|(_, claim)| !claim.finalizers.is_empty()).map(|(key, _)| key.clone());
+        let volumes = self
+            .volumes
+            .iter()
+            .filter(|(_, volume)| volume.meta.is_deleting())
+            .map(|(name, _)| Key::cluster_wide(name.as_str()));
+        let kinds = ObjectKind::ALL.iter().copied().filter(move |kind| !many.contains(kind));
+        let others = kinds.flat_map(|kind| self.keys(kind, None).filter(move |key| self.is_deleting(kind, key)));
+        self.index.dependents.iter().map(|(.., key)| key.clone()).chain(pods).chain(claims).chain(volumes).chain(others)
     }
 }

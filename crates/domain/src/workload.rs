@@ -104,11 +104,11 @@ impl WorkloadSpec {
             && self.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
     }
 
-    /// The most pods that a deployment may have.
+    /// The most pods that a deployment may have. A surge beyond its replicas would get around their limit.
     #[must_use]
     pub fn total_max(&self) -> u32 {
         let surge = self.rollout.rolling.filter(|_| 0 < self.replicas).map(|rolling| rolling.max_surge);
-        self.replicas.saturating_add(surge.map_or(0, |surge| surge.rounded_up(self.replicas)))
+        self.replicas.saturating_add(surge.map_or(0, |surge| surge.rounded_up(self.replicas).min(self.replicas)))
     }
 
     /// The fewest available pods that a rolling update may leave. If both bounds are rounded to 0, one pod may be unavailable.
@@ -266,6 +266,21 @@ impl State {
             return Some(StandIn::Recreates);
         }
         Some(patience_ms(&pod.template).map_or(StandIn::Tolerated, |ms| StandIn::At(hold.at_ms.saturating_add(ms))))
+    }
+
+    /// The held pods whose replica set is gone, and whose places a workload with this spec must not fill. Otherwise the deletion of a
+    /// replica set would be an exit.
+    pub(crate) fn held_strays<'a>(
+        &'a self,
+        namespace: &'a Name,
+        spec: &'a WorkloadSpec,
+        recreates: bool,
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
+        self.held().filter(move |(key, pod)| {
+            let had_set = pod.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::ReplicaSet));
+            let is_stray = key.namespace == *namespace && had_set && self.replica_set_of(key, pod).is_none();
+            is_stray && (recreates || !pod.claims.is_empty()) && spec.selects(&pod.meta.labels)
+        })
     }
 
     /// Counts the pods of a replica set.

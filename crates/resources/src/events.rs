@@ -28,7 +28,7 @@ impl Notice {
     pub fn of(applied: &Arc<AppliedBatch>) -> impl Iterator<Item = Self> + '_ {
         let shown = revisions_of(&applied.batch).enumerate().filter(|(_, (_, event))| sort_of(event).is_some());
         shown.map(|(index, (revision, event))| {
-            let object = event.object().1;
+            let object = object_of(event).1;
             let namespace =
                 if object.namespace.as_str().is_empty() { DEFAULT_NAMESPACE.into() } else { object.namespace };
             let key = Key { namespace, name: format!("{}.{:016x}", object.name, revision.0).into() };
@@ -60,6 +60,9 @@ impl Notice {
     }
 
     fn object_uid(&self) -> String {
+        if let Event::ReplicaSetScaled { deployment_uid, .. } = self.event() {
+            return uid_text(&self.applied.cluster, *deployment_uid);
+        }
         match self.event().object() {
             // As in Kubernetes; `kubectl describe node` asks for it.
             (ObjectKind::Node, node) => node.name.to_string(),
@@ -72,7 +75,7 @@ impl Notice {
 
     /// A field that selectors know, in either version of the kind.
     pub(crate) fn field(&self, name: &str) -> String {
-        let (kind, object) = self.event().object();
+        let (kind, object) = object_of(self.event());
         match name.split_once('.').map_or(name, |(_, of_object)| of_object) {
             "kind" => kind.to_string(),
             "namespace" => object.namespace.to_string(),
@@ -111,6 +114,16 @@ impl Notice {
     }
 }
 
+/// The object of an Event. People look for the steps of a rollout at its deployment.
+fn object_of(event: &Event) -> (ObjectKind, Key) {
+    match event {
+        Event::ReplicaSetScaled { set, deployment, .. } => {
+            (ObjectKind::Deployment, Key { name: deployment.clone(), ..set.clone() })
+        }
+        _ => event.object(),
+    }
+}
+
 /// The type and the reason of an event, if it is shown.
 fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
     Some(match event {
@@ -123,7 +136,8 @@ fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
         Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => (WARNING, "GivenUp"),
         Event::PodRemoved { .. } | Event::PodEnded { .. } => (NORMAL, "Removed"),
         Event::PodDiscounted { .. } => (NORMAL, "StartedBeside"),
-        Event::SetScaled { .. } | Event::ReplicaSetScaled { .. } => (NORMAL, "Scaled"),
+        Event::SetScaled { .. } => (NORMAL, "Scaled"),
+        Event::ReplicaSetScaled { .. } => (NORMAL, "ScalingReplicaSet"),
         Event::RevisionTargeted { .. } => (NORMAL, "RolloutStarted"),
         Event::RolloutCompleted { .. } => (NORMAL, "RolloutCompleted"),
         Event::ClaimBound { .. } => (NORMAL, "Bound"),

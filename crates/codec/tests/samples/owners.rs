@@ -82,7 +82,14 @@ pub(crate) fn additions() -> Vec<Event> {
         workload(WorkloadKind::Deployment, workload_spec()),
         workload(WorkloadKind::ReplicaSet, WorkloadSpec { rollout: Rollout::default(), ..workload_spec() }),
         Event::WorkloadAnnotated { kind: WorkloadKind::ReplicaSet, workload: set(), annotations: labels.clone() },
-        Event::ReplicaSetScaled { set: set(), replicas: 2, desired: 3, total_max: 4 },
+        Event::ReplicaSetScaled {
+            set: set(),
+            replicas: 2,
+            desired: 3,
+            total_max: 4,
+            deployment: "web".into(),
+            deployment_uid: domain::id::Uid(5),
+        },
         Event::OwnedPodCreated { pod: Key::new("default", "web-bcdfg"), owner: "web".into() },
         Event::PodDiscounted { pod: pod(), uid: Uid(12) },
         Event::StoredApplied {

@@ -20,7 +20,7 @@ impl State {
             Event::WorkloadAnnotated { kind, workload, annotations } => {
                 self.workload_mut(*kind, workload, |record| record.meta.annotations.clone_from(annotations));
             }
-            Event::ReplicaSetScaled { set, replicas, desired, total_max } => {
+            Event::ReplicaSetScaled { set, replicas, desired, total_max, .. } => {
                 self.workload_mut(WorkloadKind::ReplicaSet, set, |set| {
                     for (annotation, number) in [(ANNOTATION_DESIRED, desired), (ANNOTATION_MAX, total_max)] {
                         set.meta.annotations.insert(annotation.into(), number.to_string().into());

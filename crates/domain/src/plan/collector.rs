@@ -9,6 +9,7 @@ use crate::extra::{FOREGROUND, ORPHAN, Owner, Propagation};
 use crate::id::{Key, Name};
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
+use crate::spec::Retention;
 use crate::state::State;
 use mutants::{Mutant, is_on};
 
@@ -104,11 +105,14 @@ fn finalize(state: &State, kind: ObjectKind, key: &Key, meta: &Meta, objects_max
         let events: Vec<Event> = dependents().map(release).chain(pods).take(objects_max).collect();
         return match set {
             _ if !events.is_empty() => events,
-            // A set keeps this finalizer to its end, because it also saves its claims.
             Some(set) if finalizers.len() == 1 => set_removal(state, key, set, true),
-            Some(_) if has(FOREGROUND) => without(FOREGROUND),
-            Some(_) => Vec::new(),
-            None => without(ORPHAN),
+            // Other finalizers keep the set, and its claims must stay when it goes.
+            Some(set) if set.spec.retention.when_deleted == Retention::Delete => {
+                let (labels, annotations, mut spec) = (meta.labels.clone(), meta.annotations.clone(), set.spec.clone());
+                spec.retention.when_deleted = Retention::Retain;
+                vec![Event::SetUpdated { set: key.clone(), labels, annotations, spec }]
+            }
+            Some(_) | None => without(ORPHAN),
         };
     }
     if has(FOREGROUND) {

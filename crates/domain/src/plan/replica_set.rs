@@ -30,14 +30,26 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let steps = [ownership, discounts, surplus];
     let mut events =
         steps.into_iter().map(|step| step(state, key, &set)).find(|events| !events.is_empty()).unwrap_or_default();
-    let may_create = events.is_empty() && !state.is_ending(&key.namespace);
+    let mut missing = set.spec.replicas.saturating_sub(census.replicas + census.blocking);
+    if 0 < missing {
+        let may_create = events.is_empty() && !state.is_ending(&key.namespace);
+        missing = if may_create { missing.saturating_sub(places_of_strays(state, key, &set)) } else { 0 };
+    }
     events.truncate(pods_max);
     draft.count_work(CALL_WORK * u64::from(census.total));
     draft.record_all(events);
-    let missing = set.spec.replicas.saturating_sub(census.replicas + census.blocking);
-    for _ in (0..missing).take(if may_create { pods_max } else { 0 }) {
+    for _ in (0..missing).take(pods_max) {
         draft.record(Event::OwnedPodCreated { pod: free_name(draft.state(), key), owner: key.name.clone() });
     }
+}
+
+/// The places that held pods of former replica sets keep. With `Recreate`, one of another template keeps them all.
+fn places_of_strays(state: &State, key: &Key, set: &Workload) -> u32 {
+    let deployment = state.deployment_of(key, set).map(|(_, deployment)| &deployment.spec);
+    let recreates = deployment.is_some_and(|spec| spec.rollout.rolling.is_none());
+    let places = |pod: &Pod| if recreates && !pod.template.means_same(&set.spec.template) { u32::MAX } else { 1 };
+    let strays = state.held_strays(&key.namespace, deployment.unwrap_or(&set.spec), recreates);
+    strays.fold(0, |sum, (_, pod)| sum.saturating_add(places(pod)))
 }
 
 /// Characters for a name, in the alphabet of Kubernetes, which spells no words.

@@ -220,7 +220,7 @@ impl Dirty {
         let mut all = Self {
             sets: state.sets.keys().filter(|set| !patient.contains(*set)).cloned().collect(),
             claims: state.claims.keys().cloned().collect(),
-            collected: state.owned_or_deleting().map(|(_, key, _)| key).collect(),
+            collected: state.owned_or_deleting().collect(),
             replica_sets: state.replica_sets.keys().cloned().collect(),
             deployments: state.deployments.keys().cloned().collect(),
             ..Self::default()

@@ -51,13 +51,24 @@ impl Dirty {
     pub(super) fn wake_relatives(&mut self, state: &State, kind: ObjectKind, key: &Key, before: Option<&Extra>) {
         let (meta, former) = (state.meta(kind, key), before.map_or(&[][..], |extra| &extra.owners));
         let owners = meta.map_or(&[][..], |meta| meta.owners());
-        if owners != former
-            || state.is_deleting(kind, key) && (kind != ObjectKind::Pod || !state.finalizers(kind, key).is_empty())
-        {
+        // Pods and claims without finalizers have planners of their own.
+        let ends_itself = || {
+            matches!(kind, ObjectKind::Pod | ObjectKind::PersistentVolumeClaim)
+                && state.finalizers(kind, key).is_empty()
+        };
+        if owners != former || state.is_deleting(kind, key) && !ends_itself() {
             self.collected.insert(key.clone());
         }
-        for (owner_kind, owner) in former.iter().chain(owners).filter_map(|owner| owner.place(key)) {
-            self.wake_owner(state, owner_kind, owner);
+        for (owner, (owner_kind, place)) in
+            former.iter().chain(owners).filter_map(|owner| Some((owner, owner.place(key)?)))
+        {
+            // The pod of a former replica set may have kept a place of any other.
+            if owner_kind == ObjectKind::ReplicaSet
+                && state.replica_sets.get(&place).is_none_or(|set| set.meta.uid != owner.uid)
+            {
+                self.replica_sets.extend(in_namespace(&state.replica_sets, &key.namespace).map(|(key, _)| key.clone()));
+            }
+            self.wake_owner(state, owner_kind, place);
         }
         if meta.is_none() && state.is_ending(&key.namespace) {
             self.collected.insert(Key::cluster_wide(key.namespace.as_str()));

@@ -34,7 +34,10 @@ pub(super) fn stand_in(state: &State, key: &Key, pod: &Pod) -> Option<String> {
 pub(super) fn explain_replica_set(state: &State, key: &Key, set: &Workload) -> Explanation {
     let name = format!("replicaset {}", display_name(key));
     let pods: Vec<_> = state.pods_of(key, set).collect();
-    explain_pods(state, &name, set, &pods, &[])
+    let deployment = state.deployment_of(key, set).map(|(_, deployment)| &deployment.spec);
+    let recreates = deployment.is_some_and(|spec| spec.rollout.rolling.is_none());
+    let strays: Vec<_> = state.held_strays(&key.namespace, deployment.unwrap_or(&set.spec), recreates).collect();
+    explain_pods(state, &name, set, &pods, &strays)
 }
 
 pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload) -> Explanation {
@@ -49,12 +52,13 @@ pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload
         let sentence = format!("the rollout of {name} is paused: kubectl rollout resume continues it");
         return Explanation { reason: Reason::RolloutPaused, sentence, ..Explanation::default() };
     }
+    old.extend(state.held_strays(&key.namespace, &deployment.spec, deployment.spec.rollout.rolling.is_none()));
     explain_pods(state, &name, deployment, &new, &old)
 }
 
 type Pods<'a> = [(&'a Key, &'a Arc<Pod>)];
 
-/// Explains a workload by its first pod that is in the way. `old` has those of former templates.
+/// Explains a workload by its first pod that is in the way. `old` has those of former templates and replica sets.
 fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, old: &Pods<'_>) -> Explanation {
     let (all, wanted) = (|| new.iter().chain(old), workload.spec.replicas);
     let waits = |reason, what: &str, (key, pod): &(&Key, &Arc<Pod>)| {

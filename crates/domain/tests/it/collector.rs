@@ -177,7 +177,7 @@ fn a_set_that_orphans_its_pods_saves_their_claims_whatever_finalizers_it_has() {
         story.set_finalizers(&web, finalizers);
         story.delete(&web, if finalizers.contains(&ORPHAN) { Propagation::Unsaid } else { Propagation::Orphan });
         if finalizers == [FINALIZER] {
-            story.set_finalizers(&web, &[ORPHAN]);
+            story.set_finalizers(&web, &[]);
         }
         story.rest();
         assert!(!story.has(&web), "{finalizers:?}");

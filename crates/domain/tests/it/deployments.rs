@@ -215,3 +215,11 @@ fn a_selector_cannot_change_and_must_match_the_template() {
         assert!(matches!(refused, Err(Rejection::Invalid { field, .. }) if field == expected), "{refused:?}");
     }
 }
+
+#[test]
+fn a_surge_makes_at_most_twice_the_replicas() {
+    let mut story = Story::deployed(workload(2, "a", bounds(300, 0)));
+    story.deploy(workload(2, "b", bounds(300, 0)));
+    story.deploy(workload(3, "b", bounds(300, 0)));
+    assert_eq!(story.sizes(), [("a", 3), ("b", 3)]);
+}

@@ -2,6 +2,7 @@
 
 use crate::story::Story;
 use crate::story::objects::{bounds, object, with_claim, workload};
+use domain::extra::Propagation;
 use domain::spec::Toleration;
 use domain::workload::WorkloadSpec;
 use domain::{Command, ObjectKind, Reason};
@@ -125,5 +126,25 @@ fn each_exit_lets_another_pod_start() {
             assert!(story.pod(&pod).is_none());
             assert_eq!((story.names().len(), story.status().available), (1, 1));
         }
+    }
+}
+
+#[test]
+fn the_deletion_of_a_replica_set_or_a_deployment_is_no_exit() {
+    for ((spec, _), kind) in irreplaceable()
+        .into_iter()
+        .flat_map(|case| [(case.clone(), ObjectKind::ReplicaSet), (case, ObjectKind::Deployment)])
+    {
+        let (mut story, pod, node) = held(spec.clone());
+        let owner = story.draft.state().keys(kind, None).next().unwrap();
+        story.delete(&(kind, owner), Propagation::Background);
+        story.deploy(spec);
+        story.rest();
+        assert_eq!(story.names(), [pod.as_str()]);
+        let why = story.why(&object(ObjectKind::Deployment, "web"));
+        assert!(why.sentence.contains(&pod) && 3 <= why.exits.len(), "{why:?}");
+        story.change(Command::RemoveNode { node: node.into() });
+        story.rest();
+        assert!(story.pod(&pod).is_none() && story.status().available == 1);
     }
 }

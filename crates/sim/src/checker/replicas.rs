@@ -266,7 +266,14 @@ mod tests {
     #[test]
     fn too_large_a_surge_is_caught() {
         let (mut story, _) = held(false);
-        story.plans(vec![Event::ReplicaSetScaled { set: replica_set(&story), replicas: 3, desired: 1, total_max: 2 }]);
+        story.plans(vec![Event::ReplicaSetScaled {
+            set: replica_set(&story),
+            replicas: 3,
+            desired: 1,
+            total_max: 2,
+            deployment: "web".into(),
+            deployment_uid: domain::id::Uid(1),
+        }]);
         story.is_broken("may have 2 pods");
     }
 
@@ -275,7 +282,14 @@ mod tests {
         let mut story = Story::judged_by(Replicas::default());
         story.has_deployment(1, false);
         story.runs(&story.first_pod());
-        story.plans(vec![Event::ReplicaSetScaled { set: replica_set(&story), replicas: 0, desired: 1, total_max: 2 }]);
+        story.plans(vec![Event::ReplicaSetScaled {
+            set: replica_set(&story),
+            replicas: 0,
+            desired: 1,
+            total_max: 2,
+            deployment: "web".into(),
+            deployment_uid: domain::id::Uid(1),
+        }]);
         story.is_broken("needs 1 available pods");
     }
 }

@@ -55,6 +55,8 @@ impl Family<'_> {
             replicas,
             desired: spec.replicas,
             total_max: spec.total_max(),
+            deployment: self.key.name.clone(),
+            deployment_uid: self.deployment.meta.uid,
         })
     }
 
