@@ -24,7 +24,7 @@ fn owners_node_names_spellings_host_names_and_finalizers_are_kept() {
     cluster.ok(&["apply", "-n", "holdfast", "-f", "all.yaml"]);
     // gRPC carries the meaning of a set. Its spelling comes with the first write of kubectl.
     cluster.file("set.yaml", AS_WRITTEN);
-    kubectl.ok("apply -n holdfast -f set.yaml");
+    kubectl.ok("replace -n holdfast -f set.yaml");
 
     for namespace in ["kubectl", "holdfast"] {
         let get = |object: &str| kubectl.get(&format!("-n {namespace} {object}"));

@@ -140,12 +140,12 @@ fn the_policies_of_a_set_decide_how_pods_start_and_are_updated() {
 
 /// Returns the manifest after a user has corrected one mistake after the other.
 fn corrected(mistakes: usize) -> String {
-    let corrections = [("spec\n", "spec:\n"), ("kind: statefulset", "kind: StatefulSet"), ("naem", "name")];
+    let corrections = [("spec\n", "spec:\n"), ("naem", "name"), ("kind: statefulset", "kind: StatefulSet")];
     corrections[..mistakes].iter().fold(brought::PARALLEL.to_owned(), |text, (from, to)| text.replace(from, to))
 }
 
 fn the_broken_manifest_is_refused_whole(kubectl: Kubectl<'_>) {
-    for (mistakes, error) in ["line 6", "(statefulset)", "containers[0].naem"].into_iter().enumerate() {
+    for (mistakes, error) in ["line 6", "containers[0].naem", "(statefulset)"].into_iter().enumerate() {
         kubectl.cluster.file("parallel.yaml", &corrected(mistakes));
         kubectl.fails("apply -f parallel.yaml", error);
     }
