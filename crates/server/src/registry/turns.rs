@@ -21,8 +21,9 @@ const REST_MAX: Duration = Duration::from_millis(100);
 
 /// The queues of the objects that are being changed: a shared handle.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Turns(Arc<Mutex<BTreeMap<(Store, Key), Arc<Queue>>>>);
+pub(super) struct Turns(Arc<Mutex<Queues>>);
 
+type Queues = BTreeMap<(Store, Key), Arc<Queue>>;
 type Queue = tokio::sync::Mutex<Run>;
 
 /// The changes of an object since its queue was empty.
