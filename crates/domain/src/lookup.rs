@@ -106,6 +106,12 @@ impl State {
         }
     }
 
+    /// Whether the removal of a volume's storage has been ordered.
+    pub(crate) fn loses_storage(&self, volume: &Key) -> bool {
+        let volume = self.volumes.get(&VolumeName::from(volume.name.shared()));
+        volume.is_some_and(|volume| volume.phase == VolumePhase::Deleting)
+    }
+
     /// Whether a namespace is being deleted.
     #[must_use]
     pub fn is_ending(&self, namespace: &Name) -> bool {

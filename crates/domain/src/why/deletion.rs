@@ -4,7 +4,6 @@ use super::{Exit, Explanation, Reason, listed};
 use crate::draft::display_name;
 use crate::extra::FOREGROUND;
 use crate::id::{Key, VolumeName};
-use crate::object::VolumePhase;
 use crate::object_kind::ObjectKind;
 use crate::state::State;
 
@@ -31,14 +30,6 @@ pub(super) fn explain(state: &State, kind: ObjectKind, key: &Key) -> Explanation
     let sentence =
         format!("{own}, and waits until {} {} is gone: {}", last_kind.word(), name_of(&last), inner.sentence);
     Explanation { reason: Reason::WaitsForDependent, sentence, blocking: Some((last_kind, last)), since_ms, ..inner }
-}
-
-/// Whether the removal of a volume's storage has been ordered.
-pub(super) fn loses_storage(state: &State, volume: &Key) -> bool {
-    state
-        .volumes
-        .get(&VolumeName::from(volume.name.shared()))
-        .is_some_and(|volume| volume.phase == VolumePhase::Deleting)
 }
 
 pub(super) fn explain_storage(volume: &Key) -> Explanation {

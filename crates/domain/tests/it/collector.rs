@@ -295,3 +295,13 @@ fn a_volume_that_is_freed_keeps_its_finalizers_and_gets_no_claim_once_it_is_dele
     let bound = story.draft.state().claims[&key("next")].volume.clone().unwrap();
     assert_ne!(Key::cluster_wide(bound.as_str()), volume.1);
 }
+
+#[test]
+fn a_volume_whose_storage_is_being_removed_gets_no_finalizer() {
+    let (mut story, claim, volume) = with_volume();
+    story.delete(&claim, Propagation::Background);
+    story.log.clear();
+    story.delete(&volume, Propagation::Foreground);
+    assert_eq!(story.log, []);
+    assert!(story.why(&volume).sentence.contains("removed its storage"));
+}
