@@ -162,7 +162,7 @@ impl State {
             .filter(|(_, volume)| volume.meta.is_deleting())
             .map(|(name, _)| Key::cluster_wide(name.as_str()));
         let kinds = ObjectKind::ALL.iter().copied().filter(move |kind| !many.contains(kind));
-        let others = kinds.flat_map(|kind| self.keys(kind, None).filter(move |key| self.is_deleting(kind, key)));
+        let others = kinds.flat_map(move |kind| self.keys(kind, None).filter(move |key| self.is_deleting(kind, key)));
         self.index.dependents.iter().map(|(.., key)| key.clone()).chain(pods).chain(claims).chain(volumes).chain(others)
     }
 }
