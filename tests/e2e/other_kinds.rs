@@ -164,6 +164,11 @@ fn manifests_are_checked_whole_and_namespaces_come_first_and_go_last() {
     ok(&cluster, "why netpol/closed -n shop");
     ok(&cluster, "why ns shop");
 
+    ok(&cluster, "create configmap other -n shop");
+    let said = run(&cluster, "delete -f shop.yaml");
+    assert!(said.code == Some(0) && said.stderr.contains("namespace/shop stays"), "{said:#?}");
+    ok(&cluster, "delete configmap other -n shop");
+    run(&cluster, "apply -f shop.yaml");
     assert!(ok(&cluster, "delete -f shop.yaml --wait -o name").ends_with("/reader\nnamespace/shop\n"));
     assert!(cluster.get("ns", "shop").is_none());
     cluster.file("lease.yaml", "{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: lock}}");

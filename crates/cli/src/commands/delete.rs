@@ -9,7 +9,7 @@ use client::objects::{self, DeleteOptions};
 use client::{Client, Resource};
 use tokio::time::Instant;
 
-use crate::any_object;
+use crate::any_object::{self, AnyObject};
 use crate::commands::why;
 use crate::deletion::{PendingDeletion, kept_by};
 use crate::error::CliError;
@@ -19,7 +19,7 @@ use crate::output::columns;
 use crate::output::duration;
 use crate::output::print;
 use crate::request_id::check_single_change;
-use crate::served::Served;
+use crate::served::{Entry, Served};
 use crate::targets::{self, Selection};
 
 #[derive(Debug, Args)]
@@ -186,14 +186,44 @@ async fn named_objects(
         served.print_skipped();
         // A namespace takes its objects along, and they would be reported as missing.
         served.entries.sort_by_key(|entry| entry.kind.is_namespace());
-        let objects = served.entries.into_iter();
-        return Ok(objects
-            .map(|one| (one.kind, one.object.namespace().to_owned(), one.object.name().to_owned()))
-            .collect());
+        let mut named = Vec::new();
+        for Entry { kind, object, .. } in &served.entries {
+            let name = object.name();
+            if kind.is_namespace()
+                && let Some(other) = first_not_given(client, name, &served.entries).await?
+            {
+                print::note(format!(
+                    "warning: namespace/{name} stays, because it has {other}, which the manifests do not name. \
+                     `holdfast delete namespace {name}` deletes it with all its objects."
+                ));
+                continue;
+            }
+            named.push((kind.clone(), object.namespace().to_owned(), name.to_owned()));
+        }
+        return Ok(named);
     }
     let namespace = namespace.unwrap_or("default");
     let objects = targets::find_objects_to_change(client, &args.targets, &args.selection, namespace).await?;
     Ok(objects.into_iter().map(|(kind, name)| (kind, namespace.to_owned(), name)).collect())
+}
+
+/// An object in the namespace that is not among `given`. Released scripts rely on `delete -f` to keep such objects, above all
+/// the claims of a set.
+async fn first_not_given(client: &Client, namespace: &str, given: &[Entry<'_>]) -> Result<Option<String>, CliError> {
+    use Resource::{Budget, Claim, ConfigMap, Pod, Secret, Service, StatefulSet};
+    for kind in [Claim, StatefulSet, Pod, Service, ConfigMap, Secret, Budget].map(Kind::Typed) {
+        let is_given = |name: &str| {
+            given.iter().any(|one| one.kind == kind && one.object.namespace() == namespace && one.object.name() == name)
+        };
+        let (_, objects) = any_object::Pages::new(client, &kind, namespace, "").all().await?;
+        let goes_with_owner = |one: &AnyObject| {
+            kind == Kind::Typed(Pod) && one.metadata().is_some_and(|metadata| !metadata.owner_references.is_empty())
+        };
+        if let Some(other) = objects.iter().find(|one| !is_given(one.name()) && !goes_with_owner(one)) {
+            return Ok(Some(kind.output_name(other.name())));
+        }
+    }
+    Ok(None)
 }
 
 /// Warns that the caller asserts something that the cluster cannot check.
