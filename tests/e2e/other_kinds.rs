@@ -88,6 +88,10 @@ fn a_deployment_is_applied_shown_scaled_and_restarted() {
         Follower::start(&cluster, &["get", "deploy,sts", "-w", "-o", "jsonpath={.kind} {.spec.replicas}{\"\\n\"}"]);
     watch.expect("Deployment 1");
     fails(&cluster, "scale deploy/web --current-replicas=5 --replicas=2", "has 1 replicas, not 5");
+    for _ in 0..2 {
+        let scaled = ok(&cluster, "scale deploy/web --current-replicas=1 --replicas=2 --request-id=grow");
+        assert_eq!(scaled, "deployment.apps/web scaled\n");
+    }
     assert_eq!(ok(&cluster, "scale deploy/web --replicas=2"), "deployment.apps/web scaled\n");
     watch.expect("Deployment 2");
     ok(&cluster, "scale sts/db --replicas=1");
@@ -96,6 +100,10 @@ fn a_deployment_is_applied_shown_scaled_and_restarted() {
     assert_eq!(ok(&cluster, "rollout restart deploy/web"), "deployment.apps/web restarted\n");
     shows(&cluster, "rollout status deploy/web --timeout=60s", "successfully rolled out");
     assert_eq!(cluster.list("rs").len(), 2);
+    for _ in 0..2 {
+        ok(&cluster, "rollout restart deploy/web --request-id=again");
+    }
+    assert_eq!(cluster.list("rs").len(), 3);
     for line in ["rollout undo deploy/web", "edit deploy/web", "logs deploy/web", "set image deploy/web a=b"] {
         fails(&cluster, line, "use kubectl");
     }
@@ -178,6 +186,26 @@ fn manifests_are_checked_whole_and_namespaces_come_first_and_go_last() {
         "namespace/blue created\nnamespace/red created\n"
     );
     assert_eq!(ok(&cluster, "get ns blue red -o name"), "namespace/blue\nnamespace/red\n");
+    let red = "{apiVersion: v1, kind: Namespace, metadata: {name: red}}\n---\n";
+    cluster
+        .file("red.yaml", &format!("{red}{{apiVersion: v1, kind: ConfigMap, metadata: {{name: a, namespace: red}}}}"));
+    assert_eq!(ok(&cluster, "create -f red.yaml"), "configmap/a created\n");
+}
+
+#[test]
+fn an_apply_keeps_the_labels_of_others_and_drops_the_status_of_an_exported_budget() {
+    let cluster = Cluster::up_with(&SMALL);
+    let budget = |labels: &str| {
+        format!(
+            "{{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {{name: a{labels}}}, \
+             spec: {{minAvailable: 1, selector: {{matchLabels: {{app: a}}}}}}, \
+             status: {{conditions: [{{type: DisruptionAllowed, status: 'False'}}]}}}}"
+        )
+    };
+    cluster.apply(&cluster.file("a.yaml", &budget(", labels: {own: a}")));
+    ok(&cluster, "label pdb a other=b");
+    cluster.apply(&cluster.file("a.yaml", &budget("")));
+    assert_eq!(cluster.get("pdb", "a").unwrap()["metadata"]["labels"], json!({"other": "b"}));
 }
 
 #[test]

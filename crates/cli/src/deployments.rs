@@ -82,7 +82,11 @@ impl Deployment<'_> {
             return Err(CliError::refused(format!("deployment {name:?} is paused, and cannot be restarted"))
                 .hint(format!("kubectl rollout resume deployment/{name}")));
         }
-        let annotations = json!({"kubectl.kubernetes.io/restartedAt": api::time::format_ms(duration::now_ms())});
+        let annotations = match request_id {
+            // A repeated request must be the same, so it cannot have the time.
+            Some(id) => json!({"holdfast.dev/restarted-by": id}),
+            None => json!({"kubectl.kubernetes.io/restartedAt": api::time::format_ms(duration::now_ms())}),
+        };
         let patch = Patch::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
         let options = WriteOptions { request_id: request_id.cloned(), ..WriteOptions::default() };
         dynamic::patch(self.client, self.resource, self.namespace, name, &patch, &options).await?;

@@ -33,7 +33,9 @@ fn merge_json(mut new: Value, live: Option<Value>) -> Value {
     let applied = new.to_string();
     if let Some(Value::Object(metadata)) = new.get_mut("metadata") {
         // Other clients have entries of their own here. Without the field, the merge would remove all of them.
-        for (field, empty) in [("annotations", json!({})), ("finalizers", json!([])), ("ownerReferences", json!([]))] {
+        let maps = ["annotations", "labels"].map(|field| (field, json!({})));
+        for (field, empty) in maps.into_iter().chain(["finalizers", "ownerReferences"].map(|field| (field, json!([]))))
+        {
             if metadata.get(field).is_none_or(Value::is_null) {
                 metadata.insert(field.to_owned(), empty);
             }
@@ -60,6 +62,7 @@ fn merge_json(mut new: Value, live: Option<Value>) -> Value {
         if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
             annotations.insert(LAST_APPLIED.to_owned(), applied.into());
         }
+        metadata.retain(|_, value| value.as_object().is_none_or(|map| !map.is_empty()));
     }
     object
 }

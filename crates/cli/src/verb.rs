@@ -86,7 +86,7 @@ pub enum Verb {
     Describe(Describe),
     /// Delete objects.
     Delete(Delete),
-    /// Change the number of pods of StatefulSets, Deployments and ReplicaSets.
+    /// Change the number of pods of sets and Deployments.
     Scale(Scale),
     /// Change the images, variables or resources of a StatefulSet.
     #[command(subcommand)]

@@ -220,6 +220,7 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
     ),
     ("NodeSystemInfo", &["kubeProxyVersion", "kubeletVersion", "swap", "systemUUID"]),
     ("ServiceStatus", &["conditions"]),
+    ("PodDisruptionBudgetStatus", &["conditions", "disruptedPods"]),
     ("LoadBalancerIngress", &["hostname", "ipMode", "ports"]),
     ("Condition", &["lastProbeTime", "observedGeneration"]),
     (

@@ -8,6 +8,7 @@ use client::{Client, ClusterAddress};
 use serde_json::{Value, json};
 
 use super::apply::{DryRun, check_applicable, print_node_ports, refuse_all, send};
+use crate::any_object;
 use crate::error::CliError;
 use crate::kustomize::{Generator, generate};
 use crate::manifests::{Manifests, Sources, with_location};
@@ -173,6 +174,21 @@ pub(crate) async fn create_one(
     create_all(address, manifests, options, id).await
 }
 
+/// Leaves out the namespaces and the accounts `default` that exist. Any object brings them about, so they are no conflict.
+async fn without_implied<'a>(client: &Client, given: Vec<Entry<'a>>) -> Result<Vec<Entry<'a>>, CliError> {
+    let mut others = Vec::new();
+    for entry in given {
+        let (kind, name) = (&entry.kind, entry.object.name());
+        let is_implied = kind.is_namespace() || kind.qualified_name() == "serviceaccount" && name == "default";
+        if is_implied && any_object::find(client, kind, entry.object.namespace(), name).await?.is_some() {
+            print::note(format!("warning: {} exists already, and stays as it is", entry.output_name()));
+        } else {
+            others.push(entry);
+        }
+    }
+    Ok(others)
+}
+
 async fn create_all(
     address: &ClusterAddress,
     manifests: Manifests,
@@ -181,7 +197,10 @@ async fn create_all(
 ) -> Result<(), CliError> {
     let client = Client::new(address);
     manifests.print_warnings();
-    let served = Served::find(&client, &manifests.objects).await?;
+    let mut served = Served::find(&client, &manifests.objects).await?;
+    if id.is_none() {
+        served.entries = without_implied(&client, std::mem::take(&mut served.entries)).await?;
+    }
     let given = &served.entries;
     if id.is_some() && given.len() != 1 {
         return Err(CliError::usage(format!(

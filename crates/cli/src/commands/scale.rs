@@ -92,6 +92,12 @@ async fn scale_other(stored: &StoredObject<'_>, resource: &ApiResource, args: &S
             .await
             .map(drop);
     };
+    // A repeated request finds its own number, so the server must compare.
+    if stored.request_id.is_some() {
+        let operation = |name, value| json!({"op": name, "path": "/spec/replicas", "value": value});
+        let patch = Patch::Json(json!([operation("test", expected), operation("replace", args.replicas)]));
+        return stored.patch(resource, &patch, None).await.map(drop);
+    }
     let change = |object: &mut Value| {
         let replicas = &mut object["spec"]["replicas"];
         if *replicas != expected {

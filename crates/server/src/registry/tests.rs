@@ -222,6 +222,6 @@ async fn many_changes_are_executed_in_order_and_each_has_its_own_result() {
     let results = registry.execute_all(&context(Role::Admin), changes).await;
     let results: Vec<_> = results.iter().map(|result| result.as_ref().copied().map_err(ApiError::reason)).collect();
     let at = |revision| Ok(Revision(revision));
-    // The first change also creates its namespace.
-    assert_eq!(results, [at(2), at(3), Err(reason::INVALID), at(4), Err(reason::NOT_FOUND)]);
+    // The first change also creates its namespace, and the account in it.
+    assert_eq!(results, [at(3), at(4), Err(reason::INVALID), at(5), Err(reason::NOT_FOUND)]);
 }
