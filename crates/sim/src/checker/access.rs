@@ -83,7 +83,7 @@ pub struct NobodyLockedOut {
     judged_count: u64,
     /// The tokens that such callers have asked to revoke. The owner of a local cluster may revoke all.
     guarded: BTreeSet<Name>,
-    /// The nodes whose last attempt was refused.
+    /// The nodes whose last attempt was refused, and that have heard from no server since.
     refused: BTreeSet<NodeName>,
 }
 
@@ -128,6 +128,8 @@ impl Checker for NobodyLockedOut {
                 self.refused.remove(node);
             }
             What::AgentChecked { node, counts: false, .. } => drop(self.refused.insert(node.clone())),
+            // A server that was paused may refuse an old attempt of an agent that another has admitted since.
+            What::Assigned { node, .. } => drop(self.refused.remove(node)),
             What::Rest => {
                 if let Some(node) = self.refused.first() {
                     return Err(format!("the servers know the authority of no token of node {node}"));

@@ -11,7 +11,8 @@ use domain::id::Key;
 use domain::object::Pod;
 use domain::spec::{Amount, Taint};
 use domain::workload::{ANNOTATION_DESIRED, Workload, WorkloadSpec};
-use domain::{Event, State};
+use domain::{Event, ObjectKind, State};
+use std::sync::Arc;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -57,8 +58,7 @@ impl Checker for Replicas {
             verdict?;
         }
         let state = committed.after;
-        let wrong =
-            |(key, set): (&Key, &std::sync::Arc<Workload>)| Some((key.clone(), judge_number(state, key, set).err()?));
+        let wrong = |(key, set): (&Key, &Arc<Workload>)| Some((key.clone(), judge_number(state, key, set).err()?));
         self.outstanding.judge(state.at_ms, state.replica_sets.iter().filter_map(wrong).collect())
     }
 }
@@ -83,11 +83,23 @@ fn places(state: &State, key: &Key, set: &Workload) -> u32 {
     count(state, key, set, |pod| is_counted(pod) || pod.hold.is_some() && (recreates || !pod.claims.is_empty()))
 }
 
+/// The number of held pods of replica sets that are gone, whose places this one must leave empty.
+fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
+    let spec = state.deployment_of(key, set).map_or(&set.spec, |(_, deployment)| &deployment.spec);
+    let recreates = recreates(state, key, set);
+    let is_stray = |(own, pod): (&Key, &Arc<Pod>)| {
+        let had_set = pod.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::ReplicaSet));
+        let is_selected = own.namespace == key.namespace && spec.selects(&pod.meta.labels);
+        had_set && is_selected && state.replica_set_of(own, pod).is_none() && (recreates || !pod.claims.is_empty())
+    };
+    state.held().map(|held| u32::from(is_stray(held))).sum()
+}
+
 fn judge_creation(state: &State, key: &Key, pod: &Key) -> Result<(), String> {
     let Some(set) = state.replica_sets.get(key).filter(|set| !is_leaving(state, key, &set.meta)) else {
         return Err(format!("pod {pod} was made for replicaset {key}, which is gone or going"));
     };
-    let (taken, wanted) = (places(state, key, set), set.spec.replicas);
+    let (taken, wanted) = (places(state, key, set) + strays(state, key, set), set.spec.replicas);
     if wanted <= taken || state.pods.contains_key(pod) {
         return Err(format!("pod {pod} was made while {taken} pods have the {wanted} places of replicaset {key}"));
     }
@@ -194,7 +206,9 @@ fn judge_scaling(step: Step<'_>, key: &Key, is_resizing: &mut bool) -> Result<()
 /// A replica set has nothing left to make or to delete.
 fn judge_number(state: &State, key: &Key, set: &Workload) -> Result<(), String> {
     let (counted, wanted) = (count(state, key, set, is_counted), set.spec.replicas);
-    if !is_leaving(state, key, &set.meta) && (wanted < counted || places(state, key, set) < wanted) {
+    let strays = strays(state, key, set);
+    let is_short = places(state, key, set) + strays < wanted && !(0 < strays && recreates(state, key, set));
+    if !is_leaving(state, key, &set.meta) && (wanted < counted || is_short) {
         return Err(format!("replicaset {key} wants {wanted} pods and has {counted}, and nothing is in its way"));
     }
     let is_overdue = |pod: &Pod| {
