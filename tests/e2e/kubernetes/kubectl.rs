@@ -76,7 +76,7 @@ fn reads(kubectl: Kubectl<'_>) {
     kubectl.fails("get pod shop-7", "(NotFound): pods \"shop-7\" not found");
     kubectl.shows("delete pod shop-0 --dry-run=server", &["deleted", "(server dry run)"]);
     kubectl.shows("label cm shop seen=yes", &["configmap/shop labeled"]);
-    kubectl.fails("debug shop-0 --image=busybox", "ephemeral containers are disabled");
+    kubectl.fails("debug shop-0 --image=busybox", "does not serve pods/ephemeralcontainers");
     kubectl.fails("get pods --as anna", "impersonation");
 }
 
@@ -177,7 +177,7 @@ fn sees_a_partition(program: &'static str) {
     assert!(cut.code == Some(1) && cut.stdout.contains(&format!("the connection to node {node} broke")), "{cut:#?}");
     let cut = timed.end(&cluster);
     assert!(cut.code == Some(1) && cut.stdout.lines().all(|line| line.contains("Z tick ")), "{cut:#?}");
-    let exits = [&format!("holdfast delete node {node}")[..], "--force", "restart"];
+    let exits = [&format!("kubectl delete node {node}")[..], "--force", "restart"];
     kubectl.shows(
         "describe pod shop-1",
         &[&["Reason: Held", "Held True", "Ready False", "Warning Held"], &exits[..]].concat(),
