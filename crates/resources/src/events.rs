@@ -2,7 +2,7 @@
 
 use crate::pod::hold_message;
 use api::convert::{DEFAULT_NAMESPACE, sentence};
-use api::kinds::Kinds;
+use api::kinds::api_version_of;
 use api::time::format_ms;
 use domain::id::{Key, Revision, Uid};
 use domain::object::{COMPLETED, CRASHING, INITIALIZING, PodStatus};
@@ -28,7 +28,7 @@ impl Notice {
     pub fn of(applied: &Arc<AppliedBatch>) -> impl Iterator<Item = Self> + '_ {
         let shown = revisions_of(&applied.batch).enumerate().filter(|(_, (_, event))| sort_of(event).is_some());
         shown.map(|(index, (revision, event))| {
-            let object = event.object().1;
+            let object = object_of(event).1;
             let namespace =
                 if object.namespace.as_str().is_empty() { DEFAULT_NAMESPACE.into() } else { object.namespace };
             let key = Key { namespace, name: format!("{}.{:016x}", object.name, revision.0).into() };
@@ -60,6 +60,9 @@ impl Notice {
     }
 
     fn object_uid(&self) -> String {
+        if let Event::ReplicaSetScaled { deployment_uid, .. } = self.event() {
+            return uid_text(&self.applied.cluster, *deployment_uid);
+        }
         match self.event().object() {
             // As in Kubernetes; `kubectl describe node` asks for it.
             (ObjectKind::Node, node) => node.name.to_string(),
@@ -72,15 +75,13 @@ impl Notice {
 
     /// A field that selectors know, in either version of the kind.
     pub(crate) fn field(&self, name: &str) -> String {
-        let (kind, object) = self.event().object();
+        let (kind, object) = object_of(self.event());
         match name.split_once('.').map_or(name, |(_, of_object)| of_object) {
             "kind" => kind.to_string(),
             "namespace" => object.namespace.to_string(),
             "name" => object.name.to_string(),
             "uid" => self.object_uid(),
-            "apiVersion" => {
-                Kinds::built_in().get(kind.as_str()).map(|row| row.api_version.to_string()).unwrap_or_default()
-            }
+            "apiVersion" => api_version_of(kind).unwrap_or_default().to_owned(),
             "type" => self.sort().0.to_owned(),
             "reason" => self.sort().1.to_owned(),
             "source" | "reportingComponent" | "reportingController" => self.source().to_owned(),
@@ -113,6 +114,16 @@ impl Notice {
     }
 }
 
+/// The object of an Event. People look for the steps of a rollout at its deployment.
+fn object_of(event: &Event) -> (ObjectKind, Key) {
+    match event {
+        Event::ReplicaSetScaled { set, deployment, .. } => {
+            (ObjectKind::Deployment, Key { name: deployment.clone(), ..set.clone() })
+        }
+        _ => event.object(),
+    }
+}
+
 /// The type and the reason of an event, if it is shown.
 fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
     Some(match event {
@@ -124,7 +135,9 @@ fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
         Event::PodResumed { .. } => (NORMAL, "Resumed"),
         Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => (WARNING, "GivenUp"),
         Event::PodRemoved { .. } | Event::PodEnded { .. } => (NORMAL, "Removed"),
+        Event::PodDiscounted { .. } => (NORMAL, "StartedBeside"),
         Event::SetScaled { .. } => (NORMAL, "Scaled"),
+        Event::ReplicaSetScaled { .. } => (NORMAL, "ScalingReplicaSet"),
         Event::RevisionTargeted { .. } => (NORMAL, "RolloutStarted"),
         Event::RolloutCompleted { .. } => (NORMAL, "RolloutCompleted"),
         Event::ClaimBound { .. } => (NORMAL, "Bound"),

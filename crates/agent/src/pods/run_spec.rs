@@ -296,7 +296,7 @@ fn sandbox(
     }
     let names = context.names.make(pod_dir, pod, containers::is_any_running(pod_dir));
     let names = names.map_err(|error| failure("StartFailed", format!("writing the pod's names: {error}")))?;
-    let hostname = pod.pod.name.to_string();
+    let hostname = pod.hostname().to_owned();
     let ended = || failure("StartFailed", "the first process of the pod has ended".to_owned());
     let is_joining = pod.template.shares_namespaces() && container.name.as_str() != FIRST_PROCESS;
     let first = is_joining.then(|| first_process(pod_dir).ok_or_else(ended)).transpose()?;
@@ -417,6 +417,7 @@ fn facts(context: &NodeContext, root: &Path, user: &UserDirs, pod: &AssignedPod,
         container.mounts.iter().filter_map(|mount| Some((mount.volume.to_string(), mirrored(root, &mount.path)?)));
     PodFacts {
         name: pod.pod.name.to_string(),
+        hostname: pod.hostname().to_owned(),
         namespace: pod.pod.namespace.to_string(),
         uid: pod.uid_text.clone(),
         ordinal: (!pod.set.as_str().is_empty()).then_some(pod.ordinal.0),

@@ -195,7 +195,7 @@ fn json_is_spelled_as_kubernetes_does() {
 }
 
 /// Mistakes: the valid text, the text that replaces it, and the expected message.
-const MISTAKES: [(&str, &str, &str); 23] = [
+const MISTAKES: [(&str, &str, &str); 22] = [
     ("replicas: 3", "replica: 3", "f.yaml:7:3: unknown field `replica`, did you mean `replicas`? (in spec)"),
     ("replicas: 3", "colour: red", "f.yaml:7:3: unknown field `colour` (in spec)"),
     ("replicas: 3", "replicas: three", "f.yaml:7:13: `replicas` must be a number, not the string \"three\" (in spec)"),
@@ -232,11 +232,6 @@ const MISTAKES: [(&str, &str, &str); 23] = [
         "f.yaml:21:7: `ephemeralContainers` is not supported here: use holdfast exec (in spec.template.spec)",
     ),
     (
-        "      containers:",
-        "      nodeName: n1\n      containers:",
-        "f.yaml:21:17: `nodeName` is not supported here: use a nodeSelector for kubernetes.io/hostname (in spec.template.spec)",
-    ),
-    (
         "mountPath:",
         "mountPropagation: Bidirectional\n          mountPath:",
         "f.yaml:47:11: `mountPropagation` is not supported here: a volume has no mounts below it, and a container cannot make any (in spec.template.spec.containers[0].volumeMounts[0])",
@@ -255,11 +250,7 @@ const MISTAKES: [(&str, &str, &str); 23] = [
     ("apiVersion: apps/v1", "#", "f.yaml:2:1: `apiVersion` is missing: `apiVersion: apps/v1`"),
     ("kind: StatefulSet", "#", "f.yaml:1:1: `kind` is missing, such as `kind: StatefulSet`"),
     ("kind: StatefulSet", "Kind: StatefulSet", "f.yaml:2:1: unknown field `Kind`, did you mean `kind`?"),
-    (
-        "kind: StatefulSet",
-        "kind: Deployment",
-        "f.yaml:1:1: Deployment \"web\" is skipped: Holdfast does not have this kind of apps/v1",
-    ),
+    ("kind: StatefulSet", "kind: Deployment", "f.yaml:1:1: Deployment \"web\" of apps/v1 cannot be used here"),
     (
         "spec:\n",
         "\u{a0}\u{a0}a: 1\nspec:\n",
@@ -376,11 +367,11 @@ fn what_tools_and_servers_write_is_read() {
 }
 
 #[test]
-fn a_deep_definition_is_skipped() {
+fn a_deep_definition_is_read() {
     let deep = format!("{}1{}", "{a: ".repeat(node::DEPTH_MAX - 2), "}".repeat(node::DEPTH_MAX - 2));
     let content =
         read("f", &format!("apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nspec: {deep}"));
-    assert_eq!((content.mistakes, content.skipped.len()), (Vec::new(), 1));
+    assert_eq!((content.mistakes, content.untyped.len()), (Vec::new(), 1));
 }
 
 #[test]

@@ -71,7 +71,7 @@ reasons! {
     WaitsForConsumer,
     /// No free volume fits, and nothing provisions one.
     NoVolumeFits,
-    /// It is to go, and its finalizers keep it.
+    /// It is to go, and its finalizers keep it, or the storage of a volume is not removed yet.
     ClaimFinalizing,
     /// Its class does not exist, and no free volume fits.
     ClassNotFound,
@@ -93,4 +93,10 @@ reasons! {
     NodeCordoned,
     /// The node must stop the remaining pods of a former assignment before it gets new ones.
     NodeEndsLeftovers,
+
+    // Objects of any kind.
+    /// It is to go, and its finalizers keep it.
+    Finalizing,
+    /// It is to go after a dependent, or after an object in it.
+    WaitsForDependent,
 }

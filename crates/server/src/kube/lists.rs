@@ -1,6 +1,7 @@
 //! Gets and lists. All pages of a list are of one revision, and any server can go on with it.
 
 use super::failure::Failure;
+use super::options::{refuse, refuse_all};
 use super::query::{Query, conflicting};
 use super::route::Target;
 use super::{Call, Response, media};
@@ -42,7 +43,11 @@ pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Resp
     let (metadata, items) =
         kube.renderer.run(move || page(&snapshot, &filter, &first, limit.unwrap_or(usize::MAX))).await;
 
-    let view = View::new(resource, form, &kube.registry.cluster());
+    Ok(call.send(media::JSON, read, texts(View::new(resource, form, &kube.registry.cluster()), metadata, items)))
+}
+
+/// A list in pieces, each of which is made when it is asked for.
+pub(super) fn texts(view: View, metadata: Value, items: Vec<Item>) -> impl Iterator<Item = String> + Send + 'static {
     let head = view.list_head(metadata).to_string();
     let head =
         format!("{},\"{}\":[", head.strip_suffix('}').expect("invariant: a list is an object"), view.list_field());
@@ -54,15 +59,18 @@ pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Resp
         }
         text
     });
-    let texts = std::iter::once(head).chain(elements).chain(["]}\n".to_owned()]);
-    Ok(call.send(media::JSON, read, texts))
+    std::iter::once(head).chain(elements).chain(["]}\n".to_owned()])
 }
 
 /// The state that a list is of, and its first key.
 fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), Failure> {
     const MATCH: &str = "resourceVersionMatch";
     if query.choice("sendInitialEvents").is_some() {
-        return Err(conflicting("sendInitialEvents", "is for watches only"));
+        let mut fields = vec![("sendInitialEvents", "is for watches only")];
+        if !query.text(MATCH).is_empty() && query.text("resourceVersion").is_empty() {
+            fields.push((MATCH, "needs a resourceVersion"));
+        }
+        return Err(refuse_all("ListOptions", "FieldValueForbidden", &fields));
     }
     let at = match (query.at()?, query.text(MATCH), query.text("continue")) {
         (At::NotOlderThan(revision), "", "") if has_limit => At::Exactly(revision),
@@ -78,7 +86,9 @@ fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), F
         (at, "NotOlderThan", "") => at,
         (At::NotOlderThan(revision), "Exact", "") => At::Exactly(revision),
         (_, "Exact", "") => return Err(conflicting(MATCH, "Exact needs a resourceVersion other than 0")),
-        (_, _, "") => return Err(conflicting(MATCH, "must be Exact or NotOlderThan")),
+        (_, _, "") => {
+            return Err(refuse("ListOptions", "FieldValueNotSupported", MATCH, "must be Exact or NotOlderThan"));
+        }
         _ => return Err(conflicting(MATCH, "must not be given together with continue")),
     };
     Ok((at, target.key()))

@@ -3,10 +3,13 @@
 //!
 //! Every request needs TLS and a token. Without that, a web page in the browser of a local cluster's owner could run commands in pods.
 
+mod body;
+mod deletes;
 mod failure;
 mod lists;
 mod logs;
 mod media;
+mod options;
 mod output;
 mod query;
 mod reviews;
@@ -15,13 +18,15 @@ mod streams;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests;
+mod unserved;
 mod watches;
+mod writes;
 
 use crate::access::{Basis, Guard, of_role};
 use crate::agents::containers::Container;
 use crate::agents::tunnels::Tunnels;
 use crate::net::connections::Origin;
-use crate::registry::{At, Context, Registry};
+use crate::registry::{At, Context, Registry, check_role};
 use access::{Caller, Right, Role};
 use api::kinds::Verb;
 use api::{ApiError, reason};
@@ -30,9 +35,10 @@ use domain::id::Key;
 use failure::Failure;
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use output::Renderer;
 use query::Query;
+use resources::write::Refusal;
 use resources::{Resource, discovery};
 use route::{Route, Target};
 use std::convert::Infallible;
@@ -50,6 +56,8 @@ type Response = hyper::Response<Body>;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How many gets, lists and reviews may be under way. Each keeps its objects until its client has read it.
 const READS_MAX: usize = 256;
+/// How many writes may be under way.
+const WRITES_MAX: usize = 1_024;
 /// How many watches may be open.
 const WATCHES_MAX: usize = 4_096;
 /// How many connections may be open for commands and ports.
@@ -68,6 +76,7 @@ struct Shared {
     tunnels: Tunnels,
     renderer: Renderer,
     reads: Limit,
+    writes: Limit,
     watches: Limit,
     streams: Limit,
     bodies: Limit,
@@ -111,6 +120,7 @@ impl Kube {
             tunnels,
             renderer: Renderer::new(),
             reads: Limit::new(READS_MAX, "gets, lists and reviews"),
+            writes: Limit::new(WRITES_MAX, "writes"),
             watches: Limit::new(WATCHES_MAX, "watches"),
             streams: Limit::new(STREAMS_MAX, "connections for commands and ports"),
             bodies: Limit::new(BODIES_BYTES_MAX, "bytes of request bodies"),
@@ -153,7 +163,16 @@ impl Kube {
 }
 
 impl Call {
-    async fn answer(self, request: Request) -> Result<Response, Failure> {
+    async fn answer(self, mut request: Request) -> Result<Response, Failure> {
+        let deadline = self.context.deadline;
+        let answer = self.route(&mut request).await;
+        if answer.is_err() {
+            body::discard(request, deadline).await;
+        }
+        answer
+    }
+
+    async fn route(self, request: &mut Request) -> Result<Response, Failure> {
         if !matches!(&self.context.caller, Caller::Holder(grant) if [Role::Admin, Role::View].contains(&grant.role)) {
             return Err(Failure::forbidden("the Kubernetes API needs the role view or admin"));
         }
@@ -167,7 +186,14 @@ impl Call {
                 reviews::answer(self, api_version, kind, request).await
             }
             Some(Route::Review { kind, .. }) => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
+            Some(Route::Unserved(unserved)) => unserved.answer(&self, &method),
             Some(Route::Objects(target)) => self.answer_for(target, request).await,
+            None if method == Method::GET
+                && parts == ["openapi", "v2"]
+                && media::wants_openapi_v2(request.headers()) =>
+            {
+                Ok(output::whole(StatusCode::OK, media::OPENAPI_V2, discovery::OPENAPI_V2.to_owned()))
+            }
             None => {
                 let is_aggregated = matches!(parts[..], ["api" | "apis"]) && media::wants_aggregated(request.headers());
                 let read = self.kube.reads.take(1)?;
@@ -183,7 +209,7 @@ impl Call {
         }
     }
 
-    async fn answer_for(self, target: Target, request: Request) -> Result<Response, Failure> {
+    async fn answer_for(self, target: Target, request: &mut Request) -> Result<Response, Failure> {
         let method = request.method();
         if let Some(name) = target.subresource.filter(|name| streams::SUBRESOURCES.contains(name))
             && (method == Method::GET || method == Method::POST)
@@ -191,12 +217,13 @@ impl Call {
             if !self.context.caller.may(Right::Admin) {
                 return Err(of_role(&self.context.caller, &format!("pods/{name}"), Right::Admin).into());
             }
-            return streams::answer(self, name, &target.key(), request).await;
+            return streams::answer(self, name, &target.key(), std::mem::take(request)).await;
         }
         if method != Method::GET {
-            return Err(Failure::not_allowed(
-                "the Kubernetes API of Holdfast only reads: change objects with `holdfast apply`, `scale`, `delete` and the like",
-            ));
+            return self.write(&target, request).await;
+        }
+        if target.subresource == Some("eviction") {
+            return Err(Failure::not_allowed("an eviction can only be posted"));
         }
         if target.subresource == Some("log") {
             return logs::answer(self, &target.key()).await;
@@ -208,6 +235,36 @@ impl Call {
             lists::get(self, &target, form).await
         } else {
             lists::list(self, &target, form).await
+        }
+    }
+
+    async fn write(self, target: &Target, request: &mut Request) -> Result<Response, Failure> {
+        let (resource, method) = (target.resource, request.method().clone());
+        let verb = match (&method, &target.name, target.subresource) {
+            _ if target.is_watch || resource.is_namespaced() && target.namespace.is_none() => "",
+            (&Method::POST, None, _) | (&Method::POST, _, Some("eviction")) => "create",
+            (&Method::PUT, Some(_), None | Some("scale" | "status")) => "update",
+            (&Method::PATCH, Some(_), None | Some("scale" | "status")) => "patch",
+            (&Method::DELETE, Some(_), None) => "delete",
+            (&Method::DELETE, None, _) => "deletecollection",
+            _ => "",
+        };
+        if resource.kind.is_none() {
+            return Err(Refusal::derived(resource).into());
+        }
+        if !resource.verbs().contains(&verb) {
+            return Err(Failure::not_allowed(format!("this path of {} does not take {method}", resource.row.plural)));
+        }
+        check_role(
+            &self.context.caller,
+            if method == Method::DELETE { Verb::Delete } else { Verb::Apply },
+            &resource.row,
+        )?;
+        match verb {
+            "delete" => deletes::one(self, target, request).await,
+            "deletecollection" => deletes::all(self, target, request).await,
+            "create" if target.subresource.is_some() => deletes::evict(self, target, request).await,
+            _ => writes::answer(self, target, request).await,
         }
     }
 

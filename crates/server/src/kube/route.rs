@@ -1,5 +1,6 @@
 //! What the path of a request names.
 
+use super::unserved::Unserved;
 use domain::id::Key;
 use percent_encoding::percent_decode_str;
 use resources::Resource;
@@ -24,6 +25,7 @@ pub(super) fn parts(path: &str) -> Vec<String> {
 pub(super) enum Route {
     Objects(Target),
     Review { api_version: &'static str, kind: &'static str },
+    Unserved(Unserved),
 }
 
 /// The objects of a resource, or one of them.
@@ -59,9 +61,14 @@ impl Route {
         }
         let (is_watch, rest) = rest.strip_prefix(&["watch"]).map_or((false, rest), |rest| (true, rest));
         let (namespace, rest) = match rest {
-            ["namespaces", namespace, below @ ..] if !matches!(below, [] | ["status"]) => (Some(*namespace), below),
+            ["namespaces", namespace, below @ ..] if !matches!(below, [] | ["status" | "finalize"]) => {
+                (Some(*namespace), below)
+            }
             _ => (None, rest),
         };
+        if let Some(unserved) = Unserved::of(&version, rest) {
+            return Some(Self::Unserved(unserved));
+        }
         let (plural, rest) = rest.split_first()?;
         let resource = Resource::find(&version, plural)?;
         let (name, subresource) = match rest {
@@ -93,6 +100,7 @@ mod tests {
             ("/api/v1/namespaces/a/status", "namespaces /a status"),
             ("/apis/apps/v1/namespaces/a/statefulsets/b/scale", "statefulsets a/b scale"),
             ("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", "SelfSubjectAccessReview"),
+            ("/apis/batch/v1/namespaces/a/jobs", "Job"),
             ("/api/v1/pods/b", ""),
             ("/api/v1/namespaces/a/nodes", ""),
             ("/api/v1/namespaces//pods", ""),
@@ -113,7 +121,8 @@ mod tests {
                         target.subresource.unwrap_or("-")
                     )
                 }
-                Some(Route::Review { kind, .. }) => kind.to_owned(),
+                Some(Route::Review { kind, .. } | Route::Unserved(Unserved::Kind { kind, .. })) => kind.to_owned(),
+                Some(Route::Unserved(Unserved::Part(why))) => why,
                 None => String::new(),
             };
             assert_eq!(found, expected, "{path}");

@@ -136,7 +136,7 @@ async fn an_apply_creates_the_object_unless_it_is_a_dry_run_and_a_second_one_cha
         let sample = sample.unwrap_or_else(|| panic!("samples.yaml has no {}", kind.kind));
         for (dry_run, changed, exists) in [(true, true, false), (false, true, true), (false, false, true)] {
             let outcome = registry.execute(&admin, apply(sample.clone(), &[], dry_run).unwrap()).await.unwrap();
-            assert_eq!(outcome.record().unwrap().unwrap().key, key(&sample));
+            assert_eq!(outcome.record().unwrap().key, key(&sample));
             let found = get(&registry, kind, &key(&sample)).await;
             assert_eq!((outcome.committed.changed, found.is_ok()), (changed, exists), "{}", kind.kind);
         }
@@ -222,6 +222,6 @@ async fn many_changes_are_executed_in_order_and_each_has_its_own_result() {
     let results = registry.execute_all(&context(Role::Admin), changes).await;
     let results: Vec<_> = results.iter().map(|result| result.as_ref().copied().map_err(ApiError::reason)).collect();
     let at = |revision| Ok(Revision(revision));
-    // The first change also creates its namespace.
-    assert_eq!(results, [at(2), at(3), Err(reason::INVALID), at(4), Err(reason::NOT_FOUND)]);
+    // The first change also creates its namespace, and the account in it.
+    assert_eq!(results, [at(3), at(4), Err(reason::INVALID), at(5), Err(reason::NOT_FOUND)]);
 }
