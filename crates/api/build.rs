@@ -92,6 +92,8 @@ const QUANTITIES: [&str; 6] = [
 
 /// The field in which a message carries the fields of Kubernetes that have no effect (`src/kept.rs`).
 const KEPT_FIELDS: &str = "kept_fields";
+/// The field in which the spec of a pod names its flags that are false (the same file).
+const DISABLED_FLAGS: &str = "disabled_flags";
 
 /// A number or a word.
 const INT_OR_STRING: [&str; 8] = [
@@ -187,7 +189,7 @@ fn read_and_written_as_kubernetes_does(mut builder: Builder, file: &FileDescript
 }
 
 fn field_attributes(message: &DescriptorProto, field: &FieldDescriptorProto, name: &str) -> Vec<String> {
-    if field.name() == KEPT_FIELDS {
+    if field.name() == KEPT_FIELDS || field.name() == DISABLED_FLAGS {
         return vec!["skip".to_owned()];
     }
     let mut attributes = Vec::new();

@@ -268,3 +268,32 @@ fn finalizers_and_owners_of_the_kinds_with_messages_are_set_and_removed() {
     ok(&cluster, "wait cm/owner cm/owned --for=delete");
     assert_eq!(ok(&cluster, "get cm -o name"), "configmap/freed\n");
 }
+
+#[test]
+fn the_events_of_a_deployment_have_the_steps_of_its_rollout() {
+    let cluster = Cluster::up_with(&SMALL);
+    cluster.file("web.yaml", &[deployment("web", 1), deployment("web-2", 2)].join("---\n"));
+    ok(&cluster, "apply --wait -f web.yaml");
+    for line in ["events --for deploy/web", "describe deploy web"] {
+        shows(&cluster, line, "deployment/web ");
+        shows(&cluster, line, "was scaled to 1 replicas");
+        assert!(!ok(&cluster, line).contains("was scaled to 2"), "{line}");
+    }
+}
+
+#[test]
+fn released_scripts_create_and_delete_accounts_and_namespaces_more_than_once() {
+    let cluster = Cluster::up_with(&SMALL);
+    let manifest = "{apiVersion: v1, kind: Namespace, metadata: {name: default}}\n---\n\
+                    {apiVersion: v1, kind: ServiceAccount, metadata: {name: app}}";
+    cluster.file("account.yaml", manifest);
+    for verb in ["create", "create", "delete", "delete"] {
+        ok(&cluster, &format!("{verb} -f account.yaml"));
+    }
+    fails(&cluster, "get sa app", "not found");
+
+    cluster.file("ending.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: ending, finalizers: [a.test/b]}}");
+    ok(&cluster, "apply -f ending.yaml");
+    ok(&cluster, "delete ns ending --wait=false");
+    fails(&cluster, "create ns ending", "is being deleted");
+}

@@ -11,16 +11,24 @@ use serde_json::{Map, Value};
 
 use crate::v1;
 
+/// The flag of a pod that asks for the token of its account.
+pub(crate) const MOUNTS_TOKEN: &str = "automountServiceAccountToken";
+/// The flag of a pod that asks for the variables of services.
+pub(crate) const LINKS_SERVICES: &str = "enableServiceLinks";
+/// The flags that `disabled_flags` can name. Earlier servers drop that field, whereas a kept field would change their digest.
+pub(crate) const FLAGS: [&str; 2] = [MOUNTS_TOKEN, LINKS_SERVICES];
+
 /// The derived code of these messages is in functions of their own, which leave `kept_fields` out.
 macro_rules! with_kept_fields {
-    ($($message:ident),*) => {$(
+    ($($message:ident $($flags:ident)?),*) => {$(
         impl Serialize for v1::$message {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                if self.kept_fields.is_empty() {
+                if self.kept_fields.is_empty() $(&& self.$flags.is_empty())? {
                     return Self::serialize(self, serializer);
                 }
                 let mut value = Self::serialize(self, serde_json::value::Serializer).map_err(S::Error::custom)?;
                 put_back(&mut value, &self.kept_fields).map_err(S::Error::custom)?;
+                $(self.$flags.iter().for_each(|flag| value[flag] = false.into());)?
                 value.serialize(serializer)
             }
         }
@@ -33,7 +41,17 @@ macro_rules! with_kept_fields {
     )*};
 }
 
-with_kept_fields!(PodSpec, PersistentVolumeClaimSpec, PersistentVolumeSpec, StorageClass, ServiceSpec);
+with_kept_fields!(PodSpec disabled_flags, PersistentVolumeClaimSpec, PersistentVolumeSpec, StorageClass, ServiceSpec);
+
+/// Moves the flags that are false from the kept fields to `disabled_flags`.
+pub(crate) fn set_flags_apart(spec: &mut v1::PodSpec) {
+    for flag in FLAGS {
+        if spec.kept_fields.get(flag).is_some_and(|json| json == "false") {
+            spec.kept_fields.remove(flag);
+            spec.disabled_flags.push(flag.to_owned());
+        }
+    }
+}
 
 /// A field is left out if its element of a list is gone.
 fn put_back(message: &mut Value, kept: &BTreeMap<String, String>) -> serde_json::Result<()> {

@@ -6,6 +6,7 @@ use client::dynamic::ApiResource;
 use client::{Client, Resource};
 use resources::untyped_rows;
 
+use crate::any_object::Pages;
 use crate::error::CliError;
 
 /// The kinds that `all` means.
@@ -29,6 +30,11 @@ impl Kind {
             Self::Typed(resource) => resource.kind(),
             Self::Dynamic(resource) => resource.kind(),
         }
+    }
+
+    /// The kind as events name it.
+    pub(crate) fn event_kind(&self) -> String {
+        self.name().to_owned()
     }
 
     /// Such as "deployment".
@@ -117,7 +123,8 @@ impl Catalogue {
                 Ok(Resource::of_kind(resource.kind()).map_or(Kind::Dynamic(resource.clone()), Kind::Typed))
             }
             None if is_served_as_json(text) => Err(CliError::refused(format!(
-                "the cluster does not serve {text:?}: that needs version 0.3.0 on all servers"
+                "the cluster does not serve {text:?}: that needs version 0.3.0 on all servers, and in the past a moment after \
+                 they have agreed on it"
             ))
             .hint("holdfast status")),
             None => Err(unknown_kind(text)),
@@ -135,6 +142,21 @@ impl Catalogue {
 /// Whether a word names a kind without a message that servers of this version serve.
 fn is_served_as_json(text: &str) -> bool {
     untyped_rows().any(|row| row.names().contains(&text.to_ascii_lowercase()))
+}
+
+/// The rows of the kinds that servers of this version have.
+pub fn built_in_rows() -> impl Iterator<Item = api::kinds::ApiResource> {
+    Kinds::built_in().iter().cloned().chain(untyped_rows())
+}
+
+/// The names of the objects of a kind in a namespace.
+///
+/// # Errors
+/// If the cluster does not answer, or does not serve the kind.
+pub async fn names_of(client: &Client, kind: &str, namespace: &str) -> Result<Vec<String>, CliError> {
+    let kind = Catalogue::for_words(client, &[kind.to_owned()]).await?.parse(kind)?;
+    let (_, objects) = Pages::new(client, &kind, namespace, "").all().await?;
+    Ok(objects.iter().map(|object| object.name().to_owned()).collect())
 }
 
 /// Every kind with its shortest word, for the help of `get`.
@@ -172,19 +194,13 @@ fn unknown_kind(text: &str) -> CliError {
         return CliError::refused(format!("{text:?} is known to Kubernetes, not supported here"))
             .hint("holdfast get --help lists the kinds");
     }
-    let known =
-        Kinds::built_in().iter().cloned().chain(untyped_rows()).flat_map(|row| row.names()).chain(["all".to_owned()]);
+    let known = built_in_rows().flat_map(|row| row.names()).chain(["all".to_owned()]);
     let closest = known.map(|known| (strsim::damerau_levenshtein(&known, &typed), known)).min();
     let error = CliError::refused(format!("there is no kind {text:?}"));
     match closest {
         Some((distance, known)) if distance <= 1 + typed.len() / 4 => error.hint(format!("did you mean {known:?}?")),
         _ => error.hint("holdfast get --help"),
     }
-}
-
-/// Parses kinds joined by commas; `all` is pods, services and sets.
-pub fn parse_kinds(text: &str) -> Result<Vec<Resource>, CliError> {
-    parse_list(text, &ALL, &parse_kind)
 }
 
 /// Parses kinds joined by commas. Each is in the result once.

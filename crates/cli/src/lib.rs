@@ -23,6 +23,7 @@ pub mod local;
 pub mod manifests;
 mod merge;
 mod missing_images;
+mod object_events;
 pub mod options;
 pub mod output;
 pub mod past;

@@ -38,7 +38,8 @@ pub(crate) struct Served<'a> {
 
 impl<'a> Served<'a> {
     /// Asks the cluster for its kinds if a manifest needs that. Prints a warning for each object that is left out and not needed.
-    pub(crate) async fn find(client: &Client, given: &'a [Manifest]) -> Result<Self, CliError> {
+    pub(crate) async fn find(client: &Client, given: impl IntoIterator<Item = &'a Manifest>) -> Result<Self, CliError> {
+        let given: Vec<_> = given.into_iter().collect();
         let is_any_untyped = given.iter().any(|given| given.object().is_none());
         let resources = if is_any_untyped { ApiResource::all(client).await? } else { Vec::new() };
         let (mut served, mut mistakes) = (Self::default(), Vec::new());

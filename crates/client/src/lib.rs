@@ -13,6 +13,7 @@ pub mod objects;
 mod outage;
 mod own_connection;
 mod resource;
+mod resuming;
 mod set;
 pub mod testing;
 mod token;

@@ -16,7 +16,6 @@ mod table;
 mod texts;
 mod wire;
 
-use domain::config::Blob;
 use domain::spec::Template;
 use domain::{EventLevel, State};
 pub use entry::{EntryWriter, decode_entry};
@@ -166,10 +165,10 @@ pub fn state_digest(state: &State) -> u64 {
     digest
 }
 
-/// A digest of a template's content, without its `hash` field and its spelling.
+/// A digest of a template's content, without its `hash` field, its spelling and its options.
 #[must_use]
 pub fn template_hash(template: &Template) -> u64 {
-    fnv1a(FNV_SEED, &encode(&Template { hash: 0, spelling: Blob::default(), ..template.clone() }))
+    fnv1a(FNV_SEED, &encode(&Template { hash: 0, ..template.written_like(&Template::default()) }))
 }
 
 /// The initial value of FNV-1a.

@@ -27,9 +27,9 @@ use domain::security::{ContainerSecurity, PodSecurity};
 use domain::spec::{
     AccessModes, Amount, AntiAffinity, BudgetBound, BudgetSpec, ClaimRetention, ClaimSpec, ClaimTemplate, ClassSpec,
     Container, EnvFrom, EnvValue, EnvVar, Exposure, FieldFile, Header, Hook, HostAlias, HttpOptions, KeyFile,
-    LocalSource, LocalVolume, Mount, NamedClaim, PodManagement, Port, Probe, ProbeAction, Projection, Reclaim,
-    Resources, RestartPolicy, Retention, ServicePort, ServiceSpec, SetSpec, Taint, TargetPort, Template, Toleration,
-    UpdateStrategy, VolumeSpec,
+    LocalSource, LocalVolume, Mount, NamedClaim, PodManagement, PodOptions, Port, Probe, ProbeAction, Projection,
+    Reclaim, Resources, RestartPolicy, Retention, ServicePort, ServiceSpec, SetSpec, Taint, TargetPort, Template,
+    Toleration, UpdateStrategy, VolumeSpec,
 };
 use domain::status::{
     ClaimStatus, FormerCopy, Noted, PodSurroundings, Progress, Remains, SetStatus, Status, WorkloadStatus,
@@ -306,7 +306,9 @@ record! {
         8: grace_ms, 9: volumes, 10: local_volumes, 11: init_containers, 12: security, 13: finalizers,
         14: node_affinity since 1, 15: pod_affinity since 1, 16: has_node_network since 1, 17: shares_processes since 1,
         18: host_aliases since 1, 19: restart since 1, 20: kept since 1, 21: node_name since 2, 22: spelling since 2,
+        23: options since 2,
     }
+    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links }
     WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout }
     Rollout { 1: rolling, 2: revision_history_max, 3: progress_deadline_ms, 4: is_paused }
     Rolling { 1: max_surge, 2: max_unavailable }

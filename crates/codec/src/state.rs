@@ -46,6 +46,8 @@ const NAMESPACES: u32 = 29;
 const DEPLOYMENTS: u32 = 30;
 const REPLICA_SETS: u32 = 31;
 const STORED: u32 = 32;
+/// The field number of the revision that raised the event level to 2.
+const LEVEL_TWO_SINCE: u32 = 40;
 
 /// The target size of a piece; a single object may make it larger.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
@@ -107,6 +109,7 @@ fn encode<E>(
     state.past.write_field(PAST, out);
     state.left_behind.write_field(LEFT_BEHIND, out);
     state.access.write_field(ACCESS, out);
+    state.level_two_since.write_field(LEVEL_TWO_SINCE, out);
     encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
     encode_map(&state.deployments, DEPLOYMENTS, out, &mut written)?;
     encode_map(&state.replica_sets, REPLICA_SETS, out, &mut written)?;
@@ -224,6 +227,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
     let (mut deployments, mut replica_sets, mut stored) = (None, None, None);
+    let mut level_two_since = None;
     while let Some((number, wire)) = input.key()? {
         match number {
             // They are decoded separately.
@@ -251,6 +255,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             PAST => Field::read_field(&mut past, wire, &mut input)?,
             LEFT_BEHIND => Field::read_field(&mut left_behind, wire, &mut input)?,
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
+            LEVEL_TWO_SINCE => Field::read_field(&mut level_two_since, wire, &mut input)?,
             NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
             DEPLOYMENTS => Field::read_field(&mut deployments, wire, &mut input)?,
             REPLICA_SETS => Field::read_field(&mut replica_sets, wire, &mut input)?,
@@ -281,6 +286,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.event_level = Field::finish(event_level)?;
     state.left_behind = Field::finish(left_behind)?;
     state.access = Field::finish(access)?;
+    state.level_two_since = Field::finish(level_two_since)?;
     state.namespaces = Field::finish(namespaces)?;
     state.deployments = Field::finish(deployments)?;
     state.replica_sets = Field::finish(replica_sets)?;

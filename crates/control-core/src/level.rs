@@ -1,6 +1,8 @@
 //! Requests of clients while some servers still run an older version of the program.
 
 use domain::id::{Name, RequestId};
+use domain::spec::{PodOptions, SetSpec};
+use domain::status::NOTED_SINCE;
 use domain::{Command, EventLevel, Rejection, Request, State};
 use std::sync::Arc;
 
@@ -16,8 +18,16 @@ pub(crate) fn forget_unknown_caller(level: EventLevel, request: &mut Request) {
     }
 }
 
+/// Removes the options of a template, as older servers do.
+fn forget_options(command: &mut Command) {
+    if let Command::ApplySet { spec: SetSpec { template, .. }, .. } | Command::ApplyPod { template, .. } = command {
+        Arc::make_mut(template).options = PodOptions::default();
+    }
+}
+
 /// The request in a form that every server knows. If some server does not know the port names of probes and hooks,
-/// these names are removed: only people read them, and the port numbers stay. The same holds for the caller.
+/// these names are removed: only people read them, and the port numbers stay. The same holds for the caller, and for
+/// the options of a template.
 ///
 /// # Errors
 /// If some server does not know something else in it.
@@ -26,6 +36,9 @@ pub fn known_to_all(state: &State, mut request: Request) -> Result<Request, Reje
         return Ok(request);
     }
     forget_unknown_caller(state.event_level, &mut request);
+    if state.event_level < NOTED_SINCE {
+        forget_options(&mut request.command);
+    }
     let needed = |request: &Request| codec::encode_with_level(request).1;
     if state.event_level < needed(&request)
         && let Command::ApplySet { spec, .. } = &mut request.command

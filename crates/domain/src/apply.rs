@@ -80,6 +80,9 @@ impl State {
             Event::ClusterIdentified { identity } => self.identity = identity.clone(),
             Event::EventLevelRaised { level, .. } => {
                 self.derive_stored_fences();
+                if self.event_level < NOTED_SINCE && NOTED_SINCE <= *level {
+                    self.level_two_since = self.revision;
+                }
                 self.event_level = *level;
             }
             Event::SetCreated { .. }
@@ -602,8 +605,8 @@ impl Set {
         let made = TemplateRevision { name: name.clone(), template: Arc::clone(&self.spec.template), ..new };
         let mut revision = known.unwrap_or(made);
         (revision.number, revision.modified) = (new.number, new.modified);
-        if revision.template.spelling != self.spec.template.spelling {
-            Arc::make_mut(&mut revision.template).spelling = self.spec.template.spelling.clone();
+        if !revision.template.is_written_like(&self.spec.template) {
+            revision.template = Arc::new(revision.template.written_like(&self.spec.template));
         }
         revision.cause = self.meta.annotations.get(&ANNOTATION_CHANGE_CAUSE.into()).cloned().unwrap_or_default();
         self.revisions.retain(|r| r.name != *name);

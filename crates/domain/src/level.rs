@@ -2,7 +2,9 @@
 //! side during an upgrade, so an event is written only once all of them know it.
 
 use crate::command::Rejection;
+use crate::id::Uid;
 use crate::state::State;
+use crate::status::NOTED_SINCE;
 
 /// For each level, the first version of the program that knows its events; the index is the level. Level 0 is the released
 /// program (`docs/reference/compatibility.md`), and a released level gets no more events and fields. `codec::records` marks
@@ -25,6 +27,12 @@ impl EventLevel {
 }
 
 impl State {
+    /// Whether the object with this uid was made before all servers knew event level 2.
+    #[must_use]
+    pub fn is_before_level_two(&self, uid: Uid) -> bool {
+        self.event_level < NOTED_SINCE || uid.0 < self.level_two_since.0
+    }
+
     /// Refuses a request that needs this level while a server may not know it.
     ///
     /// # Errors

@@ -47,7 +47,7 @@ pub use draft::{Draft, Outcome};
 pub use event::{Batch, Event, revisions_of};
 pub use id::uid_text;
 pub use level::EventLevel;
-pub use lookup::DEFAULT_ACCOUNT;
+pub use lookup::{DEFAULT_ACCOUNT, LASTING_NAMESPACES};
 pub use names::Names;
 pub use object_kind::{ObjectKind, StoredKind};
 pub use plan::turn::Share;

@@ -13,6 +13,8 @@ use mutants::{Mutant, is_on};
 pub(crate) const ACCOUNT: StoredKind = StoredKind::ServiceAccount;
 /// Its name.
 pub const DEFAULT_ACCOUNT: &str = "default";
+/// The namespaces that cannot be deleted.
+pub const LASTING_NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
 type Keys<'a> = Box<dyn Iterator<Item = Key> + 'a>;
 

@@ -183,6 +183,20 @@ pub struct Template {
     pub node_name: NodeName,
     /// How it was spelled, where that differs from these fields. It is no part of its meaning or of its digest.
     pub spelling: Blob,
+    /// They are no part of its meaning or of its digest either.
+    pub options: PodOptions,
+}
+
+/// The fields of a template that servers before event level 2 accept and drop. They count neither in its meaning nor in its digest,
+/// because the same manifest would otherwise replace its pods after an upgrade.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PodOptions {
+    /// The `imagePullPolicy` of the containers that have one, by their names. No image is pulled.
+    pub pull_policies: Labels,
+    /// `automountServiceAccountToken: false`.
+    pub has_no_token: bool,
+    /// `enableServiceLinks: false`.
+    pub has_no_service_links: bool,
 }
 
 /// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect. Agents
@@ -235,8 +249,35 @@ impl Template {
             && self.shares_processes == other.shares_processes
             && self.host_aliases == other.host_aliases
             && self.restart == other.restart
-            && self.kept == other.kept
+            && self.account() == other.account()
+            && self.meant_kept().eq(other.meant_kept())
             && self.node_name == other.node_name
+    }
+
+    /// The kept fields, without those that Kubernetes fills in or has two names for.
+    fn meant_kept(&self) -> impl Iterator<Item = (&Name, &Name)> {
+        let is_filled_in = |path: &str| matches!(path, "serviceAccount" | "serviceAccountName" | "enableServiceLinks");
+        self.kept.iter().filter(move |(path, _)| !is_filled_in(path.as_str()))
+    }
+
+    /// The name of its service account.
+    #[must_use]
+    pub fn account(&self) -> &str {
+        let named = |path: &str| self.kept.iter().find(|(known, _)| known.as_str() == path);
+        let json = named("serviceAccountName").or_else(|| named("serviceAccount"));
+        json.map_or(crate::DEFAULT_ACCOUNT, |(_, json)| json.as_str().trim_matches('"'))
+    }
+
+    /// Whether both have the same spelling and options.
+    #[must_use]
+    pub fn is_written_like(&self, other: &Self) -> bool {
+        self.spelling == other.spelling && self.options == other.options
+    }
+
+    /// The same with the spelling and the options of another template.
+    #[must_use]
+    pub fn written_like(&self, other: &Self) -> Self {
+        Self { spelling: other.spelling.clone(), options: other.options.clone(), ..self.clone() }
     }
 
     /// A kept field that is a name.

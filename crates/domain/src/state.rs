@@ -63,6 +63,8 @@ pub struct State {
     pub last_server: ServerId,
     /// Only events of this level and of lower ones are written: every server knows them.
     pub event_level: EventLevel,
+    /// The revision that raised the event level to 2. Objects with a lower uid were made by an earlier release.
+    pub level_two_since: Revision,
     /// The ids of the latest applied requests.
     pub requests: Requests,
     /// The data by which a loss of changes is noticed, and the roll call after it.

@@ -171,9 +171,7 @@ fn field(item: &Item, name: &str) -> String {
             }
             .to_owned(),
             "spec.schedulerName" => kept(pod, "schedulerName").unwrap_or_else(|| "default-scheduler".to_owned()),
-            "spec.serviceAccountName" => kept(pod, "serviceAccountName")
-                .or_else(|| kept(pod, "serviceAccount"))
-                .unwrap_or_else(|| domain::DEFAULT_ACCOUNT.to_owned()),
+            "spec.serviceAccountName" => pod.template.account().to_owned(),
             "spec.hostNetwork" => pod.template.has_node_network.to_string(),
             "status.phase" => pod.status.phase.as_str().to_owned(),
             "status.podIP" | "status.podIPs" => address_text(pod.binding.as_ref().map_or(0, |binding| binding.address)),

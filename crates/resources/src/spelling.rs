@@ -12,7 +12,6 @@ const WHOLE: [&str; 5] = ["affinity", "resources", "selector", "tolerations", "u
 
 /// The spelling of `written`, whose typed fields give `meant`. Empty if the two are equal.
 pub(crate) fn of(mut meant: Value, mut written: Value) -> Blob {
-    forget_pull_policies(&mut meant, &written);
     if meant == written {
         return Blob::default();
     }
@@ -29,22 +28,7 @@ pub(crate) fn plain() -> Blob {
 pub(crate) fn restore(now: &mut Value, spelling: &Blob) {
     if !spelling.is_empty() {
         let both = from_blob(spelling);
-        forget_pull_policies(now, &both[1]);
         respell(now, &both[0], &both[1]);
-    }
-}
-
-/// Removes from a pod template each `imagePullPolicy` that `written` has. The typed fields give only the default for the image,
-/// which would replace the written policy when the image is changed over gRPC.
-fn forget_pull_policies(template: &mut Value, written: &Value) {
-    const POLICY: &str = "imagePullPolicy";
-    for list in ["/spec/containers", "/spec/initContainers"] {
-        let written = || written.pointer(list).and_then(Value::as_array).into_iter().flatten();
-        for container in template.pointer_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
-            if written().any(|other| other["name"] == container["name"] && !other[POLICY].is_null()) {
-                take(container, POLICY);
-            }
-        }
     }
 }
 
@@ -180,14 +164,5 @@ mod tests {
             assert_eq!(now, expected);
         }
         assert!(of(meant.clone(), meant).is_empty());
-    }
-
-    #[test]
-    fn a_written_pull_policy_outlasts_the_image_whose_default_it_was() {
-        let template = |image, policy| json!({"spec": {"containers": [{"name": "main", "image": image, "imagePullPolicy": policy}]}});
-        let spelling = of(template("a", "Always"), template("a", "Always"));
-        let mut now = template("a:2", "IfNotPresent");
-        restore(&mut now, &spelling);
-        assert_eq!(now, template("a:2", "Always"));
     }
 }

@@ -546,6 +546,7 @@ async fn a_web_page_cannot_make_calls_and_probes_see_whether_a_server_is_ready()
     tokio::time::timeout(PATIENCE, alone).await.unwrap();
     assert!(ask(address, "GET /healthz", "").await.starts_with("HTTP/1.1 200"));
     assert!(ask(address, "GET /livez", "").await.starts_with("HTTP/1.1 200"));
+    assert!(ask(address, "GET /livez/ping", "").await.starts_with("HTTP/1.1 200"));
     assert!(ask(address, "GET /readyz", "").await.starts_with("HTTP/1.1 503"), "it knows no leader");
     (2..=3).for_each(|id| group.start_server(id));
     group.settle().await;

@@ -68,3 +68,33 @@ fn an_object_loses_nothing_between_kubectl_holdfast_and_grpc() {
         assert_eq!(written(kubectl, kind), expected, "{kind}");
     }
 }
+
+#[test]
+#[ignore = "needs kubectl"]
+fn the_export_of_each_program_is_applied_by_the_other() {
+    let cluster = Cluster::up_with(&SMALL);
+    let kubectl = Kubectl::newest(&cluster);
+    let spec = "{automountServiceAccountToken: false, serviceAccountName: app, terminationGracePeriodSeconds: 1, \
+                containers: [{name: idle, image: busybox, imagePullPolicy: Never, command: [sleep, '100000']}]}";
+    kubectl.ok("create serviceaccount app");
+    kubectl.apply(&format!(
+        "{{apiVersion: v1, kind: Pod, metadata: {{name: web}}, spec: {spec}}}\n---\n\
+         {{apiVersion: apps/v1, kind: StatefulSet, metadata: {{name: web}}, spec: {{selector: {{matchLabels: {{a: b}}}}, \
+           template: {{metadata: {{labels: {{a: b}}}}, spec: {spec}}}}}}}"
+    ));
+    cluster.wait_ready(&["web", "web-0"]);
+    let pods = || kubectl.each("pods", "metadata.uid");
+    let before = pods();
+    for (kind, place) in [("pod", "/spec"), ("sts", "/spec/template/spec")] {
+        let spec = || written(kubectl, kind).pointer(place).cloned();
+        let expected = spec();
+        cluster.apply(&cluster.file("exported.yaml", &kubectl.ok(&format!("get {kind} web -o yaml"))));
+        assert_eq!(spec(), expected, "{kind}");
+        kubectl.apply(&cluster.ok(&["get", kind, "web", "-o", "yaml"]));
+        assert_eq!(spec(), expected, "{kind}");
+    }
+    let patch = r#"{"spec":{"template":{"spec":{"containers":[{"name":"idle","imagePullPolicy":"Always"}]}}}}"#;
+    cluster.ok(&["patch", "sts", "web", "-p", patch]);
+    assert_eq!(kubectl.get("sts web")["spec"]["template"]["spec"]["containers"][0]["imagePullPolicy"], "Always");
+    assert_eq!((kubectl.each("controllerrevisions", "revision").len(), pods()), (1, before));
+}

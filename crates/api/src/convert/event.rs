@@ -362,7 +362,9 @@ fn cause_sentence(cause: &RemovalCause) -> String {
 fn details(event: &Event) -> BTreeMap<String, String> {
     let pairs: Vec<(&'static str, String)> = match event {
         Event::OwnedPodCreated { owner, .. } => vec![("replicaSet", owner.to_string())],
-        Event::ReplicaSetScaled { replicas, .. } => vec![("replicas", replicas.to_string())],
+        Event::ReplicaSetScaled { replicas, deployment, .. } => {
+            vec![("replicas", replicas.to_string()), ("deployment", deployment.to_string())]
+        }
         Event::WorkloadApplied { .. }
         | Event::WorkloadAnnotated { .. }
         | Event::WorkloadRemoved { .. }

@@ -7,13 +7,15 @@ use super::local_volume;
 use super::meta::finalizers_from_wire;
 use super::probe::{hook_from_wire, probe_from_wire};
 use super::security::{container_security_from_wire, pod_security_from_wire};
+use crate::kept::{FLAGS, LINKS_SERVICES, MOUNTS_TOKEN};
 use crate::name::{check_label, check_subdomain};
 use crate::quantity::{QuantityError, parse_bytes, parse_cpu_milli};
 use crate::v1;
 use domain::config::Blob;
 use domain::id::{Name, NodeName};
 use domain::spec::{
-    Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, Port, Resources, RestartPolicy, Template, Toleration,
+    Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, PodOptions, Port, Resources, RestartPolicy, Template,
+    Toleration,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -135,6 +137,26 @@ pub(super) fn pod_template_from_wire(
             name => at.to("nodeName").name(name, check_subdomain)?.shared().into(),
         },
         spelling: Blob::default(),
+        options: options_from_wire(spec, at)?,
+    })
+}
+
+fn options_from_wire(spec: &v1::PodSpec, at: At<'_>) -> Result<PodOptions, FieldError> {
+    if let Some(unknown) = spec.disabled_flags.iter().find(|flag| !FLAGS.contains(&flag.as_str())) {
+        return Err(at
+            .to("disabledFlags")
+            .refuse(format_args!("may have {}, and has {unknown:?}", FLAGS.join(" and "))));
+    }
+    let is_disabled = |flag: &str| spec.disabled_flags.iter().any(|own| own == flag);
+    let containers = spec.init_containers.iter().chain(&spec.containers);
+    let pull_policies = containers
+        .filter(|container| !container.image_pull_policy.is_empty())
+        .map(|container| (container.name.as_str().into(), container.image_pull_policy.as_str().into()))
+        .collect();
+    Ok(PodOptions {
+        pull_policies,
+        has_no_token: is_disabled(MOUNTS_TOKEN),
+        has_no_service_links: is_disabled(LINKS_SERVICES),
     })
 }
 

@@ -8,8 +8,10 @@ use super::probe::{hook_to_wire, probe_to_wire};
 use super::security::{container_security_to_wire, pod_security_to_wire};
 use super::set::number;
 use super::template::{EPHEMERAL_STORAGE, RESTART_POLICIES};
+use crate::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
 use crate::quantity::{format_bytes, format_cpu_milli};
 use crate::v1;
+use domain::id::Name;
 use domain::spec::{Container, HostAlias, NamedClaim, Resources, Template, Toleration};
 use std::collections::BTreeMap;
 
@@ -28,9 +30,13 @@ pub fn template_to_wire(template: &Template) -> v1::PodTemplateSpec {
 }
 
 pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
+    let options = &template.options;
+    let container = |container: &Container| container_to_wire(container, options.pull_policies.get(&container.name));
+    let flags = [(MOUNTS_TOKEN, options.has_no_token), (LINKS_SERVICES, options.has_no_service_links)];
     v1::PodSpec {
-        containers: template.containers.iter().map(container_to_wire).collect(),
-        init_containers: template.init_containers.iter().map(container_to_wire).collect(),
+        containers: template.containers.iter().map(container).collect(),
+        init_containers: template.init_containers.iter().map(container).collect(),
+        disabled_flags: flags.into_iter().filter(|(_, is_off)| *is_off).map(|(flag, _)| flag.to_owned()).collect(),
         node_selector: labels_to_wire(&template.node_selector),
         tolerations: template.tolerations.iter().map(toleration_to_wire).collect(),
         affinity: affinity_to_wire(template),
@@ -69,7 +75,7 @@ pub(super) fn claim_volume(name: &str, claim: &str) -> v1::Volume {
     v1::Volume { name: name.to_owned(), persistent_volume_claim: Some(source), ..v1::Volume::default() }
 }
 
-fn container_to_wire(container: &Container) -> v1::Container {
+fn container_to_wire(container: &Container, pull_policy: Option<&Name>) -> v1::Container {
     let port = |port: &domain::spec::Port| v1::ContainerPort {
         name: port.name.to_string(),
         container_port: number(port.port),
@@ -96,7 +102,7 @@ fn container_to_wire(container: &Container) -> v1::Container {
         readiness_probe: container.readiness.as_ref().map(probe_to_wire),
         liveness_probe: container.liveness.as_ref().map(probe_to_wire),
         working_dir: container.working_dir.clone(),
-        image_pull_policy: String::new(),
+        image_pull_policy: pull_policy.map(ToString::to_string).unwrap_or_default(),
         env_from: container.env_from.iter().map(source_to_wire).collect(),
         lifecycle: lifecycle_to_wire(container),
         startup_probe: container.startup.as_ref().map(probe_to_wire),

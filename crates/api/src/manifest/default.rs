@@ -24,9 +24,7 @@ const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
     (
         "PodSpec",
         &[
-            ("automountServiceAccountToken", Flag(false)),
             ("dnsPolicy", Text("ClusterFirst")),
-            ("enableServiceLinks", Flag(false)),
             ("hostIPC", Flag(false)),
             ("hostPID", Flag(false)),
             ("preemptionPolicy", Text("PreemptLowerPriority")),

@@ -309,6 +309,7 @@ impl Found {
             kept.insert(rest.to_owned(), json);
             self.warnings.extend(warning.map(|warning| Finding::at(place, warning)));
         }
+        object.pod_spec_mut().into_iter().for_each(crate::kept::set_flags_apart);
         if let (true, Object::StatefulSet(set)) = (is_former, &mut object)
             && let Some(spec) = &mut set.spec
         {

@@ -171,6 +171,18 @@ messages! {
 }
 
 impl Object {
+    /// The spec of a pod, or of the pods that it makes.
+    pub(super) fn pod_spec_mut(&mut self) -> Option<&mut v1::PodSpec> {
+        match self {
+            Self::StatefulSet(set) => set.spec.as_mut()?.template.as_mut()?.spec.as_mut(),
+            Self::ControllerRevision(revision) => {
+                revision.data.as_mut()?.spec.as_mut()?.template.as_mut()?.spec.as_mut()
+            }
+            Self::Pod(pod) => pod.spec.as_mut(),
+            _ => None,
+        }
+    }
+
     /// The `kept_fields` that hold a field with this path from the top of the object, and the rest of the path.
     pub(super) fn kept_fields<'p>(&mut self, path: &'p str) -> Option<(&mut BTreeMap<String, String>, &'p str)> {
         let in_spec = path.strip_prefix("spec/");

@@ -2,6 +2,7 @@
 //! A field that changes how the program runs is refused, with the reason.
 
 use super::node::{Node, Value};
+use crate::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
@@ -120,6 +121,7 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
     let (.., treatment) =
         TREATMENTS.iter().find(|(messages, fields, _)| lists(messages, message) && lists(fields, field))?;
     Some(match field {
+        MOUNTS_TOKEN | LINKS_SERVICES if matches!(value.value, Value::Bool(false)) => Follow,
         "dnsPolicy" if is(&["None"]) => Refuse("every pod asks the DNS server of its node"),
         "dnsConfig" if has("nameservers") || has("searches") => {
             Refuse("every pod asks the DNS server of its node, with the search list of its namespace")

@@ -11,7 +11,7 @@ use crate::commands::readiness::Waiting;
 use crate::deployments::Deployment;
 use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::manifests::{Manifest, Sources, nothing_changed, with_location};
+use crate::manifests::{Body, Manifest, Sources, nothing_changed, with_location};
 use crate::merge::{merge, without_server_fields};
 use crate::output::duration;
 use crate::output::print;
@@ -84,7 +84,9 @@ pub(crate) async fn run(
         for (namespace, name) in &sets {
             waiting.until_ready(namespace, name, args.timeout).await?;
         }
-        wait_for_deployments(client, given, args.timeout).await?;
+        for deployment in deployments_among(client, given) {
+            deployment.follow(true, Some(args.timeout), print::note).await?;
+        }
     }
     served.check_skipped()
 }
@@ -94,11 +96,29 @@ fn sets_among(given: &[Entry<'_>]) -> Vec<(String, String)> {
     sets.map(|entry| (entry.object.namespace().to_owned(), entry.object.name().to_owned())).collect()
 }
 
-async fn wait_for_deployments(client: &Client, given: &[Entry<'_>], within_ms: u64) -> Result<(), CliError> {
-    for Entry { kind, object, .. } in given {
-        if let Some(resource) = kind.as_deployments() {
-            let deployment = Deployment { client, resource, namespace: object.namespace(), name: object.name() };
-            deployment.follow(true, Some(within_ms), print::note).await?;
+fn deployments_among<'a>(client: &'a Client, given: &'a [Entry<'_>]) -> impl Iterator<Item = Deployment<'a>> {
+    given.iter().filter_map(move |Entry { kind, object, .. }| {
+        Some(Deployment {
+            client,
+            resource: kind.as_deployments()?,
+            namespace: object.namespace(),
+            name: object.name(),
+        })
+    })
+}
+
+/// Waits for the rollouts of the Deployments in manifests that were applied. One that fails is only warned of: earlier releases skip
+/// Deployments, and go on.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub async fn wait_for_deployments(client: &Client, given: &[Manifest], within_ms: u64) -> Result<(), CliError> {
+    let is_deployment = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if one.kind() == "Deployment");
+    let served = Served::find(client, given.iter().filter(is_deployment)).await?;
+    for deployment in deployments_among(client, &served.entries) {
+        match deployment.follow(true, Some(within_ms), print::note).await {
+            Err(error) if error.is_refusal() => print::note(format!("warning: {}", error.message)),
+            followed => followed?,
         }
     }
     Ok(())

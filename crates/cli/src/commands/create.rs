@@ -146,13 +146,18 @@ pub(crate) async fn run(
 
 /// Creates a namespace unless it exists. Scripts may do that before their cluster runs: the first object in it creates it, too.
 async fn create_namespace(client: &Client, name: &str, id: Option<&String>) -> Result<(), CliError> {
-    match ApiResource::find(client, "namespaces").await {
-        Ok(_) => {}
+    let namespaces = match ApiResource::find(client, "namespaces").await {
+        Ok(resource) => resource,
         Err(error @ (client::Error::NotServed(_) | client::Error::NoCluster(_) | client::Error::NotRunning)) => {
             print::note(format!("warning: {error}; the namespace exists as soon as an object names it"));
             return Ok(());
         }
         Err(error) => return Err(error.into()),
+    };
+    let known = dynamic::find(client, &namespaces, "", name).await?;
+    if known.is_some_and(|known| !known.metadata().deletion_timestamp.is_empty()) {
+        return Err(CliError::refused(format!("namespace {name:?} is being deleted"))
+            .hint(format!("holdfast why namespace/{name}")));
     }
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
     let options = WriteOptions { expected_revision: Some(0), request_id: id.cloned(), dry_run: false };
@@ -174,13 +179,14 @@ pub(crate) async fn create_one(
     create_all(address, manifests, options, id).await
 }
 
-/// Leaves out the namespaces and the accounts `default` that exist. Any object brings them about, so they are no conflict.
-async fn without_implied<'a>(client: &Client, given: Vec<Entry<'a>>) -> Result<Vec<Entry<'a>>, CliError> {
+/// Leaves out the namespaces, accounts, roles and bindings that exist. Released scripts create them more than once.
+async fn without_repeated<'a>(client: &Client, given: Vec<Entry<'a>>) -> Result<Vec<Entry<'a>>, CliError> {
     let mut others = Vec::new();
     for entry in given {
         let (kind, name) = (&entry.kind, entry.object.name());
-        let is_implied = kind.is_namespace() || kind.qualified_name() == "serviceaccount" && name == "default";
-        if is_implied && any_object::find(client, kind, entry.object.namespace(), name).await?.is_some() {
+        if entry.manifest.is_needless()
+            && any_object::find(client, kind, entry.object.namespace(), name).await?.is_some()
+        {
             print::note(format!("warning: {} exists already, and stays as it is", entry.output_name()));
         } else {
             others.push(entry);
@@ -199,7 +205,7 @@ async fn create_all(
     manifests.print_warnings();
     let mut served = Served::find(&client, &manifests.objects).await?;
     if id.is_none() {
-        served.entries = without_implied(&client, std::mem::take(&mut served.entries)).await?;
+        served.entries = without_repeated(&client, std::mem::take(&mut served.entries)).await?;
     }
     let given = &served.entries;
     if id.is_some() && given.len() != 1 {

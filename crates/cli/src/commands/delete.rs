@@ -187,8 +187,17 @@ async fn named_objects(
         // A namespace takes its objects along, and they would be reported as missing.
         served.entries.sort_by_key(|entry| entry.kind.is_namespace());
         let mut named = Vec::new();
-        for Entry { kind, object, .. } in &served.entries {
+        for Entry { kind, object, manifest } in &served.entries {
             let name = object.name();
+            // Released scripts delete such objects without having created them.
+            if manifest.is_needless() && any_object::find(client, kind, object.namespace(), name).await?.is_none() {
+                print::note(format!("warning: {} does not exist", kind.output_name(name)));
+                continue;
+            }
+            if kind.is_namespace() && domain::LASTING_NAMESPACES.contains(&name) {
+                print::note(format!("warning: namespace/{name} stays: it cannot be deleted"));
+                continue;
+            }
             if kind.is_namespace()
                 && let Some(other) = first_not_given(client, name, &served.entries).await?
             {

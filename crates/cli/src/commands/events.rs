@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use api::manifest;
 use api::v1;
 use clap::Args;
-use client::{ClusterAddress, Resource, Watch, whole_history};
+use client::{ClusterAddress, Watch, whole_history};
 
 use crate::error::CliError;
+use crate::kinds::built_in_rows;
+use crate::object_events::ObjectEvents;
 use crate::output::Output;
 use crate::output::columns::events_table;
 use crate::output::print;
@@ -39,7 +41,7 @@ pub struct Events {
     types: Vec<String>,
     /// Leave out the events of these kinds of objects, such as configmaps.
     #[arg(long = "not", value_name = "KINDS", value_delimiter = ',', value_parser = parse_kind)]
-    left_out: Vec<Resource>,
+    left_out: Vec<String>,
     /// Print the events of all namespaces.
     #[arg(short = 'A', long)]
     all_namespaces: bool,
@@ -48,8 +50,9 @@ pub struct Events {
     output: Option<Output>,
 }
 
-fn parse_kind(word: &str) -> Result<Resource, String> {
-    Resource::of_word(word).ok_or_else(|| "expected a kind, such as configmaps".to_owned())
+fn parse_kind(word: &str) -> Result<String, String> {
+    let row = built_in_rows().find(|row| row.names().iter().any(|name| name == word));
+    row.map(|row| row.kind.into_owned()).ok_or_else(|| "expected a kind, such as configmaps".to_owned())
 }
 
 /// Whether a text is the pattern, with any letters for each `*` in that.
@@ -90,7 +93,7 @@ impl Events {
         // Servers of older versions ignore the caller in the request.
         self.by.as_ref().is_none_or(|by| event.caller == *by)
             && has_type
-            && self.left_out.iter().all(|resource| resource.kind() != event.kind)
+            && self.left_out.iter().all(|kind| *kind != event.kind)
     }
 }
 
@@ -110,18 +113,19 @@ pub(crate) async fn run(
     if !args.all_namespaces {
         request.namespace = namespace.unwrap_or_default().to_owned();
     }
+    let mut object = None;
     if let Some(token) = args.about.as_ref().and_then(|about| about.strip_prefix("token/")) {
         // Other verbs do not know tokens as objects.
         (request.kinds, request.name) = (vec!["Token".to_owned()], token.to_owned());
         request.namespace.clear();
     } else if let Some(about) = &args.about {
-        let (resource, name) = Targets::parse_one(std::slice::from_ref(about))?;
-        request.kinds = vec![resource.kind().to_owned()];
-        request.name = name;
-        if resource.is_namespaced() && !args.all_namespaces {
+        let (kind, _) = object.insert(Targets::resolve(client, std::slice::from_ref(about)).await?.one()?);
+        if kind.is_namespaced() && !args.all_namespaces {
             request.namespace = namespace.unwrap_or("default").to_owned();
         }
     }
+    let own = object.as_ref().map(|(kind, name)| ObjectEvents { kind, name });
+    own.iter().for_each(|own| own.ask_for(&mut request));
     if let Some(by) = &args.by {
         check_caller(by)?;
         request.caller.clone_from(by);
@@ -135,9 +139,8 @@ pub(crate) async fn run(
         if std::mem::take(&mut is_beginning) && reply.revision != 0 {
             print::note(format!("events up to revision {} are no longer available", reply.revision));
         }
-        pending.extend(
-            reply.events.into_iter().filter(|event| !event.derived && event.revision <= upto && args.wants(event)),
-        );
+        let events = reply.events.into_iter().filter(|event| own.as_ref().is_none_or(|own| own.selects(event)));
+        pending.extend(events.filter(|event| !event.derived && event.revision <= upto && args.wants(event)));
         if args.watch {
             show_events(&pending, args.output, &mut widths, &mut is_first)?;
             pending.clear();

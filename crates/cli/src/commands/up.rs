@@ -283,7 +283,7 @@ pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliErr
     running.wait_ready(is_ready, READY_MS_MAX).await.map_err(CliError::from)
 }
 
-/// Applies the manifests, and waits until their sets are ready. Returns the namespaces and names of these sets.
+/// Applies the manifests, and waits until their sets and Deployments are ready. Returns the namespaces and names of these sets.
 async fn apply_manifests(
     client: &Client,
     data_dir: &Path,
@@ -305,6 +305,7 @@ async fn apply_manifests(
         waiting.until_ready(namespace, name, SETS_READY_MS_MAX).await?;
         print::note(format!("statefulset/{name} is ready"));
     }
+    crate::commands::apply::wait_for_deployments(client, given, SETS_READY_MS_MAX).await?;
     Ok(sets)
 }
 

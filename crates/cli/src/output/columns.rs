@@ -392,15 +392,15 @@ pub(crate) fn events_table(events: &[v1::Event], is_wide: bool) -> Table {
     let now_ms = duration::shown_ms();
     for event in events {
         let word = match event.kind.as_str() {
-            "Token" => "token",
-            kind => Resource::of_kind(kind).map_or("cluster", Resource::short),
+            "Cluster" | "Server" => "cluster".to_owned(),
+            kind => Resource::of_kind(kind).map_or_else(|| kind.to_lowercase(), |resource| resource.short().to_owned()),
         };
         let name = namespace::qualified(&event.namespace, &event.name);
         let mut cells = vec![
             event.revision.to_string(),
             duration::age_at(event.at_ms, now_ms),
             event.r#type.clone(),
-            if word == "cluster" { word.to_owned() } else { format!("{word}/{name}") },
+            if word == "cluster" { word } else { format!("{word}/{name}") },
             event.message.clone(),
         ];
         if is_wide {

@@ -31,6 +31,8 @@ def test_an_object_without_a_message_is_applied_changed_watched_and_deleted(clus
         assert blue.list(accounts, "tier=front", fields="metadata.name=app") == [updated]
         with pytest.raises(Conflict):
             blue.apply(first.object, expected_revision=first.object.revision)
+        assert dict(updated) == updated.json
+        assert blue.get(v1.Node, "n1").name == "n1"
         assert blue.why(accounts, "app").sentence
         assert blue.delete(accounts, "app").gone
         assert [next(changes).type for _ in range(3)] == ["MODIFIED", "MODIFIED", "DELETED"]

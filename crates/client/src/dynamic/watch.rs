@@ -1,19 +1,15 @@
 //! The changes of the objects of one kind, followed from server to server.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use api::v1;
 use api::v1::objects_client::ObjectsClient;
-use tokio::time::Instant;
-use tonic::{Status, Streaming};
 
 use super::{ApiResource, DynamicObject, ListOptions};
-use crate::connection::{Client, ROUND_PAUSE, is_worth_another_try};
+use crate::connection::Client;
 use crate::error::Error;
-use crate::outage::resuming;
 use crate::read;
-use crate::watch::SILENCE_MAX;
+use crate::resuming::{Next, Resumable, ended};
 
 /// The type of a change. An object that begins to match the selectors is added, and one that ceases to is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,13 +38,9 @@ pub struct Change {
 pub struct Watch {
     client: Client,
     request: v1::WatchObjectsRequest,
-    stream: Streaming<v1::WatchObjectsReply>,
+    stream: Resumable<v1::WatchObjectsReply>,
     /// The rest of the last reply.
     unread: VecDeque<Change>,
-    /// When the stream broke from which nothing has come since.
-    broken_at: Option<Instant>,
-    /// Since when a reply is waited for. It outlasts a call of [`Self::next`] that is dropped.
-    waiting_since: Option<Instant>,
 }
 
 impl Watch {
@@ -78,14 +70,7 @@ impl Watch {
             with_table: with_cells,
         };
         let stream = read!(client, ObjectsClient.watch(request.clone()))?;
-        Ok(Self {
-            client: client.clone(),
-            request,
-            stream,
-            unread: VecDeque::new(),
-            broken_at: None,
-            waiting_since: None,
-        })
+        Ok(Self { client: client.clone(), request, stream: Resumable::new(stream), unread: VecDeque::new() })
     }
 
     /// The next change.
@@ -97,14 +82,16 @@ impl Watch {
             if let Some(change) = self.unread.pop_front() {
                 return Ok(change);
             }
-            let silent_at = *self.waiting_since.get_or_insert_with(Instant::now) + SILENCE_MAX;
-            match tokio::time::timeout_at(silent_at, self.stream.message()).await {
-                Ok(Ok(Some(reply))) => self.take(reply)?,
-                Ok(Ok(None)) => self.resume(Status::unavailable("the server ended the watch")).await?,
-                Ok(Err(status)) if is_worth_another_try(&status) => self.resume(status).await?,
-                Ok(Err(status)) => return Err(Error::Status(status)),
-                Err(_) => self.resume(Status::unavailable("the server of the watch is silent")).await?,
-            }
+            let status = match self.stream.next(true).await? {
+                Next::Reply(reply) => {
+                    self.take(reply)?;
+                    continue;
+                }
+                Next::End => ended(),
+                Next::Broken(status) => status,
+            };
+            let (client, request) = (&self.client, &self.request);
+            self.stream.resume(client, status, async { read!(client, ObjectsClient.watch(request.clone())) }).await?;
         }
     }
 
@@ -120,22 +107,6 @@ impl Watch {
         };
         self.unread = reply.changes.into_iter().map(change).collect::<Result<_, Error>>()?;
         self.request.since_revision = Some(reply.revision);
-        self.broken_at = None;
-        self.waiting_since = None;
-        Ok(())
-    }
-
-    /// Continues the watch at another server.
-    async fn resume(&mut self, status: Status) -> Result<(), Error> {
-        let broken_at = *self.broken_at.get_or_insert_with(Instant::now);
-        if broken_at.elapsed() >= Duration::from_millis(self.client.answer_ms) {
-            return Err(Error::Status(status));
-        }
-        self.client.prefer_next();
-        tokio::time::sleep(ROUND_PAUSE).await;
-        let (client, request) = (&self.client, &self.request);
-        self.stream = resuming(&status, async { read!(client, ObjectsClient.watch(request.clone())) }).await?;
-        self.waiting_since = None;
         Ok(())
     }
 }

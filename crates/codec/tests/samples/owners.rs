@@ -37,12 +37,14 @@ fn taints() -> Vec<Taint> {
 }
 
 fn workload_spec() -> WorkloadSpec {
+    let pull_policies = [("web".into(), "Never".into())].into();
+    let options = domain::spec::PodOptions { pull_policies, has_no_token: true, has_no_service_links: true };
     let rolling = Some(Rolling { max_surge: Amount::Count(0), max_unavailable: Amount::Percent(50) });
     WorkloadSpec {
         replicas: 3,
         selector: labels(&[("app", "web")]),
         conditions: node_term().names,
-        template: Arc::new(Template { hash: 7, node_name: "n1".into(), spelling: json("{}"), ..template() }),
+        template: Arc::new(Template { hash: 7, node_name: "n1".into(), spelling: json("{}"), options, ..template() }),
         min_ready_ms: 5_000,
         rollout: Rollout { rolling, revision_history_max: 10, progress_deadline_ms: 600_000, is_paused: true },
     }

@@ -6,6 +6,7 @@ use crate::id::{Incarnation, NodeName, ServerId, Uid};
 use crate::object::{Budget, Class, Node, Server, Service, Shutdown, Unreachable};
 use crate::spec::Labels;
 use crate::state::{State, load};
+use crate::status::NOTED_SINCE;
 use std::sync::Arc;
 
 impl State {
@@ -47,6 +48,10 @@ impl State {
                 let mut meta = self.new_meta(labels, annotations);
                 if let Some(old) = self.budgets.get(budget) {
                     meta.inherit(&old.meta);
+                    // Servers of lower levels count every change, and all servers must have the same state.
+                    if old.spec == *spec && NOTED_SINCE <= self.event_level {
+                        meta.generation = old.meta.generation;
+                    }
                 }
                 self.budgets.insert(budget.clone(), Arc::new(Budget { meta, spec: spec.clone() }));
             }

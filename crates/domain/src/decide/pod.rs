@@ -6,7 +6,7 @@ use crate::command::Rejection;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
 use crate::object::{Phase, Pod, PodClaim};
-use crate::spec::{BudgetBound, Labels, NamedClaim, Template};
+use crate::spec::{BudgetBound, Labels, NamedClaim, PodOptions, Template};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::sync::Arc;
@@ -34,13 +34,23 @@ pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decis
     let shown = Template { volumes: pod.claims.iter().map(claim).collect(), ..(*pod.template).clone() };
     // A pod that is written back names the node that it was given.
     let Template { labels, annotations, finalizers, node_name, .. } = shown.clone();
-    if !shown.means_same(&Template { labels, annotations, finalizers, node_name, ..(**template).clone() }) {
+    let is_same = shown.means_same(&Template { labels, annotations, finalizers, node_name, ..(**template).clone() });
+    // An earlier release has dropped the options of its pods.
+    if !is_same || !state.is_before_level_two(pod.meta.uid) && contradict(&template.options, &shown.options) {
         return match pod.is_bare() {
             true => invalid("spec", "may not be changed: delete the pod and make it anew".to_owned()),
             false => invalid("metadata.name", format!("is that of a pod of statefulset {}", pod.set)),
         };
     }
     mark(state, key, &template.labels, &template.annotations, &template.finalizers)
+}
+
+/// Whether a manifest asks for an option that its pod does not have. It may leave options out, as earlier clients do.
+fn contradict(wanted: &PodOptions, known: &PodOptions) -> bool {
+    let is_other = |(container, policy)| known.pull_policies.get(container).is_some_and(|own| own != policy);
+    wanted.has_no_token && !known.has_no_token
+        || wanted.has_no_service_links && !known.has_no_service_links
+        || wanted.pull_policies.iter().any(is_other)
 }
 
 pub(super) fn delete(state: &State, key: &Key, grace_ms: Option<u64>, force: bool, uid: Option<&Name>) -> Decision {

@@ -2,7 +2,6 @@
 
 use super::touched::Touch;
 use crate::agent::{AssignedConfig, AssignedPod, AssignedVolume, Assignment, AssignmentChange, VolumeRemoval};
-use crate::config::Blob;
 use crate::config::ConfigKind;
 use crate::driver;
 use crate::id::{Incarnation, Key, Name, NodeName};
@@ -182,12 +181,10 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
     }
 }
 
-/// No agent needs the spelling, which is as large as the rest.
+/// No agent needs the options, or the spelling, which is as large as the rest.
 fn without_spelling(template: &Arc<Template>) -> Arc<Template> {
-    if template.spelling.is_empty() {
-        return Arc::clone(template);
-    }
-    Arc::new(Template { spelling: Blob::default(), ..(**template).clone() })
+    let plain = Template::default();
+    if template.is_written_like(&plain) { Arc::clone(template) } else { Arc::new(template.written_like(&plain)) }
 }
 
 fn uid_text(state: &State, pod: &Pod) -> String {

@@ -6,11 +6,12 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api::kinds::{ApiResource, EVENT, NODE, POD, SERVICE, STATEFUL_SET};
 use api::v1;
 use api::v1::tokens_client::TokensClient;
 use clap::{Args, CommandFactory as _};
 use cli::error::CliError;
-use cli::kinds::parse_kinds;
+use cli::kinds::{built_in_rows, names_of};
 use cli::output::print;
 use client::{Client, ClusterAddress, Resource, objects, read};
 
@@ -20,6 +21,9 @@ use crate::args::Cli;
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 /// Stands for the word at the cursor while clap parses the line. Nobody types it.
 const CURSOR: &str = "\u{1}";
+
+/// The kinds that `all` means before names.
+const ALL: [&str; 3] = ["pods", "services", "statefulsets"];
 
 /// The flags of `__complete`.
 #[derive(Debug, Args)]
@@ -153,45 +157,46 @@ impl Place {
     }
 
     /// The kinds that may stand at the cursor, and the kinds whose objects may, each with the text before the name.
-    fn candidates(&self) -> (Vec<String>, Vec<(Resource, String)>) {
-        let known: Vec<Resource> = match self.expected {
-            Expected::Objects | Expected::ObjectsOrPod => Resource::all().collect(),
-            Expected::Sets => vec![Resource::StatefulSet],
-            Expected::Pod => vec![Resource::Pod, Resource::StatefulSet, Resource::Service],
-            Expected::Nodes => vec![Resource::Node],
+    fn candidates(&self) -> (Vec<String>, Vec<(ApiResource, String)>) {
+        let known: Vec<ApiResource> = match self.expected {
+            Expected::Objects | Expected::ObjectsOrPod => built_in_rows().collect(),
+            Expected::Sets => vec![STATEFUL_SET.clone()],
+            Expected::Pod => vec![POD.clone(), STATEFUL_SET.clone(), SERVICE.clone()],
+            Expected::Nodes => vec![NODE.clone()],
             Expected::Tokens | Expected::Callers => return (Vec::new(), Vec::new()),
         };
-        let plain =
-            |resources: Vec<Resource>| resources.into_iter().map(|resource| (resource, String::new())).collect();
+        let plain = |rows: Vec<ApiResource>| rows.into_iter().map(|row| (row, String::new())).collect();
         if let Some((kind, _)) = self.current.split_once('/') {
-            let resource = Resource::of_word(kind).filter(|resource| known.contains(resource));
-            return (Vec::new(), resource.map(|resource| (resource, format!("{kind}/"))).into_iter().collect());
+            return (
+                Vec::new(),
+                named(&known, kind).map(|row| (row.clone(), format!("{kind}/"))).into_iter().collect(),
+            );
         }
         match (self.expected, self.before.first()) {
-            (Expected::Pod | Expected::Nodes, _) => (Vec::new(), plain(vec![known[0]])),
-            (Expected::ObjectsOrPod, None) => (self.kinds(&known), plain(vec![Resource::Pod])),
+            (Expected::Pod | Expected::Nodes, _) => (Vec::new(), plain(vec![known[0].clone()])),
+            (Expected::ObjectsOrPod, None) => (self.kinds(&known), plain(vec![POD.clone()])),
             (_, None) => (self.kinds(&known), Vec::new()),
             // After KIND/NAME, another one follows.
             (_, Some(first)) if first.contains('/') => (Vec::new(), Vec::new()),
             (_, Some(first)) => {
-                let kinds = parse_kinds(first).unwrap_or_default();
-                (Vec::new(), plain(kinds.into_iter().filter(|resource| known.contains(resource)).collect()))
+                let words = first.split(',').flat_map(|word| if word == "all" { ALL.to_vec() } else { vec![word] });
+                (Vec::new(), plain(words.filter_map(|word| named(&known, word)).cloned().collect()))
             }
         }
     }
 
     /// The kinds that begin like the word at the cursor, or like its part after the last comma.
-    fn kinds(&self, known: &[Resource]) -> Vec<String> {
+    fn kinds(&self, known: &[ApiResource]) -> Vec<String> {
         let (listed, word) = self.current.split_at(self.current.rfind(',').map_or(0, |comma| comma + 1));
         let all = (1 < known.len()).then_some("all");
-        let plurals = known.iter().map(|resource| resource.plural()).chain(all).filter(|kind| kind.starts_with(word));
+        let plurals = known.iter().map(|row| &*row.plural).chain(all).filter(|kind| kind.starts_with(word));
         // A short word such as "pvc" is complete.
-        let short = Resource::of_word(word).filter(|resource| known.contains(resource) && resource.plural() != word);
+        let short = named(known, word).filter(|row| row.plural != word);
         plurals.chain(short.map(|_| word)).map(|kind| format!("{listed}{kind}")).collect()
     }
 
     /// The objects of these kinds that begin like the word at the cursor, without those that are on the line already.
-    async fn find_names(&self, kinds: &[(Resource, String)]) -> Result<Vec<String>, client::Error> {
+    async fn find_names(&self, kinds: &[(ApiResource, String)]) -> Result<Vec<String>, CliError> {
         let client = Client::new(&self.address);
         if self.expected == Expected::Tokens {
             let tokens = read!(client, TokensClient.list(v1::ListTokensRequest::default()))?.items.into_iter();
@@ -212,14 +217,18 @@ impl Place {
         }
         let mut found = Vec::new();
         // Events have no names that a verb takes.
-        for (resource, before) in kinds.iter().filter(|(resource, _)| *resource != Resource::Event) {
-            let (_, objects) = objects::list(&client, *resource, &self.namespace, "").await?;
-            let words =
-                objects.iter().filter(|object| is_plain(object.name())).map(|o| format!("{before}{}", o.name()));
+        for (row, before) in kinds.iter().filter(|(row, _)| *row != EVENT) {
+            let names = names_of(&client, &row.plural, &self.namespace).await?;
+            let words = names.iter().filter(|name| is_plain(name)).map(|name| format!("{before}{name}"));
             found.extend(words.filter(|word| word.starts_with(&self.current) && !self.before.contains(word)));
         }
         Ok(found)
     }
+}
+
+/// The kind that a word names.
+fn named<'a>(known: &'a [ApiResource], word: &str) -> Option<&'a ApiResource> {
+    known.iter().find(|row| row.names().iter().any(|name| name == word))
 }
 
 /// Whether a shell takes a name as it is. Others are not offered: bash would put them into the line without quotes.
@@ -234,14 +243,16 @@ mod tests {
     /// The kinds, and the kinds of names with the text before them, all joined by spaces.
     fn candidates(line: &str) -> Option<String> {
         let (kinds, names) = Place::find(&split(line))?.candidates();
-        let names = names.into_iter().map(|(resource, before)| format!("{before}<{}>", resource.word()));
+        let names = names.into_iter().map(|(row, before)| format!("{before}<{}>", row.singular()));
         Some(kinds.into_iter().chain(names).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
     fn kinds_and_names_are_offered_where_they_are_expected() {
         let table = [
-            ("holdfast get p", Some("pods persistentvolumeclaims persistentvolumes poddisruptionbudgets")),
+            ("holdfast get po", Some("pods poddisruptionbudgets podtemplates po")),
+            ("holdfast get dep", Some("deployments")),
+            ("holdfast why deploy/w", Some("deploy/<deployment>")),
             ("holdfast get pvc", Some("pvc")),
             ("holdfast get pods,no", Some("pods,nodes pods,no")),
             ("holdfast get -n blue -o wide pods ", Some("<pod>")),

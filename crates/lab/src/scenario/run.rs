@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use clap::Args;
-use cli::commands::apply::{Report, apply_all};
+use cli::commands::apply::{Report, apply_all, wait_for_deployments};
 use cli::commands::fault::{draw_seed, sight};
 use cli::commands::readiness::wait_ready;
 use cli::commands::up::SETS_READY_MS_MAX;
@@ -225,6 +225,7 @@ impl Experiment<'_> {
         for (namespace, name) in apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await? {
             wait_ready(client, &namespace, &name, SETS_READY_MS_MAX).await?;
         }
+        wait_for_deployments(client, self.applied, SETS_READY_MS_MAX).await?;
         let selectors: Vec<_> = plan.picks.iter().map(|(_, selector)| selector.clone()).collect();
         let mut sight = sight::look(client, &status, &selectors, self.seed).await?;
         let picked = plan.pick(&mut sight).map_err(|error| self.source.refusal(error))?;

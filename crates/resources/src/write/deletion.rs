@@ -41,7 +41,7 @@ pub(super) fn plan(
     if how.version.as_ref().is_some_and(|version| !is_current(version, record)) {
         return Err(Refusal::modified(resource, key));
     }
-    if kind == ObjectKind::Namespace && ["default", "kube-system"].contains(&key.name.as_str()) {
+    if kind == ObjectKind::Namespace && domain::LASTING_NAMESPACES.contains(&key.name.as_str()) {
         return Err(Refusal::forbidden(resource, key, "this namespace may not be deleted"));
     }
     let Deletion { propagation, grace_ms, force, .. } = *how;

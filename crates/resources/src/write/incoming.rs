@@ -150,6 +150,7 @@ impl Planning<'_> {
             }
             Content::Delete(_) | Content::Evict(_) => unreachable!("invariant: a deletion asks for no object"),
         };
+        self.drop_exported_status(&mut given);
         self.normalize(&mut given, message, warnings)?;
         self.identify(&mut given)?;
         self.check_version(&given)?;
@@ -160,6 +161,14 @@ impl Planning<'_> {
                 Ok(object)
             }
             _ => Ok(given),
+        }
+    }
+
+    /// `holdfast get` prints fields of a status that Kubernetes lacks. They are no mistake in a write that ignores the status.
+    fn drop_exported_status(&self, given: &mut Value) {
+        let has_message = api::kinds::Kinds::built_in().get(&self.write.resource.row.kind).is_some();
+        if has_message && self.write.part == Part::Object && given["status"].is_object() {
+            take(given, "status");
         }
     }
 
@@ -185,12 +194,13 @@ impl Planning<'_> {
         if text(&given["apiVersion"]).is_empty() || text(&given["kind"]).is_empty() {
             return Err(bad_request("an applied object needs apiVersion and kind"));
         }
+        let mut given = given.clone();
+        self.drop_exported_status(&mut given);
         // No manager can own an unknown field, so it is never dropped.
-        let unknown = schema::check(given, message).map_err(|why| bad_request(why.to_string()))?;
+        let unknown = schema::check(&given, message).map_err(|why| bad_request(why.to_string()))?;
         if !unknown.is_empty() {
             return Err(bad_request(strict_error(&unknown)));
         }
-        let mut given = given.clone();
         self.identify(&mut given)?;
         self.check_version(&given)?;
         if self.write.part == Part::Scale {

@@ -287,3 +287,48 @@ proptest! {
         prop_assert!(cluster.check(&sample).is_ok() || cluster.0.state().revision == before);
     }
 }
+
+#[test]
+fn the_options_of_a_template_pass_through_both_apis_and_replace_no_pod() {
+    let (mut cluster, mut set) = (Cluster::new(), set());
+    let options = |set: &Value| {
+        let spec = &set["spec"]["template"]["spec"];
+        json!([
+            spec["containers"][0]["imagePullPolicy"],
+            spec["automountServiceAccountToken"],
+            spec["enableServiceLinks"]
+        ])
+    };
+    let typed = |cluster: &Cluster| {
+        let state = cluster.0.state();
+        let record = domain::record::Store::Sets.find(state, &Key::new("default", "db")).unwrap();
+        crate::objects::to_json(&api::convert::record_to_wire(state, &record))
+    };
+    cluster.put(&set).unwrap();
+    assert_eq!(options(&typed(&cluster)), json!(["Never", false, null]));
+
+    let spec = &mut set["spec"]["template"]["spec"];
+    (spec["containers"][0]["imagePullPolicy"], spec["enableServiceLinks"]) = ("Always".into(), false.into());
+    crate::json::take(spec, "automountServiceAccountToken");
+    cluster.apply_typed(&set);
+    assert_eq!(
+        [options(&typed(&cluster)), options(&cluster.get(&set))],
+        [(); 2].map(|()| json!(["Always", null, false]))
+    );
+
+    // The export of each API is no new template for the other.
+    cluster.apply_typed(&cluster.get(&set));
+    cluster.put(&typed(&cluster)).unwrap();
+    assert_eq!((options(&cluster.get(&set)), cluster.revisions()), (json!(["Always", null, false]), 1));
+}
+
+#[test]
+fn only_the_spec_of_a_budget_raises_its_generation() {
+    let mut cluster = Cluster::new();
+    for (label, count, generation) in [("a", 1, 1), ("b", 1, 1), ("b", 2, 2)] {
+        let budget = json!({"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "b", "labels": {"x": label}},
+            "spec": {"maxUnavailable": count, "selector": {}}});
+        assert_eq!(cluster.put(&budget), Ok(true));
+        assert_eq!(cluster.get(&budget)["metadata"]["generation"], generation);
+    }
+}

@@ -129,7 +129,7 @@ impl Planning<'_> {
             Some((known, former))
                 if !known.means_same(&new) && meaning(former).is_some_and(|old| old.means_same(&new)) =>
             {
-                (**known).clone()
+                known.written_like(&new)
             }
             _ => Arc::unwrap_or_clone(new),
         };

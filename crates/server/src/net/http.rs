@@ -28,6 +28,8 @@ const HEALTH: &str = "/healthz";
 const LIVENESS: &str = "/livez";
 /// Whether the server can take calls.
 const READINESS: &str = "/readyz";
+/// The check of each of them that passes as long as the server answers.
+const PINGS: [&str; 3] = ["/healthz/ping", "/livez/ping", "/readyz/ping"];
 /// The header in which that answer says whether the server leads.
 const ROLE: &str = "holdfast-role";
 
@@ -35,6 +37,7 @@ const ROLE: &str = "holdfast-role";
 pub(crate) fn with_monitoring(mut routes: Routes, monitor: &Arc<Monitor>) -> Routes {
     let router = std::mem::take(routes.axum_router_mut());
     let [scraped, healthy, live, ready] = [monitor; 4].map(Arc::clone);
+    let router = PINGS.into_iter().fold(router, |router, path| router.route(path, get(async || verdict(Ok(())))));
     *routes.axum_router_mut() = router
         .route(metrics::PATH, get(move |headers: HeaderMap| scrape(scraped, Format::asked_in(&headers))))
         .route(HEALTH, get(move || async move { verdict(healthy.health()) }))
@@ -172,7 +175,7 @@ where
 
 /// Whether a request is for monitoring, which is open to everybody.
 fn is_monitoring(path: &str) -> bool {
-    [metrics::PATH, HEALTH, LIVENESS, READINESS].contains(&path)
+    [metrics::PATH, HEALTH, LIVENESS, READINESS].contains(&path) || PINGS.contains(&path)
 }
 
 /// The refusal of a request that is no call.

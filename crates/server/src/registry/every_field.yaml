@@ -34,6 +34,8 @@ spec:
       hostNetwork: true
       shareProcessNamespace: true
       serviceAccountName: db
+      automountServiceAccountToken: false
+      enableServiceLinks: false
       hostAliases: [{ip: 10.0.0.1, hostnames: [one, two]}]
       initContainers: [{name: side, image: db, restartPolicy: Always}, {name: first, image: db}]
       containers:

@@ -38,7 +38,7 @@ fn plain(name: &str) -> String {
 fn note_fields(message: &MessageDescriptor, value: &Value, all: &mut BTreeSet<String>, given: &mut BTreeSet<String>) {
     for field in message.fields().filter(|field| !OF_THE_SERVER.contains(&plain(field.name()).as_str())) {
         // Kept fields stand beside the others.
-        if field.name() != "kept_fields" {
+        if !["kept_fields", "disabled_flags"].contains(&field.name()) {
             all.insert(field.full_name().to_owned());
         }
         let found = value.as_object().unwrap().iter().find(|(name, _)| plain(name) == plain(field.name()));

@@ -12,6 +12,7 @@ use client::{Client, ClusterAddress, Resource, objects, past_events, whole_histo
 use crate::any_object::{self, AnyObject, Pages};
 use crate::error::CliError;
 use crate::kinds::Kind;
+use crate::object_events::ObjectEvents;
 use crate::output::columns;
 use crate::output::duration;
 use crate::output::print::{self, NONE, section};
@@ -335,15 +336,16 @@ async fn show_events(client: &Client, kind: &Kind, object: &AnyObject) -> Result
         return Ok(());
     }
     let uid = object.uid();
-    let request = v1::WatchRequest {
-        kinds: vec![kind.name().to_owned()],
-        namespace: object.namespace().to_owned(),
-        name: object.name().to_owned(),
-        ..whole_history()
-    };
+    let own = ObjectEvents { kind, name: object.name() };
+    let mut request = v1::WatchRequest { namespace: object.namespace().to_owned(), ..whole_history() };
+    own.ask_for(&mut request);
     let events = match past_events(client, request).await {
-        // Earlier objects may have had the same name.
-        Ok(events) => events.into_iter().filter(|event| event.uid.is_empty() || event.uid == uid).collect::<Vec<_>>(),
+        Ok(mut events) => {
+            events.retain(|event| own.selects(event));
+            // Earlier objects may have had the same name.
+            let is_earlier = |event: &v1::Event| event.name == own.name && !event.uid.is_empty() && event.uid != uid;
+            events.split_off(events.iter().rposition(is_earlier).map_or(0, |last| last + 1))
+        }
         // The object is described even if its events are compacted.
         Err(error) => {
             field("Events", error.to_string());

@@ -1,7 +1,7 @@
 """The values of `client.dynamic`, which reads and writes objects of every kind of the Kubernetes API as JSON."""
 
 import copy
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, MutableMapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -57,7 +57,7 @@ class ApiResource:
         return is_word and (not dot or rest in (group, f"{version}.{group}"))
 
 
-class DynamicObject:
+class DynamicObject(MutableMapping[str, Any]):
     """An object in the JSON of the Kubernetes API: `deployment["spec"]["replicas"]`."""
 
     def __init__(self, json: Mapping[str, Any]) -> None:
@@ -66,17 +66,20 @@ class DynamicObject:
     def __repr__(self) -> str:
         return f"DynamicObject({self._json!r})"
 
-    def __eq__(self, other: object) -> bool:
-        return isinstance(other, DynamicObject) and self._json == other._json
-
     def __getitem__(self, field: str) -> Any:
         return self._json[field]
 
     def __setitem__(self, field: str, value: Any) -> None:
         self._json[field] = value
 
-    def __contains__(self, field: str) -> bool:
-        return field in self._json
+    def __delitem__(self, field: str) -> None:
+        del self._json[field]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._json)
+
+    def __len__(self) -> int:
+        return len(self._json)
 
     @property
     def json(self) -> dict[str, Any]:

@@ -7,7 +7,7 @@ use crate::extra::Propagation;
 use crate::id::{Key, Name};
 use crate::object_kind::ObjectKind;
 use crate::plan::replica_set::suffix;
-use crate::spec::{Labels, Template};
+use crate::spec::Labels;
 use crate::workload::{ANNOTATION_REVISION, LABEL_TEMPLATE_HASH, Rollout, WorkloadKind, WorkloadSpec};
 use std::sync::Arc;
 
@@ -61,9 +61,8 @@ impl Family<'_> {
         let (kind, workload, annotations) =
             (WorkloadKind::ReplicaSet, newest.key.clone(), self.annotations_for(Some(newest)));
         let (known, wanted) = (&newest.set.spec, &self.deployment.spec);
-        if known.min_ready_ms != wanted.min_ready_ms || known.template.spelling != wanted.template.spelling {
-            let template =
-                Arc::new(Template { spelling: wanted.template.spelling.clone(), ..(*known.template).clone() });
+        if known.min_ready_ms != wanted.min_ready_ms || !known.template.is_written_like(&wanted.template) {
+            let template = Arc::new(known.template.written_like(&wanted.template));
             let spec = WorkloadSpec { min_ready_ms: wanted.min_ready_ms, template, ..known.clone() };
             return vec![Event::WorkloadApplied {
                 kind,

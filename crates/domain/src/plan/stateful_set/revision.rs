@@ -16,7 +16,7 @@ pub(super) fn retarget(key: &Key, set: &Set) -> Option<Event> {
     {
         // Another spelling is for later pods, and replaces none.
         let (revision, number) = (target.name.clone(), target.number);
-        return (target.template.spelling != wanted.spelling).then(|| Event::RevisionTargeted {
+        return (!target.template.is_written_like(wanted)).then(|| Event::RevisionTargeted {
             set: key.clone(),
             revision,
             number,

@@ -7,6 +7,7 @@ from contextlib import aclosing
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 import grpc
+from google.protobuf.message import Message
 
 from .. import rpc, v1
 from .._kinds import CONFLICTS_MAX, PAGE
@@ -18,9 +19,12 @@ from .servers import Servers, Stop
 if TYPE_CHECKING:
     from .client import Client
 
+# A kind that was looked up, a name such as "deploy", or the class of a message such as v1.Pod.
+Kind = ApiResource | str | type[Message]
+
 
 class Dynamic:
-    """The objects of the namespace of a client, as JSON. A kind is an ApiResource, or a name, which takes one more call."""
+    """The objects of the namespace of a client, as JSON. A kind is an ApiResource, or a name or a class, which take one more call."""
 
     def __init__(self, client: "Client", servers: Servers) -> None:
         self._client, self._servers = client, servers
@@ -35,26 +39,27 @@ class Dynamic:
             raise
         return [ApiResource(served) for served in reply.items]
 
-    async def resource(self, kind: ApiResource | str) -> ApiResource:
+    async def resource(self, kind: Kind) -> ApiResource:
         """The kind with a name such as "deploy". Raises NotServed if there is none."""
         if isinstance(kind, ApiResource):
             return kind
+        name = kind if isinstance(kind, str) else kind.DESCRIPTOR.name
         for resource in await self.resources():
-            if resource.is_named(kind):
+            if resource.is_named(name):
                 return resource
-        raise NotServed(f"the cluster does not serve the kind {kind!r}")
+        raise NotServed(f"the cluster does not serve the kind {name!r}")
 
-    async def _place(self, kind: ApiResource | str) -> dict[str, Any]:
+    async def _place(self, kind: Kind) -> dict[str, Any]:
         resource = await self.resource(kind)
         return {"api_version": resource.api_version, "kind": resource.kind, "namespace": self._client.namespace}
 
-    async def get(self, kind: ApiResource | str, name: str) -> DynamicObject:
+    async def get(self, kind: Kind, name: str) -> DynamicObject:
         """One object: `get("deployment", "web")`."""
         reply = await self._client.call(rpc.Objects.Get, v1.GetObjectRequest(name=name, **await self._place(kind)))
         return object_of(reply.object)
 
     async def list(
-        self, kind: ApiResource | str, selector: str = "", *, fields: str = ""
+        self, kind: Kind, selector: str = "", *, fields: str = ""
     ) -> builtins.list[DynamicObject]:
         """The objects with the labels of a selector such as "app=web", and with fields such as "metadata.name=web"."""
         return (await self._list(await self._place(kind), selector, fields))[1]
@@ -73,7 +78,7 @@ class Dynamic:
         return revision, objects
 
     async def watch(
-        self, kind: ApiResource | str, selector: str = "", *, fields: str = "", since: int | None = None
+        self, kind: Kind, selector: str = "", *, fields: str = "", since: int | None = None
     ) -> AsyncGenerator[Change, None]:
         """The objects that exist, as "ADDED", and then their changes. With `since`, only the changes after that revision.
 
@@ -91,10 +96,10 @@ class Dynamic:
                     yield Change(cast(Any, change.type), object_of(change.object))
 
     async def apply(
-        self, object: DynamicObject | Mapping[str, Any], *, expected_revision: int | None = None, dry_run: bool = False
+        self, object: Mapping[str, Any], *, expected_revision: int | None = None, dry_run: bool = False
     ) -> Changed:
         """Creates an object, or replaces it. To change one that was read, use `update`."""
-        sent = DynamicObject(object.json if isinstance(object, DynamicObject) else object)
+        sent = DynamicObject(object)
         # A server ignores it if the kind has no namespaces.
         sent.metadata["namespace"] = sent.namespace or self._client.namespace
         request = v1.ApplyObjectRequest(
@@ -102,7 +107,7 @@ class Dynamic:
         )
         return changed_of(await self._client.call(rpc.Objects.Apply, request))
 
-    async def update(self, kind: ApiResource | str, name: str, change: Callable[[DynamicObject], object]) -> Changed:
+    async def update(self, kind: Kind, name: str, change: Callable[[DynamicObject], object]) -> Changed:
         """Reads an object, lets `change` change it, and writes it. If somebody else is faster, it all begins again."""
         resource, conflicts = await self.resource(kind), 0
         while True:
@@ -118,7 +123,7 @@ class Dynamic:
 
     async def patch(
         self,
-        kind: ApiResource | str,
+        kind: Kind,
         name: str,
         patch: Any,
         *,
@@ -139,7 +144,7 @@ class Dynamic:
 
     async def delete(
         self,
-        kind: ApiResource | str,
+        kind: Kind,
         name: str,
         *,
         propagation: Literal["Background", "Foreground", "Orphan"] = "Background",
@@ -161,8 +166,8 @@ class Dynamic:
         reply = await self._client.call(rpc.Objects.Delete, request)
         return Deleted(reply.gone, tuple(reply.warnings))
 
-    async def why(self, kind: ApiResource | str, name: str) -> v1.WhyReply:
-        """Why an object is as it is."""
+    async def why(self, kind: Kind, name: str) -> v1.WhyReply:
+        """Why an object is as it is. Kinds that are derived from others, such as Endpoints, are refused."""
         resource = await self.resource(kind)
         namespace = self._client.namespace if resource.namespaced else ""
         return await self._client.call(
