@@ -33,6 +33,7 @@ KINDS = {
     "api/rbac/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
     "api/scheduling/v1": "PriorityClass",
     "api/storage/v1": "CSIDriver StorageClass VolumeAttachment",
+    "apiextensions_apiserver/pkg/apis/apiextensions/v1": "CustomResourceDefinition",
 }
 SCALARS = {
     "String": "string",
@@ -46,6 +47,12 @@ SCALARS = {
     "IntOrString": "int-or-string",
     "FieldsV1": "any",
     "RawExtension": "any",
+    "f64": "double",
+    "JSON": "json",
+    "JSONSchemaPropsOrArray": "schema-or-list",
+    "JSONSchemaPropsOrBool": "schema-or-bool",
+    "JSONSchemaPropsOrStringArray": "schema-or-strings",
+    "CustomResourceSubresourceStatus": "empty",
 }
 # The pointers among the fields that Kubernetes 1.35 has added.
 NEWER_POINTERS = {"resources", "serviceaccounttokeninsecrets", "workloadref"}
@@ -87,17 +94,17 @@ class Declaration:
 
 def full_name(path: str) -> str:
     """The name of a type in OpenAPI."""
-    return "io.k8s." + path.replace("/", ".")
+    return "io.k8s." + path.replace("/", ".").replace("_", "-")
 
 
 def plain(name: str) -> str:
     """The name of a field, whether it is spelled for Rust or for JSON."""
-    return name.removeprefix("r#").replace("_", "").lower()
+    return name.removeprefix("r#").translate(str.maketrans("", "", "_-$")).lower()
 
 
 def field_type(rust: str, wanted: list[str]) -> str:
     """The type in the table. Adds the type that it refers to, if any, to those that are wanted."""
-    if inner := re.fullmatch(r"Option<(.*)>", rust):
+    if inner := re.fullmatch(r"(?:Option|std::boxed::Box)<(.*)>", rust):
         return field_type(inner[1], wanted)
     if inner := re.fullmatch(r"std::vec::Vec<(.*)>", rust):
         return "[]" + field_type(inner[1], wanted)
@@ -133,7 +140,8 @@ def declarations(sources: Sources, path: str) -> dict[str, Declaration]:
     tagged = re.findall(r'(.*?)tag = "(\d+)"[^\]]*\]\s*pub ([\w#]+):', body, re.S)
     numbers = {plain(field): (number, comment) for comment, number, field in tagged}
     found = {}
-    for field in sources.program.fields(path) if path in sources.program.structs else []:
+    in_go = path.replace("_", "-")
+    for field in sources.program.fields(in_go) if in_go in sources.program.structs else []:
         if field.name == "TypeMeta":
             continue
         spelled = field.tags["json"].split(",")[0]
@@ -181,16 +189,17 @@ def describe(sources: Sources, path: str, wanted: list[str]) -> list[str]:
     _, body, source = find_struct(sources.openapi / "src" / VERSION / module, name)
     comment = find_struct(sources.protobuf / "src" / module, name)[0]
     declared = declarations(sources, path)
-    spelled = {plain(one): one for one in re.findall(r'serialize_field\(&mut state, "(\w+)"', source)}
+    spelled = {plain(one): one for one in re.findall(r'serialize_field\(&mut state, "([\w$-]+)"', source)}
     lines = [full_name(path) + (" atomic" if markers(comment, "structType") == ["atomic"] else "")]
     if "const API_VERSION" in source:
         lines += [" apiVersion - string", " kind - string"]
     for field, rust in re.findall(r"^ *pub (\w+): (.*),", body, re.M):
+        key = "ref" if field == "ref_path" else plain(field)
         words = [] if rust.startswith("Option<") or field == "metadata" else ["!"]
         number = "-"
-        if one := declared.get(plain(field)):
+        if one := declared.get(key):
             number, words = one.number, words + marks(one)
-        lines.append(" ".join(["", spelled[plain(field)], number, field_type(rust, wanted), *words]))
+        lines.append(" ".join(["", spelled[key], number, field_type(rust, wanted), *words]))
     return lines
 
 

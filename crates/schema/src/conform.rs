@@ -40,10 +40,10 @@ fn conform_one(value: &mut Value, kind: Type) {
 pub(crate) fn zero(shape: Shape, kind: Type) -> Value {
     match (shape, kind) {
         (Shape::List, _) => json!([]),
-        (Shape::Map, _) | (Shape::One, Type::Message(_) | Type::Any) => json!({}),
+        (Shape::Map, _) | (Shape::One, Type::Message(_) | Type::Any | Type::Empty | Type::SchemaOr(_)) => json!({}),
         (Shape::One, Type::Flag) => json!(false),
-        (Shape::One, Type::Int32 | Type::Int64 | Type::IntOrText) => json!(0),
-        (Shape::One, Type::Time | Type::MicroTime) => Value::Null,
+        (Shape::One, Type::Int32 | Type::Int64 | Type::Float | Type::IntOrText) => json!(0),
+        (Shape::One, Type::Time | Type::MicroTime | Type::Json) => Value::Null,
         (Shape::One, Type::Quantity) => json!("0"),
         (Shape::One, Type::Text | Type::Bytes) => json!(""),
     }

@@ -1,12 +1,14 @@
 //! The types of Kubernetes as data. `kubernetes.txt` has the table, and `generate.py` makes it. The functions here walk a value
-//! of JSON along its type.
+//! of JSON along its type, which is a type of the table or the schema of a custom resource.
 
 #[cfg(test)]
 mod arbitrary;
 mod conform;
+pub mod custom;
 pub mod defaults;
 pub mod managed;
 mod normalize;
+mod object_type;
 pub mod openapi;
 pub mod protobuf;
 mod quantity;
@@ -16,4 +18,5 @@ pub mod validation;
 
 pub use conform::conform;
 pub use normalize::{Mismatch, check, normalize};
+pub use object_type::ObjectType;
 pub use table::{Message, PatchStrategy};

@@ -1,8 +1,9 @@
 //! Gives a value the form that it has after Kubernetes has decoded and encoded it.
 
 use crate::conform::zero;
+use crate::object_type::ObjectType;
 use crate::scalar;
-use crate::table::{Field, Message, Shape, Type};
+use crate::table::{Alternative, Field, JSON_SCHEMA, Message, Shape, Type};
 use serde_json::Value;
 use std::fmt;
 
@@ -22,11 +23,17 @@ pub struct Mismatch {
 /// Removes unknown fields, nulls, empty lists and maps, and zeros that are not meant. Numbers, quantities, times and bytes get
 /// their one spelling. Empty structs stay, and no field is added. Returns the paths of the first 100 unknown fields.
 ///
+/// A custom resource is pruned: outside of its metadata it loses only unknown fields and nulls that its schema does not allow.
+/// Values of a wrong type stay there, because they are faults of validation.
+///
 /// # Errors
 /// The first value that does not fit its type. Then `value` is normalized in part.
-pub fn normalize(value: &mut Value, message: &Message) -> Result<Vec<String>, Mismatch> {
+pub fn normalize<'a>(value: &mut Value, of: impl Into<ObjectType<'a>>) -> Result<Vec<String>, Mismatch> {
     let mut unknown = Vec::new();
-    normalize_struct(value, message, &Path::Top, &mut unknown)?;
+    match of.into() {
+        ObjectType::BuiltIn(message) => normalize_struct(value, message, &Path::Top, &mut unknown)?,
+        ObjectType::Custom(version) => version.schema.prune_object(value, &mut unknown)?,
+    }
     Ok(unknown)
 }
 
@@ -34,19 +41,25 @@ pub fn normalize(value: &mut Value, message: &Message) -> Result<Vec<String>, Mi
 ///
 /// # Errors
 /// The first value that does not fit its type.
-pub fn check(value: &Value, message: &Message) -> Result<Vec<String>, Mismatch> {
-    normalize(&mut value.clone(), message)
+pub fn check<'a>(value: &Value, of: impl Into<ObjectType<'a>>) -> Result<Vec<String>, Mismatch> {
+    normalize(&mut value.clone(), of)
 }
 
 /// The place of a value. It becomes a text only if it is reported.
-enum Path<'a> {
+pub(crate) enum Path<'a> {
     Top,
     Field(&'a Self, &'a str),
     Index(&'a Self, usize),
 }
 
 impl Path<'_> {
-    fn expected(&self, description: &str) -> Mismatch {
+    pub(crate) fn report_unknown(&self, unknown: &mut Vec<String>) {
+        if unknown.len() < UNKNOWN_MAX {
+            unknown.push(self.to_string());
+        }
+    }
+
+    pub(crate) fn expected(&self, description: &str) -> Mismatch {
         Mismatch { path: self.to_string(), message: format!("expected {description}") }
     }
 }
@@ -62,7 +75,7 @@ impl fmt::Display for Path<'_> {
     }
 }
 
-fn normalize_struct(
+pub(crate) fn normalize_struct(
     value: &mut Value,
     message: &Message,
     path: &Path<'_>,
@@ -77,9 +90,7 @@ fn normalize_struct(
                 *value = Value::Null;
             }
         } else {
-            if unknown.len() < UNKNOWN_MAX {
-                unknown.push(path.to_string());
-            }
+            path.report_unknown(unknown);
             *value = Value::Null;
         }
     }
@@ -97,10 +108,11 @@ fn normalize_field(
         if value.is_null() {
             *value = zero(Shape::One, field.kind);
         }
-        match field.message() {
-            Some(message) => normalize_struct(value, message, path, unknown),
-            None if value.is_null() => Ok(()),
-            None => scalar::normalize(value, field.kind).map_err(|description| path.expected(description)),
+        match field.kind {
+            Type::Message(name) => normalize_struct(value, Message::named(name), path, unknown),
+            Type::SchemaOr(alternative) => normalize_schema_or(value, alternative, path),
+            _ if value.is_null() => Ok(()),
+            kind => scalar::normalize(value, kind).map_err(|description| path.expected(description)),
         }
     };
     match (field.shape, value) {
@@ -114,6 +126,21 @@ fn normalize_field(
         }
         (Shape::List, _) => Err(path.expected("a list")),
         (Shape::Map, _) => Err(path.expected("an object")),
+    }
+}
+
+/// As in Kubernetes, unknown fields in such a value are dropped without a report.
+fn normalize_schema_or(value: &mut Value, alternative: Alternative, path: &Path<'_>) -> Result<(), Mismatch> {
+    let normalize_schema = |value: &mut Value, path: &Path<'_>| {
+        normalize_struct(value, Message::named(JSON_SCHEMA), path, &mut Vec::new())
+    };
+    match (alternative, value) {
+        (Alternative::Flag, Value::Bool(_)) => Ok(()),
+        (Alternative::Texts, Value::Array(items)) if items.iter().all(Value::is_string) => Ok(()),
+        (Alternative::Schemas, Value::Array(items)) => {
+            items.iter_mut().enumerate().try_for_each(|(index, item)| normalize_schema(item, &Path::Index(path, index)))
+        }
+        (_, value) => normalize_schema(value, path),
     }
 }
 

@@ -42,7 +42,9 @@ fn schema_of(field: &Field) -> Value {
         Type::Time | Type::MicroTime => json!({"type": "string", "format": "date-time"}),
         Type::Quantity => json!({"oneOf": [{"type": "string"}, {"type": "number"}]}),
         Type::IntOrText => json!({"format": "int-or-string", "oneOf": [{"type": "integer"}, {"type": "string"}]}),
-        Type::Any => json!({"type": "object"}),
+        Type::Any | Type::Empty => json!({"type": "object"}),
+        Type::Float => json!({"type": "number", "format": "double"}),
+        Type::Json | Type::SchemaOr(_) => json!({}),
         Type::Message(name) => json!({"allOf": [reference(name)]}),
     };
     let mut schema = match field.shape {

@@ -1,7 +1,7 @@
 //! Reads the bodies that Go clients send as protobuf.
 
 use crate::normalize::{Mismatch, normalize};
-use crate::table::{Field, Message, Shape, Type};
+use crate::table::{Alternative, Field, JSON_SCHEMA, Message, Shape, Type};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
@@ -14,6 +14,10 @@ pub const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 const MAGIC: &[u8] = b"k8s\0";
 /// How many fields a body may have. Each needs many times its size as JSON.
 const FIELDS_MAX: usize = 100_000;
+/// The same for a definition. Go sends about 15 zeros with each of its schemas.
+const DEFINITION_FIELDS_MAX: usize = 500_000;
+/// How many levels the JSON of a body may have.
+const DEPTH_MAX: usize = 100;
 
 /// Why a body cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,8 +26,11 @@ pub enum ProtobufError {
     #[error("the body is not protobuf of Kubernetes")]
     Malformed,
     /// It has too many fields.
-    #[error("the body has more than {FIELDS_MAX} fields")]
+    #[error("the body has too many fields")]
     TooLarge,
+    /// Its values are nested too deeply.
+    #[error("the body has more than {DEPTH_MAX} levels")]
+    TooDeep,
     /// The table lacks its kind.
     #[error("the kind {0:?} is not known")]
     UnknownKind(String),
@@ -64,11 +71,14 @@ impl<'a> Wire<'a> {
 /// # Errors
 /// If the body is damaged, or of an unknown kind.
 pub fn decode(body: &[u8]) -> Result<Value, ProtobufError> {
-    let mut reader = Reader { fields_left: FIELDS_MAX };
+    let mut reader = Reader { fields_left: FIELDS_MAX, depth: 1 };
     let [type_meta, raw] = reader.first(body.strip_prefix(MAGIC).ok_or(ProtobufError::Malformed)?)?;
     let [api_version, kind] = reader.first(type_meta.bytes()?)?;
     let (api_version, kind) = (api_version.text()?, kind.text()?);
     let message = Message::find(api_version, kind).ok_or_else(|| ProtobufError::UnknownKind(kind.to_owned()))?;
+    if kind == crate::custom::KIND {
+        reader.fields_left = DEFINITION_FIELDS_MAX;
+    }
     let mut object = Map::new();
     reader.message(raw.bytes()?, message, &[], &mut object)?;
     object.extend([("apiVersion".to_owned(), api_version.into()), ("kind".to_owned(), kind.into())]);
@@ -77,9 +87,10 @@ pub fn decode(body: &[u8]) -> Result<Value, ProtobufError> {
     Ok(object)
 }
 
-/// No type of the table contains itself, so the depth of a body needs no limit.
 struct Reader {
     fields_left: usize,
+    /// How many objects and lists surround the value that is being read.
+    depth: usize,
 }
 
 impl Reader {
@@ -125,18 +136,62 @@ impl Reader {
                 continue;
             }
             let place = object.entry(field.name).or_insert(Value::Null);
-            match (field.shape, place) {
-                (Shape::One, place) => *place = self.value(wire, field.kind)?,
-                (Shape::List, Value::Array(items)) => items.extend(self.elements(wire, field.kind)?),
-                (Shape::List, place) => *place = self.elements(wire, field.kind)?.into(),
-                (Shape::Map, place) => {
-                    let [key, value] = self.first(wire.bytes()?)?;
-                    place[key.text()?] =
-                        if field.kind == Type::Any { self.texts(value)? } else { self.value(value, field.kind)? };
-                }
+            if field.shape == Shape::One {
+                *place = self.value(wire, field.kind)?;
+            } else {
+                self.nested(|reader| reader.add_element(wire, field, place))?;
             }
         }
         Ok(())
+    }
+
+    /// Reads the content of an object or a list.
+    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, ProtobufError>) -> Result<T, ProtobufError> {
+        if self.depth == DEPTH_MAX {
+            return Err(ProtobufError::TooDeep);
+        }
+        self.depth += 1;
+        let content = read(self);
+        self.depth -= 1;
+        content
+    }
+
+    fn add_element(&mut self, wire: Wire<'_>, field: &Field, place: &mut Value) -> Result<(), ProtobufError> {
+        match (field.shape, place) {
+            (Shape::Map, place) => {
+                let [key, value] = self.first(wire.bytes()?)?;
+                place[key.text()?] =
+                    if field.kind == Type::Any { self.texts(value)? } else { self.value(value, field.kind)? };
+            }
+            (_, Value::Array(items)) => items.extend(self.elements(wire, field.kind)?),
+            (_, place) => *place = self.elements(wire, field.kind)?.into(),
+        }
+        Ok(())
+    }
+
+    /// A message with one field for a schema and one for its alternative.
+    fn schema_or(&mut self, wire: Wire<'_>, alternative: Alternative) -> Result<Value, ProtobufError> {
+        let schema = Type::Message(JSON_SCHEMA);
+        let (of_schema, of_other) = if alternative == Alternative::Flag { (2, 1) } else { (1, 2) };
+        let fields = self.fields(wire.bytes()?)?;
+        if let Some((_, wire)) = fields.iter().rfind(|(number, _)| *number == of_schema) {
+            return self.value(*wire, schema);
+        }
+        let mut others = fields.into_iter().filter(|(number, _)| *number == of_other).map(|(_, wire)| wire);
+        match alternative {
+            Alternative::Flag => self.value(others.next_back().unwrap_or(Wire::Number(0)), Type::Flag),
+            Alternative::Texts => others.map(Wire::text).collect(),
+            Alternative::Schemas => self.nested(|reader| others.map(|wire| reader.value(wire, schema)).collect()),
+        }
+    }
+
+    /// JSON in the first field of a message.
+    fn json(&mut self, wire: Wire<'_>) -> Result<Value, ProtobufError> {
+        let value = match self.first::<1>(wire.bytes()?)?[0].bytes()? {
+            [] => Value::Null,
+            json => serde_json::from_slice(json).map_err(|_| ProtobufError::Malformed)?,
+        };
+        if self.depth + depth_of(&value) > DEPTH_MAX { Err(ProtobufError::TooDeep) } else { Ok(value) }
     }
 
     /// One element of a list, or several numbers that are packed.
@@ -182,16 +237,24 @@ impl Reader {
                 let [is_text, number, text] = self.first(wire.bytes()?)?;
                 if is_text.number()? == 0 { number.number()?.into() } else { text.text()?.into() }
             }
-            Type::Any => match self.first::<1>(wire.bytes()?)?[0].bytes()? {
-                [] => Value::Null,
-                json => serde_json::from_slice(json).map_err(|_| ProtobufError::Malformed)?,
-            },
+            Type::Any | Type::Json => self.json(wire)?,
+            Type::Float => f64::from_le_bytes(wire.bytes()?.try_into().map_err(|_| ProtobufError::Malformed)?).into(),
+            Type::Empty => Map::new().into(),
+            Type::SchemaOr(alternative) => self.schema_or(wire, alternative)?,
             Type::Message(name) => {
                 let mut object = Map::new();
-                self.message(wire.bytes()?, Message::named(name), &[], &mut object)?;
+                self.nested(|reader| reader.message(wire.bytes()?, Message::named(name), &[], &mut object))?;
                 object.into()
             }
         })
+    }
+}
+
+fn depth_of(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth_of).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth_of).max().unwrap_or(0),
+        _ => 0,
     }
 }
 

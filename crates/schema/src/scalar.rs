@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::alphabet::STANDARD;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use jiff::Timestamp;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// Like Go, this accepts unused bits that are not zero.
 const BASE64: GeneralPurpose =
@@ -17,7 +17,13 @@ const ZERO_TIME: Timestamp = Timestamp::constant(-62_135_596_800, 0);
 /// Respells a value that is not null. The error is a description of the values that the type allows.
 pub(crate) fn normalize(value: &mut Value, kind: Type) -> Result<(), &'static str> {
     *value = match kind {
-        Type::Any | Type::Message(_) => return Ok(()),
+        Type::Any | Type::Message(_) | Type::SchemaOr(_) => return Ok(()),
+        Type::Float if !value.is_number() => return Err("a number"),
+        Type::Float | Type::Json => {
+            respell_numbers(value);
+            return Ok(());
+        }
+        Type::Empty => value.as_object().map(|_| Map::new()).ok_or("an object")?.into(),
         Type::Text | Type::IntOrText if value.is_string() => return Ok(()),
         Type::Text => return Err("a string"),
         Type::Flag => value.as_bool().ok_or("true or false")?.into(),
@@ -32,6 +38,19 @@ pub(crate) fn normalize(value: &mut Value, kind: Type) -> Result<(), &'static st
     Ok(())
 }
 
+/// Turns numbers such as 3.0 into integers, at any depth.
+pub(crate) fn respell_numbers(value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(respell_numbers),
+        Value::Object(fields) => fields.values_mut().for_each(respell_numbers),
+        _ => {
+            if let Some(whole) = int64(value) {
+                *value = whole.into();
+            }
+        }
+    }
+}
+
 pub(crate) fn int64(value: &Value) -> Option<i64> {
     let is_integer = |number: &f64| number.fract() == 0.0 && number.abs() < i64::MAX as f64;
     value.as_i64().or_else(|| value.as_f64().filter(is_integer).map(|number| number as i64))
@@ -41,7 +60,7 @@ fn int32(value: &Value) -> Option<i32> {
     int64(value)?.try_into().ok()
 }
 
-fn bytes(value: &Value) -> Option<String> {
+pub(crate) fn bytes(value: &Value) -> Option<String> {
     Some(BASE64.encode(BASE64.decode(value.as_str()?.replace(['\r', '\n'], "")).ok()?))
 }
 
@@ -56,7 +75,7 @@ fn amount(value: &Value) -> Option<String> {
 }
 
 /// A time in UTC with so many digits of a second. If that is not 0, the text must have as many.
-fn time(value: &Value, digits: usize) -> Option<Value> {
+pub(crate) fn time(value: &Value, digits: usize) -> Option<Value> {
     let text = value.as_str()?;
     // The parser accepts more forms than RFC 3339 has.
     let form = text.replace(|char: char| char.is_ascii_digit(), "0");

@@ -5,6 +5,10 @@ use std::sync::LazyLock;
 
 static MESSAGES: LazyLock<BTreeMap<&str, Message>> = LazyLock::new(|| read(include_str!("kubernetes.txt")));
 
+/// The only type that contains itself.
+pub(crate) const JSON_SCHEMA: &str = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps";
+pub(crate) const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
+
 /// A type with fields.
 #[derive(Debug)]
 pub struct Message {
@@ -83,7 +87,22 @@ pub(crate) enum Type {
     IntOrText,
     /// Any JSON.
     Any,
+    Float,
+    /// Any JSON, where null is a value too.
+    Json,
+    /// A struct without fields.
+    Empty,
+    /// A JSON schema, or a value of another form.
+    SchemaOr(Alternative),
     Message(&'static str),
+}
+
+/// The form that a keyword of a JSON schema can have in place of a schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Alternative {
+    Schemas,
+    Flag,
+    Texts,
 }
 
 impl Message {
@@ -95,6 +114,10 @@ impl Message {
             return MESSAGES.get("io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions");
         }
         let (group, version) = api_version.split_once('/').unwrap_or(("core", api_version));
+        if group == "apiextensions.k8s.io" {
+            let name = format!("io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.{version}.{name}");
+            return MESSAGES.get(name.as_str());
+        }
         let package = if group == "rbac.authorization.k8s.io" { "rbac" } else { group.trim_end_matches(".k8s.io") };
         MESSAGES.get(format!("io.k8s.api.{package}.{version}.{name}").as_str())
     }
@@ -188,6 +211,12 @@ fn read_type(word: &'static str) -> Type {
         "quantity" => Type::Quantity,
         "int-or-string" => Type::IntOrText,
         "any" => Type::Any,
+        "double" => Type::Float,
+        "json" => Type::Json,
+        "empty" => Type::Empty,
+        "schema-or-list" => Type::SchemaOr(Alternative::Schemas),
+        "schema-or-bool" => Type::SchemaOr(Alternative::Flag),
+        "schema-or-strings" => Type::SchemaOr(Alternative::Texts),
         name => Type::Message(name),
     }
 }
@@ -229,11 +258,12 @@ mod tests {
         }
     }
 
-    /// The functions that follow a type have no limit of their own on their recursion.
+    /// The depth of other values is bounded by their type.
     #[test]
-    fn no_type_contains_itself() {
+    fn only_a_json_schema_contains_itself() {
         fn is_within(message: &Message, levels: usize) -> bool {
-            levels > 0 && message.fields.iter().filter_map(Field::message).all(|inner| is_within(inner, levels - 1))
+            let mut inner = message.fields.iter().filter_map(Field::message).filter(|inner| inner.name != JSON_SCHEMA);
+            levels > 0 && inner.all(|inner| is_within(inner, levels - 1))
         }
         assert!(MESSAGES.values().all(|message| is_within(message, 16)));
     }

@@ -13,7 +13,8 @@ pub(super) fn applied_fields(value: &Value, node: Node<'_>) -> Result<FieldSet, 
         let [value] = part.values[..] else { return Err(describe_step(&step)) };
         let mut child = applied_fields(value, part.node).map_err(|path| describe_step(&step) + &path)?;
         let is_empty = value.is_null() || value.as_object().is_some_and(Map::is_empty);
-        child.is_member = is_empty || matches!(part.node, Node::Leaf) || !matches!(node, Node::Struct(_));
+        child.is_member =
+            is_empty || part.node.is_leaf(value) || !step.strip_prefix("f:").is_some_and(|name| node.declares(name));
         set.put(&step, child);
     }
     Ok(set)
@@ -31,7 +32,7 @@ impl Changes {
     pub(super) fn between(old: &Value, new: &Value, node: Node<'_>) -> Self {
         let mut changes = Self::default();
         let (mut old_parts, new_parts) = (node.parts(old), node.parts(new));
-        if matches!(node, Node::Leaf) {
+        if node.is_leaf(old) || node.is_leaf(new) {
             changes.modified.is_member = !is_equal(old, new);
         }
         for (step, new) in new_parts {

@@ -1,37 +1,36 @@
 //! Merges an applied value into the live one, and removes the fields that its manager no longer applies.
 
-use super::node::{Node, element_step};
+use super::node::Node;
 use super::set::{FieldSet, field_step};
-use crate::table::{Field, Message};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A null replaces a leaf. For a value with parts, it only says that the manager applies none of them.
 pub(super) fn merge(live: &mut Value, applied: &Value, node: Node<'_>) {
     match (node, &mut *live, applied) {
-        (Node::Struct(_) | Node::Map(_), Value::Object(fields), Value::Object(wanted)) => {
+        (_, Value::Object(fields), Value::Object(wanted)) if node.has_fields() => {
             for (name, value) in wanted {
                 merge(fields.entry(name).or_insert(Value::Null), value, node.child(name));
             }
         }
-        (Node::List(field), Value::Array(items), Value::Array(wanted)) => {
-            *items = merge_list(std::mem::take(items), wanted, field);
+        (_, Value::Array(items), Value::Array(wanted)) if node.has_elements() => {
+            *items = merge_list(std::mem::take(items), wanted, node);
         }
-        (Node::Struct(_) | Node::Map(_), Value::Object(fields), Value::Null) if !fields.is_empty() => {}
-        (Node::List(_), Value::Array(_), Value::Null) => {}
+        (_, Value::Object(fields), Value::Null) if node.has_fields() && !fields.is_empty() => {}
+        (_, Value::Array(_), Value::Null) if node.has_elements() => {}
         _ => live.clone_from(applied),
     }
 }
 
 /// The applied elements keep their order, and so do the others. Before each applied element come the others that precede the
 /// next applied one in the live list. An applied element replaces live ones that share their key.
-fn merge_list(live: Vec<Value>, applied: &[Value], field: &Field) -> Vec<Value> {
-    let steps: Vec<String> = applied.iter().map(|element| element_step(field, element)).collect();
+fn merge_list(live: Vec<Value>, applied: &[Value], list: Node<'_>) -> Vec<Value> {
+    let steps: Vec<String> = applied.iter().map(|element| list.element_step(element)).collect();
     let is_applied: BTreeSet<&String> = steps.iter().collect();
     let mut shared = BTreeMap::new();
     let mut others = Vec::new();
     for (place, element) in live.into_iter().enumerate() {
-        let step = element_step(field, &element);
+        let step = list.element_step(&element);
         if is_applied.contains(&step) {
             shared.entry(step).and_modify(|(_, value)| *value = Value::Null).or_insert((place, element));
         } else {
@@ -54,7 +53,7 @@ fn merge_list(live: Vec<Value>, applied: &[Value], field: &Field) -> Vec<Value> 
             places.next();
             element = live;
         }
-        merge(&mut element, wanted, Node::List(field).child(""));
+        merge(&mut element, wanted, list.child(""));
         merged.push(element);
     }
     merged.extend(others.map(|(_, other)| other));
@@ -70,27 +69,23 @@ pub(super) fn prune(value: &mut Value, node: Node<'_>, last: &FieldSet, owned: &
     let keeps = |step: &str, name: &str, value: &mut Value| {
         let Some(last) = last.child(step) else { return true };
         let owned = owned.child(step).unwrap_or(&nothing);
-        let is_dropped = match (node, node.child(name)) {
-            (Node::Struct(_), Node::Leaf) => owned.is_empty(),
-            (Node::Struct(message), _) => owned.is_empty() && is_optional(message, name),
-            _ => last.is_member && !owned.is_member,
+        let is_dropped = if node.declares(name) {
+            owned.is_empty() && node.is_removed_whole(name)
+        } else {
+            last.is_member && !owned.is_member
         };
         if !is_dropped {
             prune(value, node.child(name), last, owned);
         }
         !is_dropped
     };
-    match (node, value) {
-        (Node::Struct(_) | Node::Map(_), Value::Object(fields)) => {
+    match value {
+        Value::Object(fields) if node.has_fields() => {
             fields.retain(|name, value| keeps(&field_step(name), name, value));
         }
-        (Node::List(field), Value::Array(items)) => {
-            items.retain_mut(|item| keeps(&element_step(field, item), "", item))
+        Value::Array(items) if node.has_elements() => {
+            items.retain_mut(|item| keeps(&node.element_step(item), "", item))
         }
         _ => {}
     }
-}
-
-fn is_optional(message: &Message, name: &str) -> bool {
-    message.field(name).is_some_and(|field| field.is_pointer)
 }

@@ -14,7 +14,7 @@ mod set;
 mod tests;
 
 use crate::normalize::{check, normalize};
-use crate::table::Message;
+use crate::object_type::ObjectType;
 use compare::{Changes, applied_fields};
 use entries::{Entries, Entry, FIELD, Operation, Owner};
 use node::Node;
@@ -25,7 +25,7 @@ pub use error::{ApplyError, Conflict};
 
 /// The metadata that can have an owner. The rest belongs to the server.
 const OWNED_METADATA: [&str; 5] = ["f:labels", "f:annotations", "f:finalizers", "f:ownerReferences", "f:generateName"];
-/// The metadata that a write of the status can change.
+/// The metadata that a write of the status of a built-in kind can change.
 const STATUS_METADATA: [&str; 2] = ["f:labels", "f:annotations"];
 /// The owner of the fields of an object that has no managers at its first apply.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
@@ -45,20 +45,26 @@ pub struct Manager<'a> {
 
 impl Manager<'_> {
     /// Leaves the paths that this manager can own.
-    fn restrict(&self, fields: &mut FieldSet) {
+    fn restrict(&self, fields: &mut FieldSet, of: ObjectType<'_>) {
         let is_status = self.subresource == "status";
+        let (status_metadata, has_status) = match of {
+            ObjectType::BuiltIn(_) => (&STATUS_METADATA[..], true),
+            ObjectType::Custom(version) => (&[][..], version.has_status),
+        };
         let mut metadata = fields.take("f:metadata");
         metadata.is_member = false;
-        metadata.retain(|step| if is_status { &STATUS_METADATA[..] } else { &OWNED_METADATA }.contains(&step));
-        fields.retain(|step| !matches!(step, "f:apiVersion" | "f:kind") && (step == "f:status") == is_status);
+        metadata.retain(|step| if is_status { status_metadata } else { &OWNED_METADATA }.contains(&step));
+        fields.retain(|step| {
+            !matches!(step, "f:apiVersion" | "f:kind") && (has_status && step == "f:status") == is_status
+        });
         fields.put("f:metadata", metadata);
     }
 
     /// The differences in the fields that this manager can own.
-    fn changes(&self, old: &Value, new: &Value, message: &Message) -> Changes {
-        let mut changes = Changes::between(old, new, Node::Struct(message));
+    fn changes(&self, old: &Value, new: &Value, of: ObjectType<'_>) -> Changes {
+        let mut changes = Changes::between(old, new, Node::root(of));
         for fields in [&mut changes.added, &mut changes.modified, &mut changes.removed] {
-            self.restrict(fields);
+            self.restrict(fields, of);
         }
         changes
     }
@@ -69,20 +75,21 @@ impl Manager<'_> {
 ///
 /// # Errors
 /// If `applied` does not fit its type, or if it changes fields of other managers without `force`.
-pub fn apply(
+pub fn apply<'a>(
     live: Option<&Value>,
     applied: &Value,
-    message: &Message,
+    of: impl Into<ObjectType<'a>>,
     manager: &Manager<'_>,
     force: bool,
 ) -> Result<Value, ApplyError> {
-    let mut fields = fields_to_apply(applied, message)?;
-    manager.restrict(&mut fields);
-    let before = comparable(live, message);
+    let of = of.into();
+    let mut fields = fields_to_apply(applied, of)?;
+    manager.restrict(&mut fields, of);
+    let before = comparable(live, of);
     let mut entries = live.map(entries::read).unwrap_or_default();
     if entries.is_empty() {
         let first = Manager { name: BEFORE_FIRST_APPLY, ..*manager };
-        record_update(&mut entries, &comparable(None, message), &before, message, &first);
+        record_update(&mut entries, &comparable(None, of), &before, of, &first);
     }
     let owner = Owner::new(Operation::Apply, manager);
     let last = entries.remove(&owner).unwrap_or_default();
@@ -90,17 +97,17 @@ pub fn apply(
     entries.values().for_each(|entry| owned.add(&entry.fields));
 
     let mut object = live.cloned().unwrap_or_else(|| json!({}));
-    merge::merge(&mut object, applied, Node::Struct(message));
-    merge::prune(&mut object, Node::Struct(message), &last.fields, &owned);
+    merge::merge(&mut object, applied, Node::root(of));
+    merge::prune(&mut object, Node::root(of), &last.fields, &owned);
     // As in Kubernetes, the applied spelling counts: `0.5` conflicts with another manager's `500m`.
-    let Changes { modified, removed, .. } = manager.changes(&before, &comparable(Some(&object), message), message);
+    let Changes { modified, removed, .. } = manager.changes(&before, &comparable(Some(&object), of), of);
     if !force {
-        refuse_conflicts(&entries, &modified, &before, message, manager)?;
+        refuse_conflicts(&entries, &modified, &before, of, manager)?;
     }
-    normalize(&mut object, message).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
+    normalize(&mut object, of).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
 
     // An applied zero that is not stored adds nothing, so several managers can share it.
-    let added = manager.changes(&before, &comparable(Some(&object), message), message).added;
+    let added = manager.changes(&before, &comparable(Some(&object), of), of).added;
     let changed = Changes { added, modified, removed }.all();
     for entry in entries.values_mut() {
         entry.fields.remove(&changed);
@@ -114,15 +121,15 @@ pub fn apply(
     Ok(object)
 }
 
-fn fields_to_apply(applied: &Value, message: &Message) -> Result<FieldSet, ApplyError> {
-    let unknown = check(applied, message).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
+fn fields_to_apply(applied: &Value, of: ObjectType<'_>) -> Result<FieldSet, ApplyError> {
+    let unknown = check(applied, of).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
     if let Some(path) = unknown.first() {
         return Err(ApplyError::Invalid(format!(".{path}: field not declared in schema")));
     }
     if !applied["metadata"][FIELD].is_null() {
         return Err(ApplyError::Invalid("metadata.managedFields must be nil".to_owned()));
     }
-    applied_fields(applied, Node::Struct(message))
+    applied_fields(applied, Node::root(of))
         .map_err(|path| ApplyError::Invalid(format!("{path}: duplicate entries for this key")))
 }
 
@@ -131,12 +138,12 @@ fn refuse_conflicts(
     others: &Entries,
     modified: &FieldSet,
     live: &Value,
-    message: &Message,
+    of: ObjectType<'_>,
     manager: &Manager<'_>,
 ) -> Result<(), ApplyError> {
     let mut modified = modified.clone();
     if manager.name == last_applied::MANAGER
-        && let Some(own) = last_applied::unchanged_fields(live, Node::Struct(message), manager.api_version)
+        && let Some(own) = last_applied::unchanged_fields(live, Node::root(of), manager.api_version)
     {
         modified.remove(&own);
     }
@@ -153,10 +160,16 @@ fn refuse_conflicts(
 ///
 /// # Errors
 /// If `new` or its metadata is no object.
-pub fn update(live: Option<&Value>, new: &mut Value, message: &Message, manager: &Manager<'_>) -> Result<(), String> {
+pub fn update<'a>(
+    live: Option<&Value>,
+    new: &mut Value,
+    of: impl Into<ObjectType<'a>>,
+    manager: &Manager<'_>,
+) -> Result<(), String> {
     if !new.is_object() || new.get("metadata").is_some_and(|metadata| !metadata.is_object()) {
         return Err("expected an object whose metadata is an object".to_owned());
     }
+    let of = of.into();
     let is_whole = manager.subresource.is_empty();
     let is_cleared = is_whole && new["metadata"][FIELD] == json!([{}]);
     let mut entries = if is_whole { entries::read(new) } else { Entries::new() };
@@ -164,15 +177,15 @@ pub fn update(live: Option<&Value>, new: &mut Value, message: &Message, manager:
         entries = live.map(entries::read).unwrap_or_default();
     }
     if live.is_none() || !entries.is_empty() {
-        record_update(&mut entries, &comparable(live, message), &comparable(Some(new), message), message, manager);
+        record_update(&mut entries, &comparable(live, of), &comparable(Some(new), of), of, manager);
         entries::limit_updates(&mut entries);
     }
     entries::write(new, &entries);
     Ok(())
 }
 
-fn record_update(entries: &mut Entries, old: &Value, new: &Value, message: &Message, manager: &Manager<'_>) {
-    let changes = manager.changes(old, new, message);
+fn record_update(entries: &mut Entries, old: &Value, new: &Value, of: ObjectType<'_>, manager: &Manager<'_>) {
+    let changes = manager.changes(old, new, of);
     let mut written = changes.added.clone();
     written.add(&changes.modified);
     let changed = changes.all();
@@ -188,9 +201,11 @@ fn record_update(entries: &mut Entries, old: &Value, new: &Value, message: &Mess
 }
 
 /// An object in the form in which Kubernetes compares it. A creation starts from an empty one.
-fn comparable(object: Option<&Value>, message: &Message) -> Value {
+fn comparable(object: Option<&Value>, of: ObjectType<'_>) -> Value {
     let mut object = object.cloned().unwrap_or_else(|| json!({}));
-    node::add_zeros(&mut object, message);
+    if let ObjectType::BuiltIn(message) = of {
+        node::add_zeros(&mut object, message);
+    }
     object
 }
 

@@ -2,8 +2,10 @@
 
 use super::set::{field_step, key_step, value_step};
 use crate::conform::zero;
+use crate::custom::schema::{JsonType, ListType, Schema};
+use crate::object_type::ObjectType;
 use crate::scalar::int64;
-use crate::table::{Field, Message, Ownership, Shape, Type};
+use crate::table::{Field, Message, OBJECT_META, Ownership, Shape, Type};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -16,6 +18,12 @@ pub(super) enum Node<'a> {
     Map(&'a Field),
     /// A set, or a list with keys.
     List(&'a Field),
+    /// An object of a custom resource that is not atomic.
+    CustomObject(&'a Schema),
+    /// A set or a list with keys in a custom resource.
+    CustomList(&'a Schema),
+    /// No schema describes it. An object is a map, and any other value is a leaf.
+    Deduced,
 }
 
 /// The values that one step leads to. There are several if a list has a key more than once.
@@ -25,6 +33,22 @@ pub(super) struct Part<'a, 'v> {
 }
 
 impl<'a> Node<'a> {
+    pub(super) fn root(of: ObjectType<'a>) -> Self {
+        match of {
+            ObjectType::BuiltIn(message) => Self::Struct(message),
+            ObjectType::Custom(version) => Self::CustomObject(&version.schema),
+        }
+    }
+
+    fn custom(schema: &'a Schema) -> Self {
+        match schema.kind {
+            Some(JsonType::Object) if !schema.is_atomic_map => Self::CustomObject(schema),
+            Some(JsonType::Array) if schema.list_type != ListType::Atomic => Self::CustomList(schema),
+            None if !schema.is_int_or_string => Self::Deduced,
+            _ => Self::Leaf,
+        }
+    }
+
     fn of(field: &'a Field) -> Self {
         match (&field.ownership, field.shape) {
             (Ownership::Atomic, _) => Self::Leaf,
@@ -44,6 +68,62 @@ impl<'a> Node<'a> {
             Self::Leaf => Self::Leaf,
             Self::Struct(message) => message.field(name).map_or(Self::Leaf, Self::of),
             Self::Map(field) | Self::List(field) => Self::element_of(field),
+            Self::CustomObject(schema) if schema.is_resource && name == "metadata" => {
+                Self::Struct(Message::named(OBJECT_META))
+            }
+            Self::CustomObject(schema) => schema.field(name).map_or(Self::Deduced, Self::custom),
+            Self::CustomList(schema) if schema.list_type == ListType::Set => Self::Leaf,
+            Self::CustomList(schema) => schema.items.as_deref().map_or(Self::Deduced, Self::custom),
+            Self::Deduced => Self::Deduced,
+        }
+    }
+
+    /// Whether the fields of an object of this type are parts.
+    pub(super) fn has_fields(self) -> bool {
+        matches!(self, Self::Struct(_) | Self::Map(_) | Self::CustomObject(_) | Self::Deduced)
+    }
+
+    /// Whether the elements of a list of this type are parts.
+    pub(super) fn has_elements(self) -> bool {
+        matches!(self, Self::List(_) | Self::CustomList(_))
+    }
+
+    pub(super) fn is_leaf(self, value: &Value) -> bool {
+        match self {
+            Self::Leaf => true,
+            Self::Deduced => !value.is_object(),
+            Self::CustomObject(_) => !value.is_object() && !value.is_null(),
+            Self::CustomList(_) => !value.is_array() && !value.is_null(),
+            Self::Struct(_) | Self::Map(_) | Self::List(_) => false,
+        }
+    }
+
+    /// Whether the type names this field. Other parts are entries of a map or elements of a list.
+    pub(super) fn declares(self, name: &str) -> bool {
+        match self {
+            Self::Struct(_) => true,
+            Self::CustomObject(schema) => schema.properties.contains_key(name) || schema.is_resource_field(name),
+            _ => false,
+        }
+    }
+
+    /// Whether a declared field is removed with all its parts once no manager owns any of them.
+    pub(super) fn is_removed_whole(self, name: &str) -> bool {
+        match (self, self.child(name)) {
+            (_, Self::Leaf) => true,
+            (Self::Struct(message), _) => message.field(name).is_some_and(|field| field.is_pointer),
+            (_, child) => !matches!(child, Self::Struct(_)),
+        }
+    }
+
+    /// The step to an element of a list.
+    pub(super) fn element_step(self, element: &Value) -> String {
+        match self {
+            Self::List(field) => built_in_step(field, element),
+            Self::CustomList(schema) => {
+                schema.key_of(element).map_or_else(|| value_step(element), |key| key_step(&key))
+            }
+            _ => value_step(element),
         }
     }
 
@@ -51,12 +131,12 @@ impl<'a> Node<'a> {
         let mut parts = BTreeMap::new();
         let mut add =
             |step, node, value| parts.entry(step).or_insert(Part { node, values: Vec::new() }).values.push(value);
-        match (self, value) {
-            (Self::Struct(_) | Self::Map(_), Value::Object(fields)) => {
+        match value {
+            Value::Object(fields) if self.has_fields() => {
                 fields.iter().for_each(|(name, value)| add(field_step(name), self.child(name), value));
             }
-            (Self::List(field), Value::Array(items)) => {
-                items.iter().for_each(|item| add(element_step(field, item), Self::element_of(field), item));
+            Value::Array(items) if self.has_elements() => {
+                items.iter().for_each(|item| add(self.element_step(item), self.child(""), item));
             }
             _ => {}
         }
@@ -64,8 +144,7 @@ impl<'a> Node<'a> {
     }
 }
 
-/// The step to an element of a list.
-pub(super) fn element_step(list: &Field, element: &Value) -> String {
+fn built_in_step(list: &Field, element: &Value) -> String {
     let (Ownership::Keyed(keys), Some(message)) = (&list.ownership, list.message()) else { return value_step(element) };
     let value = |field: &Field| match &element[field.name] {
         Value::Null if field.is_always_encoded => Some(zero(field.shape, field.kind)),

@@ -1,5 +1,5 @@
 use super::*;
-use crate::arbitrary;
+use crate::{Message, arbitrary};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use std::time::{Duration, Instant};

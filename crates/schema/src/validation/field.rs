@@ -5,8 +5,10 @@ use super::syntax::Syntax;
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::RangeInclusive;
+use std::rc::Rc;
 
 const CAUSES_MAX: usize = 100;
 /// How many characters of a value a message quotes.
@@ -20,6 +22,8 @@ pub(super) struct Report {
     /// How often each fault may still occur without being reported, by fingerprint.
     excused: RefCell<BTreeMap<u64, usize>>,
     is_excusing: Cell<bool>,
+    /// During a trial, whether it has found a fault.
+    trial: Cell<Option<bool>>,
 }
 
 impl Report {
@@ -34,16 +38,53 @@ impl Report {
         self.causes.into_inner()
     }
 
-    fn add(&self, fingerprint: u64, cause: impl FnOnce() -> Cause) {
+    /// Runs checks without reporting their faults. Returns whether they found none.
+    pub(super) fn passes(&self, checks: impl FnOnce()) -> bool {
+        let outer = self.trial.replace(Some(false));
+        checks();
+        self.trial.replace(outer) == Some(false)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.causes.borrow().is_empty()
+    }
+
+    /// Whether further faults would change nothing.
+    pub(super) fn is_settled(&self) -> bool {
+        self.trial.get().unwrap_or_else(|| self.causes.borrow().len() == CAUSES_MAX && !self.is_excusing.get())
+    }
+
+    fn add(&self, fingerprint: impl FnOnce() -> u64, cause: impl FnOnce() -> Cause) {
+        self.trial.set(self.trial.get().map(|_| true));
+        if self.is_settled() {
+            return;
+        }
+        let fingerprint = fingerprint();
         let mut excused = self.excused.borrow_mut();
         let mut causes = self.causes.borrow_mut();
         if self.is_excusing.get() {
             *excused.entry(fingerprint).or_default() += 1;
         } else if let Some(count) = excused.get_mut(&fingerprint).filter(|count| **count > 0) {
             *count -= 1;
-        } else if causes.len() < CAUSES_MAX {
+        } else {
             causes.push(cause());
         }
+    }
+}
+
+/// The steps to a field. Paths share their beginnings, so a step costs the same at any depth.
+#[derive(Clone, Default)]
+struct Path(Option<Rc<(Self, String)>>);
+
+impl Path {
+    fn join(&self, step: String) -> Self {
+        Self(Some(Rc::new((self.clone(), step))))
+    }
+}
+
+impl fmt::Display for Path {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.as_deref().map_or(Ok(()), |(outer, step)| write!(formatter, "{outer}{step}"))
     }
 }
 
@@ -51,23 +92,24 @@ impl Report {
 #[derive(Clone)]
 pub(super) struct Field<'a> {
     pub(super) value: &'a Value,
-    path: String,
-    report: &'a Report,
+    path: Path,
+    pub(super) report: &'a Report,
 }
 
 /// Navigation.
 impl<'a> Field<'a> {
     pub(super) fn root(value: &'a Value, report: &'a Report) -> Self {
-        Self { value, path: String::new(), report }
+        Self { value, path: Path::default(), report }
     }
 
     pub(super) fn at(&self, name: &str) -> Self {
-        let path = if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) };
+        let dot = if self.is_root() { "" } else { "." };
+        let path = self.path.join(format!("{dot}{}", cut(name, KEY_MAX)));
         Self { value: &self.value[name], path, report: self.report }
     }
 
     pub(super) fn key(&self, key: &str) -> Self {
-        Self { value: &self.value[key], path: format!("{}[{}]", self.path, cut(key, KEY_MAX)), report: self.report }
+        Self { value: &self.value[key], path: self.path.join(format!("[{}]", cut(key, KEY_MAX))), report: self.report }
     }
 
     /// The same path with another value. Kubernetes reports some faults at a path other than the value's own.
@@ -90,7 +132,11 @@ impl<'a> Field<'a> {
 
     pub(super) fn items(&self) -> impl Iterator<Item = Field<'a>> + use<'a> {
         let (path, report) = (self.path.clone(), self.report);
-        self.elements().enumerate().map(move |(index, value)| Field { value, path: format!("{path}[{index}]"), report })
+        self.elements().enumerate().map(move |(index, value)| Field {
+            value,
+            path: path.join(format!("[{index}]")),
+            report,
+        })
     }
 
     pub(super) fn elements(&self) -> impl Iterator<Item = &'a Value> + use<'a> {
@@ -99,6 +145,10 @@ impl<'a> Field<'a> {
 
     pub(super) fn entries(&self) -> impl Iterator<Item = (&'a str, &'a Value)> + use<'a> {
         self.value.as_object().into_iter().flatten().map(|(key, value)| (key.as_str(), value))
+    }
+
+    pub(super) fn is_root(&self) -> bool {
+        self.path.0.is_none()
     }
 
     pub(super) fn is_set(&self) -> bool {
@@ -127,14 +177,17 @@ impl<'a> Field<'a> {
 impl Field<'_> {
     fn fault(&self, reason: &'static str, detail: &str, heading: impl FnOnce() -> String) {
         // Indexes are left out, so that a value that only moves within its list has the same fault.
-        let mut hasher = DefaultHasher::new();
-        for part in self.path.split(['[', ']']).filter(|part| part.parse::<usize>().is_err()) {
-            part.hash(&mut hasher);
-        }
-        (reason, detail, self.value).hash(&mut hasher);
-        self.report.add(hasher.finish(), || {
+        let fingerprint = || {
+            let mut hasher = DefaultHasher::new();
+            for part in self.path.to_string().split(['[', ']']).filter(|part| part.parse::<usize>().is_err()) {
+                part.hash(&mut hasher);
+            }
+            (reason, detail, self.value).hash(&mut hasher);
+            hasher.finish()
+        };
+        self.report.add(fingerprint, || {
             let message = if detail.is_empty() { heading() } else { format!("{}: {detail}", heading()) };
-            Cause { reason, field: self.path.clone(), message }
+            Cause { reason, field: self.path.to_string(), message }
         });
     }
 
@@ -165,6 +218,15 @@ impl Field<'_> {
 
     pub(super) fn too_long(&self, detail: &str) {
         self.fault("FieldValueTooLong", detail, || "Too long".to_owned());
+    }
+
+    pub(super) fn too_many(&self, most: usize) {
+        self.fault("FieldValueTooMany", &format!("must have at most {most} items"), || "Too many".to_owned());
+    }
+
+    pub(super) fn wrong_type(&self, expected: &str) {
+        let detail = format!("must be of type {expected}");
+        self.fault("FieldValueTypeInvalid", &detail, || format!("Invalid value: {}", self.quoted()));
     }
 
     pub(super) fn duplicate(&self) {

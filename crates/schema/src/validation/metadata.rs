@@ -8,12 +8,17 @@ const OWNERS_MAX: usize = 100;
 const FINALIZERS_MAX: usize = 100;
 /// The finalizers that need no domain.
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDeletion"];
+/// Stands for the kind of a custom resource, whose own kind may have the name of a built-in one.
+pub(super) const CUSTOM: &str = "custom resource";
+/// The same for a resource that is embedded in a custom one.
+pub(super) const EMBEDDED: &str = "embedded resource";
 
 fn name_syntax(kind: &str) -> Syntax {
     match kind {
         "Namespace" | "StatefulSet" => LABEL,
         "Service" => SERVICE_NAME,
         "Role" | "RoleBinding" | "ClusterRole" | "ClusterRoleBinding" | "PodDisruptionBudget" => PATH_SEGMENT,
+        EMBEDDED => PATH_SEGMENT,
         _ => SUBDOMAIN,
     }
 }
@@ -27,7 +32,7 @@ pub(super) fn check(metadata: &Field<'_>, kind: &str) {
         prefix.invalid(syntax.rule);
     }
     let name = metadata.at("name");
-    if !name.is_set() && !prefix.is_set() {
+    if !name.is_set() && !prefix.is_set() && kind != EMBEDDED {
         name.missing("name or generateName is required");
     }
     name.is(syntax);
@@ -84,7 +89,10 @@ fn check_finalizers(finalizers: &Field<'_>, kind: &str) {
     }
     let takes_any_name = matches!(
         kind,
-        "Lease"
+        CUSTOM
+            | EMBEDDED
+            | "CustomResourceDefinition"
+            | "Lease"
             | "PodDisruptionBudget"
             | "RuntimeClass"
             | "ValidatingAdmissionPolicy"

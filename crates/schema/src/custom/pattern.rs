@@ -1,0 +1,194 @@
+//! The patterns of schemas. They are written in Go's dialect of regular expressions.
+
+use regex_automata::meta::Regex;
+use regex_automata::nfa::thompson::WhichCaptures;
+use regex_automata::util::syntax;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+const SOURCE_BYTES_MAX: usize = 32 << 10;
+/// How much memory the patterns of one definition may take together.
+const MEMORY_MAX: usize = 64 << 20;
+/// How deeply groups, repetitions and classes may be nested. The compiler recurses along them.
+const NESTING_MAX: u32 = 64;
+
+#[derive(Debug)]
+pub(crate) struct Pattern {
+    pub(crate) source: String,
+    regex: Regex,
+}
+
+impl Pattern {
+    pub(crate) fn is_match(&self, text: &str) -> bool {
+        self.regex.is_match(text)
+    }
+
+    /// An estimate of the most steps that a search takes for each byte.
+    pub(crate) fn cost(&self) -> usize {
+        1 + self.regex.memory_usage() / 128
+    }
+}
+
+/// Compiles each pattern of a definition once.
+#[derive(Default)]
+pub(crate) struct Patterns {
+    compiled: HashMap<String, Arc<Pattern>>,
+    memory: usize,
+}
+
+impl Patterns {
+    pub(crate) fn compile(&mut self, source: &str) -> Result<Arc<Pattern>, String> {
+        if let Some(pattern) = self.compiled.get(source) {
+            return Ok(Arc::clone(pattern));
+        }
+        if source.len() > SOURCE_BYTES_MAX {
+            return Err(format!("a pattern may have at most {SOURCE_BYTES_MAX} bytes"));
+        }
+        let too_large = || format!("the compiled patterns of a definition may have at most {MEMORY_MAX} bytes");
+        let translated = translate(source);
+        self.memory = self.memory.saturating_add(overhead(&translated));
+        let left = MEMORY_MAX.checked_sub(self.memory).ok_or_else(too_large)?;
+        let built = Regex::builder()
+            .configure(Regex::config().nfa_size_limit(Some(left)).which_captures(WhichCaptures::Implicit))
+            .syntax(syntax::Config::new().octal(true).nest_limit(NESTING_MAX))
+            .build(&translated);
+        let regex = built.map_err(|error| match error.syntax_error() {
+            // The lines before the last one draw the translated pattern.
+            Some(error) => {
+                let error = error.to_string();
+                format!("must be a regular expression: {}", error.rsplit("error: ").next().unwrap_or_default())
+            }
+            None => {
+                self.memory = MEMORY_MAX;
+                too_large()
+            }
+        })?;
+        self.memory += regex.memory_usage();
+        let pattern = Arc::new(Pattern { source: source.to_owned(), regex });
+        self.compiled.insert(source.to_owned(), Arc::clone(&pattern));
+        Ok(pattern)
+    }
+}
+
+/// The share of [`MEMORY_MAX`] that a pattern takes besides its automaton. Unicode classes count too, and more so if case is ignored,
+/// because they are slow to compile even if the automaton is small.
+fn overhead(pattern: &str) -> usize {
+    let unicode_classes = pattern.matches(r"\p").count() + pattern.matches(r"\P").count();
+    let ignores_case = pattern
+        .split("(?")
+        .skip(1)
+        .any(|group| group.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i'));
+    let folded_classes = if ignores_case { unicode_classes + pattern.matches('[').count() } else { 0 };
+    (4 + 16 * unicode_classes + 64 * folded_classes) << 10
+}
+
+/// Rewrites a pattern for Rust. In Go, `\d`, `\s`, `\w` and `\b` know only ASCII, classes have no nesting and no operators, and a
+/// brace that begins no repetition is a literal.
+fn translate(mut rest: &str) -> String {
+    let mut out = String::new();
+    while let Some(next) = take_char(&mut rest) {
+        match next {
+            '\\' if rest.starts_with('Q') => {
+                let (quoted, after) = rest[1..].split_once(r"\E").unwrap_or((&rest[1..], ""));
+                quoted.chars().for_each(|char| push_literal(char, &mut out));
+                rest = after;
+            }
+            '\\' => drop(translate_escape(&mut rest, &mut out)),
+            '[' => translate_class(&mut rest, &mut out),
+            '{' if !begins_repetition(rest) => push_literal('{', &mut out),
+            other => out.push(other),
+        }
+    }
+    out
+}
+
+fn take_char(rest: &mut &str) -> Option<char> {
+    let next = rest.chars().next()?;
+    *rest = &rest[next.len_utf8()..];
+    Some(next)
+}
+
+fn push_literal(char: char, out: &mut String) {
+    if char.is_ascii_punctuation() && !matches!(char, '<' | '>') {
+        out.push('\\');
+    }
+    out.push(char);
+}
+
+fn begins_repetition(rest: &str) -> bool {
+    let is_digit = |char: char| char.is_ascii_digit();
+    let after = rest.trim_start_matches(is_digit);
+    after.len() < rest.len() && after.strip_prefix(',').unwrap_or(after).trim_start_matches(is_digit).starts_with('}')
+}
+
+/// Translates the text after a backslash. Returns whether it stands for a class.
+fn translate_escape(rest: &mut &str, out: &mut String) -> bool {
+    let Some(letter) = take_char(rest) else {
+        out.push('\\');
+        return false;
+    };
+    match letter {
+        'd' => out.push_str("[0-9]"),
+        'D' => out.push_str("[^0-9]"),
+        's' => out.push_str(r"[\t\n\f\r ]"),
+        'S' => out.push_str(r"[^\t\n\f\r ]"),
+        'w' => out.push_str("[0-9A-Za-z_]"),
+        'W' => out.push_str("[^0-9A-Za-z_]"),
+        'b' | 'B' => out.push_str(&format!(r"(?-u:\{letter})")),
+        'p' | 'P' | 'x' if rest.starts_with('{') => {
+            let (argument, after) = rest.split_at(rest.find('}').map_or(rest.len(), |end| end + 1));
+            match argument.strip_prefix("{^") {
+                Some(name) if letter != 'x' => out.extend([if letter == 'p' { r"\P{" } else { r"\p{" }, name]),
+                _ => out.push_str(&format!(r"\{letter}{argument}")),
+            }
+            *rest = after;
+        }
+        'p' | 'P' => out.extend(['\\', letter].into_iter().chain(take_char(rest))),
+        _ if letter.is_ascii_punctuation() => push_literal(letter, out),
+        _ => out.extend(['\\', letter]),
+    }
+    "dDsSwWpP".contains(letter)
+}
+
+/// Translates the text after an opening bracket.
+fn translate_class(rest: &mut &str, out: &mut String) {
+    out.push('[');
+    if let Some(after) = rest.strip_prefix('^') {
+        out.push('^');
+        *rest = after;
+    }
+    let mut is_first = true;
+    let mut can_begin_range = false;
+    let mut ends_range = false;
+    while let Some(next) = take_char(rest) {
+        let is_single = match next {
+            ']' if !is_first => return out.push(']'),
+            '-' if can_begin_range && !rest.starts_with(']') => {
+                out.push('-');
+                (can_begin_range, ends_range) = (false, true);
+                continue;
+            }
+            '[' if !ends_range && named_class(rest).is_some() => {
+                let (name, after) = named_class(rest).unwrap_or_default();
+                out.extend(["[:", name, ":]"]);
+                *rest = after;
+                false
+            }
+            '\\' => !translate_escape(rest, out),
+            other => {
+                push_literal(other, out);
+                true
+            }
+        };
+        can_begin_range = is_single && !ends_range;
+        is_first = false;
+        ends_range = false;
+    }
+}
+
+/// Splits a text that begins like `:alpha:]` into the name and the rest.
+fn named_class(text: &str) -> Option<(&str, &str)> {
+    let text = text.strip_prefix(':')?;
+    let (name, after) = text.split_at(text.find(|char: char| !char.is_ascii_lowercase() && char != '^')?);
+    Some((name, after.strip_prefix(":]")?))
+}
