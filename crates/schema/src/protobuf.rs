@@ -333,6 +333,16 @@ mod tests {
         assert_eq!(decode(&body("apps/v1", "DeleteOptions", &[8, 0])).unwrap()["gracePeriodSeconds"], 0);
     }
 
+    #[test]
+    fn the_depth_of_a_schema_is_limited() {
+        let definition = |levels| {
+            let schema = (0..levels).fold(Vec::new(), |inner, _| field(28, &inner));
+            body("apiextensions.k8s.io/v1", crate::custom::KIND, &field(2, &field(7, &field(4, &field(1, &schema)))))
+        };
+        assert_eq!(depth_of(&decode(&definition(94)).unwrap()), DEPTH_MAX);
+        assert_eq!(decode(&definition(95)), Err(ProtobufError::TooDeep));
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 

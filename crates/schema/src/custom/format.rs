@@ -1,18 +1,16 @@
-//! The formats that Kubernetes checks. It ignores all others.
+//! The formats of texts that Kubernetes checks. It ignores all others, and those of numbers.
 
 use crate::scalar;
 use jiff::civil::Date;
 use regex_automata::meta::Regex;
-use serde_json::Value;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::LazyLock;
 
 /// The keyword `format`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Format {
-    Text { name: &'static str, accepts: fn(&str) -> bool },
-    Int32,
-    Float,
+pub(crate) struct Format {
+    pub(crate) name: &'static str,
+    pub(crate) accepts: Accepts,
 }
 
 /// Whether the whole text matches an expression, which is compiled once.
@@ -27,7 +25,7 @@ macro_rules! is_match {
 
 type Accepts = fn(&str) -> bool;
 
-const TEXT_FORMATS: [(&str, Accepts); 25] = [
+const FORMATS: [(&str, Accepts); 23] = [
     ("bsonobjectid", |text| is_match!(text, "[[:xdigit:]]{24}")),
     ("byte", |text| !text.is_empty() && !text.contains(['\r', '\n']) && scalar::bytes(&text.into()).is_some()),
     ("cidr", is_cidr),
@@ -43,8 +41,6 @@ const TEXT_FORMATS: [(&str, Accepts); 25] = [
     ("isbn", |text| is_isbn10(text) || is_isbn13(text)),
     ("isbn10", is_isbn10),
     ("isbn13", is_isbn13),
-    ("k8s-long-name", |text| text.len() <= 253 && text.split('.').all(is_dns_part)),
-    ("k8s-short-name", |text| text.len() <= 63 && is_dns_part(text)),
     ("mac", is_mac),
     ("rgbcolor", is_rgb_color),
     ("ssn", |text| is_match!(text, "[0-9]{3}[- ][0-9]{2}[- ][0-9]{4}")),
@@ -56,42 +52,13 @@ const TEXT_FORMATS: [(&str, Accepts); 25] = [
 ];
 
 impl Format {
-    /// The format with this name for values of this type. Dashes in a name do not count.
-    pub(super) fn find(name: &str, kind: &str) -> Option<Self> {
-        let letters = |name: &str| name.replace('-', "");
-        match (kind, name) {
-            (_, "") => None,
-            ("integer", "int32") => Some(Self::Int32),
-            ("number", "float") => Some(Self::Float),
-            ("string" | "", _) => {
-                let wanted = letters(name);
-                let (name, accepts) = TEXT_FORMATS.into_iter().find(|(name, _)| letters(name) == wanted)?;
-                Some(Self::Text { name, accepts })
-            }
-            _ => None,
-        }
+    /// The format with this name. Dashes in a name do not count.
+    pub(super) fn find(name: &str) -> Option<Self> {
+        let letters = |name: &'static str| name.chars().filter(|char| *char != '-');
+        let wanted = name.replace('-', "");
+        let (name, accepts) = FORMATS.into_iter().find(|(name, _)| letters(name).eq(wanted.chars()))?;
+        Some(Self { name, accepts })
     }
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Text { name, .. } => name,
-            Self::Int32 => "int32",
-            Self::Float => "float",
-        }
-    }
-
-    /// Values of other types are accepted.
-    pub(crate) fn accepts(self, value: &Value) -> bool {
-        match self {
-            Self::Text { accepts, .. } => value.as_str().is_none_or(accepts),
-            Self::Int32 => value.as_i64().is_none_or(|number| i32::try_from(number).is_ok()),
-            Self::Float => value.as_f64().is_none_or(|number| number.abs() <= f32::MAX.into()),
-        }
-    }
-}
-
-fn is_dns_part(text: &str) -> bool {
-    is_match!(text, "[a-z0-9](?:[-a-z0-9]*[a-z0-9])?")
 }
 
 /// Unlike the standard library, this accepts leading zeros.

@@ -17,6 +17,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod warnings;
+mod write;
 
 pub use column::{Column, SelectableField};
 pub use defaults::fill_definition;
@@ -25,6 +26,7 @@ pub use scale::Scale;
 pub use status::status;
 pub(crate) use status::{APPROVAL, Approval, is_established};
 pub use warnings::warnings;
+pub use write::keep_all_but_status;
 
 use serde_json::Value;
 

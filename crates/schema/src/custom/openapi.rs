@@ -15,6 +15,10 @@ impl Version {
         publish(&mut schema);
         add_resource_fields(&mut schema);
         schema["x-kubernetes-group-version-kind"] = json!([{"group": group, "version": self.name, "kind": self.kind}]);
+        if !self.selectable_fields.is_empty() {
+            let fields = self.selectable_fields.iter().map(|field| json!({"fieldPath": field.name()}));
+            schema["x-kubernetes-selectable-fields"] = fields.collect();
+        }
         add_schema(schemas, Message::named(OBJECT_META));
         schemas.insert(name.clone(), schema);
         name

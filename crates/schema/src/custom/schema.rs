@@ -213,7 +213,7 @@ impl Rules {
         Ok(Box::new(Self {
             allowed: elements(&source["enum"]).cloned().collect(),
             allowed_shown: elements(&source["enum"]).take(SHOWN_MAX).map(shown).collect(),
-            format: Format::find(text(&source["format"]), text(&source["type"])),
+            format: Format::find(text(&source["format"])),
             pattern,
             minimum: bound("minimum", "exclusiveMinimum"),
             maximum: bound("maximum", "exclusiveMaximum"),

@@ -261,6 +261,27 @@ fn scales_and_selectors_follow_their_paths() {
 }
 
 #[test]
+fn the_subresource_status_is_written_and_owned_apart() {
+    let root = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let definition = parsed(&json!({"root": root, "version": {"subresources": {"status": {}}}}));
+    let version = definition.storage_version();
+    let former = widget(&json!({"spec": 1, "status": 1}));
+    let written = widget(&json!({"metadata": {"labels": {"a": "b"}}, "spec": 2, "status": 2}));
+
+    let mut object = written.clone();
+    version.keep_status(&mut object, Some(&former));
+    assert_eq!(object, overlay(written.clone(), &json!({"status": 1})));
+    assert!(version.is_new_generation(&object, &former));
+
+    let manager = Manager { name: "one", api_version: "example.com/v1", subresource: "status", time: TIME };
+    let mut object = managed::apply(Some(&former), &written, version, &manager, true).unwrap();
+    keep_all_but_status(&mut object, &former);
+    assert_eq!(object["metadata"]["managedFields"][0]["fieldsV1"], json!({"f:status": {}}));
+    assert!(object["spec"] == 1 && object["status"] == 2 && object["metadata"]["labels"].is_null());
+    assert!(!version.is_new_generation(&object, &former));
+}
+
+#[test]
 fn the_openapi_schema_has_its_kind_and_its_metadata() {
     let mut schemas = Map::new();
     let name = parsed(&json!({})).storage_version().add_openapi_schema(&mut schemas);

@@ -105,6 +105,8 @@ fn of_versions<'a>(spec: &Field<'a>, name: &str, shared: &str) -> Vec<Field<'a>>
 
 fn check_versions(spec: &Field<'_>) {
     let versions = spec.at("versions");
+    // Kubernetes repeats the first name in a field of an older API.
+    spec.at("version").with(&versions.value[0]["name"]).is(SERVICE_NAME);
     let mut names = BTreeSet::new();
     for version in versions.items() {
         version.at("name").is_even_if_absent(SERVICE_NAME);
@@ -221,7 +223,7 @@ fn check_schemas(spec: &Field<'_>) {
         // Defaults can only be checked against a sound schema.
         if root.report.is_empty() {
             match Schema::parse_root(root.value, &mut patterns) {
-                Ok(parsed) => keywords::check_defaults(&root, &parsed, &mut checker),
+                Ok(parsed) => keywords::check_defaults(&root, &parsed, false, &mut checker),
                 Err(why) => root.invalid_secret(&why),
             }
         }

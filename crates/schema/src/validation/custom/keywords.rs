@@ -4,8 +4,10 @@ use super::lists;
 use super::values::Checker;
 use crate::custom::pattern::Patterns;
 use crate::custom::schema::{JsonType, Schema};
-use crate::normalize::Path;
+use crate::normalize::{Path, normalize};
+use crate::table::{Message, OBJECT_META};
 use crate::validation::field::Field;
+use serde_json::json;
 
 pub(super) const PRESERVE: &str = "x-kubernetes-preserve-unknown-fields";
 pub(super) const EMBEDDED: &str = "x-kubernetes-embedded-resource";
@@ -86,21 +88,40 @@ fn check(schema: &Field<'_>, patterns: &mut Patterns) {
     children(schema).chain(branches(schema)).for_each(|inner| check(&inner, patterns));
 }
 
-/// Checks that each default fits its own schema. `schema` is the parsed form of `source`.
-pub(super) fn check_defaults(source: &Field<'_>, schema: &Schema, checker: &mut Checker) {
+/// Checks that each default fits its own schema. `schema` is the parsed form of `source`. Metadata is not pruned by its schema.
+pub(super) fn check_defaults(source: &Field<'_>, schema: &Schema, in_metadata: bool, checker: &mut Checker) {
     if let Some(default) = &schema.default {
         let field = source.at("default");
         let mut unknown = Vec::new();
         match schema.prune(&mut default.clone(), false, &Path::Top, &mut unknown) {
             Err(mismatch) => field.invalid(&mismatch.to_string()),
+            Ok(()) if in_metadata => {
+                if !field.report.passes(|| checker.check_all(&field, schema, None)) {
+                    field.invalid("must be valid metadata that fits its schema");
+                }
+            }
             Ok(()) if !unknown.is_empty() => field.invalid("must not have unknown fields"),
             Ok(()) => checker.check_all(&field, schema, None),
         }
     }
-    for (name, property) in schema.properties.iter().filter(|(name, _)| !schema.is_resource_field(name)) {
-        check_defaults(&source.at("properties").key(name), property, checker);
+    for (name, property) in &schema.properties {
+        let source = source.at("properties").key(name);
+        let is_metadata = schema.is_resource && name == "metadata";
+        check_defaults(&source, property, in_metadata || is_metadata, checker);
+        if is_metadata && !in_metadata {
+            check_default_metadata(&source, property);
+        }
     }
     if let Some(items) = &schema.items {
-        check_defaults(&source.at("items"), items, checker);
+        check_defaults(&source.at("items"), items, in_metadata, checker);
+    }
+}
+
+/// An object whose defaults made its metadata malformed could not be read again.
+fn check_default_metadata(source: &Field<'_>, schema: &Schema) {
+    let mut metadata = schema.default.clone().unwrap_or_else(|| json!({}));
+    let filled = schema.fill_defaults(&mut metadata);
+    if let Err(mismatch) = filled.and_then(|()| normalize(&mut metadata, Message::named(OBJECT_META))) {
+        source.invalid_secret(&format!("the defaults must be valid metadata: {mismatch}"));
     }
 }

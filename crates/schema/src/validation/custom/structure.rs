@@ -83,11 +83,15 @@ fn check_branches(schema: &Field<'_>) {
     branches(schema).for_each(|branch| check_branch(&branch, &exempt));
 }
 
+fn is_structure(keyword: &str, value: &Value) -> bool {
+    NOT_IN_BRANCHES.contains(&keyword) && (keyword != "additionalProperties" || value != false)
+}
+
 fn check_branch(branch: &Field<'_>, exempt: &[&Value]) {
     if !branch.is_set() || exempt.iter().any(|exempt| std::ptr::eq(*exempt, branch.value)) {
         return;
     }
-    for (keyword, _) in branch.entries().filter(|(keyword, _)| NOT_IN_BRANCHES.contains(keyword)) {
+    for (keyword, _) in branch.entries().filter(|(keyword, value)| is_structure(keyword, value)) {
         branch.at(keyword).forbidden("not allowed within allOf, anyOf, oneOf or not");
     }
     let properties = branch.at("properties");

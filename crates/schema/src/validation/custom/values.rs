@@ -1,6 +1,5 @@
 //! Checks a value against its schema.
 
-use crate::custom::format::Format;
 use crate::custom::schema::{Count, JsonType, ListType, Rules, Schema};
 use crate::validation::field::Field;
 use crate::validation::metadata;
@@ -108,18 +107,16 @@ impl Checker {
                 }
             }
         }
-        match rules.format.filter(|format| !format.accepts(field.value)) {
-            Some(Format::Text { name, .. }) => field.wrong_type(name),
-            Some(format) => field.invalid(&format!("must fit the format {}", format.name())),
-            None => {}
-        }
         self.check_branches(field, rules);
     }
 
-    /// As in Kubernetes, only the first fault of a text is reported.
+    /// As in Kubernetes, the pattern is not tried on a text of a wrong length.
     fn check_text(&mut self, field: &Field<'_>, text: &str, rules: &Rules) {
-        if rules.format.is_some() {
-            self.spend(text.len().saturating_mul(VISIT / 2));
+        if let Some(format) = rules.format
+            && self.spend(text.len().saturating_mul(VISIT / 2))
+            && !(format.accepts)(text)
+        {
+            field.wrong_type(format.name);
         }
         let length = text.chars().count();
         if length > rules.length.most {
