@@ -16,10 +16,12 @@ from go_types import GoField, GoProgram
 
 VERSION = "v1_35"
 KINDS = {
-    "api/admissionregistration/v1": "ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding",
+    "api/admissionregistration/v1": "MutatingWebhookConfiguration ValidatingAdmissionPolicy "
+    "ValidatingAdmissionPolicyBinding ValidatingWebhookConfiguration",
     "api/apps/v1": "ControllerRevision Deployment ReplicaSet StatefulSet",
-    "api/authentication/v1": "SelfSubjectReview",
-    "api/authorization/v1": "SelfSubjectAccessReview SelfSubjectRulesReview",
+    "api/authentication/v1": "SelfSubjectReview TokenRequest TokenReview",
+    "api/authorization/v1": "LocalSubjectAccessReview SelfSubjectAccessReview SelfSubjectRulesReview "
+    "SubjectAccessReview",
     "api/autoscaling/v1": "Scale",
     "api/autoscaling/v2": "HorizontalPodAutoscaler",
     "api/coordination/v1": "Lease",

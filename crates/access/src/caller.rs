@@ -18,6 +18,8 @@ pub enum Caller {
     User { user: u32 },
     /// The holder of a token.
     Holder(Grant),
+    /// A user of the Kubernetes API whose request its roles allow, by the name that events have for it.
+    Permitted(String),
 }
 
 impl Caller {
@@ -27,6 +29,7 @@ impl Caller {
         match self {
             // A trusted user can read the keys of the cluster anyway.
             Self::Anybody { .. } | Self::User { .. } => true,
+            Self::Permitted(_) => [Right::Anybody, Right::View, Right::Admin].contains(&right),
             Self::Unknown { .. } => right == Right::Anybody,
             Self::Holder(grant) => right == Right::Anybody || rights_of(grant.role).contains(&right),
         }
@@ -42,7 +45,7 @@ impl Caller {
     }
 }
 
-/// The name that events have for the caller: `user/1000`, `token/anna`, `node/n7`, `server/s2`. Empty if nobody was asked.
+/// The name that events have for the caller: `user/1000`, `token/anna`, `account/shop/db`, `node/n7`, `server/s2`. Empty if nobody was asked.
 impl fmt::Display for Caller {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -50,6 +53,7 @@ impl fmt::Display for Caller {
             Self::Anybody { user: Some(user) } | Self::Unknown { user: Some(user) } | Self::User { user } => {
                 write!(formatter, "user/{user}")
             }
+            Self::Permitted(name) => formatter.write_str(name),
             Self::Holder(Grant { role, name, .. }) => match role {
                 Role::Node | Role::Server => write!(formatter, "{}", role.key(name)),
                 Role::Admin | Role::View | Role::JoinServer | Role::JoinNode => write!(formatter, "token/{name}"),

@@ -4,7 +4,9 @@
 //! callers send a token ([`token`]) over TLS ([`authority`], [`dial`]). [`rights`] is the one table of calls and callers.
 //! [`liveness`] ends the connections between them that have fallen silent.
 
+pub mod account_token;
 pub mod authority;
+pub mod bundle;
 pub mod caller;
 pub mod dial;
 pub mod frames;

@@ -145,7 +145,7 @@ impl<'a> ValueSources<'a> {
             "metadata.labels" => lines(&pod.labels),
             "metadata.annotations" => lines(&pod.annotations),
             "spec.nodeName" => self.config.node.to_string(),
-            "spec.serviceAccountName" => "default".to_owned(),
+            "spec.serviceAccountName" => pod.template.account().to_owned(),
             "status.podIP" | "status.podIPs" => ip_of(pod.address).to_string(),
             "status.hostIP" | "status.hostIPs" => {
                 let known = self.config.registration.info.get(&Name::new(Node::INFO_ADDRESS));

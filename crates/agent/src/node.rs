@@ -18,6 +18,7 @@ use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::marks::node_mark;
 use domain::agent::{AssignedVolume, ToAgent};
+use domain::api_access;
 use domain::event::Registration;
 use domain::id::NodeName;
 use journal::{DirDisk, Options};
@@ -30,12 +31,13 @@ use crate::config::{AgentConfig, AgentError};
 use crate::layout;
 use crate::machine;
 use crate::monitor::Monitor;
+use crate::network::api_service::{self, Servers};
 use crate::network::names::{self, Known};
 use crate::network::pod_names::PodNames;
 use crate::network::service_proxy::{self, ServiceProxy};
 use crate::network::services;
 use crate::node_context::NodeContext;
-use crate::pods::{PodAction, Pods, Runtime};
+use crate::pods::{PodAction, Pods, Runtime, tokens};
 use crate::privacy;
 use crate::session::lookout::Lookout;
 use crate::session::membership::{Membership, Saved};
@@ -88,8 +90,11 @@ pub async fn run(
         tracing::warn!(%error, "other users may be able to read files of pods");
     }
     let (names_receiver, known) = names::names_channel();
-    let (dns_feature, _serving_names) = serve_names(&config, &mut context, known)?;
+    let membership = Membership::new(&config, Some(saved));
+    let (servers, api_feature, _serving_api) = serve_api(&config, &mut context, &membership)?;
+    let (dns_feature, _serving_names) = serve_names(&config, &mut context, known, servers)?;
     features.extend([
+        (api_access::FEATURE, api_feature.to_owned()),
         ("feature/dns", dns_feature),
         ("feature/stand-in", if context.catalogue.has_stand_in() { "on" } else { "off: not wanted" }.to_owned()),
         ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
@@ -106,7 +111,7 @@ pub async fn run(
     let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
     let core = AgentCore::recover(core_config, ledger, live);
     let session_config = SessionConfig {
-        membership: Membership::new(&config, Some(saved)),
+        membership,
         token_file: config.token_file.clone(),
         tunnels,
         names_receiver: Some(names_receiver),
@@ -132,12 +137,45 @@ fn identified(mut registration: Registration, ledger: &Ledger) -> Result<Registr
     Ok(registration)
 }
 
+/// Opens the way from pods to the Kubernetes API, and keeps their tokens up to date. Returns the servers that it leads to, a
+/// description, and the tasks.
+fn serve_api(
+    config: &AgentConfig,
+    context: &mut NodeContext,
+    membership: &Membership,
+) -> Result<(Servers, &'static str, JoinSet<()>), AgentError> {
+    let ((servers, resolving), mut tasks) = (api_service::resolve(membership.servers_for_pods()), JoinSet::new());
+    if context.sandbox.is_none() {
+        return Ok((servers, "off: needs a sandbox", tasks));
+    }
+    if config.token_file.is_none() {
+        return Ok((servers, "off: the node keeps no token", tasks));
+    }
+    let has_service = config.service_proxy != ServiceProxy::Off;
+    context.api_address = Some(match config.network {
+        Some(_) if has_service => api_service::SERVICE,
+        Some(_) => return Ok((servers, "off: needs the addresses of services", tasks)),
+        None => {
+            let own = api_service::own_port(&context.data_dir);
+            let own = own.map_err(|source| AgentError::Directory { path: context.data_dir.clone(), source })?;
+            tasks.spawn(api_service::serve(&context.relay, own, has_service, servers.clone()));
+            own
+        }
+    });
+    let (signer, following) = tokens::follow(config.token_file.clone(), membership.servers_for_pods());
+    context.signer = signer;
+    tasks.spawn(following);
+    tasks.spawn(resolving);
+    Ok((servers, "on", tasks))
+}
+
 /// Starts the DNS server, the service proxy, and the updates of the pods' files with names. A node with a network for each pod
 /// has another DNS server there, and lets the kernel lead to services. Returns a description of the DNS server, and the tasks.
 fn serve_names(
     config: &AgentConfig,
     context: &mut NodeContext,
     known: Known,
+    servers: Servers,
 ) -> Result<(String, JoinSet<()>), AgentError> {
     let on_machine = dns::Listener::open(&config.dns)?;
     let (mut tasks, mut in_node) = (JoinSet::new(), None);
@@ -152,7 +190,7 @@ fn serve_names(
         in_node = network.namespace.within(open).map_err(|source| AgentError::Machine { source })??;
         if config.service_proxy != ServiceProxy::Off {
             let redirects = network.services().map_err(|source| AgentError::Services { source })?;
-            tasks.spawn(services::redirect(known.clone(), network.addresses, redirects));
+            tasks.spawn(services::redirect(known.clone(), servers, network.addresses, redirects));
         }
     }
     let of_pods = in_node.as_ref().or(on_machine.as_ref());

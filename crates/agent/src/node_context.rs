@@ -1,6 +1,6 @@
 //! The data that all pods of a node share: directories, runtime, volumes, and the channel to the core.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use crate::layout;
 use crate::network::names;
 use crate::network::pod_names::PodNames;
 use crate::pods::image::Catalogue;
+use crate::pods::tokens::Signer;
 use crate::pods::user_dirs::UserDirs;
 use crate::volume::NodeVolumes;
 
@@ -48,6 +49,10 @@ pub(crate) struct NodeContext {
     pub(crate) dns: Option<SocketAddr>,
     /// The files with names for pods in sandboxes.
     pub(crate) names: Arc<PodNames>,
+    /// The address at which pods reach the Kubernetes API, if they do.
+    pub(crate) api_address: Option<SocketAddrV4>,
+    /// Signs the tokens of pods.
+    pub(crate) signer: Signer,
     pub(crate) volumes: NodeVolumes,
     /// The channel for inputs of the core.
     pub(crate) inputs: mpsc::Sender<Input>,
@@ -98,6 +103,8 @@ impl NodeContext {
             runtime: started.map_err(runtime)?.with_mark(mark),
             sandbox: None,
             dns: None,
+            api_address: None,
+            signer: tokio::sync::watch::channel(None).1,
             names: Arc::new(PodNames::new(PathBuf::new(), names::names_channel().1, None, None)),
             exe,
             volumes,

@@ -128,16 +128,16 @@ impl ApiResource {
     /// The kind as events name it. `None` if its objects are derived from those of other kinds.
     #[must_use]
     pub fn event_subject(&self) -> Option<ObjectKind> {
-        ObjectKind::from_name(&self.kind)
+        self.store.kind()
     }
 }
 
-/// The group and the version in which a kind is served. `None` if it is no kind of Kubernetes.
+/// The group and the version in which a kind is served. `None` if it is no built-in kind of Kubernetes.
 #[must_use]
 pub const fn api_version_of(kind: ObjectKind) -> Option<&'static str> {
     use {ObjectKind as Typed, StoredKind as Stored};
     Some(match kind {
-        Typed::Cluster | Typed::Server | Typed::Token => return None,
+        Typed::Cluster | Typed::Server | Typed::Token | Typed::Stored(Stored::Custom(_)) => return None,
         Typed::ConfigMap
         | Typed::Namespace
         | Typed::Node
@@ -147,7 +147,9 @@ pub const fn api_version_of(kind: ObjectKind) -> Option<&'static str> {
         | Typed::Secret
         | Typed::Service
         | Typed::Stored(
-            Stored::LimitRange
+            Stored::Endpoints
+            | Stored::Event
+            | Stored::LimitRange
             | Stored::PodTemplate
             | Stored::ReplicationController
             | Stored::ResourceQuota
@@ -161,12 +163,17 @@ pub const fn api_version_of(kind: ObjectKind) -> Option<&'static str> {
         }
         Typed::Stored(Stored::HorizontalPodAutoscaler) => "autoscaling/v2",
         Typed::Stored(Stored::Ingress | Stored::IngressClass | Stored::NetworkPolicy) => "networking.k8s.io/v1",
+        Typed::Stored(Stored::CustomResourceDefinition) => "apiextensions.k8s.io/v1",
+        Typed::Stored(Stored::EndpointSlice) => "discovery.k8s.io/v1",
         Typed::Stored(Stored::Lease) => "coordination.k8s.io/v1",
         Typed::Stored(Stored::PriorityClass) => "scheduling.k8s.io/v1",
         Typed::Stored(Stored::RuntimeClass) => "node.k8s.io/v1",
-        Typed::Stored(Stored::ValidatingAdmissionPolicy | Stored::ValidatingAdmissionPolicyBinding) => {
-            "admissionregistration.k8s.io/v1"
-        }
+        Typed::Stored(
+            Stored::MutatingWebhookConfiguration
+            | Stored::ValidatingAdmissionPolicy
+            | Stored::ValidatingAdmissionPolicyBinding
+            | Stored::ValidatingWebhookConfiguration,
+        ) => "admissionregistration.k8s.io/v1",
     })
 }
 

@@ -32,10 +32,16 @@ pub fn find(state: &State, kind: ObjectKind, key: &Key) -> Option<Record> {
 }
 
 impl v1::Event {
-    /// Whether it only records a consequence of other events: a changed status, or a new namespace and its account.
+    /// Whether it only records a consequence of other events: a changed status, or a new namespace and its built-in objects.
     #[must_use]
     pub fn is_note(&self) -> bool {
-        matches!(self.r#type.as_str(), "NamespaceCreated" | "AccountCreated" | "StatusNoted")
+        matches!(self.r#type.as_str(), "NamespaceCreated" | "AccountCreated" | "BuiltInApplied" | "StatusNoted")
+    }
+
+    /// Whether it is a note, or about a lease or a posted event. Programs write those every few seconds.
+    #[must_use]
+    pub fn is_routine(&self) -> bool {
+        self.is_note() || matches!(self.kind.as_str(), "Lease" | "Event")
     }
 }
 

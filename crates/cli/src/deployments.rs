@@ -39,6 +39,15 @@ impl Deployment<'_> {
         Ok(found.map_err(|error| Kind::Dynamic(self.resource.clone()).error_about(self.name, error))?.into_json())
     }
 
+    pub(crate) async fn is_paused(&self) -> Result<bool, CliError> {
+        Ok(self.read().await?["spec"]["paused"] == true)
+    }
+
+    /// The command that explains it.
+    pub(crate) fn why_command(&self) -> String {
+        why::command(self.namespace, &format!("deployment/{}", self.name))
+    }
+
     /// Gives each new state of the rollout to `show`: once, or if it `is_followed`, until it is complete.
     pub(crate) async fn follow(
         &self,
@@ -48,7 +57,7 @@ impl Deployment<'_> {
     ) -> Result<(), CliError> {
         let name = self.name;
         let deadline = within_ms.map(|ms| Instant::now() + Duration::from_millis(ms));
-        let refused = |text| CliError::refused(text).hint(why::command(self.namespace, &format!("deployment/{name}")));
+        let refused = |text| CliError::refused(text).hint(self.why_command());
         let mut shown = String::new();
         loop {
             match progress(&self.read().await?) {
@@ -78,7 +87,7 @@ impl Deployment<'_> {
     /// Changes the template as kubectl does, so that all pods are replaced.
     pub(crate) async fn restart(&self, request_id: Option<&String>) -> Result<(), CliError> {
         let name = self.name;
-        if self.read().await?["spec"]["paused"] == true {
+        if self.is_paused().await? {
             return Err(CliError::refused(format!("deployment {name:?} is paused, and cannot be restarted"))
                 .hint(format!("kubectl rollout resume deployment/{name}")));
         }

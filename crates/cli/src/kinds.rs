@@ -1,5 +1,7 @@
 //! Parses the kinds of objects that people type.
 
+use std::time::Duration;
+
 use api::kinds::Kinds;
 use api::manifest;
 use client::dynamic::ApiResource;
@@ -13,6 +15,9 @@ use crate::error::CliError;
 pub(crate) const ALL: [Resource; 3] = [Resource::Pod, Resource::Service, Resource::StatefulSet];
 /// The kinds that it also means, if the cluster serves them and no names are given.
 const ALL_DYNAMIC: [&str; 2] = ["deployments.apps", "replicasets.apps"];
+
+/// How long a mistyped kind keeps a command waiting for a cluster that does not answer.
+const CUSTOM_KINDS_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// A kind of objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +39,10 @@ impl Kind {
 
     /// The kind as events name it.
     pub(crate) fn event_kind(&self) -> String {
-        self.name().to_owned()
+        match self {
+            Self::Dynamic(resource) if is_custom(resource) => format!("{}.{}", resource.kind(), resource.group()),
+            _ => self.name().to_owned(),
+        }
     }
 
     /// Such as "deployment".
@@ -101,15 +109,26 @@ pub(crate) struct Catalogue {
 }
 
 impl Catalogue {
-    /// Asks the cluster for its kinds, if one of the words may need them. Other mistakes are found without a cluster.
+    /// Asks the cluster for its kinds, if one of the words may need them. Mistakes are found without a cluster, too.
     pub(crate) async fn for_words(client: &Client, words: &[String]) -> Result<Self, CliError> {
         let with_kinds = if words.iter().any(|word| word.contains('/')) { words } else { &words[..words.len().min(1)] };
-        let mut kinds = with_kinds.iter().flat_map(|word| word.split('/').next().unwrap_or_default().split(','));
-        let is_needed = kinds.any(|kind| {
-            kind == "all"
-                || (Resource::of_word(&kind.to_ascii_lowercase()).is_none() && manifest::is_kind_elsewhere(kind))
-        });
-        Ok(Self { served: if is_needed { ApiResource::all(client).await? } else { Vec::new() } })
+        let kinds = with_kinds.iter().flat_map(|word| word.split('/').next().unwrap_or_default().split(','));
+        let untyped: Vec<&str> =
+            kinds.filter(|kind| !kind.is_empty() && Resource::of_word(&kind.to_ascii_lowercase()).is_none()).collect();
+        let is_known = |kind: &&str| {
+            *kind == "all" || kind.contains('.') || manifest::is_kind_elsewhere(kind) || is_served_as_json(kind)
+        };
+        if untyped.is_empty() || untyped.iter().any(is_known) {
+            return Ok(Self { served: if untyped.is_empty() { Vec::new() } else { ApiResource::all(client).await? } });
+        }
+        // The word is that of a custom kind, or a mistake.
+        match tokio::time::timeout(CUSTOM_KINDS_WAIT_MAX, ApiResource::all(client)).await {
+            Ok(Ok(served)) => Ok(Self { served }),
+            _ => Err(CliError {
+                details: vec!["the cluster has not said which custom kinds it has".to_owned()],
+                ..unknown_kind(untyped[0])
+            }),
+        }
     }
 
     /// Parses one kind.
@@ -120,7 +139,8 @@ impl Catalogue {
         match self.served.iter().find(|resource| resource.is_named(text)) {
             // Another spelling, such as statefulsets.v1.apps.
             Some(resource) => {
-                Ok(Resource::of_kind(resource.kind()).map_or(Kind::Dynamic(resource.clone()), Kind::Typed))
+                let typed = Resource::of_kind(resource.kind()).filter(|_| !is_custom(resource));
+                Ok(typed.map_or(Kind::Dynamic(resource.clone()), Kind::Typed))
             }
             None if is_served_as_json(text) => Err(CliError::refused(format!(
                 "the cluster does not serve {text:?}: that needs version 0.3.0 on all servers, and in the past a moment after \
@@ -137,6 +157,11 @@ impl Catalogue {
         let more = more.filter_map(|name| self.served.iter().find(|resource| resource.is_named(name)));
         ALL.map(Kind::Typed).into_iter().chain(more.cloned().map(Kind::Dynamic)).collect()
     }
+}
+
+/// Whether a definition adds a kind. It may have the name of a built-in one.
+fn is_custom(resource: &ApiResource) -> bool {
+    resources::Resource::of_kind(resource.api_version(), resource.kind()).is_none()
 }
 
 /// Whether a word names a kind without a message that servers of this version serve.

@@ -40,13 +40,14 @@ impl<'a> Served<'a> {
     /// Asks the cluster for its kinds if a manifest needs that. Prints a warning for each object that is left out and not needed.
     pub(crate) async fn find(client: &Client, given: impl IntoIterator<Item = &'a Manifest>) -> Result<Self, CliError> {
         let given: Vec<_> = given.into_iter().collect();
-        let is_any_untyped = given.iter().any(|given| given.object().is_none());
+        let is_any_untyped =
+            given.iter().any(|given| given.object().is_none_or(|object| matches!(object, Object::Endpoints(_))));
         let resources = if is_any_untyped { ApiResource::all(client).await? } else { Vec::new() };
         let (mut served, mut mistakes) = (Self::default(), Vec::new());
         for manifest in given {
             let document = match &manifest.body {
                 Body::Typed(document) => {
-                    served.add_typed(manifest, &document.object);
+                    served.add_typed(manifest, &document.object, &resources)?;
                     continue;
                 }
                 Body::Untyped(document) => document,
@@ -70,19 +71,24 @@ impl<'a> Served<'a> {
         if mistakes.is_empty() { Ok(served) } else { Err(nothing_changed(mistakes)) }
     }
 
-    fn add_typed(&mut self, manifest: &'a Manifest, object: &Object) {
+    /// Endpoints have a message, but only the service `Objects` writes them.
+    fn add_typed(&mut self, manifest: &'a Manifest, object: &Object, served: &[ApiResource]) -> Result<(), CliError> {
         let resource = Resource::of_kind(object.kind().kind).expect("invariant: every message is a resource");
-        if resource == Resource::Endpoints {
-            let sentence =
-                format!("Endpoints {:?} is skipped: only the selector of a service finds pods", object.name());
-            self.skipped.push(manifest.located("", &sentence));
-        } else {
-            self.entries.push(Entry {
-                manifest,
-                kind: Kind::Typed(resource),
-                object: AnyObject::Typed(object.clone()),
-            });
-        }
+        let (kind, object) = match served.iter().find(|own| own.is_named("endpoints") && own.supports("apply")) {
+            _ if resource != Resource::Endpoints => (Kind::Typed(resource), AnyObject::Typed(object.clone())),
+            Some(own) => {
+                let json = as_request(serde_json::to_value(object)?, own, manifest.namespace.as_deref());
+                (Kind::Dynamic(own.clone()), AnyObject::Dynamic(json.into()))
+            }
+            None => {
+                let sentence =
+                    format!("Endpoints {:?} is skipped: this cluster finds pods only by selectors", object.name());
+                self.skipped.push(manifest.located("", &sentence));
+                return Ok(());
+            }
+        };
+        self.entries.push(Entry { manifest, kind, object });
+        Ok(())
     }
 
     /// Names the skipped objects, for verbs that do their work without them.

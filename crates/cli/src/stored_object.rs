@@ -108,7 +108,7 @@ impl StoredObject<'_> {
             let message =
                 format!("only labels and annotations of a {word} can be changed, and its finalizers and owners");
             return Err(CliError::refused(message).hint(match is_pod {
-                true => "change the template of its set",
+                true => "change the template of its set or workload, or delete the pod and create it again",
                 false => "the agent sets the other fields of its node when it starts: holdfast agent --help",
             }));
         }

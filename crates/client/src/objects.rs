@@ -112,7 +112,7 @@ pub async fn page(
             let events = past_events(client, filter).await?;
             (
                 events.last().map_or(0, |event| event.revision),
-                events.into_iter().filter(|event| !event.is_note()).map(event_object).collect(),
+                events.into_iter().filter(|event| !event.is_routine()).map(event_object).collect(),
                 String::new(),
             )
         }

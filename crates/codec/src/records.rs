@@ -11,10 +11,12 @@ use domain::agent::{
     AssignedConfig, AssignedPod, AssignedVolume, Assignment, AssignmentChange, FromAgent, LedgerChange, ToAgent,
     VolumeRemoval,
 };
+use domain::api_access::ApiAccess;
 use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::event::{Batch, Event, Registration, RemovalCause};
 use domain::extra::{Details, Extra, Owner, Propagation};
+use domain::facts::{Backend, Backends, Facts};
 use domain::id::Key;
 use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::object::{
@@ -156,8 +158,9 @@ variants! {
         160: NamespaceApplied { 1: namespace, 2: labels, 3: annotations } since 2,
         161: NamespaceRemoved { 1: namespace } since 2,
         162: AccountCreated { 1: namespace } since 2,
-        163: StoredApplied { 1: kind, 2: object, 3: labels, 4: annotations, 5: body, 6: status } since 2,
+        163: StoredApplied { 1: kind, 2: object, 3: labels, 4: annotations, 5: body, 6: status, 7: facts } since 2,
         164: StoredRemoved { 1: kind, 2: object } since 2,
+        165: BuiltInApplied { 1: kind, 2: object } since 2,
         170: WorkloadApplied { 1: kind, 2: workload, 3: labels, 4: annotations, 5: spec } since 2,
         171: WorkloadAnnotated { 1: kind, 2: workload, 3: annotations } since 2,
         172: ReplicaSetScaled { 1: set, 2: replicas, 3: desired, 4: total_max, 5: deployment, 6: deployment_uid } since 2,
@@ -235,7 +238,7 @@ variants! {
         113: SetFinalizers { 1: kind, 2: object, 3: finalizers } since 2,
         114: SetDetails { 1: kind, 2: object, 3: details } since 2,
         115: ApplyNamespace { 1: namespace, 2: labels, 3: annotations } since 2,
-        116: ApplyStored { 1: kind, 2: object, 3: labels, 4: annotations, 5: body, 6: status } since 2,
+        116: ApplyStored { 1: kind, 2: object, 3: labels, 4: annotations, 5: body, 6: status, 7: facts } since 2,
         117: ApplyWorkload { 1: kind, 2: workload, 3: labels, 4: annotations, 5: spec } since 2,
     }
 
@@ -368,7 +371,11 @@ record! {
     Extra { 1: owners, 2: finalizers, 3: deleting_at_ms, 4: details }
     Owner { 1: api_version, 2: kind, 3: known, 4: name, 5: uid, 6: foreign_uid, 7: is_controller, 8: blocks_deletion }
     Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions }
-    Stored { 1: meta, 2: body, 3: status }
+    Stored { 1: meta, 2: body, 3: status, 4: facts }
+    Facts { 1: defines, 2: has_no_token, 3: expires_at_ms, 4: backends }
+    Backends { 1: service, 2: all }
+    Backend { 1: address, 2: hostname, 3: is_ready, 4: ports }
+    ApiAccess { 1: has_address, 2: has_token, 3: has_service_links }
     Workload { 1: meta, 2: spec }
     Namespace { 1: meta }
     Set {
@@ -378,7 +385,7 @@ record! {
     Pod {
         1: meta, 2: set, 3: owner, 4: ordinal, 5: incarnation, 6: template, 7: revision, 8: service_name, 9: claims,
         10: binding, 11: status, 12: ready_at_ms, 13: is_available, 14: deletion, 15: hold, 16: unplaced,
-        17: finalizers, 18: end,
+        17: finalizers, 18: end, 24: api since 2,
     }
     PodEnd { 1: cause, 2: at_ms, 3: node }
     PodClaim { 1: volume, 2: claim }
@@ -457,7 +464,7 @@ record! {
     AssignedConfig { 1: kind, 2: config, 3: spec }
     AssignedPod {
         1: pod, 2: uid, 3: uid_text, 4: ordinal, 5: set, 6: address, 7: service_name, 8: labels, 9: template,
-        10: volumes, 11: stop_within_ms, 12: annotations,
+        10: volumes, 11: stop_within_ms, 12: annotations, 20: has_api_address, 21: links_since,
     }
     AssignedVolume {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,
@@ -469,4 +476,4 @@ record! {
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network, 9: hostname }
 }
 
-shared! { Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }
+shared! { Backends, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

@@ -132,6 +132,7 @@ fn cost(change: &Change) -> usize {
             config.spec.data.values().chain(config.spec.binary_data.values()).map(|blob| blob.0.len()).sum()
         }
         Value::Endpoints { .. } => TREE_BYTES,
+        Value::Stored(_, stored) => stored.body.0.len() + stored.status.0.len(),
         _ => 0,
     };
     RECORD_BYTES + texts + content

@@ -184,6 +184,10 @@ pub struct AssignedPod {
     pub stop_within_ms: Option<u64>,
     /// The pod's own annotations.
     pub annotations: crate::spec::Labels,
+    /// Whether it gets the variables with the address of the Kubernetes API.
+    pub has_api_address: bool,
+    /// `Some`: it gets variables for the services of its namespace. Names of this revision have all that are older than the pod.
+    pub links_since: Option<Revision>,
 }
 
 impl AssignedPod {

@@ -152,6 +152,7 @@ impl State {
             | Event::WorkloadAnnotated { .. }
             | Event::ReplicaSetScaled { .. }
             | Event::WorkloadRemoved { .. } => self.apply_workload(event),
+            Event::BuiltInApplied { kind, object } => self.apply_config(&self.built_in_event(*kind, object)),
             Event::StoredApplied { .. }
             | Event::StoredRemoved { .. }
             | Event::AccountCreated { .. }
@@ -321,6 +322,7 @@ impl State {
             owner: Some(set.meta.uid),
             ordinal,
             incarnation,
+            api: self.api_access(&key.namespace, &template, Some(set.meta.uid)),
             template,
             revision: revision.clone(),
             service_name: set.spec.service_name.clone(),
@@ -343,6 +345,7 @@ impl State {
         let pod = Pod {
             meta: Meta { extra, ..self.new_meta(&template.labels, &template.annotations) },
             incarnation: Incarnation::default().next(),
+            api: self.api_access(&key.namespace, template, None),
             template: Arc::clone(template),
             claims: template.volumes.iter().map(claim).collect(),
             finalizers: template.finalizers.clone(),

@@ -170,6 +170,7 @@ fn places(state: &State, event: &Event, mut name: impl FnMut(Place, bool)) {
         }
         Event::ServiceApplied { service, .. }
         | Event::ServiceRemoved { service }
+        | Event::BuiltInApplied { kind: ObjectKind::Service, object: service }
         | Event::OwnersChanged { kind: ObjectKind::Service, object: service, .. }
         | Event::FinalizersChanged { kind: ObjectKind::Service, object: service, .. }
         | Event::DeletionRequested { kind: ObjectKind::Service, object: service }

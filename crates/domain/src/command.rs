@@ -4,6 +4,7 @@ use crate::access::{Refusal, Role};
 use crate::config::{Blob, ConfigKind, ConfigSpec};
 use crate::event::Registration;
 use crate::extra::{Details, Owner, Propagation};
+use crate::facts::Facts;
 use crate::id::{BootId, ClassName, Incarnation, Key, Name, NodeName, RequestId, Revision, ServerId, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::PodStatus;
@@ -79,7 +80,15 @@ pub enum Command {
     /// Make or change a deployment or a replica set.
     ApplyWorkload { kind: WorkloadKind, workload: Key, labels: Labels, annotations: Labels, spec: WorkloadSpec },
     /// Make or change an object of a stored kind.
-    ApplyStored { kind: StoredKind, object: Key, labels: Labels, annotations: Labels, body: Blob, status: Blob },
+    ApplyStored {
+        kind: StoredKind,
+        object: Key,
+        labels: Labels,
+        annotations: Labels,
+        body: Blob,
+        status: Blob,
+        facts: Facts,
+    },
     /// Make or change a namespace.
     ApplyNamespace { namespace: Name, labels: Labels, annotations: Labels },
     /// Replace the owners of an object.

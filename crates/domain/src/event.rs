@@ -5,6 +5,7 @@ use crate::access::Role;
 use crate::address::AddressRange;
 use crate::config::{Blob, ConfigKind, ConfigSpec};
 use crate::extra::{Details, Owner};
+use crate::facts::Facts;
 use crate::id::{
     BootId, ClassName, Fence, Incarnation, Key, MachineId, Name, NodeName, Ordinal, RequestId, Revision, RevisionName,
     ServerId, Uid, VolumeName,
@@ -204,7 +205,15 @@ pub enum Event {
     /// A deployment or a replica set is gone.
     WorkloadRemoved { kind: WorkloadKind, workload: Key },
     /// An object of a stored kind was made or changed.
-    StoredApplied { kind: StoredKind, object: Key, labels: Labels, annotations: Labels, body: Blob, status: Blob },
+    StoredApplied {
+        kind: StoredKind,
+        object: Key,
+        labels: Labels,
+        annotations: Labels,
+        body: Blob,
+        status: Blob,
+        facts: Facts,
+    },
     /// It is gone.
     StoredRemoved { kind: StoredKind, object: Key },
 
@@ -225,6 +234,8 @@ pub enum Event {
     NamespaceCreated { namespace: Name },
     /// A namespace got the account that each one has.
     AccountCreated { namespace: Name },
+    /// The service `kubernetes` or a config map `kube-root-ca.crt` was created, or got its content back.
+    BuiltInApplied { kind: ObjectKind, object: Key },
     /// The events before it in its batch have changed the status of another object than their own.
     StatusNoted { object: Key, status: Status },
 
@@ -369,7 +380,19 @@ impl Event {
     /// Whether it only records a consequence of other events. People need not see such events.
     #[must_use]
     pub const fn is_note(&self) -> bool {
-        matches!(self, Self::NamespaceCreated { .. } | Self::AccountCreated { .. } | Self::StatusNoted { .. })
+        matches!(
+            self,
+            Self::NamespaceCreated { .. }
+                | Self::AccountCreated { .. }
+                | Self::BuiltInApplied { .. }
+                | Self::StatusNoted { .. }
+        )
+    }
+
+    /// Whether it is a note, or about a lease or a posted event. Programs write those every few seconds.
+    #[must_use]
+    pub fn is_routine(&self) -> bool {
+        self.is_note() || matches!(self.object().0, ObjectKind::Stored(StoredKind::Lease | StoredKind::Event))
     }
 
     /// Whether its object is gone after it.
@@ -492,6 +515,7 @@ impl Event {
             Self::NamespaceCreated { namespace }
             | Self::NamespaceApplied { namespace, .. }
             | Self::NamespaceRemoved { namespace } => (Kind::Namespace, Key::cluster_wide(namespace.as_str())),
+            Self::BuiltInApplied { kind, object } => (*kind, object.clone()),
             Self::AccountCreated { namespace } => {
                 (Kind::Stored(ACCOUNT), Key::new(namespace.as_str(), DEFAULT_ACCOUNT))
             }

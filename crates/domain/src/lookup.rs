@@ -1,20 +1,22 @@
 //! Finds the metadata of an object of any kind, its owners and its dependents.
 
 use crate::config::ConfigKind;
+use crate::custom_kind::CustomKind;
 use crate::extra::Owner;
 use crate::id::{ClassName, Key, Name, NodeName, Uid, VolumeName};
-use crate::object::{Meta, VolumePhase};
+use crate::object::{Meta, Stored, VolumePhase};
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
 use imbl::OrdMap;
 use mutants::{Mutant, is_on};
+use std::sync::Arc;
 
 /// The kind of the account that every namespace has.
 pub(crate) const ACCOUNT: StoredKind = StoredKind::ServiceAccount;
 /// Its name.
 pub const DEFAULT_ACCOUNT: &str = "default";
-/// The namespaces that cannot be deleted.
-pub const LASTING_NAMESPACES: [&str; 2] = ["default", "kube-system"];
+/// The kind of the definitions of custom kinds.
+pub(crate) const DEFINITION: ObjectKind = ObjectKind::Stored(StoredKind::CustomResourceDefinition);
 
 type Keys<'a> = Box<dyn Iterator<Item = Key> + 'a>;
 
@@ -74,11 +76,34 @@ impl State {
         Box::new(all.take_while(move |key| namespace.as_ref().is_none_or(|namespace| key.namespace == *namespace)))
     }
 
+    /// The built-in kinds, and then those that have a definition.
+    pub fn kinds(&self) -> impl Iterator<Item = ObjectKind> + '_ {
+        ObjectKind::ALL.iter().copied().chain(self.index.custom_kinds.iter().map(|kind| (*kind).into()))
+    }
+
+    /// The defined kind with this name and group.
+    #[must_use]
+    pub fn custom_kind(&self, name: &str, group: &str) -> Option<CustomKind> {
+        self.index.custom_kinds.iter().copied().find(|kind| kind.parts() == (name, group))
+    }
+
+    /// The kind that an object defines, if it is a definition.
+    pub(crate) fn defined_by(&self, kind: ObjectKind, key: &Key) -> Option<ObjectKind> {
+        let ObjectKind::Stored(kind) = kind else { return None };
+        self.stored.get(&(kind, key.clone()))?.facts.defines.map(Into::into)
+    }
+
+    /// The objects of a stored kind, in the order of their keys.
+    pub fn stored_of(&self, kind: StoredKind) -> impl Iterator<Item = (&Key, &Arc<Stored>)> {
+        let of_kind = self.stored.range((kind, Key::default())..).take_while(move |((of, _), _)| *of == kind);
+        of_kind.map(|((_, key), object)| (key, object))
+    }
+
     /// The kinds of which a namespace has objects.
     pub fn kinds_in<'a>(&'a self, namespace: &'a Name) -> impl Iterator<Item = ObjectKind> + 'a {
         let is_there =
             move |kind: &ObjectKind| kind.is_namespaced() && self.keys(*kind, Some(namespace)).next().is_some();
-        ObjectKind::ALL.iter().copied().filter(is_there)
+        self.kinds().filter(is_there)
     }
 
     /// The finalizers of an object.
@@ -163,7 +188,7 @@ impl State {
             .iter()
             .filter(|(_, volume)| volume.meta.is_deleting())
             .map(|(name, _)| Key::cluster_wide(name.as_str()));
-        let kinds = ObjectKind::ALL.iter().copied().filter(move |kind| !many.contains(kind));
+        let kinds = self.kinds().filter(move |kind| !many.contains(kind));
         let others = kinds.flat_map(move |kind| self.keys(kind, None).filter(move |key| self.is_deleting(kind, key)));
         self.index.dependents.iter().map(|(.., key)| key.clone()).chain(pods).chain(claims).chain(volumes).chain(others)
     }

@@ -7,6 +7,7 @@
 mod endpoint;
 mod news;
 mod records;
+mod written;
 
 pub(crate) use endpoint::selects;
 pub use endpoint::{Endpoint, NamedPod, NamedService};
@@ -59,11 +60,15 @@ impl Names {
                 {
                     false
                 }
-                DiffItem::Add(key, service) | DiffItem::Update { new: (key, service), .. } => {
-                    self.put_service(key, Some(Arc::new(NamedService::selecting(service))))
+                DiffItem::Add(key, _) | DiffItem::Update { new: (key, _), .. } | DiffItem::Remove(key, _) => {
+                    self.follow_service(after, key)
                 }
-                DiffItem::Remove(key, _) => self.put_service(key, None),
             };
+        }
+        for change in before.index.backends.diff(&after.index.backends) {
+            let (DiffItem::Add(place, _) | DiffItem::Update { new: (place, _), .. } | DiffItem::Remove(place, _)) =
+                change;
+            has_changed |= self.follow_service(after, &place.0);
         }
         let namespace_of = |change: DiffItem<'_, '_, (Name, Feature), u32>| match change {
             DiffItem::Add((namespace, _), _) | DiffItem::Remove((namespace, _), _) => Some(namespace.clone()),
@@ -161,6 +166,11 @@ impl Names {
             }
         }
         pods
+    }
+
+    fn follow_service(&mut self, state: &State, key: &Key) -> bool {
+        let named = state.services.get(key).map(|service| NamedService::selecting(service).with_backends(state, key));
+        self.put_service(key, named.map(Arc::new))
     }
 
     fn follow_pod(&mut self, key: &Key, pod: &Pod) -> bool {

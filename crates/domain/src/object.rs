@@ -1,9 +1,11 @@
 //! The records that the state is made of. Plain data: `apply` writes them, `decide` and the planners read them.
 
 use crate::address::AddressRange;
+use crate::api_access::ApiAccess;
 use crate::config::Blob;
 use crate::event::RemovalCause;
 use crate::extra::Extra;
+use crate::facts::Facts;
 use crate::id::{
     BootId, Fence, Generation, Incarnation, Key, MachineId, Name, NodeName, Ordinal, Revision, RevisionName, Uid,
     VolumeName,
@@ -47,6 +49,8 @@ pub struct Stored {
     pub body: Blob,
     /// Its status as JSON.
     pub status: Blob,
+    /// The parts of its JSON that decisions depend on.
+    pub facts: Facts,
 }
 
 impl Stored {
@@ -140,6 +144,8 @@ pub struct Pod {
     pub ready_at_ms: u64,
     /// Whether it has been ready for `min_ready_ms`.
     pub is_available: bool,
+    /// Its way to the Kubernetes API.
+    pub api: ApiAccess,
     /// Set when it is to go. Elsewhere, as all that is rare: every pod has room for the pointer alone.
     pub deletion: Option<Arc<Deletion>>,
     /// Set while its node is unreachable.

@@ -1,5 +1,6 @@
 //! The kinds of objects, by the names that users, events and requests have for them.
 
+use crate::custom_kind::CustomKind;
 use std::fmt;
 
 macro_rules! object_kinds {
@@ -20,10 +21,12 @@ macro_rules! object_kinds {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum StoredKind {
             $(#[doc = concat!("`", stringify!($stored), "` of Kubernetes.")] $stored,)*
+            /// One that a definition adds.
+            Custom(CustomKind),
         }
 
         impl ObjectKind {
-            /// All kinds: the typed ones, then the stored ones, each in the order of their names.
+            /// All built-in kinds: the typed ones, then the stored ones, each in the order of their names.
             pub const ALL: &'static [Self] = &[$(Self::$kind,)* $(Self::Stored(StoredKind::$stored),)*];
 
             /// The kind's name, such as `StatefulSet`. It is stored.
@@ -32,6 +35,7 @@ macro_rules! object_kinds {
                 match self {
                     $(Self::$kind => stringify!($kind),)*
                     $(Self::Stored(StoredKind::$stored) => stringify!($stored),)*
+                    Self::Stored(StoredKind::Custom(kind)) => kind.as_str(),
                 }
             }
 
@@ -41,6 +45,7 @@ macro_rules! object_kinds {
                 match self {
                     $(Self::$kind => $word,)*
                     $(Self::Stored(StoredKind::$stored) => $stored_word,)*
+                    Self::Stored(StoredKind::Custom(kind)) => kind.word(),
                 }
             }
 
@@ -50,6 +55,7 @@ macro_rules! object_kinds {
                 match self {
                     $(Self::$kind => $is_namespaced,)*
                     $(Self::Stored(StoredKind::$stored) => $is_stored_namespaced,)*
+                    Self::Stored(StoredKind::Custom(kind)) => kind.is_namespaced(),
                 }
             }
         }
@@ -95,11 +101,16 @@ object_kinds! {
         CSIDriver "csidriver" false,
         ClusterRole "clusterrole" false,
         ClusterRoleBinding "clusterrolebinding" false,
+        CustomResourceDefinition "customresourcedefinition" false,
+        EndpointSlice "endpointslice" true,
+        Endpoints "endpoints" true,
+        Event "event" true,
         HorizontalPodAutoscaler "horizontalpodautoscaler" true,
         Ingress "ingress" true,
         IngressClass "ingressclass" false,
         Lease "lease" true,
         LimitRange "limitrange" true,
+        MutatingWebhookConfiguration "mutatingwebhookconfiguration" false,
         NetworkPolicy "networkpolicy" true,
         PodTemplate "podtemplate" true,
         PriorityClass "priorityclass" false,
@@ -111,14 +122,21 @@ object_kinds! {
         ServiceAccount "serviceaccount" true,
         ValidatingAdmissionPolicy "validatingadmissionpolicy" false,
         ValidatingAdmissionPolicyBinding "validatingadmissionpolicybinding" false,
+        ValidatingWebhookConfiguration "validatingwebhookconfiguration" false,
     }
 }
 
 impl ObjectKind {
-    /// The kind with exactly this name.
+    /// The built-in kind with exactly this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.as_str() == name)
+    }
+}
+
+impl From<CustomKind> for ObjectKind {
+    fn from(kind: CustomKind) -> Self {
+        Self::Stored(StoredKind::Custom(kind))
     }
 }
 

@@ -112,7 +112,10 @@ impl Store {
     /// The kind of its objects. `None` if they are derived from others.
     #[must_use]
     pub fn kind(self) -> Option<ObjectKind> {
-        ObjectKind::ALL.iter().copied().find(|kind| crate::change::store_of(*kind) == Some(self))
+        match self {
+            Self::Stored(kind) => Some(ObjectKind::Stored(kind)),
+            _ => ObjectKind::ALL.iter().copied().find(|kind| crate::change::store_of(*kind) == Some(self)),
+        }
     }
 
     /// The object with this key. The namespace is ignored if the kind has none.

@@ -3,6 +3,8 @@
 
 use crate::access::Access;
 use crate::config::{Config, ConfigKind};
+use crate::custom_kind::CustomKind;
+use crate::facts::Backends;
 use crate::id::{ClassName, Incarnation, Key, Name, NodeName, Revision, RevisionName, ServerId, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::{
@@ -116,6 +118,12 @@ pub(crate) struct Index {
     pub(crate) updating: OrdSet<Key>,
     /// The size of the JSON of all stored objects.
     pub(crate) stored_bytes: u64,
+    /// The kinds that have a definition.
+    pub(crate) custom_kinds: OrdSet<CustomKind>,
+    /// The posted events, by the time at which they expire.
+    pub(crate) posted_events: OrdSet<(u64, Key)>,
+    /// The written addresses, by their service and the kind and the name of their object.
+    pub(crate) backends: OrdMap<(Key, StoredKind, Name), Arc<Backends>>,
 }
 
 /// The index keys of a pod that may change; those for its set and its claims never do.
@@ -383,7 +391,7 @@ impl State {
         let updating =
             self.deployments.iter().filter(|(_, deployment)| deployment.noted().progress == Progress::Updating);
         self.index.updating = updating.map(|(key, _)| key.clone()).collect();
-        self.index.stored_bytes = self.stored.values().map(|stored| stored.size_bytes()).sum();
+        self.stored.iter().for_each(|((kind, key), stored)| self.index.add_stored(*kind, key, stored));
         for (key, claim) in &self.claims {
             if claim.volume.is_none() {
                 self.index.unbound_claims.insert(key.clone());
@@ -412,7 +420,12 @@ impl State {
             index.add_dependent(ObjectKind::PersistentVolume, &Key::cluster_wide(name.as_str()), &volume.meta);
         }
         let done = [ObjectKind::Pod, ObjectKind::PersistentVolumeClaim, ObjectKind::PersistentVolume];
-        for &kind in ObjectKind::ALL.iter().filter(|kind| !done.contains(kind)) {
+        for ((kind, key), stored) in &self.stored {
+            index.add_dependent(ObjectKind::Stored(*kind), key, &stored.meta);
+        }
+        for &kind in
+            ObjectKind::ALL.iter().filter(|kind| !done.contains(kind) && !matches!(kind, ObjectKind::Stored(_)))
+        {
             for key in self.keys(kind, None) {
                 self.meta(kind, &key).into_iter().for_each(|meta| index.add_dependent(kind, &key, meta));
             }

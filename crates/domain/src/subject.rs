@@ -95,6 +95,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::FinalizersChanged { .. }
         | Event::DeletionRequested { .. }
         | Event::DetailsChanged { .. }
+        | Event::BuiltInApplied { .. }
         | Event::NamespaceApplied { .. }
         | Event::NamespaceRemoved { .. }
         | Event::NodeTainted { .. } => {

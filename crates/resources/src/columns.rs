@@ -11,6 +11,21 @@ const UNSET: &str = "<unset>";
 /// How many addresses a cell shows.
 const ADDRESSES_SHOWN: usize = 3;
 
+/// Where an Event may have its times, the latest first,
+const LAST_SEEN: [&str; 6] = [
+    "/series/lastObservedTime",
+    "/lastTimestamp",
+    "/deprecatedLastTimestamp",
+    "/firstTimestamp",
+    "/deprecatedFirstTimestamp",
+    "/eventTime",
+];
+/// its source,
+const SOURCE: [&str; 4] =
+    ["/source/component", "/deprecatedSource/component", "/reportingComponent", "/reportingController"];
+/// and its count.
+const COUNT: [&str; 3] = ["/series/count", "/count", "/deprecatedCount"];
+
 /// An object, and the time up to which ages count.
 pub(crate) struct Row<'a> {
     pub(crate) object: &'a Value,
@@ -170,18 +185,18 @@ fn columns(kind: &str) -> &'static [Column] {
         ],
         // Each version of the kind has one of the two names of a field.
         "Event" => &[
-            ("Last Seen", AGE.1),
+            ("Last Seen", Made(|row| row.since(&LAST_SEEN))),
             ("Type", Text("/type", "")),
             ("Reason", Text("/reason", "")),
             (
                 "Object",
                 Made(|row| (row.path("/involvedObject", "kind") + &row.path("/regarding", "kind")).to_lowercase()),
             ),
-            ("+Subobject", Made(|_| String::new())),
-            ("+Source", Made(|row| row.text("/reportingComponent") + &row.text("/reportingController"))),
+            ("+Subobject", Made(|row| row.text("/involvedObject/fieldPath") + &row.text("/regarding/fieldPath"))),
+            ("+Source", Made(|row| row.first(&SOURCE))),
             ("Message", Made(|row| row.text("/message") + &row.text("/note"))),
-            ("+First Seen", AGE.1),
-            ("+Count", Typed("string", |_| 1.into())),
+            ("+First Seen", Made(|row| row.since(&LAST_SEEN[3..]))),
+            ("+Count", Typed("string", |row| COUNT.map(|at| row.number(at)).into_iter().fold(1, u64::max).into())),
             ("+Name", NAME.1),
         ],
         "Namespace" => &[NAME, PHASE, AGE],
@@ -209,10 +224,7 @@ pub(crate) fn definitions(kind: &str) -> Value {
 pub(crate) fn cells(kind: &str, row: &Row<'_>) -> Vec<Value> {
     let cell = |(_, cell): &Column| match *cell {
         Text(pointer, absent) => or(row.text(pointer), absent).into(),
-        Since(pointer) => {
-            let age = parse_ms(&row.text(pointer)).map(|at_ms| format_duration_ms(row.now_ms.saturating_sub(at_ms)));
-            age.unwrap_or_else(|_| "<unknown>".to_owned()).into()
-        }
+        Since(pointer) => row.since(&[pointer]).into(),
         Made(make) => make(row).into(),
         Number(count) => count(row).into(),
         Typed(_, make) => make(row),
@@ -228,6 +240,17 @@ impl Row<'_> {
 
     fn text(&self, pointer: &str) -> String {
         text(self.at(pointer))
+    }
+
+    /// The first of some texts that is there.
+    fn first(&self, pointers: &[&str]) -> String {
+        pointers.iter().map(|pointer| self.text(pointer)).find(|text| !text.is_empty()).unwrap_or_default()
+    }
+
+    /// The time since the first of some fields that is there.
+    fn since(&self, pointers: &[&str]) -> String {
+        let age = parse_ms(&self.first(pointers)).map(|at_ms| format_duration_ms(self.now_ms.saturating_sub(at_ms)));
+        age.unwrap_or_else(|_| "<unknown>".to_owned())
     }
 
     fn number(&self, pointer: &str) -> u64 {

@@ -1,19 +1,28 @@
 //! The documents by which clients learn what the server has: its version, its groups and resources, and OpenAPI.
 
+use crate::json::put;
 use crate::resource::Resource;
 use crate::{MINOR_VERSION, git_version};
 use domain::StoredKind;
 use domain::record::Store;
+use schema::ObjectType;
+use schema::custom::compare_versions;
 use schema::openapi::{add_schema, reference};
 use serde_json::{Map, Value, json};
-use std::collections::BTreeSet;
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The version of this program.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The only review that has a namespace.
+pub const LOCAL_REVIEW: &str = "LocalSubjectAccessReview";
+
 /// The kinds that are posted and answered, and never stored: their group and version, their kind and their plural.
-pub const REVIEWS: [(&str, &str, &str); 3] = [
+pub const REVIEWS: [(&str, &str, &str); 6] = [
+    ("authentication.k8s.io/v1", "TokenReview", "tokenreviews"),
+    ("authorization.k8s.io/v1", LOCAL_REVIEW, "localsubjectaccessreviews"),
+    ("authorization.k8s.io/v1", "SubjectAccessReview", "subjectaccessreviews"),
     ("authentication.k8s.io/v1", "SelfSubjectReview", "selfsubjectreviews"),
     ("authorization.k8s.io/v1", "SelfSubjectAccessReview", "selfsubjectaccessreviews"),
     ("authorization.k8s.io/v1", "SelfSubjectRulesReview", "selfsubjectrulesreviews"),
@@ -21,48 +30,55 @@ pub const REVIEWS: [(&str, &str, &str); 3] = [
 
 /// The kinds of Kubernetes that are not served, like the reviews, with whether they have namespaces. Discovery lists them, so that
 /// clients send their requests and show the refusal. Otherwise kubectl advises to turn its validation off.
-pub const UNSERVED: [(&str, &str, &str, bool); 7] = [
-    ("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "mutatingwebhookconfigurations", false),
-    ("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "validatingwebhookconfigurations", false),
-    ("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions", false),
+pub const UNSERVED: [(&str, &str, &str, bool); 4] = [
     ("apiregistration.k8s.io/v1", "APIService", "apiservices", false),
     ("apps/v1", "DaemonSet", "daemonsets", true),
     ("batch/v1", "CronJob", "cronjobs", true),
     ("batch/v1", "Job", "jobs", true),
 ];
 
-/// Clients keep a document of OpenAPI for ever under this text, so it changes with the kinds and their verbs.
-static OPENAPI_HASH: LazyLock<String> = LazyLock::new(|| {
-    let verbs: usize = api_versions().into_iter().flat_map(Entry::all).map(|entry| entry.verbs.len()).sum();
-    format!("{VERSION}-{verbs}")
-});
-
 /// A document of OpenAPI v2 without types, in protobuf: its field 1, `swagger`, is "2.0". kubectl checks a `List`, and an object whose
 /// kind is misspelled, against this version, and sends nothing if the document is missing. Without types, it leaves the check to the server.
 pub const OPENAPI_V2: &str = "\x0a\x032.0";
 
-/// The document at a path, without its first slash. With `is_aggregated`, `api` and `apis` have all their resources.
+/// The document at a path, without its first slash, for a cluster with these resources. With `is_aggregated`, `api` and `apis` have
+/// all their resources.
 #[must_use]
-pub fn document(path: &[&str], is_aggregated: bool) -> Option<Value> {
-    let groups = || api_versions().into_iter().filter(|api_version| api_version.contains('/'));
+pub fn document(resources: &[Arc<Resource>], path: &[&str], is_aggregated: bool) -> Option<Value> {
+    let groups = Group::all(resources);
+    let (core, named) = groups.split_first().expect("invariant: the core group is the first");
+    let mut versions = groups.iter().flat_map(|group| &group.versions);
+    let mut at = |path: &[&str]| versions.find(|(own, _)| path_of(own).split('/').eq(path.iter().copied()));
     Some(match path {
         ["version"] => version(),
-        ["api"] if is_aggregated => aggregated(["v1"].into_iter()),
-        ["apis"] if is_aggregated => aggregated(groups()),
+        ["api"] if is_aggregated => aggregated(std::slice::from_ref(core)),
+        ["apis"] if is_aggregated => aggregated(named),
         ["api"] => json!({"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []}),
         ["apis"] => {
-            json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups().map(group).collect::<Value>()})
+            json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": named.iter().map(Group::to_json).collect::<Value>()})
         }
-        ["apis", name] => group(groups().find(|api_version| split(api_version).0 == *name)?),
+        ["apis", name] => named.iter().find(|group| group.name == *name)?.to_json(),
         ["openapi", "v3"] => {
-            let entry = |path: String| {
-                (path.clone(), json!({"serverRelativeURL": format!("/openapi/v3/{path}?hash={}", *OPENAPI_HASH)}))
+            let link = |(api_version, entries): &GroupVersion<'_>| {
+                let path = path_of(api_version);
+                (
+                    path.clone(),
+                    json!({"serverRelativeURL": format!("/openapi/v3/{path}?hash={}", openapi_hash(entries))}),
+                )
             };
-            json!({"paths": api_versions().into_iter().map(path_of).map(entry).collect::<Value>()})
+            json!({"paths": groups.iter().flat_map(|group| &group.versions).map(link).collect::<Value>()})
         }
-        ["openapi", "v3", rest @ ..] => openapi(api_version_at(rest)?),
-        _ => resource_list(api_version_at(path)?),
+        ["openapi", "v3", rest @ ..] => openapi(at(rest)?),
+        _ => resource_list(at(path)?),
     })
+}
+
+/// Clients keep a document of OpenAPI for ever under this text, so it changes with the kinds, their verbs and their definitions.
+fn openapi_hash(entries: &[Entry<'_>]) -> String {
+    let verbs: usize = entries.iter().map(|entry| entry.verbs.len()).sum();
+    let definitions = || entries.iter().filter_map(|entry| Some(&entry.resource?.custom()?.meta));
+    let times: u64 = definitions().map(|meta| meta.created_at_ms).sum();
+    format!("{VERSION}-{verbs}-{times}-{}", definitions().map(|meta| meta.generation.0).sum::<u64>())
 }
 
 fn version() -> Value {
@@ -75,15 +91,6 @@ fn version() -> Value {
         "buildDate": "", "goVersion": "", "compiler": "rustc", "platform": format!("linux/{machine}")})
 }
 
-fn api_versions() -> BTreeSet<&'static str> {
-    Resource::all()
-        .iter()
-        .map(|one| &*one.row.api_version)
-        .chain(REVIEWS.map(|(api_version, ..)| api_version))
-        .chain(UNSERVED.map(|(api_version, ..)| api_version))
-        .collect()
-}
-
 /// The group and the version.
 fn split(api_version: &str) -> (&str, &str) {
     api_version.split_once('/').unwrap_or(("", api_version))
@@ -93,30 +100,55 @@ fn path_of(api_version: &str) -> String {
     format!("{}/{api_version}", if api_version.contains('/') { "apis" } else { "api" })
 }
 
-fn api_version_at(path: &[&str]) -> Option<&'static str> {
-    api_versions().into_iter().find(|api_version| path_of(api_version).split('/').eq(path.iter().copied()))
+/// The `apiVersion` of some resources, and those.
+type GroupVersion<'a> = (&'a str, Vec<Entry<'a>>);
+
+struct Group<'a> {
+    name: &'a str,
+    /// The preferred one is the first.
+    versions: Vec<GroupVersion<'a>>,
 }
 
-fn group(api_version: &str) -> Value {
-    let (name, version) = split(api_version);
-    let only = json!({"groupVersion": api_version, "version": version});
-    json!({"kind": "APIGroup", "apiVersion": "v1", "name": name, "versions": [only], "preferredVersion": only})
+impl<'a> Group<'a> {
+    /// The built-in groups come first, because clients give a name that several have to the first.
+    fn all(resources: &'a [Arc<Resource>]) -> Vec<Self> {
+        let mut by_name: BTreeMap<&str, BTreeMap<&str, Vec<Entry<'a>>>> = BTreeMap::new();
+        for entry in Entry::all(resources) {
+            by_name.entry(split(entry.api_version).0).or_default().entry(entry.api_version).or_default().push(entry);
+        }
+        let mut groups: Vec<Self> = by_name
+            .into_iter()
+            .map(|(name, versions)| Self { name, versions: versions.into_iter().collect() })
+            .collect();
+        for group in &mut groups {
+            group.versions.sort_by(|(one, _), (other, _)| compare_versions(split(one).1, split(other).1));
+        }
+        groups.sort_by_key(|group| group.versions[0].1[0].resource.is_some_and(Resource::is_custom));
+        groups
+    }
+
+    fn to_json(&self) -> Value {
+        let version =
+            |(api_version, _): &GroupVersion<'_>| json!({"groupVersion": api_version, "version": split(api_version).1});
+        let versions: Vec<Value> = self.versions.iter().map(version).collect();
+        json!({"kind": "APIGroup", "apiVersion": "v1", "name": self.name, "versions": versions, "preferredVersion": versions[0]})
+    }
 }
 
 /// A resource or a subresource in discovery.
-struct Entry {
-    name: &'static str,
-    api_version: &'static str,
-    kind: &'static str,
+struct Entry<'a> {
+    name: &'a str,
+    api_version: &'a str,
+    kind: &'a str,
     verbs: &'static [&'static str],
     is_namespaced: bool,
     /// `None` for a review, and for a kind that is not served.
-    resource: Option<&'static Resource>,
+    resource: Option<&'a Resource>,
 }
 
-impl Entry {
-    fn all(api_version: &'static str) -> impl Iterator<Item = Self> {
-        let stored = Resource::all().iter().map(|resource| Self {
+impl<'a> Entry<'a> {
+    fn all(resources: &'a [Arc<Resource>]) -> impl Iterator<Item = Self> {
+        let stored = resources.iter().map(|resource| Self {
             name: &resource.row.plural,
             api_version: &resource.row.api_version,
             kind: &resource.row.kind,
@@ -129,7 +161,7 @@ impl Entry {
             api_version,
             kind,
             verbs: &["create"],
-            is_namespaced: false,
+            is_namespaced: kind == LOCAL_REVIEW,
             resource: None,
         });
         let unserved = UNSERVED.map(|(api_version, kind, name, is_namespaced)| Self {
@@ -140,7 +172,7 @@ impl Entry {
             is_namespaced,
             resource: None,
         });
-        stored.chain(reviews).chain(unserved).filter(move |entry| entry.api_version == api_version)
+        stored.chain(reviews).chain(unserved)
     }
 
     fn subresources(&self) -> impl Iterator<Item = Self> {
@@ -151,6 +183,7 @@ impl Entry {
                     (self.api_version, self.kind, &["get", "patch", "update"])
                 }
                 "eviction" => ("policy/v1", "Eviction", &["create"]),
+                "token" => ("authentication.k8s.io/v1", "TokenRequest", &["create"]),
                 "attach" => ("v1", "PodAttachOptions", &["create", "get"]),
                 "exec" => ("v1", "PodExecOptions", &["create", "get"]),
                 "portforward" => ("v1", "PodPortForwardOptions", &["create", "get"]),
@@ -160,22 +193,24 @@ impl Entry {
         })
     }
 
-    /// Adds the short names, and the category of `kubectl get all`.
+    fn singular(&self) -> String {
+        let custom = self.resource.and_then(Resource::custom);
+        custom.map_or_else(|| self.kind.to_lowercase(), |custom| custom.definition.names.singular.clone())
+    }
+
+    /// Adds the short names, and the categories, such as that of `kubectl get all`.
     fn with_aliases(&self, mut entry: Value) -> Value {
-        let Some(Resource { row, .. }) = self.resource else { return entry };
-        if !row.short_names.is_empty() {
-            entry["shortNames"] = json!(row.short_names);
-        }
-        if matches!(
-            row.store,
+        let Some(resource @ Resource { row, .. }) = self.resource else { return entry };
+        put(&mut entry, "shortNames", json!(row.short_names));
+        let categories = match row.store {
             Store::Pods
-                | Store::Services
-                | Store::Sets
-                | Store::Workloads(_)
-                | Store::Stored(StoredKind::HorizontalPodAutoscaler | StoredKind::ReplicationController)
-        ) {
-            entry["categories"] = json!(["all"]);
-        }
+            | Store::Services
+            | Store::Sets
+            | Store::Workloads(_)
+            | Store::Stored(StoredKind::HorizontalPodAutoscaler | StoredKind::ReplicationController) => json!(["all"]),
+            _ => json!(resource.custom().map(|custom| &custom.definition.names.categories)),
+        };
+        put(&mut entry, "categories", categories);
         entry
     }
 
@@ -185,17 +220,17 @@ impl Entry {
     }
 }
 
-fn resource_list(api_version: &'static str) -> Value {
-    let plain = |entry: &Entry, name: String, singular: String| {
+fn resource_list((api_version, entries): &GroupVersion<'_>) -> Value {
+    let plain = |entry: &Entry<'_>, name: String, singular: String| {
         json!({"name": name, "singularName": singular, "namespaced": entry.is_namespaced, "kind": entry.kind,
             "verbs": entry.verbs})
     };
     let mut resources = Vec::new();
-    for entry in Entry::all(api_version) {
-        resources.push(entry.with_aliases(plain(&entry, entry.name.to_owned(), entry.kind.to_lowercase())));
+    for entry in entries {
+        resources.push(entry.with_aliases(plain(entry, entry.name.to_owned(), entry.singular())));
         for below in entry.subresources() {
             let mut listed = plain(&below, format!("{}/{}", entry.name, below.name), String::new());
-            if below.api_version != api_version {
+            if below.api_version != *api_version {
                 (listed["group"], listed["version"]) =
                     (split(below.api_version).0.into(), split(below.api_version).1.into());
             }
@@ -205,31 +240,31 @@ fn resource_list(api_version: &'static str) -> Value {
     json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": api_version, "resources": resources})
 }
 
-fn aggregated(api_versions: impl Iterator<Item = &'static str>) -> Value {
-    let below = |entry: Entry| json!({"subresource": entry.name, "responseKind": entry.group_version_kind(), "verbs": entry.verbs});
-    let resource = |entry: Entry| {
-        entry.with_aliases(json!({"resource": entry.name, "singularResource": entry.kind.to_lowercase(),
+fn aggregated(groups: &[Group<'_>]) -> Value {
+    let below = |entry: Entry<'_>| json!({"subresource": entry.name, "responseKind": entry.group_version_kind(), "verbs": entry.verbs});
+    let resource = |entry: &Entry<'_>| {
+        entry.with_aliases(json!({"resource": entry.name, "singularResource": entry.singular(),
             "responseKind": entry.group_version_kind(), "scope": if entry.is_namespaced { "Namespaced" } else { "Cluster" },
             "verbs": entry.verbs, "subresources": entry.subresources().map(below).collect::<Value>()}))
     };
-    let group = |api_version| {
-        let ((name, version), resources) =
-            (split(api_version), Entry::all(api_version).map(resource).collect::<Value>());
-        json!({"metadata": {"name": name}, "versions": [{"version": version, "freshness": "Current", "resources": resources}]})
-    };
+    let version = |(api_version, entries): &GroupVersion<'_>| json!({"version": split(api_version).1, "freshness": "Current", "resources": entries.iter().map(resource).collect::<Value>()});
+    let group = |group: &Group<'_>| json!({"metadata": {"name": group.name}, "versions": group.versions.iter().map(version).collect::<Value>()});
     json!({"kind": "APIGroupDiscoveryList", "apiVersion": "apidiscovery.k8s.io/v2", "metadata": {},
-        "items": api_versions.map(group).collect::<Value>()})
+        "items": groups.iter().map(group).collect::<Value>()})
 }
 
-fn openapi(api_version: &'static str) -> Value {
+fn openapi((api_version, entries): &GroupVersion<'_>) -> Value {
     let (mut paths, mut schemas) = (Map::new(), Map::new());
-    for entry in Entry::all(api_version) {
+    for entry in entries {
         let kind = entry.group_version_kind();
         let mut found = json!({"200": {"description": "OK"}});
         if let Some(resource) = entry.resource {
-            let name = add_schema(&mut schemas, resource.message);
-            schemas[name]["x-kubernetes-group-version-kind"] = json!([kind]);
-            found["200"]["content"] = json!({"application/json": {"schema": reference(name)}});
+            let name = match resource.object_type() {
+                ObjectType::BuiltIn(message) => add_schema(&mut schemas, message).to_owned(),
+                ObjectType::Custom(version) => version.add_openapi_schema(&mut schemas),
+            };
+            schemas[&name]["x-kubernetes-group-version-kind"] = json!([kind]);
+            found["200"]["content"] = json!({"application/json": {"schema": reference(&name)}});
         }
         // kubectl looks for this parameter before each write. Without request bodies here, it merges by its own keys.
         let patch = json!({"x-kubernetes-action": "patch", "x-kubernetes-group-version-kind": kind, "responses": found,

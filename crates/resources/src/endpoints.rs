@@ -8,6 +8,9 @@ use domain::object::{Meta, Service};
 use domain::{State, uid_text};
 use serde_json::{Value, json};
 
+/// The label by which a slice names its service.
+pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+
 /// `bare` has no objects.
 pub(crate) fn slice(bare: &State, key: &Key, service: &Service, named: &NamedService) -> Value {
     let plain = Service { meta: Meta { extra: None, ..service.meta.clone() }, ..service.clone() };

@@ -63,6 +63,15 @@ impl Notice {
         if let Event::ReplicaSetScaled { deployment_uid, .. } = self.event() {
             return uid_text(&self.applied.cluster, *deployment_uid);
         }
+        if let Event::PodCreated { set, .. } = self.event() {
+            // The batch notes the new count of the set.
+            let subjects = self.applied.batch.events.iter().zip(&self.applied.subjects);
+            let mut of_set = subjects.filter(|(event, _)| event.object() == (ObjectKind::StatefulSet, set.clone()));
+            return of_set
+                .find_map(|(_, uid)| *uid)
+                .map(|uid| uid_text(&self.applied.cluster, uid))
+                .unwrap_or_default();
+        }
         match self.event().object() {
             // As in Kubernetes; `kubectl describe node` asks for it.
             (ObjectKind::Node, node) => node.name.to_string(),
@@ -101,25 +110,25 @@ impl Notice {
         let uid = uid_text(&format!("{}/events", self.applied.cluster).into(), Uid(self.revision.0));
         let metadata = json!({"namespace": self.key.namespace.as_str(), "name": self.key.name.as_str(), "uid": uid,
             "creationTimestamp": time});
-        if is_core {
-            return json!({"metadata": metadata, "involvedObject": object, "type": sort, "reason": reason, "message": message,
-                "source": {"component": source}, "reportingComponent": source, "firstTimestamp": time, "lastTimestamp": time,
-                "count": 1});
+        let mut event = json!({"metadata": metadata, "involvedObject": object, "type": sort, "reason": reason, "message": message,
+            "source": {"component": source}, "reportingComponent": source, "firstTimestamp": time, "lastTimestamp": time, "count": 1});
+        if !is_core {
+            let at_ms = self.applied.batch.at_ms;
+            event["eventTime"] =
+                format_ms(at_ms - at_ms % 1_000).replace('Z', &format!(".{:03}000Z", at_ms % 1_000)).into();
         }
-        let at_ms = self.applied.batch.at_ms;
-        let micro_time = format_ms(at_ms - at_ms % 1_000).replace('Z', &format!(".{:03}000Z", at_ms % 1_000));
-        json!({"metadata": metadata, "regarding": object, "type": sort, "reason": reason, "note": message, "eventTime": micro_time,
-            "deprecatedSource": {"component": source}, "reportingController": source, "deprecatedFirstTimestamp": time,
-            "deprecatedLastTimestamp": time, "deprecatedCount": 1})
+        crate::posted::convert(&mut event, is_core);
+        event
     }
 }
 
-/// The object of an Event. People look for the steps of a rollout at its deployment.
+/// The object of an Event. People look for the steps of a rollout at its deployment, and for new pods at their set.
 fn object_of(event: &Event) -> (ObjectKind, Key) {
     match event {
         Event::ReplicaSetScaled { set, deployment, .. } => {
             (ObjectKind::Deployment, Key { name: deployment.clone(), ..set.clone() })
         }
+        Event::PodCreated { set, .. } => (ObjectKind::StatefulSet, set.clone()),
         _ => event.object(),
     }
 }
@@ -127,6 +136,7 @@ fn object_of(event: &Event) -> (ObjectKind, Key) {
 /// The type and the reason of an event, if it is shown.
 fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
     Some(match event {
+        Event::PodCreated { .. } => (NORMAL, "SuccessfulCreate"),
         Event::PodBound { .. } => (NORMAL, "Scheduled"),
         Event::PodUnplaced { .. } => (WARNING, "FailedScheduling"),
         Event::PodReported { status, .. } => sort_of_report(status)?,

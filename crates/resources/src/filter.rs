@@ -1,13 +1,18 @@
 //! The objects that a list or a watch asks for: by namespace, by labels and by fields.
 
-use crate::pod;
+use crate::endpoints::SERVICE_LABEL;
+use crate::json::from_blob;
 use crate::resource::{Item, Resource};
+use crate::{objects, pod, posted};
 use api::convert::address_text;
 use api::selector::Selector;
 use domain::config::ConfigKind;
 use domain::record::{Store, Value};
 use domain::spec::{Exposure, Labels, RestartPolicy};
 use domain::workload::WorkloadKind;
+use domain::{State, StoredKind};
+use schema::custom::SelectableField;
+use std::sync::Arc;
 
 /// How many conditions a field selector can have.
 const TERMS_MAX: usize = 32;
@@ -15,7 +20,7 @@ const TERMS_MAX: usize = 32;
 /// A namespace and two selectors.
 #[derive(Clone, Debug)]
 pub struct Filter {
-    resource: &'static Resource,
+    resource: Arc<Resource>,
     namespace: Option<String>,
     labels: Selector,
     fields: Vec<Term>,
@@ -33,17 +38,13 @@ impl Filter {
     ///
     /// # Errors
     /// A sentence about the first mistake.
-    pub fn new(
-        resource: &'static Resource,
-        namespace: Option<&str>,
-        labels: &str,
-        fields: &str,
-    ) -> Result<Self, String> {
+    pub fn new(resource: &Arc<Resource>, namespace: Option<&str>, labels: &str, fields: &str) -> Result<Self, String> {
         let labels = Selector::parse(labels).map_err(|why| format!("invalid label selector: {why}"))?;
         let fields = parse(fields).map_err(|why| format!("invalid field selector: {why}"))?;
         let namespace_field = resource.is_namespaced().then_some("metadata.namespace");
+        let own = own_fields(resource).iter().map(SelectableField::name);
         let known: Vec<&str> =
-            ["metadata.name"].into_iter().chain(namespace_field).chain(selectable(resource)).collect();
+            ["metadata.name"].into_iter().chain(namespace_field).chain(selectable(resource)).chain(own).collect();
         if let Some(term) = fields.iter().find(|term| !known.contains(&term.field.as_str())) {
             return Err(format!(
                 "field label not supported: {}; {} have {}",
@@ -52,12 +53,22 @@ impl Filter {
                 known.join(", ")
             ));
         }
-        Ok(Self { resource, namespace: namespace.map(str::to_owned), labels, fields })
+        Ok(Self { resource: Arc::clone(resource), namespace: namespace.map(str::to_owned), labels, fields })
     }
 
     /// Selects only the object with this name.
     pub fn require_name(&mut self, name: &str) {
         self.fields.push(Term { field: "metadata.name".to_owned(), is_equal: true, value: name.to_owned() });
+    }
+
+    /// The one name that a field selector asks for, if it can be read and there is one.
+    #[must_use]
+    pub fn name_in(fields: &str) -> Option<String> {
+        parse(fields)
+            .ok()?
+            .into_iter()
+            .find(|term| term.is_equal && term.field == "metadata.name")
+            .map(|term| term.value)
     }
 
     /// The one namespace that is asked for, if there is one.
@@ -75,9 +86,10 @@ impl Filter {
     /// Whether an object is asked for.
     #[must_use]
     pub fn selects(&self, item: &Item) -> bool {
-        self.namespace().is_none_or(|namespace| namespace == item.key().namespace.as_str())
-            && self.fields.iter().all(|term| (field(item, &term.field) == term.value) == term.is_equal)
-            && (self.labels.is_empty() || self.labels.selects(&labels(self.resource, item)))
+        item.is_shown()
+            && self.namespace().is_none_or(|namespace| namespace == item.key().namespace.as_str())
+            && self.fields.iter().all(|term| (field(&self.resource, item, &term.field) == term.value) == term.is_equal)
+            && (self.labels.is_empty() || self.labels.selects(&labels(&self.resource, item)))
     }
 }
 
@@ -85,8 +97,8 @@ impl Filter {
 pub(crate) fn labels(resource: &Resource, item: &Item) -> Labels {
     let Item::Record(record) = item else { return Labels::new() };
     let mut labels = record.labels().clone();
-    if resource.row.kind == "EndpointSlice" {
-        labels.insert("kubernetes.io/service-name".into(), record.key.name.clone());
+    if resource.row.kind == "EndpointSlice" && record.store() == Store::Endpoints {
+        labels.insert(SERVICE_LABEL.into(), record.key.name.clone());
     }
     labels
 }
@@ -129,17 +141,17 @@ fn parse_term(text: &str) -> Result<Term, String> {
 }
 
 /// The fields by which a resource can be selected, besides name and namespace.
-fn selectable(resource: &Resource) -> impl Iterator<Item = &'static str> {
+fn selectable(resource: &Resource) -> impl Iterator<Item = &str> {
     let fields = match resource.row.store {
         Store::Pods => {
             "spec.nodeName spec.restartPolicy spec.schedulerName spec.serviceAccountName spec.hostNetwork status.phase status.podIP \
              status.podIPs status.nominatedNodeName"
         }
-        Store::Log if resource.row.group().is_empty() => {
+        Store::Stored(StoredKind::Event) if resource.row.group().is_empty() => {
             "involvedObject.kind involvedObject.namespace involvedObject.name involvedObject.uid involvedObject.apiVersion \
              involvedObject.resourceVersion involvedObject.fieldPath reason reportingComponent source type"
         }
-        Store::Log => {
+        Store::Stored(StoredKind::Event) => {
             "regarding.kind regarding.namespace regarding.name regarding.uid regarding.apiVersion regarding.resourceVersion \
              regarding.fieldPath reason reportingController type"
         }
@@ -153,8 +165,13 @@ fn selectable(resource: &Resource) -> impl Iterator<Item = &'static str> {
     fields.split_whitespace()
 }
 
+/// Those that the definition of a custom resource names.
+fn own_fields(resource: &Resource) -> &[SelectableField] {
+    resource.custom().map_or(&[], |custom| &custom.version().selectable_fields)
+}
+
 /// A field as a text; an absent one is empty.
-fn field(item: &Item, name: &str) -> String {
+fn field(resource: &Resource, item: &Item, name: &str) -> String {
     let kept = |pod: &domain::object::Pod, name: &str| {
         pod.template.kept.get(&name.into()).and_then(|json| serde_json::from_str::<String>(json.as_str()).ok())
     };
@@ -162,6 +179,13 @@ fn field(item: &Item, name: &str) -> String {
         (_, _, "metadata.name") => item.key().name.to_string(),
         (_, _, "metadata.namespace") => item.key().namespace.to_string(),
         (Item::Notice(notice), ..) => notice.field(name),
+        (_, Some(Value::Stored(StoredKind::Event, event)), _) => {
+            posted::field(&from_blob(&event.body), name).to_owned()
+        }
+        (_, Some(Value::Stored(..)), _) => {
+            let own = own_fields(resource).iter().find(|own| own.name() == name);
+            own.map(|own| own.value(&objects::object(resource, &State::default(), item))).unwrap_or_default()
+        }
         (_, Some(Value::Pod(pod)), _) => match name {
             "spec.nodeName" => pod::node(pod).unwrap_or(&pod.template.node_name).to_string(),
             "spec.restartPolicy" => match pod.template.restart {
@@ -204,13 +228,13 @@ mod tests {
     #[test]
     fn a_selector_sees_each_field_as_the_object_has_it() {
         let state = state();
-        for resource in Resource::all().iter().filter(|resource| resource.row.store != Store::Log) {
+        for resource in Resource::all().iter().filter(|resource| resource.derived != Some(Store::Log)) {
             for (item, object) in objects_of(&state, resource) {
                 for name in selectable(resource).filter(|name| *name != "status.podIPs") {
                     let shown = object.pointer(&format!("/{}", name.replace('.', "/")));
                     let shown =
                         shown.map_or_else(String::new, |value| value.as_str().map_or(value.to_string(), str::to_owned));
-                    let selected = field(&item, name);
+                    let selected = field(resource, &item, name);
                     assert!(
                         selected == shown || (selected == "false" && shown.is_empty()),
                         "{name}: {selected} in {object}"

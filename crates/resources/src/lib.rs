@@ -2,6 +2,7 @@
 //! has one content. This crate knows neither HTTP nor a clock.
 
 mod columns;
+mod custom;
 pub mod discovery;
 mod endpoints;
 mod events;
@@ -9,15 +10,20 @@ mod filter;
 mod json;
 mod metadata;
 mod objects;
+mod parsed;
 mod pod;
+mod posted;
 mod resource;
+pub mod rights;
 mod spelling;
 #[cfg(test)]
 mod tests;
 mod view;
+pub mod webhooks;
 mod workload;
 pub mod write;
 
+pub use custom::Definitions;
 pub use events::Notice;
 pub use filter::Filter;
 pub use resource::{Item, Resource, untyped_rows};

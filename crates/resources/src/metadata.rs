@@ -1,6 +1,7 @@
 //! The metadata that objects of every kind have.
 
-use crate::json::{elements, from_blob, put};
+use crate::custom::DEFINITION;
+use crate::json::{elements, from_blob, put, text};
 use api::convert::reference_to_wire;
 use api::time::format_ms;
 use domain::extra::Owner;
@@ -11,12 +12,14 @@ use domain::spec::Labels;
 use domain::uid_text;
 use serde_json::{Value, json};
 
-/// The finalizer that Kubernetes shows on each claim or volume. Here it is not stored, and cannot be removed: a claim always waits for
-/// its pods, and a volume for its claim.
+/// The finalizer that Kubernetes shows on each claim or volume, and on a definition that is being deleted.
+/// Here it is not stored, and cannot be removed: a claim always waits for
+/// its pods, a volume for its claim, and a definition for its objects.
 pub(crate) const fn protection(store: Store) -> Option<&'static str> {
     match store {
         Store::Claims => Some("kubernetes.io/pvc-protection"),
         Store::Volumes => Some("kubernetes.io/pv-protection"),
+        Store::Stored(DEFINITION) => Some("customresourcecleanup.apiextensions.k8s.io"),
         _ => None,
     }
 }
@@ -66,10 +69,34 @@ pub(crate) fn complete(object: &mut Value, cluster: &Name, record: &Record) {
     }
 }
 
-/// Makes the protecting finalizer of a claim or a volume its last one.
+/// Makes the protecting finalizer of an object its last one.
 pub(crate) fn protect(metadata: &mut Value, store: Store) {
-    if let Some(own) = protection(store) {
+    let is_due = store != Store::Stored(DEFINITION) || metadata["deletionTimestamp"].is_string();
+    if let Some(own) = protection(store).filter(|_| is_due) {
         let others = elements(&metadata["finalizers"]).iter().filter(|name| *name != own).cloned();
         metadata["finalizers"] = others.chain([own.into()]).collect();
     }
+}
+
+/// The labels in the JSON of an object.
+pub(crate) fn labels_of(object: &Value) -> Labels {
+    let labels = object["metadata"]["labels"].as_object().into_iter().flatten();
+    labels.map(|(name, value)| (name.as_str().into(), text(value).into())).collect()
+}
+
+/// Whether a label selector, as JSON, selects these labels. An empty one selects all.
+pub(crate) fn selects(selector: &Value, labels: &Labels) -> bool {
+    let label = |name: &str| labels.get(&name.into()).map(Name::as_str);
+    let holds = |term: &Value| {
+        let own = label(text(&term["key"]));
+        let is_listed = elements(&term["values"]).iter().any(|value| value.as_str() == own);
+        match text(&term["operator"]) {
+            "In" => is_listed,
+            "NotIn" => !is_listed,
+            operator => own.is_some() == (operator == "Exists"),
+        }
+    };
+    let mut wanted = selector["matchLabels"].as_object().into_iter().flatten();
+    wanted.all(|(name, value)| label(name) == Some(text(value)))
+        && elements(&selector["matchExpressions"]).iter().all(holds)
 }

@@ -1,9 +1,10 @@
 //! The JSON of an object of each kind. Its spec is that of its typed fields, with the defaults of Kubernetes and its own spelling. Its
 //! status is the one that its record has noted.
 
+use crate::custom::DEFINITION;
 use crate::json::{from_blob, put, take};
 use crate::resource::{Item, Resource};
-use crate::{endpoints, filter, git_version, metadata, pod, spelling, workload};
+use crate::{endpoints, filter, git_version, metadata, pod, posted, spelling, workload};
 use api::convert::{access_to_wire, record_to_wire, template_to_wire};
 use api::manifest::Object;
 use api::quantity::format_bytes;
@@ -11,7 +12,7 @@ use api::time::format_ms;
 use domain::id::Name;
 use domain::names::NamedService;
 use domain::object::{Budget, Claim, Namespace, Node, Set, Volume, VolumePhase};
-use domain::record::{Record, Value as Typed};
+use domain::record::{Record, Store, Value as Typed};
 use domain::spec::Template;
 use domain::{BudgetState, State};
 use schema::{Message, defaults};
@@ -30,7 +31,8 @@ pub(crate) fn object(resource: &Resource, bare: &State, item: &Item) -> Value {
     if !resource.has_generation() {
         metadata["generation"] = Value::Null;
     }
-    schema::conform(&mut object, resource.message);
+    resource.object_type().conform(&mut object);
+    resource.custom().into_iter().for_each(|custom| custom.show(&mut object));
     object
 }
 
@@ -43,13 +45,20 @@ pub(crate) fn meant(resource: &Resource, bare: &State, record: &Record) -> Value
         Typed::Stored(_, stored) => {
             let mut object = from_blob(&stored.body);
             object["metadata"] = metadata();
-            put(&mut object, "status", from_blob(&stored.status));
+            if !stored.status.is_empty() {
+                object["status"] = from_blob(&stored.status);
+            }
+            if resource.derived == Some(Store::Log) {
+                posted::convert(&mut object, resource.row.group().is_empty());
+            }
             object
         }
         _ => to_json(&record_to_wire(bare, record)),
     };
     (object["apiVersion"], object["kind"]) = (json!(resource.row.api_version), json!(resource.row.kind));
-    defaults::fill(&mut object);
+    if !resource.is_custom() {
+        defaults::fill(&mut object);
+    }
     if matches!(record.value, Typed::Set(_) | Typed::Workload(..)) {
         take(&mut object["spec"], "template");
     }
@@ -90,6 +99,10 @@ fn of_record(resource: &Resource, bare: &State, record: &Record) -> Value {
         Typed::Node(node) => complete_node(&mut object, node),
         Typed::Budget(budget) => complete_budget(&mut object, budget),
         Typed::Namespace(namespace) => complete_namespace(&mut object, namespace),
+        Typed::Stored(DEFINITION, stored) if stored.meta.is_deleting() => {
+            let since = format_ms(stored.meta.extra().deleting_at_ms.unwrap_or_default());
+            object["status"] = schema::custom::status(&object, [], &since);
+        }
         Typed::Service(_) if object["status"]["loadBalancer"].is_null() => object["status"]["loadBalancer"] = json!({}),
         _ => {}
     }
@@ -217,8 +230,11 @@ fn complete_budget(object: &mut Value, budget: &Budget) {
         json!([condition("DisruptionAllowed", 0 < allowed, Some(budget.meta.created_at_ms), reason, "")]);
 }
 
-/// The subresource `scale` of a set, a deployment or a replica set.
-pub(crate) fn scale(set: &Value) -> Value {
+/// The subresource `scale` of an object.
+pub(crate) fn scale(resource: &Resource, set: &Value) -> Value {
+    if let Some(paths) = resource.custom().and_then(|custom| custom.version().scale.as_ref()) {
+        return paths.read(set);
+    }
     let metadata: Value = ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"]
         .into_iter()
         .map(|name| (name, set["metadata"][name].clone()))

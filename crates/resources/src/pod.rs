@@ -1,11 +1,12 @@
 //! A pod. A held one looks like a pod on a lost node of Kubernetes, because programs read that: it is not ready, and its phase and its
 //! containers are as they were reported last. The reason and a condition say that it is held.
 
-use crate::json::{each, put};
+use crate::json::{each, elements, put};
 use crate::objects::{condition, to_json};
 use crate::spelling;
 use api::convert::pod_to_wire;
 use api::time::format_ms;
+use domain::api_access::{self, MOUNT_PATH, ROOT_CONFIG, ROOT_FILE, TOKEN_SECONDS};
 use domain::id::{Key, NodeName};
 use domain::object::{Phase, Pod};
 use domain::status::FormerCopy;
@@ -65,6 +66,9 @@ pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
     defaults::of_pod_spec(&mut template["spec"]);
     spelling::restore(&mut template, &pod.template.spelling);
     object["spec"] = template["spec"].take();
+    if pod.api.has_token {
+        add_token_volume(&mut object["spec"], api_access::volume_name(pod.meta.uid).as_str());
+    }
     if !pod.is_bare() {
         object["spec"]["hostname"] = key.name.as_str().into();
         put(&mut object["spec"], "subdomain", json!(Some(pod.service_name.as_str()).filter(|name| !name.is_empty())));
@@ -79,6 +83,22 @@ pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
         each(&mut object["status"], list).for_each(|container| identify(container, &uid));
     }
     object
+}
+
+/// Adds the volume that the agent gives to the pod.
+fn add_token_volume(spec: &mut Value, name: &str) {
+    let append = |map: &mut Value, list: &str, last: Value| map[list] = [elements(&map[list]), &[last]].concat().into();
+    let namespace = json!({"path": "namespace", "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}});
+    let sources = json!([{"serviceAccountToken": {"expirationSeconds": TOKEN_SECONDS, "path": "token"}},
+        {"configMap": {"name": ROOT_CONFIG, "items": [{"key": ROOT_FILE, "path": ROOT_FILE}]}}, {"downwardAPI": {"items": [namespace]}}]);
+    append(spec, "volumes", json!({"name": name, "projected": {"sources": sources, "defaultMode": 0o644}}));
+    for list in ["initContainers", "containers"] {
+        for container in each(spec, list) {
+            if elements(&container["volumeMounts"]).iter().all(|mount| mount["mountPath"] != MOUNT_PATH) {
+                append(container, "volumeMounts", json!({"name": name, "mountPath": MOUNT_PATH, "readOnly": true}));
+            }
+        }
+    }
 }
 
 fn add_status(status: &mut Value, pod: &Pod) {

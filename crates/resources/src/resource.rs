@@ -1,28 +1,31 @@
 //! The resources of the Kubernetes API: the rows of the table of kinds, and those that only this API has.
 
+use crate::custom::{Custom, DEFINITION};
 use crate::events::Notice;
 use api::kinds::{self, ApiResource, Kinds, Readers, Scope, Verb};
 use domain::id::{Key, Revision};
 use domain::record::{Record, Store, Value};
 use domain::workload::WorkloadKind;
 use domain::{ObjectKind, StoredKind};
-use schema::Message;
+use schema::{Message, ObjectType};
 use std::borrow::Cow;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 /// The kinds that have no message of gRPC, with their plurals and their short names.
-const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 22] = [
+const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 25] = [
     (Store::Namespaces, "namespaces", &[Cow::Borrowed("ns")]),
     (Store::Workloads(WorkloadKind::Deployment), "deployments", &[Cow::Borrowed("deploy")]),
     (Store::Workloads(WorkloadKind::ReplicaSet), "replicasets", &[Cow::Borrowed("rs")]),
     (Store::Stored(StoredKind::CSIDriver), "csidrivers", &[]),
     (Store::Stored(StoredKind::ClusterRole), "clusterroles", &[]),
     (Store::Stored(StoredKind::ClusterRoleBinding), "clusterrolebindings", &[]),
+    (Store::Stored(DEFINITION), "customresourcedefinitions", &[Cow::Borrowed("crd"), Cow::Borrowed("crds")]),
     (Store::Stored(StoredKind::HorizontalPodAutoscaler), "horizontalpodautoscalers", &[Cow::Borrowed("hpa")]),
     (Store::Stored(StoredKind::Ingress), "ingresses", &[Cow::Borrowed("ing")]),
     (Store::Stored(StoredKind::IngressClass), "ingressclasses", &[]),
     (Store::Stored(StoredKind::Lease), "leases", &[]),
     (Store::Stored(StoredKind::LimitRange), "limitranges", &[Cow::Borrowed("limits")]),
+    (Store::Stored(StoredKind::MutatingWebhookConfiguration), "mutatingwebhookconfigurations", &[]),
     (Store::Stored(StoredKind::NetworkPolicy), "networkpolicies", &[Cow::Borrowed("netpol")]),
     (Store::Stored(StoredKind::PodTemplate), "podtemplates", &[]),
     (Store::Stored(StoredKind::PriorityClass), "priorityclasses", &[Cow::Borrowed("pc")]),
@@ -34,6 +37,7 @@ const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 22] = [
     (Store::Stored(StoredKind::ServiceAccount), "serviceaccounts", &[Cow::Borrowed("sa")]),
     (Store::Stored(StoredKind::ValidatingAdmissionPolicy), "validatingadmissionpolicies", &[]),
     (Store::Stored(StoredKind::ValidatingAdmissionPolicyBinding), "validatingadmissionpolicybindings", &[]),
+    (Store::Stored(StoredKind::ValidatingWebhookConfiguration), "validatingwebhookconfigurations", &[]),
 ];
 
 /// The rows of the kinds that can be written, and have no message of gRPC. It does not load the table of types.
@@ -53,7 +57,7 @@ pub fn untyped_rows() -> impl Iterator<Item = ApiResource> {
     })
 }
 
-static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
+static ALL: LazyLock<Vec<Arc<Resource>>> = LazyLock::new(|| {
     let slices = ApiResource {
         api_version: "discovery.k8s.io/v1".into(),
         kind: "EndpointSlice".into(),
@@ -64,7 +68,17 @@ static ALL: LazyLock<Vec<Resource>> = LazyLock::new(|| {
     let other_forms = [slices, ApiResource { api_version: "events.k8s.io/v1".into(), ..kinds::EVENT.clone() }];
     let resource = |row: ApiResource| {
         let message = Message::find(&row.api_version, &row.kind).expect("invariant: the table of types has every kind");
-        Resource { kind: row.store.kind(), row, message }
+        let written = match &*row.kind {
+            "Endpoints" => Some(StoredKind::Endpoints),
+            "EndpointSlice" => Some(StoredKind::EndpointSlice),
+            "Event" => Some(StoredKind::Event),
+            _ => None,
+        };
+        let (derived, row) = match written {
+            Some(kind) => (Some(row.store), ApiResource { store: Store::Stored(kind), verbs: Verb::ALL, ..row }),
+            None => (None, row),
+        };
+        Arc::new(Resource { kind: row.store.kind(), row, derived, shape: Shape::BuiltIn(message) })
     };
     Kinds::built_in().iter().cloned().chain(untyped_rows()).chain(other_forms).map(resource).collect()
 });
@@ -76,19 +90,28 @@ pub struct Resource {
     pub row: ApiResource,
     /// `None` if its objects are derived from others, and cannot be written.
     pub kind: Option<ObjectKind>,
-    pub(crate) message: &'static Message,
+    /// Where it has derived objects beside the written ones.
+    pub derived: Option<Store>,
+    pub(crate) shape: Shape,
+}
+
+/// Where the type of a resource comes from.
+#[derive(Debug)]
+pub(crate) enum Shape {
+    BuiltIn(&'static Message),
+    Custom(Box<Custom>),
 }
 
 impl Resource {
-    /// All resources.
+    /// All built-in resources.
     #[must_use]
-    pub fn all() -> &'static [Self] {
+    pub fn all() -> &'static [Arc<Self>] {
         &ALL
     }
 
-    /// The resource that a path names.
+    /// The built-in resource that a path names.
     #[must_use]
-    pub fn find(api_version: &str, plural: &str) -> Option<&'static Self> {
+    pub fn find(api_version: &str, plural: &str) -> Option<&'static Arc<Self>> {
         ALL.iter().find(|resource| resource.row.api_version == api_version && resource.row.plural == plural)
     }
 
@@ -98,10 +121,30 @@ impl Resource {
         self.row.scope == Scope::Namespaced
     }
 
-    /// The resource of a kind.
+    /// The built-in resource of a kind.
     #[must_use]
-    pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Self> {
+    pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Arc<Self>> {
         ALL.iter().find(|resource| resource.row.api_version == api_version && resource.row.kind == kind)
+    }
+
+    /// Whether a definition adds it.
+    #[must_use]
+    pub const fn is_custom(&self) -> bool {
+        self.custom().is_some()
+    }
+
+    pub(crate) const fn custom(&self) -> Option<&Custom> {
+        match &self.shape {
+            Shape::BuiltIn(_) => None,
+            Shape::Custom(custom) => Some(custom),
+        }
+    }
+
+    pub(crate) fn object_type(&self) -> ObjectType<'_> {
+        match &self.shape {
+            Shape::BuiltIn(message) => ObjectType::BuiltIn(message),
+            Shape::Custom(custom) => ObjectType::Custom(custom.version()),
+        }
     }
 
     /// Its verbs, as discovery lists them.
@@ -126,7 +169,12 @@ impl Resource {
                 | Store::Budgets
                 | Store::Workloads(_)
                 | Store::Stored(
-                    Kind::Ingress
+                    Kind::Custom(_)
+                        | Kind::CustomResourceDefinition
+                        | Kind::EndpointSlice
+                        | Kind::MutatingWebhookConfiguration
+                        | Kind::ValidatingWebhookConfiguration
+                        | Kind::Ingress
                         | Kind::IngressClass
                         | Kind::NetworkPolicy
                         | Kind::PodTemplate
@@ -141,7 +189,11 @@ impl Resource {
     /// The last parts of the paths below one of its objects.
     #[must_use]
     pub fn subresources(&self) -> &'static [&'static str] {
+        if let Some(version) = self.custom().map(Custom::version) {
+            return &["scale", "status"][usize::from(version.scale.is_none())..1 + usize::from(version.has_status)];
+        }
         match self.row.store {
+            Store::Stored(StoredKind::ServiceAccount) => &["token"],
             Store::Pods => &["attach", "eviction", "exec", "log", "portforward", "status"],
             Store::Sets | Store::Workloads(_) => &["scale", "status"],
             Store::Attachments
@@ -151,7 +203,8 @@ impl Resource {
             | Store::Nodes
             | Store::Services
             | Store::Stored(
-                StoredKind::HorizontalPodAutoscaler
+                StoredKind::CustomResourceDefinition
+                | StoredKind::HorizontalPodAutoscaler
                 | StoredKind::Ingress
                 | StoredKind::ReplicationController
                 | StoredKind::ResourceQuota
@@ -194,6 +247,12 @@ impl Item {
             Self::Record(record) => record.version(),
             Self::Notice(notice) => notice.revision,
         }
+    }
+
+    /// Whether clients see it. The Endpoints of a service without a selector are those that somebody writes.
+    #[must_use]
+    pub fn is_shown(&self) -> bool {
+        !matches!(self.value(), Some(Value::Endpoints { service, .. }) if service.spec.selector.is_empty())
     }
 
     pub(crate) const fn value(&self) -> Option<&Value> {

@@ -60,9 +60,9 @@ pub(crate) fn state() -> State {
     draft.state().clone()
 }
 
-pub(crate) fn objects_of(state: &State, resource: &'static Resource) -> Vec<(Item, Value)> {
+pub(crate) fn objects_of(state: &State, resource: &'static Arc<Resource>) -> Vec<(Item, Value)> {
     let view = View::new(resource, Form::Object, &state.cluster);
-    let items = resource.row.store.by_key(state, &Key::default()).map(Item::Record);
+    let items = resource.derived.unwrap_or(resource.row.store).by_key(state, &Key::default()).map(Item::Record);
     items.map(|item| (item.clone(), view.single(&item, item.version(), 0))).collect()
 }
 

@@ -1,11 +1,13 @@
 //! The forms in which a client may ask for objects: whole, as metadata, or as the rows of a table.
 
 use crate::columns::{self, Row};
+use crate::custom::Custom;
 use crate::objects;
 use crate::resource::{Item, Resource};
 use domain::State;
 use domain::id::{Name, Revision};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 const META_VERSION: &str = "meta.k8s.io/v1";
 
@@ -34,7 +36,7 @@ pub enum RowObject {
 /// Shows the objects of one resource in one form.
 #[derive(Debug)]
 pub struct View {
-    resource: &'static Resource,
+    resource: Arc<Resource>,
     form: Form,
     /// A state without objects.
     bare: State,
@@ -43,16 +45,16 @@ pub struct View {
 impl View {
     /// For the cluster with this name.
     #[must_use]
-    pub fn new(resource: &'static Resource, form: Form, cluster: &Name) -> Self {
+    pub fn new(resource: &Arc<Resource>, form: Form, cluster: &Name) -> Self {
         let mut bare = State::default();
         bare.cluster = cluster.clone();
-        Self { resource, form, bare }
+        Self { resource: Arc::clone(resource), form, bare }
     }
 
     /// One object as an answer, or in an event of a watch. `version` replaces its own. Ages count up to `now_ms`.
     #[must_use]
     pub fn single(&self, item: &Item, version: Revision, now_ms: u64) -> Value {
-        let mut object = objects::object(self.resource, &self.bare, item);
+        let mut object = objects::object(&self.resource, &self.bare, item);
         object["metadata"]["resourceVersion"] = version.to_string().into();
         match self.form {
             Form::Object => object,
@@ -68,7 +70,7 @@ impl View {
     /// An object that a dry run would create. It has no version.
     #[must_use]
     pub fn unstored(&self, item: &Item) -> Value {
-        let mut object = objects::object(self.resource, &self.bare, item);
+        let mut object = objects::object(&self.resource, &self.bare, item);
         crate::json::take(&mut object["metadata"], "resourceVersion");
         object
     }
@@ -76,7 +78,7 @@ impl View {
     /// The subresource `scale` of an object.
     #[must_use]
     pub fn scale(&self, item: &Item) -> Value {
-        objects::scale(&objects::object(self.resource, &self.bare, item))
+        objects::scale(&self.resource, &objects::object(&self.resource, &self.bare, item))
     }
 
     /// An object that has only this metadata, for a bookmark.
@@ -100,13 +102,15 @@ impl View {
         let row = &self.resource.row;
         match self.form {
             Form::Object => {
-                json!({"apiVersion": row.api_version, "kind": format!("{}List", row.kind), "metadata": metadata})
+                let own = self.resource.custom().map(|custom| custom.definition.names.list_kind.clone());
+                let kind = own.unwrap_or_else(|| format!("{}List", row.kind));
+                json!({"apiVersion": row.api_version, "kind": kind, "metadata": metadata})
             }
             Form::Metadata => {
                 json!({"apiVersion": META_VERSION, "kind": "PartialObjectMetadataList", "metadata": metadata})
             }
             Form::Table(_) => {
-                let columns = columns::definitions(&row.kind);
+                let columns = self.resource.custom().map_or_else(|| columns::definitions(&row.kind), Custom::columns);
                 json!({"apiVersion": META_VERSION, "kind": "Table", "metadata": metadata, "columnDefinitions": columns})
             }
         }
@@ -121,8 +125,9 @@ impl View {
     /// One element of a list.
     #[must_use]
     pub fn element(&self, item: &Item, now_ms: u64) -> Value {
-        let mut object = objects::object(self.resource, &self.bare, item);
+        let mut object = objects::object(&self.resource, &self.bare, item);
         match self.form {
+            Form::Object if self.resource.is_custom() => object,
             Form::Object => {
                 // The list has both.
                 object
@@ -137,7 +142,10 @@ impl View {
     }
 
     fn row(&self, object: Value, with: RowObject, now_ms: u64) -> Value {
-        let cells = columns::cells(&self.resource.row.kind, &Row { object: &object, now_ms });
+        let cells = match self.resource.custom() {
+            Some(custom) => custom.cells(&object, now_ms),
+            None => columns::cells(&self.resource.row.kind, &Row { object: &object, now_ms }),
+        };
         match with {
             RowObject::None => json!({"cells": cells}),
             RowObject::Metadata => json!({"cells": cells, "object": metadata_of(object)}),

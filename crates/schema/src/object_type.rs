@@ -2,7 +2,7 @@
 
 use crate::custom::Version;
 use crate::normalize::Mismatch;
-use crate::table::Message;
+use crate::table::{Message, OBJECT_META};
 use crate::validation::Cause;
 use crate::{defaults, validation};
 use serde_json::Value;
@@ -27,6 +27,14 @@ impl ObjectType<'_> {
             Self::Custom(version) => version.schema.fill_defaults(object)?,
         }
         Ok(())
+    }
+
+    /// [Conforms](crate::conform) a stored object. Of a custom one, the table knows only the metadata.
+    pub fn conform(self, object: &mut Value) {
+        match self {
+            Self::BuiltIn(message) => crate::conform(object, message),
+            Self::Custom(_) => crate::conform(&mut object["metadata"], Message::named(OBJECT_META)),
+        }
     }
 
     /// Returns the faults of an object that has its defaults, at most 100. `former` is the object that an update replaces.

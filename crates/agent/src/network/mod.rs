@@ -1,5 +1,6 @@
 //! The network of one pod, on a node whose pods have one each: makes it, and keeps the network daemon informed of its ports.
 
+pub(crate) mod api_service;
 pub(crate) mod host_ports;
 pub(crate) mod names;
 pub(crate) mod pod_names;

@@ -88,6 +88,16 @@ impl PodNames {
         Self { data_dir, known, resolver, machine, turn: Mutex::new(()) }
     }
 
+    /// The names that are known now.
+    pub(crate) fn present(&self) -> Names {
+        self.known.names.borrow().clone()
+    }
+
+    /// Waits until the names are those of a revision or a later one, or until no more can come.
+    pub(crate) async fn reach(&self, revision: Revision) {
+        drop(self.known.names.clone().wait_for(|names| revision <= names.revision).await);
+    }
+
     /// Answers DNS queries. Those for other names go to the resolvers of the machine, except for the one at `skipped`.
     pub(crate) fn serve(&self, listener: dns::Listener, skipped: IpAddr) -> impl Future<Output = ()> + use<> {
         listener.serve(self.known.names.clone(), dns::Upstreams::of_host(skipped), Arc::default())

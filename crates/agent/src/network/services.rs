@@ -8,6 +8,7 @@ use pod_network::addresses::Addresses;
 use pod_network::listeners::{Port, Protocol};
 use pod_network::redirects::{Redirect, Redirects};
 
+use crate::network::api_service::{SERVICE, Servers};
 use crate::network::names::Known;
 
 /// How many ports of services with pods are served.
@@ -56,11 +57,13 @@ pub(super) fn ports(names: &Names) -> Vec<ServicePort> {
 }
 
 /// Keeps the rules of the kernel up to date, until the future is dropped. Until names are received, those of the former agent stay.
-pub(crate) async fn redirect(mut known: Known, addresses: Addresses, mut redirects: Redirects) {
-    while known.names.changed().await.is_ok() {
-        let names = known.names.borrow_and_update().clone();
+pub(crate) async fn redirect(mut known: Known, mut servers: Servers, addresses: Addresses, mut redirects: Redirects) {
+    let mut has_changed = known.names.changed().await;
+    while has_changed.is_ok() {
+        let (names, api) = (known.names.borrow_and_update().clone(), to_api(&servers.borrow_and_update(), addresses));
         let setting = tokio::task::spawn_blocking(move || {
-            let set = redirects.set(ports(&names).iter().flat_map(|port| port.redirects(addresses)).collect());
+            let set =
+                redirects.set(ports(&names).iter().flat_map(|port| port.redirects(addresses)).chain([api]).collect());
             (redirects, set)
         });
         // The task fails only when the agent is being stopped.
@@ -71,6 +74,23 @@ pub(crate) async fn redirect(mut known: Known, addresses: Addresses, mut redirec
             tokio::time::sleep(RETRY_PAUSE).await;
             known.names.mark_changed();
         }
+        has_changed = tokio::select! {
+            changed = known.names.changed() => changed,
+            Ok(()) = servers.changed() => Ok(()),
+        };
+    }
+}
+
+/// Leads the service `kubernetes` to servers. Pods have another address for the localhost of the machine.
+fn to_api(servers: &[SocketAddrV4], addresses: Addresses) -> Redirect {
+    let target = |server: &SocketAddrV4| match *server.ip() {
+        Ipv4Addr::LOCALHOST => SocketAddrV4::new(addresses.machine(), server.port()),
+        _ => *server,
+    };
+    Redirect {
+        addresses: *SERVICE.ip()..=*SERVICE.ip(),
+        port: Port { protocol: Protocol::Tcp, number: SERVICE.port() },
+        targets: servers.iter().map(target).collect(),
     }
 }
 

@@ -11,7 +11,9 @@ mod local_volume;
 mod milestones;
 mod privileges;
 mod run_spec;
+mod service_links;
 mod termination;
+pub(crate) mod tokens;
 pub mod used_images;
 pub(crate) mod user_dirs;
 
@@ -48,6 +50,9 @@ use crate::volume::{self, Attached, Use, VolumeError, VolumeHandle};
 
 /// The pause before another attempt to remove a pod's directory.
 const CLEAN_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long the start of a container waits for the services that its variables are to name.
+const NAMES_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// An action for the task of a pod.
 #[derive(Debug)]
@@ -195,6 +200,8 @@ struct PodTask {
     host_ports: Option<Vec<OpenPort>>,
     /// The volumes that could not grow while they were mounted.
     outgrown: BTreeSet<VolumeName>,
+    /// The volumes with tokens, and their other files.
+    with_tokens: BTreeMap<Name, (Arc<AssignedPod>, VolumeContent)>,
     probes: JoinSet<()>,
 }
 
@@ -210,12 +217,22 @@ impl PodTask {
             network: None,
             host_ports: None,
             outgrown: BTreeSet::new(),
+            with_tokens: BTreeMap::new(),
             probes: JoinSet::new(),
         }
     }
 
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<PodAction>) {
-        while let Some(action) = inbox.recv().await {
+        let mut signer = self.context.signer.clone();
+        loop {
+            let action = tokio::select! {
+                action = inbox.recv() => action,
+                Ok(()) = signer.changed() => {
+                    self.renew_tokens().await;
+                    continue;
+                }
+            };
+            let Some(action) = action else { return };
             while self.probes.try_join_next().is_some() {}
             if matches!(action, PodAction::Attach { .. } | PodAction::Place { .. } | PodAction::Start { .. }) {
                 // The first of them makes the directory. If this fails, so does the action, which reports it.
@@ -355,21 +372,34 @@ impl PodTask {
         Ok(())
     }
 
-    async fn place(&self, pod: &AssignedPod, volume: Name, content: VolumeContent) {
-        let group = group_of_volumes(&self.context, pod);
-        let dir = local_volume::dir(&self.dir, volume.as_str());
-        let placed = tokio::task::spawn_blocking(move || local_volume::place(&dir, &content, group)).await;
-        let message = match placed {
-            Ok(Ok(())) => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(error) => Some(error.to_string()),
-        };
-        let result = message.map_or(Ok(()), |message| {
+    async fn place(&mut self, pod: &Arc<AssignedPod>, volume: Name, content: VolumeContent) {
+        if tokens::are_in(pod, &volume) {
+            self.with_tokens.insert(volume.clone(), (Arc::clone(pod), content.clone()));
+        }
+        let result = self.write_volume(pod, &volume, content).await.map_err(|message| {
             let message = format!("making volume {volume}: {message}");
             tracing::warn!(pod = %self.uid, reason = message, "placing");
-            Err(Failure { reason: Name::new("VolumeFailed"), message })
+            Failure { reason: Name::new("VolumeFailed"), message }
         });
         self.context.send_input(Input::VolumePlaced { uid: self.uid, volume, result }).await;
+    }
+
+    async fn write_volume(&self, pod: &AssignedPod, volume: &Name, mut content: VolumeContent) -> Result<(), String> {
+        if self.with_tokens.contains_key(volume) {
+            content = tokens::add(content, (pod, volume), &self.context.node, self.context.signer.borrow().as_deref())?;
+        }
+        let (dir, group) = (local_volume::dir(&self.dir, volume.as_str()), group_of_volumes(&self.context, pod));
+        let placed = tokio::task::spawn_blocking(move || local_volume::place(&dir, &content, group)).await;
+        placed.map_err(std::io::Error::other).flatten().map_err(|error| error.to_string())
+    }
+
+    /// After a failure, the former tokens stay until the next renewal.
+    async fn renew_tokens(&self) {
+        for (volume, (pod, content)) in &self.with_tokens {
+            if let Err(reason) = self.write_volume(pod, volume, content.clone()).await {
+                tracing::warn!(pod = %self.uid, %volume, reason, "renewing a token");
+            }
+        }
     }
 
     /// Runs in the background, because measuring a large volume takes long.
@@ -411,6 +441,11 @@ impl PodTask {
     }
 
     async fn start(&mut self, pod: Arc<AssignedPod>, name: Name, attempt: u32, env: &[(Name, String)]) {
+        if let Some(revision) = pod.links_since
+            && tokio::time::timeout(NAMES_WAIT_MAX, self.context.names.reach(revision)).await.is_err()
+        {
+            tracing::warn!(pod = %pod.pod, "no server has sent the newest services, so their variables are missing");
+        }
         self.grow_between_runs(&pod).await;
         let prepared = async {
             self.attach_again(&pod).await?;

@@ -30,7 +30,7 @@ use crate::pods::image::{self, Resolved};
 use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
 use crate::pods::user_dirs::UserDirs;
-use crate::pods::{containers, used_images};
+use crate::pods::{containers, service_links, used_images};
 use crate::privacy;
 use crate::volume::RUN_ROOT;
 
@@ -125,7 +125,9 @@ fn program(
     };
     let of_image =
         image.iter().flat_map(|image| &image.env).map(|(name, value)| (name.clone(), value.replace('$', "$$")));
-    let own: Vec<_> = of_image.chain(env.iter().map(|(name, value)| (name.to_string(), value.clone()))).collect();
+    let links = service_links::variables(pod, &context.names.present(), context.api_address);
+    let own: Vec<_> =
+        of_image.chain(links).chain(env.iter().map(|(name, value)| (name.to_string(), value.clone()))).collect();
     let env = environment::environment(&facts(context, root, &user, pod, container), &own).map_err(too_large)?;
     let expanded = |texts: &[String]| environment::expand_arguments(texts, &env).map_err(too_large);
     let (command, args, is_sandboxed) =

@@ -12,6 +12,7 @@ use api::internal::agents_client::AgentsClient;
 use api::internal::{ServersFrame, ServersRequest};
 use container_runtime::files;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use tonic::{Code, Request, Status, Streaming};
 
 use crate::config::{AgentConfig, AgentError};
@@ -76,6 +77,10 @@ struct Known {
     offered: String,
     /// and whether that server has registered the agent.
     is_registered: bool,
+    /// The address of the present attempt.
+    address: String,
+    /// The server that has registered the agent, or else all.
+    for_pods: watch::Sender<Vec<String>>,
 }
 
 impl Membership {
@@ -89,6 +94,8 @@ impl Membership {
             addresses: config.server_addresses(),
             offered: String::new(),
             is_registered: false,
+            address: String::new(),
+            for_pods: watch::Sender::new(config.server_addresses().current().into_values().collect()),
         })))
     }
 
@@ -97,11 +104,17 @@ impl Membership {
         self.lock().addresses.current()
     }
 
+    /// The addresses that pods should call. They change with each session.
+    pub(crate) fn servers_for_pods(&self) -> watch::Receiver<Vec<String>> {
+        self.lock().for_pods.subscribe()
+    }
+
     /// Begins an attempt to reach the leader at an address.
     pub(crate) fn begin_attempt(&self, address: &str) {
         let mut known = self.lock();
         known.addresses.note_call(address);
-        (known.offered, known.is_registered) = (String::new(), false);
+        (known.offered, known.is_registered, known.address) = (String::new(), false, address.to_owned());
+        known.for_pods.send_replace(known.addresses.current().into_values().collect());
     }
 
     /// A call that servers of other clusters refuse.
@@ -187,6 +200,7 @@ impl Known {
 
     fn note_registration(&mut self) {
         self.is_registered = true;
+        self.for_pods.send_replace(vec![self.address.clone()]);
         self.addresses.note_registration();
         // Pods go on without the file, and the next registration tries again.
         if let Err(error) = self.save() {

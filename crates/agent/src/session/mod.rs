@@ -7,7 +7,7 @@ pub(crate) mod membership;
 pub(crate) mod renewal;
 mod retry;
 pub(crate) mod server_addresses;
-mod token_file;
+pub(crate) mod token_file;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use access::{Token, private_file};
 
 /// The newest token, if there is a file.
-pub(super) fn load(path: &Path) -> io::Result<Option<String>> {
+pub(crate) fn load(path: &Path) -> io::Result<Option<String>> {
     Ok(private_file::load(path)?.map(|text| text.trim().to_owned()))
 }
 

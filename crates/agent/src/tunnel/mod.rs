@@ -153,7 +153,7 @@ async fn work(
         Some(What::Attach(wish)) => attach::attach(&context, pod, &container, &wish, outgoing, incoming).await,
         Some(What::Copy(wish)) => copy::copy(&context, pod, &container, &wish, outgoing, incoming).await,
         Some(What::Usage(wish)) => Some(usage::usage(&context, wish, outgoing).await),
-        Some(What::Port(wish)) => port::forward(&context, pod, wish.port, outgoing, incoming).await,
+        Some(What::Port(wish)) => port::forward(&context, pod, wish, outgoing, incoming).await,
         None => {
             let message = "the agent's version does not know what the tunnel is for".to_owned();
             Some(End::failed(api::reason::UNKNOWN_TUNNEL, message))

@@ -4,8 +4,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 use std::time::Duration;
 
-use api::internal::TunnelFrame;
 use api::internal::tunnel_frame::Frame;
+use api::internal::{PortWish, TunnelFrame};
 use domain::id::Uid;
 use pod_network::addresses::private;
 use pod_network::node::PodNamespace;
@@ -40,7 +40,7 @@ enum Way {
 pub(crate) async fn forward(
     context: &NodeContext,
     pod: u64,
-    port: u32,
+    PortWish { port, is_from_node }: PortWish,
     outgoing: &mpsc::Sender<TunnelFrame>,
     incoming: &mut Streaming<TunnelFrame>,
 ) -> Option<End> {
@@ -58,8 +58,14 @@ pub(crate) async fn forward(
         let message = format!("the pod does not answer at {address}: {error}");
         Some(End::failed(api::reason::PORT_REFUSED, message))
     };
+    let connecting = async {
+        match context.network.as_ref().filter(|_| is_from_node) {
+            Some(node) => node.namespace.within(TcpSocket::new_v4)?.connect(address.into()).await,
+            None => connect(network, address).await,
+        }
+    };
     let connected = tokio::select! {
-        connected = tokio::time::timeout(CONNECT_TIMEOUT, connect(network, address)) => connected,
+        connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting) => connected,
         () = outgoing.closed() => return None,
     };
     let stream = match connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {

@@ -162,6 +162,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::DetailsChanged { .. }
         | Event::NamespaceApplied { .. }
         | Event::NamespaceRemoved { .. }
+        | Event::BuiltInApplied { .. }
         | Event::AccountCreated { .. } => object_sentence(&format!("{} {name}", kind.word()), event),
 
         Event::NamespaceCreated { .. } => format!("namespace {name} was created"),
@@ -314,7 +315,10 @@ fn node_sentence(name: &str, event: &Event) -> String {
 /// `object` has the kind and the name.
 fn object_sentence(object: &str, event: &Event) -> String {
     match event {
-        Event::WorkloadApplied { .. } | Event::StoredApplied { .. } | Event::NamespaceApplied { .. } => {
+        Event::WorkloadApplied { .. }
+        | Event::StoredApplied { .. }
+        | Event::NamespaceApplied { .. }
+        | Event::BuiltInApplied { .. } => {
             format!("{object} was made or changed")
         }
         Event::AccountCreated { .. } => format!("{object} was created"),
@@ -377,6 +381,7 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::NamespaceApplied { .. }
         | Event::NamespaceRemoved { .. }
         | Event::AccountCreated { .. }
+        | Event::BuiltInApplied { .. }
         | Event::PodDiscounted { .. }
         | Event::NodeTainted { .. } => Vec::new(),
         Event::SetCreated { .. }

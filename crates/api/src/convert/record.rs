@@ -22,9 +22,13 @@ pub fn record_to_wire(state: &State, record: &Record) -> Object {
         Value::Class(class) => convert::class_to_wire(state, &key.name.shared().into(), class).into(),
         Value::Node(node) => convert::node_to_wire(state, &key.name.shared().into(), node).into(),
         Value::Service(service) => convert::service_to_wire(state, key, service).into(),
-        Value::Endpoints { service, pods } => {
-            convert::endpoints_to_wire(state, key, service, &NamedService::of(pods, key, service)).into()
-        }
+        Value::Endpoints { service, pods } => convert::endpoints_to_wire(
+            state,
+            key,
+            service,
+            &NamedService::of(pods, key, service).with_backends(state, key),
+        )
+        .into(),
         Value::Config(ConfigKind::ConfigMap, config) => convert::config_map_to_wire(state, key, config).into(),
         Value::Config(ConfigKind::Secret, config) => convert::secret_to_wire(state, key, config).into(),
         Value::Budget(budget) => convert::budget_to_wire(state, key, budget).into(),

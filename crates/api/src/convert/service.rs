@@ -158,7 +158,8 @@ fn endpoint_address(state: &State, service: &Key, pod: &Name, endpoint: &Endpoin
         ip: address_text(endpoint.address),
         hostname: if endpoint.is_member { endpoint.host(pod).to_string() } else { String::new() },
         node_name: endpoint.node.to_string(),
-        target_ref: Some(v1::ObjectReference {
+        // A written address has no pod.
+        target_ref: (endpoint.uid.0 != 0).then(|| v1::ObjectReference {
             kind: "Pod".to_owned(),
             namespace: service.namespace.to_string(),
             name: pod.to_string(),

@@ -276,7 +276,7 @@ pub(super) fn why_needless(kind: &str) -> Option<&'static str> {
     match kind {
         "Namespace" => Some("a namespace exists as soon as an object names it"),
         "ServiceAccount" | "Role" | "RoleBinding" | "ClusterRole" | "ClusterRoleBinding" => {
-            Some("the cluster does not serve this kind in this version, and pods run without it")
+            Some("the cluster does not serve this kind in this version, and pods start without it")
         }
         _ => None,
     }

@@ -305,6 +305,11 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         if name == "ObjectMeta" && self.node.text("name").is_some_and(|name| !name.is_empty()) {
             entries.retain(|entry| entry.name != "generateName");
         }
+        // As in Kubernetes, the name of an account overrides its deprecated alias.
+        let account = self.node.text("serviceAccountName").filter(|account| name == "PodSpec" && !account.is_empty());
+        if account.is_some() && account != self.node.text("serviceAccount") {
+            entries.retain(|entry| entry.name != "serviceAccount");
+        }
         entries.retain(|entry| {
             let is_known = fields.contains(&entry.name.as_str());
             if !is_known && !is_harmless(name, &entry.name, entry.value) {

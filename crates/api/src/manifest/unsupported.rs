@@ -28,18 +28,13 @@ const STORAGE: &str = "awsElasticBlockStore azureDisk azureFile cephfs cinder fc
 const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("ObjectMeta", "generateName", Refuse("give the object a name")),
     ("StatefulSetSelector", "matchExpressions", Refuse("a set selects its pods by matchLabels")),
-    (
-        "PodSpec",
-        "serviceAccount serviceAccountName automountServiceAccountToken",
-        Keep("pods get no token of their account"),
-    ),
-    ("VolumeProjection", "serviceAccountToken", Keep("pods get no token of their account, so its file is missing")),
+    ("PodSpec", "serviceAccount serviceAccountName automountServiceAccountToken enableServiceLinks", Follow),
+    ("VolumeProjection", "serviceAccountToken", Follow),
     ("PodSpec", "imagePullSecrets", Keep("no image is pulled")),
     ("PodSpec", "priority priorityClassName preemptionPolicy", Keep("no pod drives another one out")),
     ("PodSpec", "schedulerName", Keep("there is one scheduler")),
     ("PodSpec", "runtimeClassName os overhead hostUsers", Keep("a node runs all pods in the same way")),
     ("PodSpec", "topologySpreadConstraints", Keep("the pods of a set are always spread over the nodes")),
-    ("PodSpec", "enableServiceLinks", Keep("pods find services by name, and get no variables for them")),
     ("PodSpec", "hostname subdomain", Follow),
     ("PodSpec", "dnsPolicy", Keep("every pod resolves the names of the cluster and those of the machine")),
     ("PodSpec", "dnsConfig", Follow),
@@ -121,7 +116,7 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
     let (.., treatment) =
         TREATMENTS.iter().find(|(messages, fields, _)| lists(messages, message) && lists(fields, field))?;
     Some(match field {
-        MOUNTS_TOKEN | LINKS_SERVICES if matches!(value.value, Value::Bool(false)) => Follow,
+        MOUNTS_TOKEN | LINKS_SERVICES if !matches!(value.value, Value::Bool(_)) => Keep("it is neither true nor false"),
         "dnsPolicy" if is(&["None"]) => Refuse("every pod asks the DNS server of its node"),
         "dnsConfig" if has("nameservers") || has("searches") => {
             Refuse("every pod asks the DNS server of its node, with the search list of its namespace")

@@ -116,8 +116,17 @@ pub async fn wait_for_deployments(client: &Client, given: &[Manifest], within_ms
     let is_deployment = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if one.kind() == "Deployment");
     let served = Served::find(client, given.iter().filter(is_deployment)).await?;
     for deployment in deployments_among(client, &served.entries) {
+        if deployment.is_paused().await? {
+            print::note(format!(
+                "warning: deployment {:?} is paused, so its rollout is not waited for",
+                deployment.name
+            ));
+            continue;
+        }
         match deployment.follow(true, Some(within_ms), print::note).await {
-            Err(error) if error.is_refusal() => print::note(format!("warning: {}", error.message)),
+            Err(error) if error.is_refusal() => {
+                print::note(format!("warning: {}; see: {}", error.message, deployment.why_command()));
+            }
             followed => followed?,
         }
     }

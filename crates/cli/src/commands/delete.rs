@@ -194,7 +194,7 @@ async fn named_objects(
                 print::note(format!("warning: {} does not exist", kind.output_name(name)));
                 continue;
             }
-            if kind.is_namespace() && domain::LASTING_NAMESPACES.contains(&name) {
+            if kind.is_namespace() && domain::FIRST_NAMESPACES.contains(&name) {
                 print::note(format!("warning: namespace/{name} stays: it cannot be deleted"));
                 continue;
             }

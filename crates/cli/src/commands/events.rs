@@ -35,8 +35,8 @@ pub struct Events {
     /// Print only the events between two moments, as --at takes them: +14s..+17s, 300..327.
     #[arg(long, value_name = "FROM..TO", allow_hyphen_values = true, conflicts_with_all = ["since", "watch"])]
     between: Option<Range>,
-    /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'. StatusNoted and NamespaceCreated
-    /// are printed only with this option.
+    /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'. Notes such as StatusNoted
+    /// are printed only with this option. So are the writes of leases and posted Events, or with --for or --by.
     #[arg(long = "type", value_name = "TYPES", value_delimiter = ',')]
     types: Vec<String>,
     /// Leave out the events of these kinds of objects, such as configmaps.
@@ -87,7 +87,8 @@ impl Events {
 
     fn wants(&self, event: &v1::Event) -> bool {
         let has_type = match self.types.as_slice() {
-            [] => !event.is_note(),
+            [] if self.about.is_some() || self.by.is_some() => !event.is_note(),
+            [] => !event.is_routine(),
             patterns => patterns.iter().any(|pattern| is_match(pattern, &event.r#type)),
         };
         // Servers of older versions ignore the caller in the request.
@@ -153,7 +154,7 @@ pub(crate) async fn run(
 }
 
 /// The kinds of callers that events name.
-const CALLERS: [&str; 4] = ["node", "server", "token", "user"];
+const CALLERS: [&str; 5] = ["account", "node", "server", "token", "user"];
 
 /// Refuses a text that no event has, because its result would always be empty.
 fn check_caller(by: &str) -> Result<(), CliError> {

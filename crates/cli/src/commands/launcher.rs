@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use local_cluster::UpOptions;
 
+use crate::commands::fault;
 use crate::commands::up::{Network, print_progress, wait_until_ready};
 use crate::error::CliError;
 use crate::output::print;
@@ -54,6 +55,7 @@ pub async fn run(args: Launcher) -> Result<(), CliError> {
     // In a client of its own, the launcher does not get the signals of the terminal in which `up` was typed. The call
     // fails only for the leader of a process group, which is not in the group of `up` any more.
     let _ = rustix::process::setsid();
+    let _controller = fault::objects::control(running.layout().root());
     running.supervise(|notice| print::note(notice.to_string())).await?;
     Ok(())
 }

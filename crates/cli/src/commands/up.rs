@@ -19,6 +19,7 @@ use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Runni
 
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all};
+use crate::commands::fault;
 use crate::commands::readiness::Waiting;
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
@@ -171,6 +172,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         return Err(error);
     }
     let client = connect_to(running.cluster())?;
+    let _controller = fault::objects::control(data_dir);
     let setting_up = async {
         if let Response::Status(status) = running.ask(Request::Status).await? {
             warn_of_ended_processes(&status);
@@ -276,9 +278,15 @@ pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliErr
     print::note("waiting until the cluster is ready");
     // The nodes of a restarted cluster count as ready before their agents have connected, and the state of their pods
     // is old.
-    let is_ready = async || match objects::status(&client, false, PROBE_MS_MAX).await {
-        Ok(status) => !status.leader.is_empty() && agents <= status.nodes_connected as usize,
-        Err(_) => false,
+    let is_ready = async || {
+        let status = objects::status(&client, false, PROBE_MS_MAX).await;
+        let is_ready =
+            status.is_ok_and(|status| !status.leader.is_empty() && agents <= status.nodes_connected as usize);
+        // The controller of these objects tries again, and reports a refusal.
+        if is_ready && fault::objects::define(&client).await.is_err() {
+            print::note("the kind Fault is not defined yet");
+        }
+        is_ready
     };
     running.wait_ready(is_ready, READY_MS_MAX).await.map_err(CliError::from)
 }

@@ -156,7 +156,7 @@ impl Trace {
     /// Each event with its true time, without [notes](Event::is_note).
     pub fn events(&self) -> impl Iterator<Item = (u64, &Event)> {
         let all = self.batches().flat_map(|(at_ms, batch)| batch.events.iter().map(move |event| (at_ms, event)));
-        all.filter(|(_, event)| !event.is_note())
+        all.filter(|(_, event)| !event.is_routine())
     }
 }
 

@@ -159,7 +159,7 @@ impl Trace {
         let mut states = vec![(0, state.clone())];
         for (at_ms, batch) in self.batches() {
             state.apply_batch(batch);
-            if !batch.events.iter().all(|event| is_of_config(event) || event.is_note()) {
+            if !batch.events.iter().all(|event| is_of_config(event) || event.is_routine()) {
                 states.push((at_ms, state.clone()));
             }
         }

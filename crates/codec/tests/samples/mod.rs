@@ -862,6 +862,8 @@ fn assignment() -> Assignment {
         stored_fence: Fence(3),
     };
     let assigned = AssignedPod {
+        has_api_address: false,
+        links_since: None,
         pod: pod(),
         uid: Uid(12),
         uid_text: "uid-12".to_owned(),

@@ -1,9 +1,12 @@
 //! The samples of owners, finalizers, stored kinds, namespaces and workloads, all of which need event level 2.
 
 use super::{labels, node_term, pod, set, template};
+use domain::CustomKind;
 use domain::config::Blob;
 use domain::extra::{Details, Owner, Propagation};
+use domain::facts::{Backend, Backends, Facts};
 use domain::id::{Generation, Key, Uid};
+use domain::spec::Port;
 use domain::spec::{Amount, Taint, Template};
 use domain::status::{Progress, Remains, Status, WorkloadStatus};
 use domain::workload::{Rolling, Rollout, WorkloadKind, WorkloadSpec};
@@ -101,7 +104,9 @@ pub(crate) fn additions() -> Vec<Event> {
             annotations,
             body: json(r#"{"spec":{}}"#),
             status: json("{}"),
+            facts: facts(),
         },
+        Event::BuiltInApplied { kind: ObjectKind::ConfigMap, object: Key::new("shop", "kube-root-ca.crt") },
         Event::OwnersChanged { kind: LEASE, object: set(), owners: owners() },
         Event::FinalizersChanged { kind: LEASE, object: set(), finalizers: vec!["example.com/a".into()] },
         Event::DeletionRequested { kind: LEASE, object: set() },
@@ -111,6 +116,18 @@ pub(crate) fn additions() -> Vec<Event> {
         Event::StatusNoted { object: set(), status: Status::ReplicaSet(workload_status()) },
         Event::StatusNoted { object: Key::cluster_wide("shop"), status: Status::Namespace(remains) },
     ]
+}
+
+/// No kind has all of these.
+fn facts() -> Facts {
+    let ports = vec![Port { name: "sql".into(), port: 5432, protocol: "TCP".into(), ..Port::default() }];
+    let all = vec![Backend { address: 7, hostname: "db".into(), is_ready: true, ports }];
+    Facts {
+        defines: Some(CustomKind::new("Widget", "widgets.example.com", true)),
+        has_no_token: true,
+        expires_at_ms: 9,
+        backends: Some(std::sync::Arc::new(Backends { service: "web".into(), all })),
+    }
 }
 
 /// One event of each kind.
@@ -128,7 +145,8 @@ pub(crate) fn commands() -> Vec<Command> {
     let (labels, annotations) = (labels(&[("app", "web")]), labels(&[("note", "n")]));
     let parts = vec![
         Command::ApplyStored {
-            kind: StoredKind::Lease,
+            kind: StoredKind::Custom(CustomKind::new("Widget", "widgets.example.com", true)),
+            facts: facts(),
             object: set(),
             labels: labels.clone(),
             annotations: annotations.clone(),

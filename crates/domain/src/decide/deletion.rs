@@ -7,7 +7,8 @@ use crate::config::ConfigKind;
 use crate::event::Event;
 use crate::extra::{FOREGROUND, ORPHAN, Propagation};
 use crate::id::{Key, Name};
-use crate::object_kind::ObjectKind;
+use crate::lookup::DEFINITION;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::plan::notes::FIRST_NAMESPACES;
 use crate::state::State;
 use crate::workload::WorkloadKind;
@@ -34,7 +35,7 @@ pub(crate) fn delete(state: &State, kind: ObjectKind, key: &Key, propagation: Pr
         if kind == ObjectKind::PersistentVolumeClaim {
             return storage::delete_claim(state, key);
         }
-        let may_go = kind != ObjectKind::Namespace && state.finalizers(kind, key).is_empty();
+        let may_go = ![ObjectKind::Namespace, DEFINITION].contains(&kind) && state.finalizers(kind, key).is_empty();
         let mut events = if may_go { removal(state, kind, key) } else { Vec::new() };
         if events.is_empty() && !state.is_deleting(kind, key) {
             events.push(Event::DeletionRequested { kind, object: key.clone() });
@@ -90,7 +91,7 @@ fn with_propagation(
     Ok([change].into_iter().chain(rest(&after)?).collect())
 }
 
-/// Removes an object that no finalizer keeps. There are no events for a bound volume, for a namespace that has objects, and for the
+/// Removes an object that no finalizer keeps. There are no events for a bound volume, for a namespace or a definition that has objects, and for the
 /// kinds that have their own way to end.
 pub(crate) fn removal(state: &State, kind: ObjectKind, key: &Key) -> Vec<Event> {
     let object = key.clone();
@@ -110,7 +111,14 @@ pub(crate) fn removal(state: &State, kind: ObjectKind, key: &Key) -> Vec<Event> 
         ObjectKind::Deployment => Event::WorkloadRemoved { kind: WorkloadKind::Deployment, workload: object },
         ObjectKind::ReplicaSet => Event::WorkloadRemoved { kind: WorkloadKind::ReplicaSet, workload: object },
         ObjectKind::PodDisruptionBudget => Event::BudgetRemoved { budget: object },
-        ObjectKind::Service => Event::ServiceRemoved { service: object },
+        // As in Kubernetes, written Endpoints go with their service.
+        ObjectKind::Service => {
+            let written = delete(state, ObjectKind::Stored(StoredKind::Endpoints), key, Propagation::Unsaid);
+            return written.into_iter().flatten().chain([Event::ServiceRemoved { service: object }]).collect();
+        }
+        DEFINITION if state.defined_by(kind, key).is_some_and(|own| state.keys(own, None).next().is_some()) => {
+            return Vec::new();
+        }
         ObjectKind::StorageClass => Event::ClassRemoved { class: key.name.shared().into() },
         ObjectKind::Stored(kind) => Event::StoredRemoved { kind, object },
         ObjectKind::Namespace

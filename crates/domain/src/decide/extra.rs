@@ -25,6 +25,12 @@ fn refuse_for_node(kind: ObjectKind, key: &Key, field: &'static str) -> Result<(
 }
 
 pub(super) fn set_owners(state: &State, kind: ObjectKind, key: &Key, owners: &[Owner]) -> Decision {
+    let with_kind = |owner: &Owner| {
+        let group = owner.api_version.as_str().split_once('/').map_or("", |(group, _)| group);
+        let custom = || state.custom_kind(owner.kind.as_str(), group).map(Into::into);
+        Owner { known: owner.known.or_else(custom), ..owner.clone() }
+    };
+    let owners: Vec<Owner> = owners.iter().map(with_kind).collect();
     if find(state, kind, key)?.owners() == owners {
         return Ok(Vec::new());
     }
@@ -34,7 +40,7 @@ pub(super) fn set_owners(state: &State, kind: ObjectKind, key: &Key, owners: &[O
         let rule = "this namespace may not be deleted, so it cannot have any".to_owned();
         return Err(Rejection::Invalid { kind: kind.word(), name: key.name.to_string(), field, rule });
     }
-    Ok(vec![Event::OwnersChanged { kind, object: key.clone(), owners: owners.to_vec() }])
+    Ok(vec![Event::OwnersChanged { kind, object: key.clone(), owners }])
 }
 
 pub(super) fn set_finalizers(state: &State, kind: ObjectKind, key: &Key, finalizers: &[Name]) -> Decision {

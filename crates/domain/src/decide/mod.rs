@@ -102,8 +102,8 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
         Command::ApplyWorkload { kind, workload, labels, annotations, spec } => {
             workload::apply(state, *kind, workload, labels, annotations, spec)
         }
-        Command::ApplyStored { kind, object, labels, annotations, body, status } => {
-            stored::apply(state, *kind, object, (labels, annotations), (body, status))
+        Command::ApplyStored { kind, object, labels, annotations, body, status, facts } => {
+            stored::apply(state, (*kind, object), (labels, annotations), (body, status, facts), state.at_ms.max(at_ms))
         }
         Command::ApplyNamespace { namespace, labels, annotations } => {
             Ok(stored::apply_namespace(state, namespace, labels, annotations))

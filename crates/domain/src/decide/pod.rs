@@ -6,7 +6,7 @@ use crate::command::Rejection;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
 use crate::object::{Phase, Pod, PodClaim};
-use crate::spec::{BudgetBound, Labels, NamedClaim, PodOptions, Template};
+use crate::spec::{BudgetBound, Container, Labels, NamedClaim, PodOptions, Template};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::sync::Arc;
@@ -34,9 +34,15 @@ pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decis
     let shown = Template { volumes: pod.claims.iter().map(claim).collect(), ..(*pod.template).clone() };
     // A pod that is written back names the node that it was given.
     let Template { labels, annotations, finalizers, node_name, .. } = shown.clone();
-    let is_same = shown.means_same(&Template { labels, annotations, finalizers, node_name, ..(**template).clone() });
+    let mut wanted = Template { labels, annotations, finalizers, node_name, ..(**template).clone() };
+    // The Kubernetes API shows these for each pod of a set, whatever its template has.
+    for field in ["hostname", "subdomain"].map(Name::from).into_iter().filter(|_| !pod.is_bare()) {
+        wanted.kept.remove(&field);
+        wanted.kept.extend(shown.kept.get(&field).map(|json| (field, json.clone())));
+    }
+    let is_same = shown.clone().without_token_volume().means_same(&wanted.without_token_volume());
     // An earlier release has dropped the options of its pods.
-    if !is_same || !state.is_before_level_two(pod.meta.uid) && contradict(&template.options, &shown.options) {
+    if !is_same || !state.is_before_level_two(pod.meta.uid) && contradict(&template.options, &shown) {
         return match pod.is_bare() {
             true => invalid("spec", "may not be changed: delete the pod and make it anew".to_owned()),
             false => invalid("metadata.name", format!("is that of a pod of statefulset {}", pod.set)),
@@ -46,11 +52,28 @@ pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decis
 }
 
 /// Whether a manifest asks for an option that its pod does not have. It may leave options out, as earlier clients do.
-fn contradict(wanted: &PodOptions, known: &PodOptions) -> bool {
-    let is_other = |(container, policy)| known.pull_policies.get(container).is_some_and(|own| own != policy);
+fn contradict(wanted: &PodOptions, pod: &Template) -> bool {
+    let known = &pod.options;
+    let is_other = |container: &Container| {
+        let own = known
+            .pull_policies
+            .get(&container.name)
+            .map_or_else(|| default_pull_policy(container.image.as_str()), Name::as_str);
+        wanted.pull_policies.get(&container.name).is_some_and(|policy| policy.as_str() != own)
+    };
     wanted.has_no_token && !known.has_no_token
         || wanted.has_no_service_links && !known.has_no_service_links
-        || wanted.pull_policies.iter().any(is_other)
+        || pod.every_container().any(is_other)
+}
+
+/// The policy that Kubernetes shows for an image without one.
+fn default_pull_policy(image: &str) -> &'static str {
+    let (name, digest) = image.split_once('@').unwrap_or((image, ""));
+    match name.rsplit('/').next().and_then(|last| last.split_once(':')) {
+        Some((_, "latest")) => "Always",
+        None if digest.is_empty() => "Always",
+        _ => "IfNotPresent",
+    }
 }
 
 pub(super) fn delete(state: &State, key: &Key, grace_ms: Option<u64>, force: bool, uid: Option<&Name>) -> Decision {

@@ -244,13 +244,10 @@ pub(super) fn apply_service(
         None if spec.has_address => service_address(state, key, wanted)?,
         None => 0,
     };
-    Ok(vec![Event::ServiceApplied {
-        service: key.clone(),
-        labels: labels.clone(),
-        annotations: annotations.clone(),
-        spec: spec.clone(),
-        address,
-    }])
+    let (service, labels, annotations) = (key.clone(), labels.clone(), annotations.clone());
+    let applied = Event::ServiceApplied { service, labels, annotations, spec: spec.clone(), address };
+    let written = super::stored::give_way_to_selector(state, key).filter(|_| !spec.selector.is_empty());
+    Ok(written.chain([applied]).collect())
 }
 
 /// The address of a new service: the requested one, or any free one.
@@ -270,7 +267,8 @@ fn service_address(state: &State, key: &Key, wanted: Option<u32>) -> Result<u32,
 
 /// Gives a service another free address.
 pub(crate) fn readdress_service(state: &State, key: &Key) -> Decision {
-    let Some(service) = state.services.get(key).filter(|service| service.spec.has_address) else {
+    let found = state.services.get(key).filter(|service| service.address != crate::api_access::ADDRESS);
+    let Some(service) = found.filter(|service| service.spec.has_address) else {
         return Ok(Vec::new());
     };
     Ok(vec![Event::ServiceApplied {

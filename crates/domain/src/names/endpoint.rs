@@ -38,7 +38,7 @@ impl Endpoint {
     }
 }
 
-/// The data of a service that DNS answers depend on. It has either a selector or a list of its pods.
+/// The data of a service that DNS answers depend on. Its pods are those of its selector, and those of its list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamedService {
     /// Its own address, as a number; 0 for a headless one.

@@ -2,9 +2,11 @@
 
 use super::touched::Touch;
 use crate::agent::{AssignedConfig, AssignedPod, AssignedVolume, Assignment, AssignmentChange, VolumeRemoval};
+use crate::api_access::{self, ApiAccess};
 use crate::config::ConfigKind;
 use crate::driver;
-use crate::id::{Incarnation, Key, Name, NodeName};
+use crate::id::{Incarnation, Key, Name, NodeName, Revision};
+use crate::names::in_namespace;
 use crate::object::{Node, Pod, Volume};
 use crate::spec::Template;
 use crate::state::State;
@@ -165,7 +167,17 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
             })
         })
         .collect();
+    let api =
+        if state.nodes.get(node).is_some_and(|node| node.gives_tokens()) { pod.api } else { ApiAccess::default() };
+    let mut template = without_spelling(&pod.template);
+    if api.has_token {
+        Arc::make_mut(&mut template).add_token_volume(&api_access::volume_name(pod.meta.uid));
+    }
+    let services = || in_namespace(&state.services, &key.namespace).map(|(_, service)| service.meta.uid);
+    let newest_service = || services().filter(|uid| *uid < pod.meta.uid).max().unwrap_or_default();
     AssignedPod {
+        has_api_address: api.has_address,
+        links_since: api.has_service_links.then(|| Revision(newest_service().0)),
         pod: key.clone(),
         uid: pod.meta.uid,
         uid_text: uid_text(state, pod),
@@ -174,7 +186,7 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
         address: pod.binding.as_ref().map_or(0, |b| b.address),
         service_name: pod.subdomain(),
         labels: pod.meta.labels.clone(),
-        template: without_spelling(&pod.template),
+        template,
         volumes,
         stop_within_ms: pod.deletion.as_ref().map(|d| d.grace_ms),
         annotations: pod.meta.annotations.clone(),

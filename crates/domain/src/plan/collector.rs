@@ -1,4 +1,4 @@
-//! The collector: deletes the objects whose owners are gone and the contents of ending namespaces, and ends the deletions that have
+//! The collector: deletes the objects whose owners are gone and the contents of ending namespaces and definitions, and ends the deletions that have
 //! waited. It deletes as a user would, and never by force: a held pod stays held, and keeps whatever waits for it.
 
 use super::turn::CALL_WORK;
@@ -23,7 +23,8 @@ const RUNNING: [ObjectKind; 4] =
 /// Takes the next step for the objects of all kinds that have this key.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let is_namespaced = !key.namespace.as_str().is_empty();
-    for &kind in ObjectKind::ALL.iter().filter(|kind| kind.is_namespaced() == is_namespaced) {
+    let kinds: Vec<_> = draft.state().kinds().filter(|kind| kind.is_namespaced() == is_namespaced).collect();
+    for kind in kinds {
         let state = draft.state();
         let Some(meta) = state.meta(kind, key) else { continue };
         if !state.is_deleting(kind, key) {
@@ -37,6 +38,8 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
             draft.dirty.collected.insert(key.clone());
         } else if kind == ObjectKind::Namespace {
             empty(draft, key);
+        } else if let Some(defined) = state.defined_by(kind, key) {
+            delete_all(draft, key, &[defined], None);
         }
     }
 }
@@ -126,11 +129,18 @@ fn finalize(state: &State, kind: ObjectKind, key: &Key, meta: &Meta, objects_max
 
 /// Deletes the next objects of an ending namespace.
 fn empty(draft: &mut Draft, key: &Key) {
-    let (state, namespace) = (draft.state().clone(), Some(&key.name));
+    let (state, namespace) = (draft.state(), Some(&key.name));
     let has_pods = state.keys(ObjectKind::Pod, namespace).next().is_some();
-    let others = ObjectKind::ALL.iter().filter(|kind| kind.is_namespaced() && !RUNNING.contains(kind) && !has_pods);
+    let others = state.kinds().filter(|kind| kind.is_namespaced() && !RUNNING.contains(kind) && !has_pods);
+    let kinds: Vec<_> = RUNNING.into_iter().chain(others).collect();
+    delete_all(draft, key, &kinds, namespace);
+}
+
+/// Deletes the next objects of some kinds, for the namespace or the definition with this key.
+fn delete_all(draft: &mut Draft, key: &Key, kinds: &[ObjectKind], namespace: Option<&Name>) {
+    let state = draft.state().clone();
     let mut left = STEP_OBJECTS_MAX / draft.share.divisor();
-    for &kind in RUNNING.iter().chain(others) {
+    for &kind in kinds {
         for object in state.keys(kind, namespace) {
             draft.count_work(CALL_WORK);
             let now = draft.state();

@@ -1,9 +1,13 @@
-//! What the passing of time alone does to deployments and replica sets. It ends no hold.
+//! What the passing of time alone does to workloads and posted events. It ends no hold.
 
 use crate::event::Event;
+use crate::object_kind::StoredKind;
 use crate::state::State;
 use crate::status::{Progress, Status, WorkloadStatus};
 use crate::workload::StandIn;
+
+/// The most posted events that expire in one step.
+const EXPIRIES_MAX: usize = 64;
 
 /// The events that follow at some time, each with that time: the toleration of a held pod runs out, or the deadline of a rollout.
 pub(crate) fn timed(state: &State) -> impl Iterator<Item = (u64, Event)> + '_ {
@@ -20,5 +24,11 @@ pub(crate) fn timed(state: &State) -> impl Iterator<Item = (u64, Event)> + '_ {
             Status::Deployment(WorkloadStatus { progress: Progress::TimedOut, progress_at_ms: at_ms, ..noted });
         Some((at_ms, Event::StatusNoted { object: key.clone(), status }))
     });
-    discounts.chain(deadlines)
+    let expiries = state
+        .index
+        .posted_events
+        .iter()
+        .take(EXPIRIES_MAX)
+        .map(|(at_ms, key)| (*at_ms, Event::StoredRemoved { kind: StoredKind::Event, object: key.clone() }));
+    discounts.chain(deadlines).chain(expiries)
 }

@@ -39,6 +39,7 @@ impl Event {
             }
             Self::NamespaceCreated { .. } | Self::NamespaceRemoved { .. } => "namespace-controller",
             Self::AccountCreated { .. } => "serviceaccount-controller",
+            Self::BuiltInApplied { .. } => "bootstrap-controller",
             Self::OwnedPodCreated { .. } | Self::PodDiscounted { .. } => "replicaset-controller",
             Self::WorkloadApplied { .. } | Self::WorkloadAnnotated { .. } | Self::ReplicaSetScaled { .. } => {
                 "deployment-controller"

@@ -1,5 +1,5 @@
 //! The last planner of each batch: it notes the statuses that the batch has changed, and makes the namespaces that its objects are
-//! in, with their accounts. It is never postponed, so every state has true statuses. A report about a pod changes the noted numbers by its difference: all
+//! in, with their accounts and built-in objects. It is never postponed, so every state has true statuses. A report about a pod changes the noted numbers by its difference: all
 //! pods of a set are counted only when its revisions change, and those of a budget when it covers other pods.
 
 use crate::budget::{covers, is_healthy};
@@ -16,8 +16,8 @@ use imbl::OrdMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The namespaces that every cluster has.
-pub(crate) const FIRST_NAMESPACES: [&str; 2] = ["default", "kube-system"];
+/// The namespaces that every cluster has. They cannot be deleted.
+pub const FIRST_NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
 /// What the events of a batch have touched.
 #[derive(Clone, Debug, Default)]
@@ -49,12 +49,14 @@ impl Unnoted {
             return;
         }
         let (kind, key) = event.object();
+        // A built-in object may take the place of one from an earlier release.
+        let frees_name = matches!(event, Event::ConfigRemoved { .. } | Event::ServiceRemoved { .. });
         if !key.namespace.as_str().is_empty() {
             match state.namespaces.get(&key.namespace) {
                 Some(namespace) if namespace.meta.is_deleting() => {
                     self.objects.insert((ObjectKind::Namespace, Key::cluster_wide(key.namespace.as_str())));
                 }
-                Some(_) if kind != ObjectKind::Stored(ACCOUNT) => {}
+                Some(_) if kind != ObjectKind::Stored(ACCOUNT) && !state.is_built_in(kind, &key) && !frees_name => {}
                 _ => drop(self.namespaces.insert(key.namespace.clone())),
             }
         }
@@ -80,6 +82,9 @@ impl Unnoted {
                 let claim = state.volumes.get(&name).and_then(|volume| volume.claim.as_ref());
                 self.objects.extend(claim.map(|(claim, _)| (ObjectKind::PersistentVolumeClaim, claim.clone())));
                 self.volumes.push(name);
+            }
+            (_, Event::AuthorityAdded { .. } | Event::AuthorityRemoved { .. }) => {
+                self.namespaces.extend(state.namespaces.keys().cloned());
             }
             (_, Event::NamespaceRemoved { .. }) => drop(self.namespaces.remove(&key.name)),
             (ObjectKind::Namespace, _) => {
@@ -129,6 +134,7 @@ impl Unnoted {
         events.extend(
             self.namespaces.iter().filter(lacks_account).map(|name| Event::AccountCreated { namespace: name.clone() }),
         );
+        events.extend(self.namespaces.iter().flat_map(|name| state.missing_built_ins(name)));
         let changed =
             self.objects.iter().filter_map(|(kind, key)| Some((key.clone(), state.unnoted_status(*kind, key)?)));
         let noted = changed.chain(self.counted_sets(state)).chain(budgets).chain(self.changed_endpoints(state));
@@ -238,7 +244,7 @@ impl Unnoted {
 
     /// The services behind which a touched pod has come, gone or changed.
     fn changed_endpoints(&self, state: &State) -> Vec<(Key, Status)> {
-        if state.services.is_empty() {
+        if self.pods.is_empty() || state.services.values().all(|service| service.spec.selector.is_empty()) {
             return Vec::new();
         }
         let mut changed: BTreeMap<&Name, Vec<[Option<NamedPod>; 2]>> = BTreeMap::new();

@@ -6,6 +6,7 @@ use crate::agent::Assignment;
 use crate::config::ConfigKind;
 use crate::event::{Batch, Event};
 use crate::id::{Key, NodeName, VolumeName};
+use crate::object_kind::ObjectKind;
 use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -123,6 +124,12 @@ impl Touched {
             Event::ConfigApplied { kind, config, .. } | Event::ConfigRemoved { kind, config } => {
                 self.note_readers(state, (*kind, config.clone()));
             }
+            // The index does not know the readers of the certificate: their templates do not name it.
+            Event::BuiltInApplied { kind: ObjectKind::ConfigMap, object } => {
+                for (node, _) in state.nodes.iter().filter(|(_, node)| node.gives_tokens()) {
+                    self.note_node(node).configs.insert((ConfigKind::ConfigMap, object.clone()));
+                }
+            }
             // No assignment depends on these. If an event that changes an assignment is listed here, the agent never
             // receives that change.
             Event::ClusterFormed { .. }
@@ -151,6 +158,7 @@ impl Touched {
             | Event::NamespaceApplied { .. }
             | Event::NamespaceRemoved { .. }
             | Event::AccountCreated { .. }
+            | Event::BuiltInApplied { .. }
             | Event::NodeTainted { .. }
             | Event::PodUnplaced { .. }
             | Event::PodReported { .. }

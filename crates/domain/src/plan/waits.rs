@@ -155,6 +155,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::DetailsChanged { .. }
         | Event::NamespaceApplied { .. }
         | Event::AccountCreated { .. }
+        | Event::BuiltInApplied { .. }
         | Event::ClusterFormed { .. }
         | Event::ServiceApplied { .. }
         | Event::ServiceRemoved { .. }

@@ -4,8 +4,9 @@ use super::waits::{Awaited, Dirty};
 use crate::event::Event;
 use crate::extra::Extra;
 use crate::id::Key;
+use crate::lookup::DEFINITION;
 use crate::names::in_namespace;
-use crate::object_kind::ObjectKind;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
 
 /// Adds the changes of an event for owners and dependents. `state` is the state before it.
@@ -74,6 +75,9 @@ impl Dirty {
             self.collected.insert(Key::cluster_wide(key.namespace.as_str()));
         }
         match kind {
+            ObjectKind::Stored(StoredKind::Custom(custom)) if meta.is_none() => {
+                self.collected.extend(Some(custom.definition()).filter(|key| state.is_deleting(DEFINITION, key)));
+            }
             ObjectKind::Pod => self.wake_for_pod(state, key, owners != former),
             ObjectKind::ReplicaSet => self.wake_for_replica_set(state, key),
             ObjectKind::Deployment => {

@@ -23,6 +23,7 @@ const ANSWER_MAX: Duration = Duration::from_millis(500);
 const CURSOR: &str = "\u{1}";
 
 /// The kinds that `all` means before names.
+/// The kinds that `all` means before a name.
 const ALL: [&str; 3] = ["pods", "services", "statefulsets"];
 
 /// The flags of `__complete`.

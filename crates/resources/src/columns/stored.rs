@@ -1,4 +1,4 @@
-//! The columns of the kinds that Holdfast stores without acting on them.
+//! The columns of the kinds that Holdfast stores as JSON.
 
 use super::Cell::{Flag, Made, Number, Text, Typed};
 use super::{AGE, Column, NAME, NONE, Row, UNSET, or, pairs, selector, some_of, text};
@@ -11,7 +11,10 @@ const METRICS_SHOWN: usize = 2;
 pub(super) fn columns(kind: &str) -> &'static [Column] {
     match kind {
         "ServiceAccount" => &[NAME, ("Secrets", Typed("string", |row| row.list("/secrets").count().into())), AGE],
-        "Role" | "ClusterRole" | "LimitRange" => {
+        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => {
+            &[NAME, ("Webhooks", Number(|row| row.list("/webhooks").count() as u64)), AGE]
+        }
+        "Role" | "ClusterRole" | "CustomResourceDefinition" | "LimitRange" => {
             &[NAME, ("Created At", Typed("date", |row| row.text("/metadata/creationTimestamp").into()))]
         }
         "RoleBinding" | "ClusterRoleBinding" => &[

@@ -1,6 +1,7 @@
 //! Warnings about what a write does here, and would not do in Kubernetes.
 
 use super::Deletion;
+use crate::json::elements;
 use crate::pod::hold_message;
 use domain::driver::DriverInfo;
 use domain::extra::Propagation;
@@ -8,6 +9,7 @@ use domain::id::{Key, NodeName};
 use domain::object::Pod;
 use domain::record::{Record, Value as Typed};
 use domain::{ObjectKind, State, StoredKind};
+use serde_json::Value;
 use std::sync::Arc;
 
 /// The most pods that the warnings of one deletion name.
@@ -17,10 +19,19 @@ const PODS_MAX: usize = 10;
 pub(super) fn of_new(kind: ObjectKind) -> Option<String> {
     let ObjectKind::Stored(stored) = kind else { return None };
     let why = match stored {
-        StoredKind::Lease | StoredKind::ServiceAccount => return None,
-        StoredKind::ClusterRole | StoredKind::ClusterRoleBinding | StoredKind::Role | StoredKind::RoleBinding => {
-            "the role of a token decides what its holder may do"
-        }
+        StoredKind::ClusterRole
+        | StoredKind::ClusterRoleBinding
+        | StoredKind::Custom(_)
+        | StoredKind::CustomResourceDefinition
+        | StoredKind::EndpointSlice
+        | StoredKind::Endpoints
+        | StoredKind::Event
+        | StoredKind::Lease
+        | StoredKind::MutatingWebhookConfiguration
+        | StoredKind::Role
+        | StoredKind::RoleBinding
+        | StoredKind::ServiceAccount
+        | StoredKind::ValidatingWebhookConfiguration => return None,
         StoredKind::CSIDriver => "the volume drivers are those of the agents",
         StoredKind::HorizontalPodAutoscaler => "nothing is scaled by its load",
         StoredKind::Ingress | StoredKind::IngressClass => "no controller routes requests by it",
@@ -34,6 +45,20 @@ pub(super) fn of_new(kind: ObjectKind) -> Option<String> {
         }
     };
     Some(format!("this {kind} is stored, and has no effect: {why}"))
+}
+
+/// The warnings for the parts of an object that have no effect.
+pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
+    match kind {
+        ObjectKind::Stored(StoredKind::CustomResourceDefinition) => schema::custom::warnings(object),
+        ObjectKind::Stored(StoredKind::MutatingWebhookConfiguration | StoredKind::ValidatingWebhookConfiguration) => {
+            elements(&object["webhooks"]).iter().flat_map(crate::webhooks::warnings).collect()
+        }
+        ObjectKind::Stored(StoredKind::EndpointSlice) if object["addressType"] != "IPv4" => {
+            vec!["this EndpointSlice is stored, and has no effect: services lead only to addresses of IPv4".to_owned()]
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// What an exit means for the volumes of a pod, or why a deletion will wait.

@@ -2,9 +2,9 @@
 
 use super::refusal::{cause, cause_of};
 use super::typed::Converted;
-use super::{Part, Planning, Refusal, status};
+use super::{Part, Planning, Refusal, facts, status};
 use crate::json::{body, elements, take, text, to_blob};
-use crate::{metadata, objects, spelling};
+use crate::{metadata, objects, posted, spelling};
 use api::convert::{finalizers_of, marks_of, owners_from_wire};
 use api::v1;
 use domain::config::Blob;
@@ -12,7 +12,7 @@ use domain::extra::{Details, Owner};
 use domain::id::Name;
 use domain::record::{Record, Value as Typed};
 use domain::spec::{Labels, SetSpec};
-use domain::{Command, ObjectKind};
+use domain::{Command, ObjectKind, StoredKind};
 use schema::validation::Cause;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -54,9 +54,8 @@ impl Planning<'_> {
                 vec![Command::ApplyNamespace { namespace: self.key.name.clone(), labels, annotations }]
             }
             (ObjectKind::Stored(kind), _) => {
-                let stored = |value: Value| if value == json!({}) { Blob::default() } else { to_blob(&value) };
-                let (body, status) = (stored(body(object)), to_blob(&object["status"]));
-                vec![Command::ApplyStored { kind, object: self.key.clone(), labels, annotations, body, status }]
+                let ((body, status), facts) = (self.stored(object)?, facts::of(kind, &self.key, object)?);
+                vec![Command::ApplyStored { kind, object: self.key.clone(), labels, annotations, body, status, facts }]
             }
             (_, Some(value)) if kind != ObjectKind::StorageClass && self.former().map(body) == Some(body(object)) => {
                 vec![self.apply(&Converted { value: value.clone(), drops_claim: false }, labels, annotations)]
@@ -93,6 +92,25 @@ impl Planning<'_> {
         Ok(commands)
     }
 
+    /// The body and the status of an object of a stored kind. A change of the body raises its generation.
+    fn stored(&self, object: &Value) -> Result<(Blob, Blob), Vec<Cause>> {
+        let mut object = object.clone();
+        if let Some(custom) = self.write.resource.custom() {
+            custom
+                .definition
+                .storage_version()
+                .convert(&mut object)
+                .map_err(|why| vec![cause(why.path, why.message)])?;
+        } else if self.kind == ObjectKind::Stored(StoredKind::Event) {
+            posted::convert(&mut object, true);
+        }
+        let (mut status, mut body) = (take(&mut object, "status"), body(&object));
+        if self.is_status_a_field() && !status.is_null() {
+            body["status"] = status.take();
+        }
+        Ok((if body == json!({}) { Blob::default() } else { to_blob(&body) }, to_blob(&status)))
+    }
+
     /// The spelling of an object without its pod template.
     fn spelling(&self, value: &Typed, object: &Value) -> Blob {
         if self.kind == ObjectKind::Pod {
@@ -103,7 +121,7 @@ impl Planning<'_> {
         if matches!(value, Typed::Set(_) | Typed::Workload(..)) {
             take(&mut written["spec"], "template");
         }
-        spelling::of(body(&objects::meant(self.write.resource, &self.bare, &record)), written)
+        spelling::of(body(&objects::meant(&self.write.resource, &self.bare, &record)), written)
     }
 
     fn owners(&self, given: &Value, known: Option<&Record>) -> Result<Vec<Owner>, Vec<Cause>> {

@@ -30,7 +30,7 @@ pub(super) fn plan(
     kind: ObjectKind,
     record: &Record,
 ) -> Result<(Command, Vec<String>), Refusal> {
-    let (resource, key, uid) = (write.resource, &record.key, uid_text(&state.cluster, record.meta().uid));
+    let (resource, key, uid) = (&write.resource, &record.key, uid_text(&state.cluster, record.meta().uid));
     if let Some(expected) = how.uid.as_ref().filter(|expected| **expected != uid) {
         return Err(Refusal::conflict(
             resource,
@@ -41,7 +41,7 @@ pub(super) fn plan(
     if how.version.as_ref().is_some_and(|version| !is_current(version, record)) {
         return Err(Refusal::modified(resource, key));
     }
-    if kind == ObjectKind::Namespace && domain::LASTING_NAMESPACES.contains(&key.name.as_str()) {
+    if kind == ObjectKind::Namespace && domain::FIRST_NAMESPACES.contains(&key.name.as_str()) {
         return Err(Refusal::forbidden(resource, key, "this namespace may not be deleted"));
     }
     let Deletion { propagation, grace_ms, force, .. } = *how;

@@ -2,6 +2,7 @@
 
 use super::refusal::cause;
 use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownFields, Write, copy};
+use crate::custom::DEFINITION;
 use crate::json::{elements, put, take, text};
 use crate::{metadata, objects};
 use api::patch::{PatchError, PatchKind, patch};
@@ -11,7 +12,7 @@ use domain::record::{Record, Value as Typed};
 use domain::{ObjectKind, State, StoredKind};
 use schema::managed::{self, ApplyError, Manager};
 use schema::validation::Cause;
-use schema::{Message, defaults};
+use schema::{Message, ObjectType, defaults};
 use serde_json::{Value, json};
 
 /// The metadata that only the server sets.
@@ -78,23 +79,28 @@ impl Planning<'_> {
             time: &time,
         });
         if self.live.is_none() && !self.may_create() {
-            return Err(Refusal::not_found(write.resource, &self.key.name));
+            return Err(Refusal::not_found(&write.resource, &self.key.name));
         }
         let mut object = self.given(manager.as_ref(), warnings)?;
-        if self.live.is_none() {
+        write.resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
+        if self.live.is_none() && !self.is_status_a_field() {
             take(&mut object, "status");
+            // Some built-in kinds have defaults in their status.
+            if !write.resource.is_custom() {
+                defaults::fill(&mut object);
+            }
         }
-        defaults::fill(&mut object);
         match &self.live {
             Some(live) => self.carry_over(&mut object, live, warnings),
             None => OF_THE_SERVER.into_iter().for_each(|field| drop(take(&mut object["metadata"], field))),
         }
         metadata::protect(&mut object["metadata"], write.resource.row.store);
         match (&manager, &write.content) {
-            (_, Content::Apply { .. }) => {}
-            (Some(manager), _) => {
-                managed::update(self.former(), &mut object, write.resource.message, manager).map_err(bad_request)?
-            }
+            // As in Kubernetes, nobody owns the fields that a webhook sets.
+            _ if self.mutated.is_some() && write.part != Part::Scale => {}
+            (_, Content::Apply { .. }) if self.mutated.is_none() => {}
+            (Some(manager), _) => managed::update(self.former(), &mut object, write.resource.object_type(), manager)
+                .map_err(bad_request)?,
             (None, _) => copy(
                 self.former().map_or(&Value::Null, |former| &former["metadata"]),
                 &mut object["metadata"],
@@ -102,11 +108,19 @@ impl Planning<'_> {
             ),
         }
         self.former().into_iter().for_each(|former| managed::keep_times(former, &mut object));
+        if self.kind == ObjectKind::Stored(DEFINITION) {
+            object["status"] = super::definition::status(self.state, &self.key, &object, &time);
+        }
         Ok(object)
     }
 
+    /// Whether `status` is written with the rest of the object, as in a custom resource without that subresource.
+    pub(super) fn is_status_a_field(&self) -> bool {
+        self.write.resource.custom().is_some_and(|custom| !custom.version().has_status)
+    }
+
     fn may_create(&self) -> bool {
-        use StoredKind::{ClusterRole, ClusterRoleBinding, Lease, LimitRange, Role, RoleBinding};
+        use StoredKind::{ClusterRole, ClusterRoleBinding, Endpoints, Event, Lease, LimitRange, Role, RoleBinding};
         match self.write.content {
             _ if self.write.part != Part::Object => false,
             Content::Create(..) | Content::Upsert(_) | Content::Apply { .. } => true,
@@ -115,7 +129,14 @@ impl Planning<'_> {
                     self.kind,
                     ObjectKind::Service
                         | ObjectKind::Stored(
-                            ClusterRole | ClusterRoleBinding | Lease | LimitRange | Role | RoleBinding
+                            ClusterRole
+                                | ClusterRoleBinding
+                                | Endpoints
+                                | Event
+                                | Lease
+                                | LimitRange
+                                | Role
+                                | RoleBinding
                         )
                 )
             }
@@ -125,22 +146,28 @@ impl Planning<'_> {
 
     /// The whole object as the client means it, normalized.
     fn given(&self, manager: Option<&Manager<'_>>, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
-        let (resource, shown) = (self.write.resource, self.live.as_ref().map(|live| &live.shown));
+        let (resource, shown) = (&self.write.resource, self.live.as_ref().map(|live| &live.shown));
         let is_scale = self.write.part == Part::Scale;
         let message = if is_scale {
-            Message::find("autoscaling/v1", "Scale").expect("invariant: the table has it")
+            Message::find("autoscaling/v1", "Scale").expect("invariant: the table has it").into()
         } else {
-            resource.message
+            resource.object_type()
         };
-        let mut given = match &self.write.content {
-            Content::Create(object, _) | Content::Replace(object) | Content::Upsert(object) => object.clone(),
-            Content::Patch(kind, changes) => {
-                let mut object =
-                    shown.map(|shown| if is_scale { objects::scale(shown) } else { shown.clone() }).unwrap_or_default();
+        let mut given = match (self.mutated, &self.write.content) {
+            (Some(object), _)
+            | (_, Content::Create(object, _) | Content::Replace(object) | Content::Upsert(object)) => object.clone(),
+            (_, Content::Patch(PatchKind::Strategic, _)) if resource.is_custom() && !is_scale => {
+                let why = "a custom resource takes no strategic merge patch: use the type merge or json";
+                return Err(Refusal::new(Class::UnsupportedType, why));
+            }
+            (_, Content::Patch(kind, changes)) => {
+                let mut object = shown
+                    .map(|shown| if is_scale { objects::scale(resource, shown) } else { shown.clone() })
+                    .unwrap_or_default();
                 patch(&mut object, changes, *kind).map_err(|error| patch_refusal(&error, *kind))?;
                 object
             }
-            Content::Apply { object, force } => {
+            (_, Content::Apply { object, force }) => {
                 return self.applied(
                     object,
                     message,
@@ -148,7 +175,7 @@ impl Planning<'_> {
                     *force,
                 );
             }
-            Content::Delete(_) | Content::Evict(_) => unreachable!("invariant: a deletion asks for no object"),
+            (_, Content::Delete(_) | Content::Evict(_)) => unreachable!("invariant: a deletion asks for no object"),
         };
         self.drop_exported_status(&mut given);
         self.normalize(&mut given, message, warnings)?;
@@ -157,7 +184,7 @@ impl Planning<'_> {
         match &self.live {
             Some(live) if is_scale => {
                 let mut object = live.normal.clone();
-                object["spec"]["replicas"] = self.replicas_of(&given)?;
+                self.scale(&mut object, &given)?;
                 Ok(object)
             }
             _ => Ok(given),
@@ -167,12 +194,23 @@ impl Planning<'_> {
     /// `holdfast get` prints fields of a status that Kubernetes lacks. They are no mistake in a write that ignores the status.
     fn drop_exported_status(&self, given: &mut Value) {
         let has_message = api::kinds::Kinds::built_in().get(&self.write.resource.row.kind).is_some();
-        if has_message && self.write.part == Part::Object && given["status"].is_object() {
+        let is_export = has_message && !self.write.resource.is_custom() && given["metadata"]["uid"].is_string();
+        if is_export && self.write.part == Part::Object && given["status"].is_object() {
             take(given, "status");
         }
     }
 
-    fn replicas_of(&self, scale: &Value) -> Result<Value, Refusal> {
+    /// Gives a whole or a partial object the replicas of a `Scale`.
+    fn scale(&self, object: &mut Value, scale: &Value) -> Result<(), Refusal> {
+        let replicas = self.replicas_of(scale)?;
+        match self.write.resource.custom().and_then(|custom| custom.version().scale.as_ref()) {
+            Some(paths) => paths.write(object, replicas).map_err(|why| bad_request(why.to_string()))?,
+            None => object["spec"]["replicas"] = replicas.into(),
+        }
+        Ok(())
+    }
+
+    fn replicas_of(&self, scale: &Value) -> Result<i64, Refusal> {
         match scale["spec"]["replicas"].as_i64().unwrap_or(0) {
             replicas if replicas < 0 => {
                 let subject = Subject {
@@ -185,12 +223,18 @@ impl Planning<'_> {
                     vec![cause("spec.replicas", format!("Invalid value: {replicas}: must not be negative"))],
                 ))
             }
-            replicas => Ok(replicas.into()),
+            replicas => Ok(replicas),
         }
     }
 
-    fn applied(&self, given: &Value, message: &Message, manager: &Manager<'_>, force: bool) -> Result<Value, Refusal> {
-        let resource = self.write.resource;
+    fn applied(
+        &self,
+        given: &Value,
+        message: ObjectType<'_>,
+        manager: &Manager<'_>,
+        force: bool,
+    ) -> Result<Value, Refusal> {
+        let resource = &self.write.resource;
         if text(&given["apiVersion"]).is_empty() || text(&given["kind"]).is_empty() {
             return Err(bad_request("an applied object needs apiVersion and kind"));
         }
@@ -204,15 +248,14 @@ impl Planning<'_> {
         self.identify(&mut given)?;
         self.check_version(&given)?;
         if self.write.part == Part::Scale {
-            let spec = if given["spec"]["replicas"].is_null() {
-                json!({})
-            } else {
-                json!({"replicas": self.replicas_of(&given)?})
-            };
-            given = json!({"apiVersion": resource.row.api_version, "kind": resource.row.kind, "metadata": {"name": self.key.name.as_str()}, "spec": spec});
+            let whole = json!({"apiVersion": resource.row.api_version, "kind": resource.row.kind, "metadata": {"name": self.key.name.as_str()}, "spec": {}});
+            let scale = std::mem::replace(&mut given, whole);
+            if !scale["spec"]["replicas"].is_null() {
+                self.scale(&mut given, &scale)?;
+            }
         }
-        let mut object =
-            managed::apply(self.former(), &given, resource.message, manager, force).map_err(|error| match &error {
+        let mut object = managed::apply(self.former(), &given, resource.object_type(), manager, force).map_err(
+            |error| match &error {
                 ApplyError::Invalid(_) => bad_request(error.to_string()),
                 ApplyError::Conflicts(conflicts) => {
                     let causes = conflicts
@@ -221,12 +264,18 @@ impl Planning<'_> {
                         .map(|one| Cause { reason: "FieldManagerConflict", ..cause(&one.field, &one.message) });
                     Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, error.to_string()) }
                 }
-            })?;
-        schema::normalize(&mut object, resource.message).map_err(|why| bad_request(why.to_string()))?;
+            },
+        )?;
+        schema::normalize(&mut object, resource.object_type()).map_err(|why| bad_request(why.to_string()))?;
         Ok(object)
     }
 
-    fn normalize(&self, object: &mut Value, message: &Message, warnings: &mut Vec<String>) -> Result<(), Refusal> {
+    fn normalize(
+        &self,
+        object: &mut Value,
+        message: ObjectType<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Refusal> {
         let refuse = |why: String| match self.write.content {
             Content::Patch(..) => Refusal { causes: vec![cause("patch", &why)], ..Refusal::new(Class::Invalid, why) },
             _ => bad_request(why),
@@ -236,7 +285,7 @@ impl Planning<'_> {
         }
         let unknown = schema::normalize(object, message)
             .map_err(|why| refuse(format!("this is no {}: {why}", self.write.resource.row.kind)))?;
-        match self.write.unknown_fields {
+        match if self.mutated.is_some() { UnknownFields::Ignore } else { self.write.unknown_fields } {
             UnknownFields::Strict if !unknown.is_empty() => return Err(refuse(strict_error(&unknown))),
             UnknownFields::Warn => warnings.extend(unknown.iter().map(|path| format!("unknown field {path:?}"))),
             UnknownFields::Strict | UnknownFields::Ignore => {}
@@ -273,9 +322,11 @@ impl Planning<'_> {
     /// The uid and the version in a body are preconditions.
     fn check_version(&self, given: &Value) -> Result<(), Refusal> {
         let (resource, uid, version) =
-            (self.write.resource, text(&given["metadata"]["uid"]), text(&given["metadata"]["resourceVersion"]));
-        let needs_version =
-            matches!(self.kind, ObjectKind::PodDisruptionBudget | ObjectKind::Stored(StoredKind::Lease));
+            (&self.write.resource, text(&given["metadata"]["uid"]), text(&given["metadata"]["resourceVersion"]));
+        let needs_version = match self.kind {
+            ObjectKind::PodDisruptionBudget | ObjectKind::Stored(StoredKind::Lease | DEFINITION) => true,
+            _ => resource.is_custom() && self.write.part != Part::Scale,
+        };
         match (&self.live, &self.write.content) {
             // As in the other calls of gRPC, an object that was read elsewhere can be applied.
             (_, Content::Upsert(_)) => Ok(()),
@@ -305,6 +356,9 @@ impl Planning<'_> {
     /// Gives an object the parts that this write cannot change.
     fn carry_over(&self, object: &mut Value, live: &Live, warnings: &mut Vec<String>) {
         let former = &live.normal;
+        if self.write.part == Part::Status && self.write.resource.is_custom() {
+            return schema::custom::keep_all_but_status(object, former);
+        }
         if self.write.part == Part::Status {
             let mut given = std::mem::replace(object, former.clone());
             ["labels", "annotations", "managedFields"]
@@ -317,8 +371,13 @@ impl Planning<'_> {
             );
             return;
         }
-        defaults::after_update(object, former);
-        copy(former, object, "status");
+        if !self.write.resource.is_custom() {
+            defaults::after_update(object, former);
+        }
+        if !self.is_status_a_field() {
+            copy(former, object, "status");
+        }
+        self.keep_spelling_of_claims(object, live);
         let (given, known) = (&mut object["metadata"], &former["metadata"]);
         OF_THE_SERVER.into_iter().for_each(|field| copy(known, given, field));
         if let Some(own) = metadata::protection(live.record.store())

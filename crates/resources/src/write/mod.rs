@@ -3,17 +3,20 @@
 
 mod advice;
 mod commands;
+mod definition;
 mod deletion;
+mod facts;
 mod incoming;
 mod node;
 mod refusal;
 mod status;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
-mod tests;
+pub(crate) mod tests;
 mod typed;
 
-use crate::json::{put, text};
+use crate::custom::DEFINITION;
+use crate::json::{body, put, text};
 use crate::objects;
 use crate::resource::{Item, Resource};
 use api::patch::PatchKind;
@@ -24,9 +27,13 @@ use domain::{Command, DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
 pub use refusal::{Class, Refusal, Subject};
 pub use schema::validation::Cause;
 use serde_json::Value;
+use std::sync::Arc;
 
 /// The size of the JSON of an object.
 const OBJECT_BYTES_MAX: usize = 3 << 19;
+
+/// That of an Event.
+const EVENT_BYTES_MAX: usize = 16 << 10;
 
 /// The size of the text of an object or a patch in a request.
 pub const JSON_BYTES_MAX: u32 = 3 << 20;
@@ -47,7 +54,7 @@ pub fn depth(value: &Value) -> usize {
 #[derive(Clone, Debug)]
 pub struct Write {
     /// Its resource.
-    pub resource: &'static Resource,
+    pub resource: Arc<Resource>,
     /// Its key, as the path has it. A new object brings its own name.
     pub key: Key,
     /// The part that is written.
@@ -126,6 +133,19 @@ impl Plan {
     }
 }
 
+/// A write as admission sees it: the object, or its scale.
+#[derive(Clone, Debug)]
+pub struct Proposal {
+    /// Its key.
+    pub key: Key,
+    /// `None` if it is new.
+    pub former: Option<Value>,
+    /// `None` if it is deleted.
+    pub object: Option<Value>,
+    /// Sentences for the client.
+    pub warnings: Vec<String>,
+}
+
 /// An object that exists.
 struct Live {
     record: Record,
@@ -144,6 +164,8 @@ struct Planning<'a> {
     kind: ObjectKind,
     key: Key,
     live: Option<Live>,
+    /// The proposed object after webhooks have changed it.
+    mutated: Option<&'a Value>,
 }
 
 impl Write {
@@ -152,45 +174,94 @@ impl Write {
     /// # Errors
     /// Why it cannot be carried out there.
     pub fn plan(&self, state: &State, now_ms: u64) -> Result<Plan, Refusal> {
-        let kind = self.resource.kind.ok_or_else(|| Refusal::derived(self.resource))?;
-        let key = incoming::key(self, state);
-        let before = self.resource.row.store.find(state, &key);
-        let refuse_moved = |before: Option<&Record>| match (self.expected, before) {
-            (Some(expected), Some(record)) if expected < record.meta().modified => {
-                Err(Refusal::modified(self.resource, &key))
-            }
-            (Some(expected), None) if expected != Revision(0) => Err(Refusal::not_found(self.resource, &key.name)),
-            _ => Ok(()),
-        };
-        refuse_moved(before.as_ref())?;
+        self.plan_mutated(state, now_ms, None)
+    }
+
+    /// The same, with the object that webhooks have made of its [proposal](Self::propose).
+    ///
+    /// # Errors
+    /// As [`Self::plan`].
+    pub fn plan_mutated(&self, state: &State, now_ms: u64, mutated: Option<&Value>) -> Result<Plan, Refusal> {
+        let (kind, key, before) = self.find(state)?;
         if let Content::Delete(how) | Content::Evict(how) = &self.content {
-            let record = before.ok_or_else(|| Refusal::not_found(self.resource, &key.name))?;
+            let record = before.ok_or_else(|| Refusal::not_found(&self.resource, &key.name))?;
             let (command, warnings) = deletion::plan(self, how, state, kind, &record)?;
             return Ok(Plan { kind, key, before: Some(record), command: Some(command), warnings });
         }
-        let mut bare = State::default();
-        bare.cluster = state.cluster.clone();
-        let existing = before.clone().filter(|_| !matches!(self.content, Content::Create(..)));
-        let live = existing.map(|record| Live::of(self.resource, &bare, record));
-        let planning = Planning { write: self, state, bare, kind, key, live };
-        let mut warnings = Vec::new();
+        let (planning, mut warnings) = (self.planning(state, (kind, key, before.clone()), mutated), Vec::new());
         let command = planning.command(now_ms, &mut warnings)?;
         if planning.live.is_none() && before.is_some() {
-            return Err(Refusal::exists(self.resource, &planning.key, state.is_deleting(kind, &planning.key)));
+            return Err(Refusal::exists(&self.resource, &planning.key, state.is_deleting(kind, &planning.key)));
         }
         Ok(Plan { kind, key: planning.key, before, command, warnings })
     }
+
+    /// The object before and after the write, which is not validated yet.
+    ///
+    /// # Errors
+    /// If there is no such object, or the request cannot be read.
+    pub fn propose(&self, state: &State, now_ms: u64, mutated: Option<&Value>) -> Result<Proposal, Refusal> {
+        let (planning, mut warnings) = (self.planning(state, self.find(state)?, mutated), Vec::new());
+        let object = match (&self.content, &planning.live) {
+            (Content::Delete(_) | Content::Evict(_), Some(_)) => None,
+            _ => Some(planning.wanted(now_ms, &mut warnings)?),
+        };
+        let part = |whole: Value| if self.part == Part::Scale { objects::scale(&self.resource, &whole) } else { whole };
+        let former = planning.live.map(|live| part(live.shown));
+        Ok(Proposal { key: planning.key, former, object: object.map(part), warnings })
+    }
+
+    /// The kind, the key and the record of the object.
+    fn find(&self, state: &State) -> Result<Found, Refusal> {
+        let resource = &self.resource;
+        let kind = resource.kind.ok_or_else(|| Refusal::derived(resource))?;
+        let key = incoming::key(self, state);
+        let derived = resource.derived.and_then(|store| store.find(state, &key));
+        if derived.is_some_and(|record| Item::Record(record).is_shown()) {
+            return Err(match self.content {
+                Content::Create(..) => Refusal::exists(resource, &key, false),
+                _ => {
+                    Refusal::new(Class::NotAllowed, format!("the selector of service {} finds its endpoints", key.name))
+                }
+            });
+        }
+        let before = resource.row.store.find(state, &key);
+        match (self.expected, &before) {
+            (Some(expected), Some(record)) if expected < record.meta().modified => {
+                Err(Refusal::modified(resource, &key))
+            }
+            (Some(expected), None) if expected != Revision(0) => Err(Refusal::not_found(resource, &key.name)),
+            _ => Ok((kind, key, before)),
+        }
+    }
+
+    fn planning<'a>(
+        &'a self,
+        state: &'a State,
+        (kind, key, before): Found,
+        mutated: Option<&'a Value>,
+    ) -> Planning<'a> {
+        let mut bare = State::default();
+        bare.cluster = state.cluster.clone();
+        let existing = before.filter(|_| !matches!(self.content, Content::Create(..)));
+        let live = existing.map(|record| Live::of(&self.resource, &bare, record));
+        Planning { write: self, state, bare, kind, key, live, mutated }
+    }
 }
+
+type Found = (ObjectKind, Key, Option<Record>);
 
 impl Live {
     fn of(resource: &Resource, bare: &State, record: Record) -> Self {
         let shown = objects::object(resource, bare, &Item::Record(record.clone()));
         let mut normal = shown.clone();
         // A field that gRPC has kept may have any type. A write of the object is then refused until it mends that field.
-        if schema::normalize(&mut normal, resource.message).is_err() {
+        let of = resource.object_type();
+        if schema::normalize(&mut normal, of).is_err() {
             normal.clone_from(&shown);
         }
-        schema::defaults::fill(&mut normal);
+        // The write itself is refused for defaults that are too large.
+        drop(of.fill_defaults(&mut normal));
         Self { record, shown, normal }
     }
 }
@@ -201,7 +272,7 @@ impl Planning<'_> {
     }
 
     fn invalid(&self, causes: Vec<Cause>) -> Refusal {
-        Refusal::invalid(Subject::kind(self.write.resource, &self.key.name), causes)
+        Refusal::invalid(Subject::kind(&self.write.resource, &self.key.name), causes)
     }
 
     fn command(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Option<Command>, Refusal> {
@@ -212,23 +283,33 @@ impl Planning<'_> {
         if self.live.is_none() {
             self.check_place(&object)?;
         }
-        let causes = schema::validation::check(&object, self.former());
+        let causes = self.write.resource.object_type().validate(&object, self.former());
         if !causes.is_empty() && !self.is_respelled(&object) {
             return Err(self.invalid(causes));
         }
-        if OBJECT_BYTES_MAX < object.to_string().len() {
-            return Err(Refusal::new(Class::TooLarge, format!("an object may have {OBJECT_BYTES_MAX} bytes")));
+        let bytes_max =
+            if self.kind == ObjectKind::Stored(StoredKind::Event) { EVENT_BYTES_MAX } else { OBJECT_BYTES_MAX };
+        if bytes_max < object.to_string().len() {
+            return Err(Refusal::new(Class::TooLarge, format!("such an object may have {bytes_max} bytes")));
         }
         let commands = self.commands(&object, warnings)?;
         warnings.extend(advice::of_new(self.kind).filter(|_| self.live.is_none()));
+        if self.former().is_none_or(|former| body(former) != body(&object)) {
+            warnings.extend(advice::of_content(self.kind, &object));
+        }
         Ok(Some(Command::Put { kind: self.kind, object: self.key.clone(), commands }))
     }
 
     /// Refuses a new object whose namespace or account is missing.
     fn check_place(&self, object: &Value) -> Result<(), Refusal> {
-        let (resource, namespace) = (self.write.resource, &self.key.namespace);
+        let (resource, namespace) = (&self.write.resource, &self.key.namespace);
         if self.kind == ObjectKind::Node {
             return Err(Refusal::new(Class::NotAllowed, "a node cannot be created: its agent registers it"));
+        }
+        if let ObjectKind::Stored(StoredKind::Custom(kind)) = self.kind
+            && self.state.is_deleting(ObjectKind::Stored(DEFINITION), &kind.definition())
+        {
+            return Err(Refusal::forbidden(resource, &self.key, "its definition is being deleted"));
         }
         if self.state.is_ending(namespace) {
             return Err(Refusal::ending(resource, &self.key));

@@ -28,6 +28,8 @@ pub enum Class {
     NotAllowed,
     /// The object is too large.
     TooLarge,
+    /// The kind takes no such patch.
+    UnsupportedType,
     /// A pod cannot be evicted now.
     NotNow,
 }
@@ -139,9 +141,17 @@ impl Refusal {
         )
     }
 
-    pub(super) fn forbidden(resource: &Resource, key: &Key, why: &str) -> Self {
-        Self::about(Class::Forbidden, Subject::plural(resource, &key.name), |title| {
-            format!("{title} is forbidden: {why}")
+    /// The write is not allowed, for this reason.
+    #[must_use]
+    pub fn forbidden(resource: &Resource, key: &Key, why: &str) -> Self {
+        Self::forbidden_for(Subject::plural(resource, &key.name), why)
+    }
+
+    /// The same for any request.
+    #[must_use]
+    pub fn forbidden_for(subject: Subject, why: &str) -> Self {
+        Self::about(Class::Forbidden, subject, |title| {
+            format!("{} is forbidden: {why}", title.trim_end_matches(" \"\""))
         })
     }
 
@@ -189,7 +199,9 @@ impl From<Refusal> for ApiError {
         let is_ending = refusal.causes.iter().any(|cause| cause.reason == "NamespaceTerminating");
         let reason = match refusal.class {
             Class::Forbidden if is_ending => reason::NAMESPACE_ENDING,
-            Class::BadRequest | Class::Invalid | Class::Forbidden | Class::TooLarge => reason::INVALID,
+            Class::BadRequest | Class::Invalid | Class::Forbidden | Class::TooLarge | Class::UnsupportedType => {
+                reason::INVALID
+            }
             Class::NotFound => reason::NOT_FOUND,
             Class::AlreadyExists => reason::ALREADY_EXISTS,
             Class::Conflict => reason::REVISION_MOVED,

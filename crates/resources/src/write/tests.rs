@@ -73,10 +73,10 @@ const OTHERS: &str = "
 {apiVersion: v1, kind: Namespace, metadata: {name: own, annotations: {a: b}}}
 ";
 
-struct Cluster(Draft);
+pub(crate) struct Cluster(Draft);
 
 impl Cluster {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut cluster = Self(Draft::default());
         cluster.submit(Command::RaiseEventLevel { level: EventLevel::NEWEST });
         let capacity = Resources { cpu_milli: 1_000, memory_bytes: 1 << 30 };
@@ -96,7 +96,15 @@ impl Cluster {
     fn write(&mut self, object: &Value, content: Content) -> Result<bool, String> {
         let (resource, key) = place(object);
         let (manager, unknown_fields) = (Some("test".to_owned()), UnknownFields::Strict);
-        let write = Write { resource, key, part: Part::Object, content, manager, unknown_fields, expected: None };
+        let write = Write {
+            resource: Arc::clone(resource),
+            key,
+            part: Part::Object,
+            content,
+            manager,
+            unknown_fields,
+            expected: None,
+        };
         let now_ms = 1_000 * self.0.state().revision.0;
         let mut plan = write.plan(self.0.state(), now_ms).map_err(|refusal| refusal.message)?;
         let Some(command) = plan.command.take() else { return Ok(false) };
@@ -105,7 +113,11 @@ impl Cluster {
         Ok(matches!(self.0.submit(&request, now_ms).map_err(|rejection| rejection.to_string())?, Outcome::Committed(_)))
     }
 
-    fn put(&mut self, object: &Value) -> Result<bool, String> {
+    pub(crate) fn state(&self) -> &State {
+        self.0.state()
+    }
+
+    pub(crate) fn put(&mut self, object: &Value) -> Result<bool, String> {
         self.write(object, Content::Upsert(object.clone()))
     }
 
@@ -130,14 +142,14 @@ impl Cluster {
     fn check(&mut self, object: &Value) -> Result<(), String> {
         self.write(object, Content::Create(object.clone(), 0))?;
         let (shown, mut expected) = (self.get(object), object.clone());
-        schema::normalize(&mut expected, place(object).0.message).unwrap();
+        schema::normalize(&mut expected, place(object).0.object_type()).unwrap();
         schema::defaults::fill(&mut expected);
         // Required fields are shown with their zeros.
-        schema::conform(&mut expected, place(object).0.message);
-        schema::normalize(&mut expected, place(object).0.message).unwrap();
+        place(object).0.object_type().conform(&mut expected);
+        schema::normalize(&mut expected, place(object).0.object_type()).unwrap();
         schema::defaults::fill(&mut expected);
         let mut normal = shown.clone();
-        schema::normalize(&mut normal, place(object).0.message).unwrap();
+        schema::normalize(&mut normal, place(object).0.object_type()).unwrap();
         schema::defaults::fill(&mut normal);
         assert_eq!(difference(&expected, &normal, ""), None, "{expected}\n{shown}");
         assert_eq!(self.write(object, Content::Replace(shown.clone())), Ok(false), "{shown}");
@@ -146,7 +158,7 @@ impl Cluster {
     }
 }
 
-fn place(object: &Value) -> (&'static Resource, Key) {
+fn place(object: &Value) -> (&'static Arc<Resource>, Key) {
     let resource = Resource::of_kind(text(&object["apiVersion"]), text(&object["kind"])).unwrap();
     (resource, Key::new(if resource.is_namespaced() { "default" } else { "" }, text(&object["metadata"]["name"])))
 }
@@ -211,8 +223,9 @@ fn another_spelling_replaces_no_pod_and_is_that_of_later_ones() {
     assert_eq!(cluster.put(&set), Ok(true));
     assert_eq!((cluster.revisions(), &cluster.get(&pod)["metadata"]["uid"]), (1, &first["metadata"]["uid"]));
     cluster.write(&pod, Content::Delete(Deletion::default())).unwrap();
-    let policies = [&first, &cluster.get(&pod)].map(|pod| pod["spec"]["containers"][0]["imagePullPolicy"].clone());
-    assert_eq!(policies, ["IfNotPresent", "Never"]);
+    let sizes =
+        [&first, &cluster.get(&pod)].map(|pod| pod["spec"]["containers"][0]["resources"]["limits"]["memory"].clone());
+    assert_eq!(sizes, ["128Mi", "134217728"]);
 }
 
 #[test]
@@ -331,4 +344,37 @@ fn only_the_spec_of_a_budget_raises_its_generation() {
         assert_eq!(cluster.put(&budget), Ok(true));
         assert_eq!(cluster.get(&budget)["metadata"]["generation"], generation);
     }
+}
+
+#[test]
+fn the_name_of_an_account_overrides_its_alias_in_both_apis() {
+    let (mut cluster, set) = (Cluster::new(), set());
+    cluster.put(&set).unwrap();
+    let mut export = cluster.get(&set);
+    export["spec"]["template"]["spec"]["serviceAccountName"] = DEFAULT_ACCOUNT.into();
+    cluster.apply_typed(&export);
+    assert_eq!(cluster.state().sets[&Key::new("default", "db")].spec.template.account(), DEFAULT_ACCOUNT);
+}
+
+#[test]
+fn a_pod_takes_its_own_export_and_no_other_pull_policy() {
+    let (mut cluster, set) = (Cluster::new(), set());
+    cluster.put(&set).unwrap();
+    let bare = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare"}, "spec": {"containers": [{"name": "c", "image": "i:1"}]}});
+    let mut apply = |object: &Value| {
+        let Object::Pod(wire) = manifest::read_json(object).unwrap().0 else { panic!("{object}") };
+        let (pod, template) = api::convert::pod_from_wire(&wire).unwrap();
+        let command = Command::ApplyPod { pod, template: Arc::new(template) };
+        let request = Request { actor: "user".into(), caller: "".into(), id: None, expected: None, command };
+        let is_taken = cluster.0.submit(&request, 1).is_ok();
+        (
+            is_taken,
+            cluster.get(&json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db-0"}})),
+            cluster.get(object),
+        )
+    };
+    let (_, member, mut export) = apply(&bare);
+    assert!(apply(&member).0 && apply(&export).0);
+    export["spec"]["containers"][0]["imagePullPolicy"] = "Never".into();
+    assert!(!apply(&export).0);
 }

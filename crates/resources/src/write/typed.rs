@@ -1,7 +1,7 @@
 //! The typed fields of an object, by the conversions that gRPC uses: one set of checks for both APIs.
 
 use super::refusal::{cause, cause_of};
-use super::{Content, Planning, copy};
+use super::{Content, Live, Planning, copy};
 use crate::json::{put, take, text};
 use crate::{objects, spelling};
 use api::convert::{self, WantedService};
@@ -98,16 +98,29 @@ impl Planning<'_> {
         let mut meant = object.clone();
         meant["spec"] = match &value {
             Typed::Pod(pod) => objects::meant_template(&pod.template)["spec"].take(),
-            _ => {
-                objects::meant(self.write.resource, &self.bare, &Record { key: self.key.clone(), value })["spec"].take()
-            }
+            _ => objects::meant(&self.write.resource, &self.bare, &Record { key: self.key.clone(), value })["spec"]
+                .take(),
         };
         ["template", "volumeName", "claimRef"]
             .into_iter()
             .for_each(|field| copy(&object["spec"], &mut meant["spec"], field));
-        let is_read = schema::normalize(&mut meant, self.write.resource.message).is_ok();
+        let is_read = schema::normalize(&mut meant, self.write.resource.object_type()).is_ok();
         schema::defaults::fill(&mut meant);
         is_read && validation::check(&meant, Some(&live.normal)).is_empty()
+    }
+
+    /// The claim templates of a set cannot change. As gRPC shows them, they mean those that the set has.
+    pub(super) fn keep_spelling_of_claims(&self, object: &mut Value, live: &Live) {
+        const CLAIMS: &str = "volumeClaimTemplates";
+        if self.kind != ObjectKind::StatefulSet || object["spec"][CLAIMS] == live.normal["spec"][CLAIMS] {
+            return;
+        }
+        let mut meant = objects::meant(&self.write.resource, &self.bare, &live.record);
+        let is_read = schema::normalize(&mut meant, self.write.resource.object_type()).is_ok();
+        schema::defaults::fill(&mut meant);
+        if is_read && object["spec"][CLAIMS] == meant["spec"][CLAIMS] {
+            copy(&live.normal["spec"], &mut object["spec"], CLAIMS);
+        }
     }
 
     /// A template with its spelling. If the stored one is shown as a template of the same meaning, its typed fields stay, so that no

@@ -44,6 +44,12 @@ pub fn fill(object: &mut Value) {
         "PriorityClass" => stored::of_priority_class,
         "ValidatingAdmissionPolicy" => stored::of_admission_policy,
         "ValidatingAdmissionPolicyBinding" => stored::of_admission_binding,
+        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => stored::of_webhooks,
+        "Endpoints" => {
+            |object| object.each("subsets").flat_map(|subset| subset.each("ports")).for_each(stored::of_port)
+        }
+        "EndpointSlice" => stored::of_slice,
+        crate::custom::KIND => crate::custom::fill_definition,
         _ => return,
     };
     of_kind(object);

@@ -85,11 +85,37 @@ pub(super) fn of_admission_binding(binding: &mut Value) {
     binding.child("spec").and_then(|spec| spec.get_mut("matchResources")).then(of_match);
 }
 
+pub(super) fn of_webhooks(configuration: &mut Value) {
+    let is_mutating = configuration["kind"] == "MutatingWebhookConfiguration";
+    for hook in configuration.each("webhooks") {
+        hook.or("failurePolicy", "Fail");
+        hook.or("timeoutSeconds", 10);
+        of_match(hook);
+        hook.get_mut("clientConfig")
+            .and_then(|client| client.get_mut("service"))
+            .then(|service| service.or("port", 443));
+        if is_mutating {
+            hook.or("reinvocationPolicy", "Never");
+        }
+    }
+}
+
+pub(super) fn of_port(port: &mut Value) {
+    port.or("protocol", "TCP");
+}
+
+pub(super) fn of_slice(slice: &mut Value) {
+    for port in slice.each("ports") {
+        port.or("name", "");
+        of_port(port);
+    }
+}
+
 fn of_match(resources: &mut Value) {
     resources.or("matchPolicy", "Equivalent");
     resources.ensure("namespaceSelector");
     resources.ensure("objectSelector");
-    for list in ["resourceRules", "excludeResourceRules"] {
+    for list in ["resourceRules", "excludeResourceRules", "rules"] {
         resources.each(list).for_each(|rule| rule.or("scope", "*"));
     }
 }

@@ -1,8 +1,5 @@
 //! The rules for namespaces, nodes, leases, and the classes of priority and runtime.
 
-#[path = "custom/mod.rs"]
-mod custom;
-
 use super::field::Field;
 use super::metadata::{check_finalizer_domain, check_labels};
 use super::pod::{EFFECTS, check_tolerations};

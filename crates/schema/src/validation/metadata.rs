@@ -18,7 +18,7 @@ fn name_syntax(kind: &str) -> Syntax {
         "Namespace" | "StatefulSet" => LABEL,
         "Service" => SERVICE_NAME,
         "Role" | "RoleBinding" | "ClusterRole" | "ClusterRoleBinding" | "PodDisruptionBudget" => PATH_SEGMENT,
-        EMBEDDED => PATH_SEGMENT,
+        "Event" | EMBEDDED => PATH_SEGMENT,
         _ => SUBDOMAIN,
     }
 }

@@ -4,6 +4,9 @@ mod admission;
 mod cluster;
 mod config;
 mod container;
+mod custom;
+mod endpoints;
+mod event;
 mod field;
 mod limits;
 mod metadata;
@@ -38,6 +41,9 @@ pub struct Cause {
 /// created over gRPC may break these rules, and must remain editable.
 #[must_use]
 pub fn check(object: &Value, former: Option<&Value>) -> Vec<Cause> {
+    if object["kind"] == crate::custom::KIND {
+        return crate::custom::Definition::validate(object, former);
+    }
     let report = Report::default();
     let root = Field::root(object, &report);
     if let Some(former) = former {
@@ -83,6 +89,12 @@ fn check_values(object: &Field<'_>) {
         "LimitRange" => limits::check_range(&spec),
         "ValidatingAdmissionPolicy" => admission::check_policy(&spec),
         "ValidatingAdmissionPolicyBinding" => admission::check_binding(&spec),
+        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => {
+            admission::check_webhooks(&object.at("webhooks"))
+        }
+        "Endpoints" => endpoints::check_subsets(&object.at("subsets")),
+        "EndpointSlice" => endpoints::check_slice(object),
+        "Event" => event::check(object),
         _ => {}
     }
 }

@@ -49,7 +49,7 @@ impl Connected {
         let proof = match caller(request) {
             Caller::Holder(_) => request.extensions().get().copied().map_or(Proof::None, Proof::Token),
             Caller::User { .. } => Proof::User,
-            Caller::Anybody { .. } | Caller::Unknown { .. } => Proof::None,
+            Caller::Anybody { .. } | Caller::Unknown { .. } | Caller::Permitted(_) => Proof::None,
         };
         Arrival { connected: self.clone(), proof }
     }

@@ -1,5 +1,6 @@
 //! The callers of this server, and their rights. The [`Guard`] is asked about each request before any service sees it.
 
+mod accounts;
 mod authority;
 mod connected;
 mod ending;
@@ -25,7 +26,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
-use tonic::codegen::http::{HeaderMap, header::AUTHORIZATION};
+use tonic::codegen::http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
 
 pub(crate) use connected::{Arrival, Connected, Proof};
 pub(crate) use ending::Ending;
@@ -98,6 +99,12 @@ pub(crate) fn own_authority(config: &AccessConfig) -> Result<Option<Authority>, 
     };
     let failed = |source| ServerError::Directory { path: path.clone(), source };
     Authority::load_or_create(path).map(Some).map_err(failed)
+}
+
+/// The token in a header `Authorization`.
+pub(crate) fn bearer(header: &HeaderValue) -> Option<&str> {
+    let (scheme, token) = header.to_str().ok()?.split_at_checked(BEARER.len())?;
+    scheme.eq_ignore_ascii_case(BEARER).then_some(token.trim())
 }
 
 /// The caller of a request, as the guard has found it.
@@ -270,11 +277,9 @@ impl Guard {
         let mut refused = None;
         // Servers and agents send a token of each authority that they know.
         for sent in headers.get_all(AUTHORIZATION) {
-            let token = sent.to_str().ok().and_then(|text| text.split_at_checked(BEARER.len()));
-            let token =
-                token.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(BEARER)).map(|(_, token)| token).ok_or(NoToken);
-            match token
-                .and_then(|text| text.trim().parse::<Token>())
+            match bearer(sent)
+                .ok_or(NoToken)
+                .and_then(str::parse::<Token>)
                 .map(|token| (self.signer(token.fingerprint), token))
             {
                 Ok((Some(signer), token)) => {

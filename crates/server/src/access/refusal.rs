@@ -107,7 +107,9 @@ pub(crate) fn of_role(caller: &Caller, call: &str, needed: Right) -> ApiError {
     };
     let text = match caller {
         Caller::Holder(grant) => format!("{} may {}, and {call} needs {needs}", name(grant), allowed(grant.role)),
-        Caller::Anybody { .. } | Caller::User { .. } | Caller::Unknown { .. } => format!("{call} needs {needs}"),
+        Caller::Anybody { .. } | Caller::User { .. } | Caller::Unknown { .. } | Caller::Permitted(_) => {
+            format!("{call} needs {needs}")
+        }
     };
     ApiError::new(reason::ROLE, text)
 }
@@ -116,7 +118,7 @@ pub(crate) fn of_role(caller: &Caller, call: &str, needed: Right) -> ApiError {
 pub(crate) fn of_other_name(caller: &Caller, claimed: &str) -> ApiError {
     let text = match caller {
         Caller::Holder(grant) => format!("{} does not allow to speak for {claimed}", name(grant)),
-        Caller::Anybody { .. } | Caller::User { .. } | Caller::Unknown { .. } => {
+        Caller::Anybody { .. } | Caller::User { .. } | Caller::Unknown { .. } | Caller::Permitted(_) => {
             format!("this caller may not speak for {claimed}")
         }
     };

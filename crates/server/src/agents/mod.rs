@@ -132,7 +132,7 @@ impl Agents for AgentService {
 fn agent_caller(caller: &Caller) -> AgentCaller {
     let only_node = match caller {
         Caller::Holder(grant) => Some(NodeName::new(&grant.name)),
-        Caller::Anybody { .. } | Caller::Unknown { .. } | Caller::User { .. } => None,
+        Caller::Anybody { .. } | Caller::Unknown { .. } | Caller::User { .. } | Caller::Permitted(_) => None,
     };
     AgentCaller { name: caller.to_string().into(), only_node }
 }

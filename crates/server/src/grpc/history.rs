@@ -9,11 +9,12 @@ use api::kinds::Kinds;
 use api::v1::{ListProblemsReply, ListProblemsRequest, WatchReply, WatchRequest, WhyReply, WhyRequest, history_server};
 use api::watched::SELECTOR_BYTES_MAX;
 use domain::id::{Key, NodeName, Revision};
-use domain::{ObjectKind, State};
+use domain::{ObjectKind, State, StoredKind};
 use resources::Resource;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status};
@@ -22,6 +23,18 @@ use tonic::{Request, Response, Status};
 #[derive(Clone, Debug)]
 pub(super) struct History(pub(super) Api);
 
+const DEFINITION: ObjectKind = ObjectKind::Stored(StoredKind::CustomResourceDefinition);
+
+impl History {
+    /// The kinds of the cluster. Only a name with a group, such as `Widget.example.com`, needs the custom ones.
+    async fn kinds(&self, names: &[String], until: Instant) -> Result<Vec<ObjectKind>, Status> {
+        if names.iter().any(|name| name.contains('.')) {
+            return Ok(self.0.read(false, until).await?.kinds().collect());
+        }
+        Ok(ObjectKind::ALL.to_vec())
+    }
+}
+
 impl history_server::History for History {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchReply, Status>> + Send>>;
 
@@ -29,7 +42,7 @@ impl history_server::History for History {
         let context = context(&request);
         let request = request.into_inner();
         let options = WatchOptions {
-            filter: filter_of(&request, self.0.registry.kinds())?,
+            filter: filter_of(&request, self.0.registry.kinds(), &self.kinds(&request.kinds, context.deadline).await?)?,
             since: request.since_revision.map(Revision),
             from_oldest: request.from_oldest,
             until_now: request.until_now,
@@ -41,11 +54,14 @@ impl history_server::History for History {
     async fn why(&self, request: Request<WhyRequest>) -> Result<Response<WhyReply>, Status> {
         let context = context(&request);
         let request = request.into_inner();
-        let explained: Vec<_> = Resource::all().iter().filter_map(|resource| resource.kind).collect();
+        let mut explained = self.kinds(std::slice::from_ref(&request.kind), context.deadline).await?;
+        explained.retain(|kind| ![ObjectKind::Cluster, ObjectKind::Server, ObjectKind::Token].contains(kind));
         let kind = kind_of("kind", &request.kind, &explained)?;
         let key = key_of(&request.namespace, &request.name)?;
         let key = if kind.is_namespaced() { key } else { Key::cluster_wide(&request.name) };
-        let resource = Resource::all().iter().find(|resource| resource.kind == Some(kind));
+        // A custom kind has the readers of its definition.
+        let read = if matches!(kind, ObjectKind::Stored(StoredKind::Custom(_))) { DEFINITION } else { kind };
+        let resource = Resource::all().iter().find(|resource| resource.kind == Some(read));
         let row = &resource.expect("invariant: the kind is that of a resource").row;
         let state = self.0.registry.read(&context, row, request.stale).await?;
         let explanation = domain::explain(&state, kind, &key)
@@ -74,9 +90,9 @@ impl history_server::History for History {
     }
 }
 
-fn filter_of(request: &WatchRequest, table: &Kinds) -> Result<WatchFilter, ApiError> {
-    if ObjectKind::ALL.len() < request.kinds.len() {
-        let rule = format!("may have {} entries, and has {}", ObjectKind::ALL.len(), request.kinds.len());
+fn filter_of(request: &WatchRequest, table: &Kinds, all: &[ObjectKind]) -> Result<WatchFilter, ApiError> {
+    if all.len() < request.kinds.len() {
+        let rule = format!("may have {} entries, and has {}", all.len(), request.kinds.len());
         return Err(ApiError::invalid("kinds", &rule));
     }
     let with_objects = request.with_objects;
@@ -87,7 +103,7 @@ fn filter_of(request: &WatchRequest, table: &Kinds) -> Result<WatchFilter, ApiEr
     if with_objects && !labels.is_empty() {
         return Err(ApiError::invalid("labelSelector", "cannot be combined with withObjects"));
     }
-    let accepted = if with_objects { &api::watched::kinds(table) } else { ObjectKind::ALL };
+    let accepted = if with_objects { &api::watched::kinds(table) } else { all };
     let kinds: BTreeSet<_> =
         request.kinds.iter().map(|kind| kind_of("kinds", kind, accepted)).collect::<Result<_, _>>()?;
     let (namespace, name, caller) = (request.namespace.clone(), request.name.clone(), request.caller.clone());
@@ -96,7 +112,7 @@ fn filter_of(request: &WatchRequest, table: &Kinds) -> Result<WatchFilter, ApiEr
 
 /// The kind that a field names, which must be one of `accepted`.
 fn kind_of(field: &str, name: &str, accepted: &[ObjectKind]) -> Result<ObjectKind, ApiError> {
-    ObjectKind::from_name(name).filter(|kind| accepted.contains(kind)).ok_or_else(|| {
+    accepted.iter().copied().find(|kind| kind.as_str() == name).ok_or_else(|| {
         let names: Vec<_> = accepted.iter().map(|kind| kind.as_str()).collect();
         ApiError::invalid(field, &format!("must be one of {}, and is {name:?}", names.join(", ")))
     })

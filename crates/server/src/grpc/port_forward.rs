@@ -25,7 +25,7 @@ pub(super) async fn port_forward(
     if !(1..=u32::from(u16::MAX)).contains(&start.port) {
         return Err(ApiError::invalid("start.port", "must be between 1 and 65535").into());
     }
-    let what = What::Port(PortWish { port: start.port });
+    let what = What::Port(PortWish { port: start.port, is_from_node: false });
     let tunnel = find(api, [&start.namespace, &start.name], "", context).await?.open(what, context.deadline).await?;
     let frame = |request: PortForwardRequest| match request.content? {
         Content::Start(_) => None,

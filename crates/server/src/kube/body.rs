@@ -75,6 +75,32 @@ pub(super) async fn read(call: &Call, request: &mut Request) -> Result<Body, Fai
     Ok(Body { bytes, _room: room })
 }
 
+/// The body of a request for a kind that is answered, and not stored.
+pub(super) async fn typed(
+    call: &Call,
+    request: &mut Request,
+    (api_version, kind): (&str, &'static str),
+) -> Result<Value, Failure> {
+    let message = schema::Message::find(api_version, kind).expect("invariant: the table has these kinds");
+    let format = Format::of_object(request.headers())?;
+    let body = read(call, request).await?;
+    let parse = move || {
+        let mut object = body.object(format)?;
+        if object["kind"].as_str().is_some_and(|own| !own.is_empty() && own != kind) {
+            return Err(Failure::bad_request(format!("this path takes a {kind}")));
+        }
+        schema::normalize(&mut object, message)
+            .map_err(|why| Failure::bad_request(format!("this is no {kind}: {why}")))?;
+        Ok(object)
+    };
+    call.kube.renderer.run(parse).await
+}
+
+/// The texts of a list that may be absent.
+pub(super) fn texts(list: &Value) -> Vec<String> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
 /// Reads and drops the body of a request that was refused before its body was needed. HTTP/1.1 would otherwise close the connection,
 /// and the client would see that in place of the refusal, or at its next request. A body over the limit stays unread.
 pub(super) async fn discard(request: Request, deadline: Instant) {

@@ -17,6 +17,7 @@ use monitoring::clock::wall_ms;
 use resources::write::{Class, Content, Deletion, Part, UnknownFields, Write};
 use resources::{Form, Item, Resource, View};
 use serde_json::{Value, json};
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// How many objects of a collection are deleted at a time.
@@ -34,13 +35,13 @@ async fn given(call: &Call, request: &mut Request) -> Result<Option<Value>, Fail
 
 async fn carry_out(
     call: &Call,
-    resource: &'static Resource,
+    resource: &Arc<Resource>,
     key: Key,
     content: Content,
     is_dry_run: bool,
 ) -> Result<Written, WriteError> {
     let write = Write {
-        resource,
+        resource: Arc::clone(resource),
         key,
         part: Part::Object,
         content,
@@ -49,28 +50,32 @@ async fn carry_out(
         expected: None,
     };
     let context = Context { caller: call.context.caller.clone(), deadline: Instant::now() + PATIENCE };
-    call.kube.registry.write(&context, write, "", is_dry_run).await
+    call.carry_out(&context, write, is_dry_run).await
 }
 
 /// Deletes one object.
 pub(super) async fn one(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
-    let (resource, place) = (target.resource, call.kube.writes.take(1)?);
+    let (resource, place) = (&target.resource, call.kube.writes.take(1)?);
     let options = DeleteOptions::of(&call.query, given(&call, request).await?)?;
     let written = carry_out(&call, resource, target.key(), Content::Delete(options.deletion), options.is_dry_run).await;
     let Written { record, is_removed, warnings, .. } = written.map_err(|error| Failure::of_write(error, resource))?;
     let record = record.ok_or_else(|| Failure::not_found(resource, &target.key()))?;
-    let (cluster, row) = (call.kube.registry.cluster(), &resource.row);
+    let (cluster, resource) = (call.kube.registry.cluster(), Arc::clone(resource));
     // Kubernetes answers with these objects even when they are gone.
     let is_shown = !is_removed
         || matches!(
-            row.store,
-            Store::Pods | Store::Services | Store::Volumes | Store::Stored(StoredKind::ServiceAccount)
+            resource.row.store,
+            Store::Pods
+                | Store::Services
+                | Store::Volumes
+                | Store::Stored(StoredKind::CustomResourceDefinition | StoredKind::ServiceAccount)
         );
     let show = move || {
         if is_shown {
             let version = record.version();
-            return View::new(resource, Form::Object, &cluster).single(&Item::Record(record), version, wall_ms());
+            return View::new(&resource, Form::Object, &cluster).single(&Item::Record(record), version, wall_ms());
         }
+        let row = &resource.row;
         let mut details =
             json!({"name": record.key.name.as_str(), "kind": row.plural, "uid": uid_text(&cluster, record.meta().uid)});
         if !row.group().is_empty() {
@@ -84,12 +89,15 @@ pub(super) async fn one(call: Call, target: &Target, request: &mut Request) -> R
 
 /// Deletes the objects that the selectors match, one by one, and answers with their list.
 pub(super) async fn all(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
-    let (kube, resource, filter) = (&call.kube, target.resource, call.query.filter(target)?);
+    let (kube, resource, filter) = (&call.kube, &target.resource, call.query.filter(target)?);
     let place = kube.writes.take(1)?;
     let options = DeleteOptions::of(&call.query, given(&call, request).await?)?;
     let snapshot = kube.registry.snapshot(&call.context, Verb::Delete, resource, At::Present).await?;
     let (revision, first) = (snapshot.revision, target.key());
-    let items: Vec<Item> = kube.renderer.run(move || lists::select(&snapshot, &filter, &first).collect()).await;
+    let store = resource.row.store;
+    let is_written = move |item: &Item| matches!(item, Item::Record(record) if record.store() == store);
+    let items: Vec<Item> =
+        kube.renderer.run(move || lists::select(&snapshot, &filter, &first).filter(is_written).collect()).await;
     let cluster = kube.registry.cluster();
     let deletion_of = |item: &Item| {
         // A set may make a pod of the same name meanwhile.
@@ -128,8 +136,8 @@ pub(super) async fn evict(call: Call, target: &Target, request: &mut Request) ->
     }
     let options =
         DeleteOptions::of(&call.query, Some(eviction["deleteOptions"].take()).filter(|options| !options.is_null()))?;
-    let written = carry_out(&call, target.resource, key, Content::Evict(options.deletion), options.is_dry_run).await;
-    let warnings = written.map_err(|error| Failure::of_write(error, target.resource))?.warnings;
+    let written = carry_out(&call, &target.resource, key, Content::Evict(options.deletion), options.is_dry_run).await;
+    let warnings = written.map_err(|error| Failure::of_write(error, &target.resource))?.warnings;
     let show = || json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201});
     Ok(respond(&call, StatusCode::CREATED, place, &warnings, show))
 }

@@ -7,8 +7,10 @@ use domain::id::Key;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use resources::Resource;
+use resources::webhooks::Denial;
 use resources::write::{Cause, Class, Refusal};
 use serde_json::{Value, json};
+use std::borrow::Cow;
 use tonic::Code;
 
 /// To repeat a request after these would only keep the reason from the user: the server has waited for an election, or a node is cut
@@ -20,18 +22,23 @@ const LASTING: [&str; 5] =
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Failure {
     code: StatusCode,
-    reason: &'static str,
+    /// Only that of a webhook's denial may be empty.
+    reason: Cow<'static, str>,
     message: String,
     details: Value,
 }
 
 impl Failure {
     pub(super) fn new(code: StatusCode, reason: &'static str, message: impl Into<String>) -> Self {
-        Self { code, reason, message: message.into(), details: json!({}) }
+        Self { code, reason: reason.into(), message: message.into(), details: json!({}) }
     }
 
     pub(super) fn bad_request(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "BadRequest", message)
+    }
+
+    pub(super) fn unauthorized(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::UNAUTHORIZED, "Unauthorized", message)
     }
 
     pub(super) fn forbidden(message: impl Into<String>) -> Self {
@@ -66,6 +73,11 @@ impl Failure {
     pub(super) fn of_write(error: WriteError, resource: &Resource) -> Self {
         match error {
             WriteError::Refused(refusal) => refusal.into(),
+            WriteError::Denied(denial) => {
+                let Denial { code, reason, message, details } = *denial;
+                let code = StatusCode::from_u16(code).expect("invariant: a denial has the code of an error");
+                Self { code, reason: reason.into(), message, details }
+            }
             WriteError::Failed(error, key) => {
                 Refusal::of(&error, resource, &key).map_or_else(|| error.into(), Self::from)
             }
@@ -92,6 +104,10 @@ impl Failure {
     pub(super) fn to_json(&self) -> Value {
         let mut status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "reason": self.reason,
             "code": self.code.as_u16(), "message": self.message});
+        status
+            .as_object_mut()
+            .into_iter()
+            .for_each(|fields| fields.retain(|name, value| name != "reason" || value != ""));
         // `kubectl debug` crashes on a 404 without details.
         if self.details != json!({}) || self.code == StatusCode::NOT_FOUND {
             status["details"] = self.details.clone();
@@ -113,7 +129,7 @@ impl From<ApiError> for Failure {
             }
             (_, reason) if LASTING.contains(&reason) => unavailable(),
             (Code::Unavailable, _) | (_, reason::SERVERS_OUTDATED) => unavailable().passing(),
-            (Code::Unauthenticated, _) => Self::new(StatusCode::UNAUTHORIZED, "Unauthorized", message),
+            (Code::Unauthenticated, _) => Self::unauthorized(message),
             (Code::PermissionDenied, _) => Self::forbidden(message),
             (Code::NotFound, _) => Self::new(StatusCode::NOT_FOUND, "NotFound", message),
             (Code::InvalidArgument | Code::FailedPrecondition, _) => Self::bad_request(message),
@@ -135,6 +151,7 @@ impl From<Refusal> for Failure {
             Class::Forbidden => (StatusCode::FORBIDDEN, "Forbidden"),
             Class::NotAllowed => (StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed"),
             Class::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "RequestEntityTooLarge"),
+            Class::UnsupportedType => (StatusCode::UNSUPPORTED_MEDIA_TYPE, "UnsupportedMediaType"),
             Class::NotNow => (StatusCode::TOO_MANY_REQUESTS, "TooManyRequests"),
         };
         let named = subject
@@ -148,7 +165,7 @@ impl From<Refusal> for Failure {
             };
             details["causes"] = causes.into_iter().map(shown).collect();
         }
-        Self { code, reason, message, details }
+        Self { code, reason: reason.into(), message, details }
     }
 }
 

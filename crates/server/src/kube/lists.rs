@@ -10,22 +10,15 @@ use api::kinds::Verb;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use domain::id::{Key, Revision};
-use domain::record::Store;
 use monitoring::clock::wall_ms;
 use resources::{Filter, Form, Item, View};
 use serde_json::{Value, json};
 
 /// One object, or its scale.
 pub(super) async fn get(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
-    let (kube, resource, key, at) = (&call.kube, target.resource, target.key(), call.query.at()?);
+    let (kube, resource, key, at) = (&call.kube, &target.resource, target.key(), call.query.at()?);
     let read = kube.reads.take(1)?;
-    let item = if resource.row.store == Store::Log {
-        let (snapshot, key) = (kube.registry.snapshot(&call.context, Verb::Get, resource, at).await?, key.clone());
-        kube.renderer.run(move || snapshot.items(&key).next().filter(|item| *item.key() == key)).await
-    } else {
-        let state = kube.registry.state_for(&call.context, Verb::Get, resource, at).await?;
-        resource.row.store.find(&state, &key).map(Item::Record)
-    };
+    let (_, item) = kube.registry.item(&call.context, resource, &key, at).await?;
     let item = item.ok_or_else(|| Failure::not_found(resource, &key))?;
     let (view, is_scale) = (View::new(resource, form, &kube.registry.cluster()), target.subresource == Some("scale"));
     let show =
@@ -35,7 +28,7 @@ pub(super) async fn get(call: Call, target: &Target, form: Form) -> Result<Respo
 
 /// A list, or a page of it.
 pub(super) async fn list(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
-    let (kube, resource, filter) = (&call.kube, target.resource, call.query.filter(target)?);
+    let (kube, resource, filter) = (&call.kube, &target.resource, call.query.filter(target)?);
     let limit = call.query.number("limit")?.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| 0 < *limit);
     let (at, first) = start(&call.query, target, limit.is_some())?;
     let read = kube.reads.take(1)?;

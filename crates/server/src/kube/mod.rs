@@ -3,7 +3,9 @@
 //!
 //! Every request needs TLS and a token. Without that, a web page in the browser of a local cluster's owner could run commands in pods.
 
+mod admission;
 mod body;
+mod callers;
 mod deletes;
 mod failure;
 mod lists;
@@ -12,35 +14,44 @@ mod media;
 mod options;
 mod output;
 mod query;
+mod rate;
 mod reviews;
+mod rights;
 mod route;
 mod streams;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests;
+mod tokens;
 mod unserved;
 mod watches;
+mod webhook;
 mod writes;
 
-use crate::access::{Basis, Guard, of_role};
+use crate::access::{Guard, of_role};
 use crate::agents::containers::Container;
 use crate::agents::tunnels::Tunnels;
 use crate::net::connections::Origin;
 use crate::registry::{At, Context, Registry, check_role};
 use access::{Caller, Right, Role};
 use api::kinds::Verb;
-use api::{ApiError, reason};
-use domain::access::Freshness;
+use callers::Credentials;
 use domain::id::Key;
+use domain::record::Store;
+use domain::{State, StoredKind};
 use failure::Failure;
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
 use hyper::{Method, StatusCode};
+use monitoring::clock::wall_ms;
 use output::Renderer;
 use query::Query;
+use rate::Rate;
+use resources::rights::{Roles, User};
+use resources::webhooks::Webhooks;
 use resources::write::Refusal;
-use resources::{Resource, discovery};
-use route::{Route, Target};
+use resources::{Definitions, Resource, discovery};
+use route::{Path, Route, Target};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,6 +75,8 @@ const WATCHES_MAX: usize = 4_096;
 const STREAMS_MAX: usize = 1_024;
 /// How many bytes the bodies of all requests may have.
 const BODIES_BYTES_MAX: usize = 64 << 20;
+/// How many Events one caller may post or change in a second.
+const EVENTS_MAX: u32 = 50;
 
 /// The routes: a shared handle.
 #[derive(Clone, Debug)]
@@ -74,6 +87,9 @@ struct Shared {
     registry: Registry,
     guard: Guard,
     tunnels: Tunnels,
+    roles: Roles,
+    webhooks: Webhooks,
+    events: Rate,
     renderer: Renderer,
     reads: Limit,
     writes: Limit,
@@ -107,7 +123,9 @@ impl Limit {
 struct Call {
     kube: Arc<Shared>,
     context: Context,
-    basis: Basis,
+    credentials: Credentials,
+    /// The caller, or the user whom it impersonates.
+    user: User,
     origin: Origin,
     query: Query,
 }
@@ -118,6 +136,9 @@ impl Kube {
             registry,
             guard,
             tunnels,
+            roles: Roles::default(),
+            webhooks: Webhooks::default(),
+            events: Rate::new(EVENTS_MAX),
             renderer: Renderer::new(),
             reads: Limit::new(READS_MAX, "gets, lists and reviews"),
             writes: Limit::new(WRITES_MAX, "writes"),
@@ -149,16 +170,21 @@ impl Kube {
     async fn answer(self, request: Request) -> Result<Response, Failure> {
         let (kube, headers) = (self.0, request.headers());
         let origin: Origin = request.extensions().get().cloned().unwrap_or_default();
-        let token = match kube.guard.admit_holder(headers, &origin, kube.guard.freshness(request.uri().path())) {
-            Err(refused) if refused.reason() == reason::BEHIND => {
-                kube.guard.catch_up(kube.registry.forward()).await?;
-                kube.guard.admit_holder(headers, &origin, Freshness::Present)
-            }
-            admitted => admitted,
-        }?;
-        let context = Context { caller: Caller::Holder(token.grant.clone()), deadline: Instant::now() + PATIENCE };
+        let deadline = Instant::now() + PATIENCE;
+        let (credentials, caller, user) = callers::find(&kube, headers, &origin, deadline).await?;
         let query = Query::parse(request.uri().query().unwrap_or_default());
-        Call { kube, context, basis: Basis::Token(token), origin, query }.answer(request).await
+        Call { kube, context: Context { caller, deadline }, credentials, user, origin, query }.answer(request).await
+    }
+}
+
+impl Shared {
+    /// Makes a check on the state of this server. Only a refusal needs the present one: it may come from a change that is on its way.
+    async fn check<T>(&self, deadline: Instant, check: impl Fn(&State) -> Result<T, Failure>) -> Result<T, Failure> {
+        let forward = self.registry.forward();
+        match check(&forward.core().state()) {
+            Err(_) => check(&*forward.read(false, deadline).await?),
+            passed => passed,
+        }
     }
 }
 
@@ -172,41 +198,56 @@ impl Call {
         answer
     }
 
-    async fn route(self, request: &mut Request) -> Result<Response, Failure> {
-        if !matches!(&self.context.caller, Caller::Holder(grant) if [Role::Admin, Role::View].contains(&grant.role)) {
+    async fn route(mut self, request: &mut Request) -> Result<Response, Failure> {
+        if matches!(&self.context.caller, Caller::Holder(grant) if ![Role::Admin, Role::View].contains(&grant.role)) {
             return Err(Failure::forbidden("the Kubernetes API needs the role view or admin"));
         }
-        if request.headers().keys().any(|name| name.as_str().starts_with("impersonate-")) {
-            return Err(Failure::forbidden("impersonation is not served: use a token with the role that you want"));
-        }
+        self.impersonate(request.headers()).await?;
         let (method, owned) = (request.method().clone(), route::parts(request.uri().path()));
         let parts: Vec<&str> = owned.iter().map(String::as_str).collect();
-        match Route::of(&parts) {
-            Some(Route::Review { api_version, kind }) if method == Method::POST => {
-                reviews::answer(self, api_version, kind, request).await
+        let Some(path) = Path::of(&parts) else { return self.discovery(owned, request).await };
+        self.authorize(&path, &method).await?;
+        let route = match path.route() {
+            None if path.api_version.contains('/') => {
+                let find = |all: &Definitions, state: &State| all.find(state, &path.api_version, path.rest[0]);
+                let custom = self.kube.registry.custom(method != Method::GET, self.context.deadline, find).await?;
+                custom.and_then(|resource| path.route_in(resource))
             }
-            Some(Route::Review { kind, .. }) => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
-            Some(Route::Unserved(unserved)) => unserved.answer(&self, &method),
-            Some(Route::Objects(target)) => self.answer_for(target, request).await,
-            None if method == Method::GET
-                && parts == ["openapi", "v2"]
-                && media::wants_openapi_v2(request.headers()) =>
-            {
-                Ok(output::whole(StatusCode::OK, media::OPENAPI_V2, discovery::OPENAPI_V2.to_owned()))
+            built_in => built_in,
+        };
+        match route.ok_or_else(Failure::no_route)? {
+            Route::Review { api_version, kind, namespace } if method == Method::POST => {
+                reviews::answer(self, (api_version, kind), namespace, request).await
             }
-            None => {
-                let is_aggregated = matches!(parts[..], ["api" | "apis"]) && media::wants_aggregated(request.headers());
-                let read = self.kube.reads.take(1)?;
-                let make =
-                    move || discovery::document(&owned.iter().map(String::as_str).collect::<Vec<_>>(), is_aggregated);
-                let document = self.kube.renderer.run(make).await.ok_or_else(Failure::no_route)?;
-                if method != Method::GET {
-                    return Err(Failure::not_allowed("this path can only be read"));
-                }
-                let media_type = if is_aggregated { media::AGGREGATED } else { media::JSON };
-                Ok(self.send(media_type, read, std::iter::once_with(move || document.to_string())))
+            Route::Review { kind, .. } => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
+            Route::Unserved(unserved) => unserved.answer(&self, &method),
+            Route::Objects(target) => {
+                let deprecation = target.resource.deprecation().map(str::to_owned);
+                let mut response = self.answer_for(target, request).await?;
+                writes::warn(&mut response, deprecation.as_slice());
+                Ok(response)
             }
         }
+    }
+
+    /// Every caller may read these documents.
+    async fn discovery(self, parts: Vec<String>, request: &mut Request) -> Result<Response, Failure> {
+        let (is_read, headers) = (request.method() == Method::GET, request.headers());
+        if is_read && parts == ["openapi", "v2"] && media::wants_openapi_v2(headers) {
+            return Ok(output::whole(StatusCode::OK, media::OPENAPI_V2, discovery::OPENAPI_V2.to_owned()));
+        }
+        let is_aggregated = (parts == ["api"] || parts == ["apis"]) && media::wants_aggregated(headers);
+        let (read, registry) = (self.kube.reads.take(1)?, self.kube.registry.clone());
+        let make = move || {
+            let resources = registry.resources(&registry.forward().core().state());
+            discovery::document(&resources, &parts.iter().map(String::as_str).collect::<Vec<_>>(), is_aggregated)
+        };
+        let document = self.kube.renderer.run(make).await.ok_or_else(Failure::no_route)?;
+        if !is_read {
+            return Err(Failure::not_allowed("this path can only be read"));
+        }
+        let media_type = if is_aggregated { media::AGGREGATED } else { media::JSON };
+        Ok(self.send(media_type, read, std::iter::once_with(move || document.to_string())))
     }
 
     async fn answer_for(self, target: Target, request: &mut Request) -> Result<Response, Failure> {
@@ -222,8 +263,8 @@ impl Call {
         if method != Method::GET {
             return self.write(&target, request).await;
         }
-        if target.subresource == Some("eviction") {
-            return Err(Failure::not_allowed("an eviction can only be posted"));
+        if let Some(name @ ("eviction" | "token")) = target.subresource {
+            return Err(Failure::not_allowed(format!("the subresource {name} can only be posted")));
         }
         if target.subresource == Some("log") {
             return logs::answer(self, &target.key()).await;
@@ -239,10 +280,10 @@ impl Call {
     }
 
     async fn write(self, target: &Target, request: &mut Request) -> Result<Response, Failure> {
-        let (resource, method) = (target.resource, request.method().clone());
+        let (resource, method) = (&target.resource, request.method().clone());
         let verb = match (&method, &target.name, target.subresource) {
             _ if target.is_watch || resource.is_namespaced() && target.namespace.is_none() => "",
-            (&Method::POST, None, _) | (&Method::POST, _, Some("eviction")) => "create",
+            (&Method::POST, None, _) | (&Method::POST, _, Some("eviction" | "token")) => "create",
             (&Method::PUT, Some(_), None | Some("scale" | "status")) => "update",
             (&Method::PATCH, Some(_), None | Some("scale" | "status")) => "patch",
             (&Method::DELETE, Some(_), None) => "delete",
@@ -260,7 +301,12 @@ impl Call {
             if method == Method::DELETE { Verb::Delete } else { Verb::Apply },
             &resource.row,
         )?;
+        let is_event = resource.row.store == Store::Stored(StoredKind::Event) && method != Method::DELETE;
+        if is_event && !self.kube.events.allows(&self.user.name, wall_ms()) {
+            return Err(Failure::too_many(format!("a caller may write {EVENTS_MAX} Events in a second")));
+        }
         match verb {
+            "create" if target.subresource == Some("token") => tokens::answer(self, &target.key(), request).await,
             "delete" => deletes::one(self, target, request).await,
             "deletecollection" => deletes::all(self, target, request).await,
             "create" if target.subresource.is_some() => deletes::evict(self, target, request).await,
@@ -297,11 +343,6 @@ impl Call {
             drop(place);
         });
         response
-    }
-
-    /// Waits until the token of the caller counts no more, and says why.
-    fn end(&self) -> impl Future<Output = ApiError> + use<> {
-        self.kube.guard.clone().end_of(self.basis.clone())
     }
 
     /// Does the rest of the work in the background, as long as the token of the caller counts.

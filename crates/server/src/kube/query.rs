@@ -65,7 +65,7 @@ impl Query {
                 text.len()
             ))),
         });
-        let mut filter = Filter::new(target.resource, target.namespace.as_deref(), labels?, fields?)
+        let mut filter = Filter::new(&target.resource, target.namespace.as_deref(), labels?, fields?)
             .map_err(Failure::bad_request)?;
         if let Some(name) = &target.name {
             filter.require_name(name);

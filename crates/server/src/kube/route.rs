@@ -4,7 +4,8 @@ use super::unserved::Unserved;
 use domain::id::Key;
 use percent_encoding::percent_decode_str;
 use resources::Resource;
-use resources::discovery::REVIEWS;
+use resources::discovery::{LOCAL_REVIEW, REVIEWS};
+use std::sync::Arc;
 
 /// Whether a path belongs to the Kubernetes API.
 pub(super) fn is_ours(path: &str) -> bool {
@@ -24,14 +25,14 @@ pub(super) fn parts(path: &str) -> Vec<String> {
 #[derive(Debug)]
 pub(super) enum Route {
     Objects(Target),
-    Review { api_version: &'static str, kind: &'static str },
+    Review { api_version: &'static str, kind: &'static str, namespace: Option<String> },
     Unserved(Unserved),
 }
 
 /// The objects of a resource, or one of them.
 #[derive(Debug)]
 pub(super) struct Target {
-    pub(super) resource: &'static Resource,
+    pub(super) resource: Arc<Resource>,
     pub(super) namespace: Option<String>,
     pub(super) name: Option<String>,
     pub(super) subresource: Option<&'static str>,
@@ -46,19 +47,24 @@ impl Target {
     }
 }
 
-impl Route {
-    pub(super) fn of(parts: &[&str]) -> Option<Self> {
-        let (version, rest) = match parts {
+/// A path that names a resource, whether that exists or not.
+#[derive(Debug)]
+pub(super) struct Path<'a> {
+    pub(super) api_version: String,
+    pub(super) is_watch: bool,
+    pub(super) namespace: Option<&'a str>,
+    /// The plural, and what follows it.
+    pub(super) rest: &'a [&'a str],
+}
+
+impl<'a> Path<'a> {
+    pub(super) fn of(parts: &'a [&'a str]) -> Option<Self> {
+        let (api_version, rest) = match parts {
             _ if parts.contains(&"") => return None,
             ["api", version @ "v1", rest @ ..] => ((*version).to_owned(), rest),
             ["apis", group, version, rest @ ..] => (format!("{group}/{version}"), rest),
             _ => return None,
         };
-        if let Some((api_version, kind, _)) =
-            REVIEWS.into_iter().find(|(of, _, plural)| *of == version && rest == [*plural])
-        {
-            return Some(Self::Review { api_version, kind });
-        }
         let (is_watch, rest) = rest.strip_prefix(&["watch"]).map_or((false, rest), |rest| (true, rest));
         let (namespace, rest) = match rest {
             ["namespaces", namespace, below @ ..] if !matches!(below, [] | ["status" | "finalize"]) => {
@@ -66,15 +72,30 @@ impl Route {
             }
             _ => (None, rest),
         };
-        if let Some(unserved) = Unserved::of(&version, rest) {
-            return Some(Self::Unserved(unserved));
+        (!rest.is_empty()).then_some(Self { api_version, is_watch, namespace, rest })
+    }
+
+    /// Its route, if that is built in.
+    pub(super) fn route(&self) -> Option<Route> {
+        let is_review = |(of, kind, plural): &(&str, &str, &str)| {
+            *of == self.api_version && self.rest == [*plural] && self.namespace.is_some() == (*kind == LOCAL_REVIEW)
+        };
+        if let Some((api_version, kind, _)) = REVIEWS.into_iter().find(is_review).filter(|_| !self.is_watch) {
+            return Some(Route::Review { api_version, kind, namespace: self.namespace.map(str::to_owned) });
         }
-        let (plural, rest) = rest.split_first()?;
-        let resource = Resource::find(&version, plural)?;
-        let (name, subresource) = match rest {
-            [] => (None, None),
-            [name] => (Some(*name), None),
-            [name, below] if !is_watch => {
+        if let Some(unserved) = Unserved::of(&self.api_version, self.rest) {
+            return Some(Route::Unserved(unserved));
+        }
+        self.route_in(Arc::clone(Resource::find(&self.api_version, self.rest[0])?))
+    }
+
+    /// Its route in the resource that it names.
+    pub(super) fn route_in(&self, resource: Arc<Resource>) -> Option<Route> {
+        let Self { is_watch, namespace, .. } = *self;
+        let (name, subresource) = match self.rest {
+            [_] => (None, None),
+            [_, name] => (Some(*name), None),
+            [_, name, below] if !is_watch => {
                 (Some(*name), Some(*resource.subresources().iter().find(|known| *known == below)?))
             }
             _ => return None,
@@ -82,7 +103,7 @@ impl Route {
         let is_in_scope =
             if resource.is_namespaced() { namespace.is_some() || name.is_none() } else { namespace.is_none() };
         let (namespace, name) = (namespace.map(str::to_owned), name.map(str::to_owned));
-        is_in_scope.then_some(Self::Objects(Target { resource, namespace, name, subresource, is_watch }))
+        is_in_scope.then_some(Route::Objects(Target { resource, namespace, name, subresource, is_watch }))
     }
 }
 
@@ -110,21 +131,22 @@ mod tests {
         ];
         for (path, expected) in table {
             let parts = parts(path);
-            let found = match Route::of(&parts.iter().map(String::as_str).collect::<Vec<_>>()) {
-                Some(Route::Objects(target)) => {
-                    let (watch, key) = (if target.is_watch { "watch " } else { "" }, target.key());
-                    format!(
-                        "{watch}{} {}/{} {}",
-                        target.resource.row.plural,
-                        key.namespace,
-                        key.name,
-                        target.subresource.unwrap_or("-")
-                    )
-                }
-                Some(Route::Review { kind, .. } | Route::Unserved(Unserved::Kind { kind, .. })) => kind.to_owned(),
-                Some(Route::Unserved(Unserved::Part(why))) => why,
-                None => String::new(),
-            };
+            let found =
+                match Path::of(&parts.iter().map(String::as_str).collect::<Vec<_>>()).and_then(|path| path.route()) {
+                    Some(Route::Objects(target)) => {
+                        let (watch, key) = (if target.is_watch { "watch " } else { "" }, target.key());
+                        format!(
+                            "{watch}{} {}/{} {}",
+                            target.resource.row.plural,
+                            key.namespace,
+                            key.name,
+                            target.subresource.unwrap_or("-")
+                        )
+                    }
+                    Some(Route::Review { kind, .. } | Route::Unserved(Unserved::Kind { kind, .. })) => kind.to_owned(),
+                    Some(Route::Unserved(Unserved::Part(why))) => why,
+                    None => String::new(),
+                };
             assert_eq!(found, expected, "{path}");
         }
     }

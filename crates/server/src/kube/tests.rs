@@ -1,6 +1,10 @@
 //! The routes on a server without sockets.
 
+mod custom;
+mod rights;
+
 use super::*;
+use crate::access::Basis;
 use crate::registry::fixture::{self, context};
 use crate::registry::{ApplyOptions, Change, DeleteOptions, WriteOptions};
 use bytes::Bytes;
@@ -60,11 +64,24 @@ impl Kube {
     }
 
     async fn send_from(&self, origin: &Origin, role: Role, request: Request) -> Response {
+        self.send_as(origin, context(role), User::named(&context(role).caller.to_string()), request).await
+    }
+
+    /// The answer of an administrator's write, which must be carried out.
+    async fn write(&self, method: &str, path: &str, body: &Value) -> Value {
+        let response = self.send(Role::Admin, request(method, path, &body.to_string())).await;
+        let (is_done, answer) = (response.status().is_success(), json_of(response).await);
+        assert!(is_done, "{method} {path}: {answer}");
+        answer
+    }
+
+    async fn send_as(&self, origin: &Origin, context: Context, user: User, request: Request) -> Response {
         let query = Query::parse(request.uri().query().unwrap_or_default());
         let call = Call {
             kube: Arc::clone(&self.0),
-            context: context(role),
-            basis: Basis::OpenServer,
+            context,
+            user,
+            credentials: Credentials { basis: Basis::OpenServer, claims: None },
             origin: origin.clone(),
             query,
         };

@@ -8,14 +8,13 @@ use resources::write::{Class, Refusal};
 use serde_json::json;
 
 /// Resources with a subresource, and why that is not served.
-const SUBRESOURCES: [(&str, &str, &str); 8] = [
+const SUBRESOURCES: [(&str, &str, &str); 7] = [
     ("namespaces", "finalize", "a namespace goes as soon as it is empty, and has no metadata.finalizers"),
     ("nodes", "proxy", "use a port-forward"),
     ("pods", "binding", "there is one scheduler; name the node in spec.nodeName"),
     ("pods", "ephemeralcontainers", "the containers of a pod cannot change; use exec"),
     ("pods", "proxy", "use a port-forward"),
     ("pods", "resize", "the resources of a pod cannot change; replace it"),
-    ("serviceaccounts", "token", "an account has no tokens; use `holdfast token create`"),
     ("services", "proxy", "use a port-forward"),
 ];
 

@@ -29,7 +29,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// Starts a watch.
 pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
-    let (kube, context, query, resource) = (&call.kube, &call.context, &call.query, target.resource);
+    let (kube, context, query, resource) = (&call.kube, &call.context, &call.query, &target.resource);
     let (filter, at, asked_for_objects) = (query.filter(target)?, query.at()?, initial_events(query)?);
     let timeout =
         query.number("timeoutSeconds")?.and_then(|seconds| u64::try_from(seconds).ok()).filter(|seconds| 0 < *seconds);
@@ -196,12 +196,17 @@ impl Watch {
         let mut cut_off = std::pin::pin!(cut_off(self.core.clone()));
         let mut bookmark_at = Instant::now() + BOOKMARK_AFTER;
         loop {
+            let is_outdated = self.follower.is_outdated();
             let is_behind = match self.follower.take() {
                 Ok(Some(updates)) => self.send_updates(updates).await.map(|()| true)?,
                 Ok(None) => false,
                 Err(expired) => return Ok(Some(expired)),
             };
             let now = Instant::now();
+            // As in Kubernetes, the client watches again, and gets the objects by the new definition.
+            if is_outdated && !is_behind {
+                self.ends_at = now;
+            }
             if bookmark_at.min(self.ends_at) <= now {
                 self.bookmark(None).await?;
                 bookmark_at = now + BOOKMARK_AFTER;

@@ -14,6 +14,7 @@ use monitoring::clock::wall_ms;
 use resources::write::{Content, Part, Write};
 use resources::{Form, Item, View};
 use serde_json::Value;
+use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
 const APPLY: &str = "application/apply-patch+yaml";
@@ -41,9 +42,9 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         Some("scale") => Part::Scale,
         _ => Part::Object,
     };
-    let (resource, unknown_fields) = (target.resource, options.unknown_fields);
+    let (resource, unknown_fields) = (&target.resource, options.unknown_fields);
     let write = Write {
-        resource,
+        resource: Arc::clone(resource),
         key: target.key(),
         part,
         content: content?,
@@ -51,7 +52,7 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         unknown_fields,
         expected: None,
     };
-    let written = call.kube.registry.write(&call.context, write, "", options.is_dry_run).await;
+    let written = call.carry_out(&call.context, write, options.is_dry_run).await;
     let Written { record, former_version, warnings, .. } =
         written.map_err(|error| Failure::of_write(error, resource))?;
     let item = Item::Record(

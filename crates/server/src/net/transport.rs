@@ -207,7 +207,8 @@ impl Certificates {
             addresses.clear();
         }
         addresses.insert(reached);
-        let names = self.0.names.iter().cloned().chain(addresses.iter().map(ToString::to_string));
+        let names =
+            self.0.names.iter().cloned().chain(addresses.iter().map(ToString::to_string)).chain(names_for_pods());
         match newest.server_config(&names.collect::<Vec<_>>(), former) {
             Ok(config) => {
                 let config = Arc::new(config);
@@ -300,4 +301,13 @@ mod tests {
         authorities.lock().unwrap().insert(0, Authority::generate().unwrap());
         assert!(!is_kept(one, now) && is_kept(one, now), "another authority");
     }
+}
+
+/// The names and addresses by which pods call the Kubernetes API.
+fn names_for_pods() -> impl Iterator<Item = String> {
+    let names = ["", ".default", ".default.svc", ".default.svc.cluster.local"]
+        .map(|rest| format!("{}{rest}", domain::api_access::SERVICE));
+    let addresses =
+        [domain::api_access::ADDRESS.into(), std::net::Ipv4Addr::LOCALHOST].map(|address| address.to_string());
+    names.into_iter().chain(addresses)
 }

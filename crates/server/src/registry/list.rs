@@ -8,7 +8,7 @@ use api::kinds::{ApiResource, Scope, Verb};
 use api::selector::Selector;
 use domain::State;
 use domain::id::{Key, Revision};
-use domain::record::{Position, Record};
+use domain::record::{Position, Record, Store};
 
 /// The conversion of more objects than this may take long.
 const MANY: usize = 16;
@@ -59,10 +59,13 @@ impl Registry {
 
         let namespace = if kind.scope == Scope::Namespaced { options.namespace } else { "" };
         let continued = after.map(|after| Key::new(after.namespace, after.name)).unwrap_or_default();
+        let subject = if kind.store == Store::Endpoints { Store::Services } else { kind.store }.kind();
         let select = || {
             let records = kind.store.range(&state, &continued.max(Key::new(namespace, "")));
             records
                 .take_while(|record| namespace.is_empty() || record.key.namespace.as_str() == namespace)
+                // Released scripts count on lists that have only their own objects.
+                .filter(|record| !subject.is_some_and(|kind| state.is_built_in(kind, &record.key)))
                 .filter(|record| selector.selects(record.labels()))
                 .filter(|record| after.is_none_or(|after| record.position() > after))
                 // One more shows whether the list continues.

@@ -6,6 +6,7 @@
 mod apply;
 mod authorize;
 mod change;
+mod custom;
 mod defaulting;
 mod delete;
 #[cfg(test)]
@@ -32,6 +33,7 @@ use authorize::authorize;
 use domain::State;
 use domain::id::Key;
 use domain::record::Record;
+use resources::Definitions;
 use std::sync::Arc;
 use tokio::time::Instant;
 use turns::Turns;
@@ -45,7 +47,7 @@ pub(crate) use list::{ListOptions, Page, parse_selector};
 pub(crate) use versions::{At, Follower, Snapshot, Update};
 pub(crate) use watch::WatchOptions;
 pub(crate) use watchers::Filter as WatchFilter;
-pub(crate) use write::{WriteError, Written};
+pub(crate) use write::{Admission, WriteError, Written};
 
 /// The caller of a request, and the time at which it stops waiting.
 #[derive(Clone, Debug)]
@@ -58,6 +60,7 @@ pub(crate) struct Context {
 #[derive(Clone, Debug)]
 pub(crate) struct Registry {
     kinds: Arc<Kinds>,
+    definitions: Arc<Definitions>,
     forward: Forward,
     watchers: Watchers,
     turns: Turns,
@@ -73,7 +76,13 @@ pub(crate) struct Found {
 impl Registry {
     pub(crate) fn new(forward: Forward) -> Self {
         let watchers = Watchers::new(forward.core().clone());
-        Self { kinds: Arc::new(Kinds::built_in().clone()), forward, watchers, turns: Turns::default() }
+        Self {
+            kinds: Arc::new(Kinds::built_in().clone()),
+            definitions: Arc::default(),
+            forward,
+            watchers,
+            turns: Turns::default(),
+        }
     }
 
     /// The kinds that this server has.

@@ -3,6 +3,7 @@
 
 use super::{Context, Registry, check_role};
 use crate::engine::core::Core;
+use crate::engine::long_work::make_room;
 use api::kinds::Verb;
 use api::{ApiError, reason};
 use control_core::changes::{Expired, Listing};
@@ -11,7 +12,9 @@ use domain::change::{Change, Seen};
 use domain::id::{Key, Name, Revision};
 use domain::record::Store;
 use domain::status::NOTED_SINCE;
-use domain::{AppliedBatch, State};
+use domain::{AppliedBatch, State, StoredKind};
+use futures_util::FutureExt as _;
+use futures_util::future::select_all;
 use resources::{Filter, Item, Notice, Resource};
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +41,8 @@ pub(crate) enum At {
 pub(crate) struct Snapshot {
     pub(crate) revision: Revision,
     source: Source,
+    /// The derived objects, if the resource also has written ones.
+    derived: Option<Source>,
 }
 
 #[derive(Debug)]
@@ -49,7 +54,22 @@ enum Source {
 impl Snapshot {
     /// The objects in the order of their keys, from `first` on. It may take long.
     pub(crate) fn items(&self, first: &Key) -> Box<dyn Iterator<Item = Item> + '_> {
-        match &self.source {
+        let mut written = self.items_of(&self.source, first).peekable();
+        let mut derived = self
+            .derived
+            .as_ref()
+            .map(|source| self.items_of(source, first))
+            .into_iter()
+            .flatten()
+            .filter(Item::is_shown)
+            .peekable();
+        Box::new(std::iter::from_fn(move || {
+            derived.next_if(|one| written.peek().is_none_or(|other| one.key() < other.key())).or_else(|| written.next())
+        }))
+    }
+
+    fn items_of<'a>(&self, source: &'a Source, first: &Key) -> Box<dyn Iterator<Item = Item> + 'a> {
+        match source {
             Source::State(listing) => Box::new(listing.records(first).map(Item::Record)),
             Source::Log(batches) => {
                 let all = batches.iter().flat_map(Notice::of).map(Item::Notice);
@@ -104,30 +124,58 @@ impl Registry {
     ) -> Result<Snapshot, ApiError> {
         let (core, state) = (self.forward.core(), self.state_for(context, verb, resource, at).await?);
         let revision = if let At::Exactly(revision) = at { revision } else { state.revision };
-        let source = match resource.row.store {
+        let source = |store| match store {
             Store::Log => {
                 let ring = core.ring();
                 if revision < ring.floor() {
                     return Err(expired(revision, Expired { floor: ring.floor() }));
                 }
-                Source::Log(ring.between(ring.floor(), state.revision))
+                Ok(Source::Log(ring.between(ring.floor(), state.revision)))
             }
             store => {
-                Source::State(core.changes().listing(store, state, revision).map_err(|why| expired(revision, why))?)
+                let listing = core.changes().listing(store, Arc::clone(&state), revision);
+                listing.map(Source::State).map_err(|why| expired(revision, why))
             }
         };
-        Ok(Snapshot { revision, source })
+        Ok(Snapshot {
+            revision,
+            source: source(resource.row.store)?,
+            derived: resource.derived.map(source).transpose()?,
+        })
+    }
+
+    /// One object if it exists, and the revision at which it was looked for.
+    pub(crate) async fn item(
+        &self,
+        context: &Context,
+        resource: &Resource,
+        key: &Key,
+        at: At,
+    ) -> Result<(Revision, Option<Item>), ApiError> {
+        if resource.derived.is_some() {
+            let snapshot = self.snapshot(context, Verb::Get, resource, at).await?;
+            return Ok((snapshot.revision, make_room(|| snapshot.items(key).next().filter(|item| item.key() == key))));
+        }
+        let state = self.state_for(context, Verb::Get, resource, at).await?;
+        Ok((state.revision, resource.row.store.find(&state, key).map(Item::Record)))
     }
 
     /// Follows the changes of a resource after a revision.
-    pub(crate) fn follow(&self, context: &Context, resource: &Resource, after: Revision) -> Result<Follower, ApiError> {
+    pub(crate) fn follow(
+        &self,
+        context: &Context,
+        resource: &Arc<Resource>,
+        after: Revision,
+    ) -> Result<Follower, ApiError> {
         check_role(&context.caller, Verb::Watch, &resource.row)?;
         let core = self.forward.core().clone();
-        let signal = match resource.row.store {
+        let definitions = resource.is_custom().then_some(Store::Stored(StoredKind::CustomResourceDefinition));
+        let signal = |store| match store {
             Store::Log => Signal::Log(core.states()),
-            store => Signal::Store(store, core.changes().subscribe(store)),
+            store => Signal::Store(core.changes().subscribe(store)),
         };
-        Ok(Follower { core, signal, cursor: after })
+        let signals = [resource.row.store].into_iter().chain(resource.derived).chain(definitions).map(signal).collect();
+        Ok(Follower { core, resource: Arc::clone(resource), signals, cursor: after })
     }
 }
 
@@ -135,13 +183,14 @@ impl Registry {
 #[derive(Debug)]
 pub(crate) struct Follower {
     core: Core,
-    signal: Signal,
+    resource: Arc<Resource>,
+    signals: Vec<Signal>,
     cursor: Revision,
 }
 
 #[derive(Debug)]
 enum Signal {
-    Store(Store, watch::Receiver<()>),
+    Store(watch::Receiver<()>),
     Log(watch::Receiver<Arc<State>>),
 }
 
@@ -153,6 +202,13 @@ pub(crate) enum Update {
 }
 
 impl Update {
+    const fn revision(&self) -> Revision {
+        match self {
+            Self::Change(change) => change.revision,
+            Self::Notice(notice) => notice.revision(),
+        }
+    }
+
     /// The update for a watcher with this filter, with the object and its new version.
     pub(crate) fn seen_by(self, filter: &Filter) -> Option<(Seen, Item, Revision)> {
         match self {
@@ -175,33 +231,52 @@ impl Follower {
         self.cursor
     }
 
+    /// Whether the definition of the resource has changed or gone. The updates before that can still be taken.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.resource.is_custom() && self.resource.is_outdated(&self.core.state())
+    }
+
     /// Takes the next updates. Returns `None` if there are no more for now.
     pub(crate) fn take(&mut self) -> Result<Option<Vec<Update>>, ApiError> {
+        let (mut until, mut updates) = self.next_in(self.resource.row.store)?;
+        let mut has_more = !updates.is_empty();
+        if let Some(store) = self.resource.derived {
+            let (reached, derived) = self.next_in(store)?;
+            has_more = (has_more || !derived.is_empty() || reached < until) && self.cursor < reached.min(until);
+            until = until.min(reached);
+            updates.extend(derived);
+            updates.retain(|update| update.revision() <= until);
+            updates.sort_by_key(Update::revision);
+        }
+        self.cursor = until;
+        Ok(has_more.then_some(updates))
+    }
+
+    /// The next updates of one store, and the revision up to which they are all.
+    fn next_in(&self, store: Store) -> Result<(Revision, Vec<Update>), ApiError> {
         let after = self.cursor;
-        if let Signal::Store(store, _) = self.signal {
+        if store != Store::Log {
             let portion = self.core.changes().after(store, after).map_err(|why| expired(after, why))?;
-            self.cursor = portion.revision;
-            return Ok((!portion.changes.is_empty()).then(|| portion.changes.into_iter().map(Update::Change).collect()));
+            return Ok((portion.revision, portion.changes.into_iter().map(Update::Change).collect()));
         }
         let poll = self.core.ring().poll(after);
         match poll {
-            Poll::UpToDate => Ok(None),
+            Poll::UpToDate => Ok((after, Vec::new())),
             Poll::Compacted { floor } => Err(expired(after, Expired { floor })),
             Poll::Next(batches) => {
-                self.cursor = batches.last().map_or(after, |last| last.revision);
                 let new = batches.iter().flat_map(Notice::of).filter(|notice| after < notice.revision());
-                Ok(Some(new.map(Update::Notice).collect()))
+                Ok((batches.last().map_or(after, |last| last.revision), new.map(Update::Notice).collect()))
             }
         }
     }
 
     /// Waits until there may be updates.
     pub(crate) async fn changed(&mut self) {
-        let changed = match &mut self.signal {
-            Signal::Store(_, signal) => signal.changed().await,
-            Signal::Log(states) => states.changed().await,
-        };
-        changed.expect("invariant: the handle on the core keeps the senders");
+        let waits = self.signals.iter_mut().map(|signal| match signal {
+            Signal::Store(signal) => signal.changed().boxed(),
+            Signal::Log(states) => states.changed().boxed(),
+        });
+        select_all(waits).await.0.expect("invariant: the handle on the core keeps the senders");
     }
 }
 

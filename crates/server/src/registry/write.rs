@@ -1,7 +1,7 @@
 //! Writes of objects as JSON: plans one on a state, commits its command, and plans it again if another change came first.
 
 use super::change::{is_lost_race, now_ms, request_id_of};
-use super::{Context, Registry, check_role};
+use super::{At, Context, Registry, check_role};
 use api::kinds::Verb;
 use api::{ApiError, reason};
 use domain::change::written_by;
@@ -10,8 +10,11 @@ use domain::id::{Key, Name, RequestId, Revision};
 use domain::record::Record;
 use domain::status::NOTED_SINCE;
 use domain::{Batch, Command, Draft, Outcome, Request, State};
+use futures_util::future::BoxFuture;
+use resources::webhooks::Denial;
 use resources::write::{Content, Plan, Refusal, Write};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Code;
 
@@ -37,6 +40,8 @@ pub(crate) struct Written {
 pub(crate) enum WriteError {
     /// It was refused before it became a command.
     Refused(Refusal),
+    /// A webhook has refused it, or has not answered.
+    Denied(Box<Denial>),
     /// It was certainly not carried out. The key is that of its object, as far as it is known.
     Failed(ApiError, Key),
     /// It may have been carried out.
@@ -47,10 +52,20 @@ impl From<WriteError> for ApiError {
     fn from(error: WriteError) -> Self {
         match error {
             WriteError::Refused(refusal) => refusal.into(),
+            WriteError::Denied(denial) => Self::new(reason::INVALID, denial.message),
             WriteError::Failed(error, _) | WriteError::Unknown(error) => error,
         }
     }
 }
+
+/// Those who have a say in a write, besides its caller's role.
+pub(crate) trait Admission: Sync {
+    /// Plans a write as they change and allow it. It may take as long as a request may.
+    fn plan<'a>(&'a self, write: &'a Arc<Write>, state: &'a Arc<State>) -> BoxFuture<'a, Result<Plan, WriteError>>;
+}
+
+/// The time that a command gets at least after its admission.
+const AFTER_ADMISSION: Duration = Duration::from_secs(5);
 
 /// One attempt at a write.
 #[derive(Clone, Debug)]
@@ -106,6 +121,30 @@ impl Registry {
             }
             attempt.state = self.forward.read(false, deadline).await.map_err(failed)?;
             is_confirmed = true;
+        }
+    }
+
+    /// Carries a write out if it is admitted. It takes no turn, so that no other write of the object waits for a webhook.
+    pub(crate) async fn write_admitted(
+        &self,
+        context: &Context,
+        write: Write,
+        is_dry_run: bool,
+        admission: &dyn Admission,
+    ) -> Result<Written, WriteError> {
+        let (write, caller, deadline) = (Arc::new(write), Name::from(context.caller.to_string()), context.deadline);
+        loop {
+            let state = self.state_for(context, Verb::Apply, &write.resource, At::Present).await;
+            let state = state.map_err(|error| WriteError::Failed(error, write.key.clone()))?;
+            let attempt = Attempt { write: Arc::clone(&write), state, caller: caller.clone(), id: None };
+            let plan = admission.plan(&attempt.write, &attempt.state).await?;
+            if is_dry_run || plan.command.is_none() {
+                return attempt.run(|attempt| attempt.dry_run(plan)).await?;
+            }
+            match self.commit_plan(&attempt, plan, deadline.max(Instant::now() + AFTER_ADMISSION)).await {
+                Err(WriteError::Failed(error, _)) if is_lost_race(&error) && Instant::now() < deadline => {}
+                result => return result,
+            }
         }
     }
 

@@ -113,7 +113,15 @@ mod tests {
             (Labels::new(), Labels::new(), written.to_string().into(), [].to_vec().into());
         story.commits_request(
             id,
-            vec![Event::StoredApplied { kind: KIND, object: key(NAME), labels, annotations, body, status }],
+            vec![Event::StoredApplied {
+                kind: KIND,
+                object: key(NAME),
+                labels,
+                annotations,
+                body,
+                status,
+                facts: Default::default(),
+            }],
         );
         let done = Response::Done { revision: story.state().revision, changed: true };
         story.hears(1, operation, if is_answered { done } else { Response::Unknown });

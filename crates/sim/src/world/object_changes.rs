@@ -6,6 +6,7 @@ use crate::checker::counter;
 use crate::scenario::ObjectChange;
 use domain::config::Blob;
 use domain::extra::{Owner, Propagation};
+use domain::facts::Facts;
 use domain::id::{Key, Name, Revision, Uid};
 use domain::spec::{Labels, Taint};
 use domain::workload::{Workload, WorkloadKind, WorkloadSpec};
@@ -124,7 +125,7 @@ fn stored(kind: StoredKind, object: Key, content: u64) -> Command {
     put(
         ObjectKind::Stored(kind),
         object.clone(),
-        Command::ApplyStored { kind, object, labels, annotations, body, status },
+        Command::ApplyStored { kind, object, labels, annotations, body, status, facts: Facts::default() },
     )
 }
 

@@ -2,6 +2,7 @@
 
 pub mod injection;
 mod list;
+pub(crate) mod objects;
 mod restart;
 pub mod sight;
 
@@ -69,6 +70,8 @@ pub struct Injected {
     /// Each selector with its result.
     pub resolved: Vec<String>,
     pub messages: Vec<String>,
+    /// The servers, nodes and pods that it has named.
+    pub targets: Vec<Endpoint>,
 }
 
 impl Injected {
@@ -85,12 +88,17 @@ impl Injector<'_> {
         let client = Client::new(&ClusterAddress::Directory(self.dir.to_owned()));
         let mut control = Control::connect(self.dir).await?.by(self.by);
         let mut sight = sight::look(&client, &control.status().await?, &selectors, seed).await?;
-        let mut requests = injection.requests(self.namespace, &mut |selector| sight.resolve(selector))?;
+        let mut targets = Vec::new();
+        let mut requests = injection.requests(self.namespace, &mut |selector| {
+            let found = sight.resolve(selector)?;
+            targets.extend(found.iter().filter(|name| !targets.contains(*name)).cloned().collect::<Vec<_>>());
+            Ok(found)
+        })?;
         if injection.restarts_all() {
             // Starts come first, so that the answer to the last request is that all faults are ended.
             requests.splice(..0, restarts(&control.status().await?.faults));
         }
-        let mut injected = Injected { resolved: sight.resolved, messages: Vec::new() };
+        let mut injected = Injected { resolved: sight.resolved, messages: Vec::new(), targets };
         for request in requests {
             let done = send(&client, &mut control, request).await;
             let done = done

@@ -25,7 +25,15 @@ pub(crate) fn object(kind: ObjectKind, name: &str) -> Object {
 pub(crate) fn apply_stored((kind, object): &Object, body: &str) -> Command {
     let ObjectKind::Stored(kind) = *kind else { panic!("{kind} is no stored kind") };
     let (labels, annotations, body) = (Labels::new(), Labels::new(), body.to_owned().into());
-    Command::ApplyStored { kind, object: object.clone(), labels, annotations, body, status: Blob::default() }
+    Command::ApplyStored {
+        kind,
+        object: object.clone(),
+        labels,
+        annotations,
+        body,
+        status: Blob::default(),
+        facts: Default::default(),
+    }
 }
 
 pub(crate) fn apply_workload(kind: WorkloadKind, workload: Key, spec: WorkloadSpec) -> Command {

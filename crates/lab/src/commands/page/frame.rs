@@ -155,7 +155,7 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
         while let Some((_, batch)) = batches.next_if(|(commit_ms, _)| *commit_ms <= at_ms) {
             state.apply_batch(batch);
             shown.add_events(events_to_wire(&state.cluster, batch, &[], |_, event, _| {
-                !is_of_config(event) && !event.is_note()
+                !is_of_config(event) && !event.is_routine()
             }));
         }
         let nodes: Vec<_> = state.nodes.iter().map(|(name, node)| node_to_wire(&state, name, node)).collect();

@@ -7,11 +7,13 @@ mod write;
 
 use super::stream::Replies;
 use super::{Api, context};
-use crate::registry::key_of;
+use crate::registry::{Context, Registry, key_of};
 use api::ApiError;
+use api::kinds::Verb;
 use api::v1;
 use domain::id::Key;
 use resources::Resource;
+use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 /// The service.
@@ -54,8 +56,19 @@ impl v1::objects_server::Objects for Objects {
 }
 
 /// The resource that a request names.
-fn resource_of(api_version: &str, kind: &str) -> Result<&'static Resource, ApiError> {
-    Resource::of_kind(api_version, kind)
+async fn resource_of(
+    registry: &Registry,
+    context: &Context,
+    verb: Verb,
+    (api_version, kind): (&str, &str),
+) -> Result<Arc<Resource>, ApiError> {
+    if let Some(resource) = Resource::of_kind(api_version, kind) {
+        return Ok(Arc::clone(resource));
+    }
+    let custom =
+        registry.custom(!verb.is_read_only(), context.deadline, |all, state| all.of_kind(state, api_version, kind));
+    custom
+        .await?
         .ok_or_else(|| ApiError::invalid("kind", &format!("the cluster does not serve {kind:?} of {api_version:?}")))
 }
 

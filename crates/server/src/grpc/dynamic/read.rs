@@ -8,9 +8,9 @@ use api::ApiError;
 use api::kinds::Verb;
 use api::v1;
 use domain::id::Key;
-use domain::record::Store;
 use prost::Message as _;
 use resources::{Filter, Item, Resource};
+use std::sync::Arc;
 
 /// A longer selector is refused, because each object is compared with all of it.
 const SELECTOR_BYTES_MAX: usize = 64 << 10;
@@ -19,7 +19,8 @@ const PAGE_BYTES_MAX: usize = 3 << 20;
 
 pub(super) async fn kinds(registry: &Registry, context: &Context) -> Result<v1::ListKindsReply, ApiError> {
     // A cluster whose event level is too low serves no kind.
-    registry.state_for(context, Verb::List, resource_of("v1", "Namespace")?, At::Present).await?;
+    let namespaces = Resource::find("v1", "namespaces").expect("invariant: namespaces are built in");
+    let state = registry.state_for(context, Verb::List, namespaces, At::Present).await?;
     let served = |Resource { row, kind, .. }: &Resource| v1::ServedKind {
         api_version: row.api_version.to_string(),
         kind: row.kind.to_string(),
@@ -28,7 +29,9 @@ pub(super) async fn kinds(registry: &Registry, context: &Context) -> Result<v1::
         namespaced: row.scope == api::kinds::Scope::Namespaced,
         verbs: Verb::ALL.iter().filter(|verb| verb.is_read_only() || kind.is_some()).map(ToString::to_string).collect(),
     };
-    Ok(v1::ListKindsReply { items: Resource::all().iter().map(served).collect() })
+    Ok(v1::ListKindsReply {
+        items: make_room(|| registry.resources(&state)).iter().map(|resource| served(resource)).collect(),
+    })
 }
 
 pub(super) async fn get(
@@ -36,15 +39,9 @@ pub(super) async fn get(
     context: &Context,
     request: &v1::GetObjectRequest,
 ) -> Result<v1::GetObjectReply, ApiError> {
-    let resource = resource_of(&request.api_version, &request.kind)?;
+    let resource = &resource_of(registry, context, Verb::Get, (&request.api_version, &request.kind)).await?;
     let key = key_in(resource, &request.namespace, &request.name)?;
-    let (revision, item) = if resource.row.store == Store::Log {
-        let snapshot = registry.snapshot(context, Verb::Get, resource, at(request.stale)).await?;
-        (snapshot.revision, make_room(|| snapshot.items(&key).next().filter(|item| *item.key() == key)))
-    } else {
-        let state = registry.state_for(context, Verb::Get, resource, at(request.stale)).await?;
-        (state.revision, resource.row.store.find(&state, &key).map(Item::Record))
-    };
+    let (revision, item) = registry.item(context, resource, &key, at(request.stale)).await?;
     let item = item.ok_or_else(|| ApiError::not_found(&resource.row.singular(), &request.name))?;
     let renderer = Renderer::new(registry, resource, request.with_table);
     let object = make_room(|| renderer.object(&item, item.version()));
@@ -56,7 +53,7 @@ pub(super) async fn list(
     context: &Context,
     request: &v1::ListObjectsRequest,
 ) -> Result<v1::ListObjectsReply, ApiError> {
-    let resource = resource_of(&request.api_version, &request.kind)?;
+    let resource = &resource_of(registry, context, Verb::List, (&request.api_version, &request.kind)).await?;
     let filter = filter_of(resource, &request.namespace, &request.label_selector, &request.field_selector)?;
     let first = parse_token(&request.continue_token)?.max(Key::new(filter.namespace().unwrap_or_default(), ""));
     let snapshot = registry.snapshot(context, Verb::List, resource, at(request.stale)).await?;
@@ -103,7 +100,7 @@ fn parse_token(token: &str) -> Result<Key, ApiError> {
 
 /// Reads the namespace and the selectors of a list or a watch.
 pub(super) fn filter_of(
-    resource: &'static Resource,
+    resource: &Arc<Resource>,
     namespace: &str,
     labels: &str,
     fields: &str,

@@ -6,6 +6,7 @@ use domain::id::Revision;
 use monitoring::clock::wall_ms;
 use resources::{Form, Item, Resource, RowObject, View};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 /// Renders the objects of one resource, with their cells if a table is asked for.
 #[derive(Debug)]
@@ -15,7 +16,7 @@ pub(super) struct Renderer {
 }
 
 impl Renderer {
-    pub(super) fn new(registry: &Registry, resource: &'static Resource, with_table: bool) -> Self {
+    pub(super) fn new(registry: &Registry, resource: &Arc<Resource>, with_table: bool) -> Self {
         let form = if with_table { Form::Table(RowObject::Whole) } else { Form::Object };
         Self { view: View::new(resource, form, &registry.cluster()), with_table }
     }
@@ -42,5 +43,9 @@ fn elements(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
 }

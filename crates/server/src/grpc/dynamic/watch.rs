@@ -7,9 +7,9 @@ use crate::engine::core::Core;
 use crate::engine::long_work::make_room;
 use crate::grpc::stream::Replies;
 use crate::registry::{At, Context, Follower, Registry, Update};
-use api::ApiError;
 use api::kinds::Verb;
 use api::v1;
+use api::{ApiError, reason};
 use domain::Rejection;
 use domain::change::Seen;
 use domain::id::Revision;
@@ -35,7 +35,7 @@ pub(super) async fn start(
     context: &Context,
     request: &v1::WatchObjectsRequest,
 ) -> Result<Replies<v1::WatchObjectsReply>, ApiError> {
-    let resource = resource_of(&request.api_version, &request.kind)?;
+    let resource = &resource_of(registry, context, Verb::Watch, (&request.api_version, &request.kind)).await?;
     let filter = filter_of(resource, &request.namespace, &request.label_selector, &request.field_selector)?;
     let present = registry.state_for(context, Verb::Watch, resource, At::Present).await?.revision;
     let since = request.since_revision.map_or(present, Revision);
@@ -75,7 +75,13 @@ impl Watch {
         self.send_updates(first.unwrap_or_default()).await?;
         let mut leaderless_bookmarks = 0;
         loop {
+            let is_outdated = self.follower.is_outdated();
             let updates = match self.follower.take() {
+                Ok(None) if is_outdated => {
+                    return Err(self
+                        .fail(ApiError::new(reason::COMPACTED, "the definition of the kind has changed: list again"))
+                        .await);
+                }
                 Ok(updates) => updates,
                 Err(compacted) => return Err(self.fail(compacted).await),
             };

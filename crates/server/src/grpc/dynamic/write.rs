@@ -6,6 +6,7 @@ use crate::engine::long_work::make_room;
 use crate::grpc::requests::grace_ms;
 use crate::registry::{Context, Registry, Written};
 use api::ApiError;
+use api::kinds::Verb;
 use api::patch::PatchKind;
 use api::v1;
 use domain::extra::Propagation;
@@ -13,6 +14,7 @@ use domain::id::{Key, Revision};
 use resources::write::{Content, Deletion, JSON_BYTES_MAX, JSON_DEPTH_MAX, Part, UnknownFields, Write, depth};
 use resources::{Item, Resource};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 pub(super) async fn apply(
     registry: &Registry,
@@ -24,7 +26,7 @@ pub(super) async fn apply(
         .filter(Value::is_object)
         .ok_or_else(|| ApiError::invalid("json", "must be an object"))?;
     let text = |pointer| object.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-    let resource = resource_of(text("/apiVersion"), text("/kind"))?;
+    let resource = &resource_of(registry, context, Verb::Apply, (text("/apiVersion"), text("/kind"))).await?;
     if text("/metadata/name").is_empty() {
         return Err(ApiError::invalid("metadata.name", "must be given"));
     }
@@ -48,7 +50,7 @@ pub(super) async fn patch(
     context: &Context,
     request: v1::PatchObjectRequest,
 ) -> Result<v1::ChangeObjectReply, ApiError> {
-    let resource = resource_of(&request.api_version, &request.kind)?;
+    let resource = &resource_of(registry, context, Verb::Patch, (&request.api_version, &request.kind)).await?;
     let key = key_in(resource, &request.namespace, &request.name)?;
     let kind = match request.r#type.as_str() {
         "merge" => PatchKind::Merge,
@@ -66,7 +68,7 @@ pub(super) async fn delete(
     context: &Context,
     request: v1::DeleteObjectRequest,
 ) -> Result<v1::DeleteObjectReply, ApiError> {
-    let resource = resource_of(&request.api_version, &request.kind)?;
+    let resource = &resource_of(registry, context, Verb::Delete, (&request.api_version, &request.kind)).await?;
     let key = key_in(resource, &request.namespace, &request.name)?;
     let propagation = match request.propagation.as_str() {
         "" | "Background" => Propagation::Background,
@@ -84,9 +86,17 @@ pub(super) async fn delete(
     Ok(v1::DeleteObjectReply { revision: written.revision.0, gone: written.is_gone, warnings: written.warnings })
 }
 
-fn write_of(resource: &'static Resource, key: Key, content: Content, expected: Option<u64>) -> Write {
+fn write_of(resource: &Arc<Resource>, key: Key, content: Content, expected: Option<u64>) -> Write {
     let expected = expected.map(Revision);
-    Write { resource, key, part: Part::Object, content, manager: None, unknown_fields: UnknownFields::Strict, expected }
+    Write {
+        resource: Arc::clone(resource),
+        key,
+        part: Part::Object,
+        content,
+        manager: None,
+        unknown_fields: UnknownFields::Strict,
+        expected,
+    }
 }
 
 /// Parses the JSON in a field of a request. The text is dropped, because the request may wait for long.
@@ -102,7 +112,7 @@ fn parse(field: &str, text: String) -> Result<Value, ApiError> {
     })
 }
 
-fn changed(registry: &Registry, resource: &'static Resource, key: &Key, written: Written) -> v1::ChangeObjectReply {
+fn changed(registry: &Registry, resource: &Arc<Resource>, key: &Key, written: Written) -> v1::ChangeObjectReply {
     let object = match written.record.map(Item::Record) {
         Some(item) => make_room(|| Renderer::new(registry, resource, false).object(&item, item.version())),
         None => v1::JsonObject { json: name_only(resource, key).to_string(), cells: Vec::new() },

@@ -175,8 +175,9 @@ async fn connect(
     mut input: mpsc::Receiver<Frame>,
     output: &Lane,
 ) -> Result<(), ApiError> {
-    let mut tunnel =
-        container.open(What::Port(PortWish { port: port.get().into() }), Instant::now() + PATIENCE).await?;
+    let mut tunnel = container
+        .open(What::Port(PortWish { port: port.get().into(), is_from_node: false }), Instant::now() + PATIENCE)
+        .await?;
     let to_agent = tunnel.sender();
     let sending = async {
         while let Some(frame) = input.recv().await

@@ -1,0 +1,88 @@
+//! TLS to a server outside of the cluster's authority, which a bundle of certificates vouches for.
+
+use std::sync::Arc;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use tokio_rustls::rustls::client::{WebPkiServerVerifier, verify_server_name};
+use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::ParsedCertificate;
+use tokio_rustls::rustls::{self, DigitallySignedStruct, RootCertStore, SignatureScheme};
+
+use crate::authority::crypto;
+
+/// Begins TLS on a connection. `pem` has the certificates that are trusted.
+///
+/// # Errors
+/// A sentence, if the bundle cannot be read, or the server has no certificate for this name that the bundle vouches for.
+pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: S,
+    name: &str,
+    pem: &[u8],
+) -> Result<TlsStream<S>, String> {
+    let config = client_config(pem).map_err(|why| format!("its bundle of certificates cannot be used: {why}"))?;
+    let name = ServerName::try_from(name.to_owned()).map_err(|why| format!("{name:?}: {why}"))?;
+    TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|why| format!("TLS: {why}"))
+}
+
+fn client_config(pem: &[u8]) -> Result<rustls::ClientConfig, Box<dyn std::error::Error>> {
+    let trusted = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(trusted.iter().cloned());
+    let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto()).build()?;
+    let config = rustls::ClientConfig::builder_with_provider(crypto()).with_safe_default_protocol_versions()?;
+    Ok(config
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(OfBundle { trusted, chains }))
+        .with_no_client_auth())
+}
+
+/// Like Go, it also accepts a certificate that is itself in the bundle. `openssl req -x509` makes such ones, and marks them as
+/// authorities, which the usual check refuses for a server.
+#[derive(Debug)]
+struct OfBundle {
+    trusted: Vec<CertificateDer<'static>>,
+    chains: Arc<WebPkiServerVerifier>,
+}
+
+impl ServerCertVerifier for OfBundle {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        if self.trusted.iter().any(|trusted| trusted == own) {
+            return verify_server_name(&ParsedCertificate::try_from(own)?, name)
+                .map(|()| ServerCertVerified::assertion());
+        }
+        self.chains.verify_server_cert(own, others, name, ocsp, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chains.verify_tls12_signature(message, certificate, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.chains.verify_tls13_signature(message, certificate, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chains.supported_verify_schemes()
+    }
+}

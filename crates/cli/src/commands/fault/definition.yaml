@@ -1,0 +1,85 @@
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: faults.holdfast.dev
+spec:
+  group: holdfast.dev
+  scope: Cluster
+  names: {kind: Fault, plural: faults}
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      additionalPrinterColumns:
+        - {name: Action, type: string, jsonPath: .spec.action}
+        - {name: Target, type: string, jsonPath: .spec.target}
+        - {name: Phase, type: string, jsonPath: .status.phase}
+        - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
+        - {name: Message, type: string, jsonPath: .status.message}
+      schema:
+        openAPIV3Schema:
+          description: A fault of a local cluster, as `holdfast fault` injects it. It ends when this object is deleted.
+          type: object
+          required: [spec]
+          properties:
+            spec:
+              type: object
+              required: [action, target]
+              properties:
+                action:
+                  description: A verb of `holdfast fault`.
+                  type: string
+                  enum: [partition, split, delay, loss, bandwidth, reset, disk, clock, cpu, memory, crash, kill, shutdown, restart, pause]
+                target:
+                  description: Names and selectors with commas between them, such as n1, pod/web-0, node-of/web-0 or leader.
+                  type: string
+                  minLength: 1
+                  maxLength: 4096
+                value:
+                  description: What the verb takes after its target, such as 200ms, 10%, 64Ki or `slow 50ms`.
+                  type: string
+                  maxLength: 64
+                namespace:
+                  description: The namespace of the pods that are named without one.
+                  type: string
+                  maxLength: 63
+                  default: default
+                from:
+                  description: Only the links to these servers, nodes and pods.
+                  type: array
+                  maxItems: 256
+                  items: {type: string, maxLength: 512}
+                oneWay:
+                  description: Only the traffic to the target (in) or from it (out).
+                  type: string
+                  enum: [in, out]
+                jitter:
+                  description: The time by which each delay may be shorter or longer.
+                  type: string
+                  maxLength: 64
+                container:
+                  description: The only container that a crash kills.
+                  type: string
+                  maxLength: 63
+                newBoot:
+                  description: Whether a restart reboots the node, which kills its pods.
+                  type: boolean
+                duration:
+                  description: The time after which it ends by itself, such as 30s. A fault of a server needs one.
+                  type: string
+                  maxLength: 64
+            status:
+              description: The launcher writes it.
+              type: object
+              properties:
+                phase: {type: string, enum: [Starting, Active, Ended, Failed]}
+                message: {type: string}
+                command: {type: string, description: 'The spec that this status is for, as a command.'}
+                targets: {type: array, items: {type: string}, description: 'The servers, nodes and pods that it has hit.'}
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      type: {type: string}
+                      status: {type: string}

@@ -1,0 +1,259 @@
+//! Faults as objects: the controller of the custom kind `Fault`, which runs in the launcher's process. The servers know nothing of it.
+//!
+//! It writes `Starting` before it imposes a fault, so that no fault is imposed twice, not even by the next launcher.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Parser;
+use client::dynamic::{self, ApiResource, DynamicObject, ListOptions, Patch, Watch, WriteOptions};
+use client::{Client, ClusterAddress};
+use local_cluster::{Control, Endpoint, ProcessName};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use super::injection::Injection;
+use super::{Injector, draw_seed, end_request, send};
+use crate::error::CliError;
+use crate::output::print;
+use crate::selectors::{Selector, Sort};
+
+const DEFINITION: &str = include_str!("definition.yaml");
+const PLURAL: &str = "faults.holdfast.dev";
+/// It keeps an object until its fault has ended.
+const FINALIZER: &str = "holdfast.dev/heal";
+/// The launcher knows the faults of an object by this and its name.
+const BY: &str = "fault/";
+/// The pause between two looks at active faults, which may end by themselves.
+const LOOK_PAUSE: Duration = Duration::from_millis(200);
+/// The pause after a failure, such as a cluster without a leader.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Gives a cluster the definition of the kind.
+pub(crate) async fn define(client: &Client) -> Result<(), CliError> {
+    let definition = api::manifest::parse_value("definition.yaml", DEFINITION).expect("invariant: it is YAML");
+    dynamic::apply(client, &definition.into(), &WriteOptions::default()).await?;
+    Ok(())
+}
+
+/// Runs the controller of a local cluster until the result is dropped.
+pub(crate) fn control(dir: &Path) -> JoinSet<()> {
+    let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
+    let mut controller = Controller { client, dir: dir.to_owned(), unwritten: BTreeMap::new(), said: String::new() };
+    let mut tasks = JoinSet::new();
+    tasks.spawn(async move {
+        loop {
+            if let Err(error) = controller.step().await {
+                controller.report(&error);
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    });
+    tasks
+}
+
+struct Controller {
+    client: Client,
+    dir: PathBuf,
+    /// The results of injections that their objects lack, by uid. A fault may keep the servers from taking its own status.
+    unwritten: BTreeMap<String, Value>,
+    /// The last failure that was reported.
+    said: String,
+}
+
+impl Controller {
+    /// Servers that do not answer are a part of experiments, and so are lost races for an object.
+    fn report(&mut self, error: &CliError) {
+        if error.is_refusal() && !error.is_conflict() && self.said != error.message {
+            print::note(format!("warning: objects of the kind Fault: {}", error.message));
+            self.said.clone_from(&error.message);
+        }
+    }
+
+    /// Brings the faults in line with the objects, and waits until there may be more to do.
+    async fn step(&mut self) -> Result<(), CliError> {
+        let resource = match ApiResource::find(&self.client, PLURAL).await {
+            Err(client::Error::NotServed(_)) => {
+                tokio::time::sleep(RETRY_PAUSE).await;
+                return define(&self.client).await;
+            }
+            found => found?,
+        };
+        let (revision, objects) = dynamic::list(&self.client, &resource, &ListOptions::default()).await?;
+        self.end(|name| objects.iter().all(|object| object.name() != name)).await?;
+        self.unwritten.retain(|uid, _| objects.iter().any(|object| object.metadata().uid == *uid));
+        let mut results = Vec::new();
+        for object in &objects {
+            results.push(self.reconcile(&resource, object).await);
+        }
+        results.into_iter().try_for_each(|result| result)?;
+        if objects.iter().any(|object| object.json()["status"]["phase"] == "Active") {
+            tokio::time::sleep(LOOK_PAUSE).await;
+            return Ok(());
+        }
+        let mut watch = Watch::start(&self.client, &resource, &ListOptions::default(), Some(revision)).await?;
+        match watch.next().await {
+            Err(client::Error::Status(status)) if status.code() == tonic::Code::OutOfRange => Ok(()),
+            changed => Ok(changed.map(drop)?),
+        }
+    }
+
+    async fn reconcile(&mut self, resource: &ApiResource, object: &DynamicObject) -> Result<(), CliError> {
+        let (name, metadata, json) = (object.name(), object.metadata(), object.json());
+        let mut finalizers: Vec<&str> =
+            metadata.finalizers.iter().map(String::as_str).filter(|own| *own != FINALIZER).collect();
+        if !metadata.deletion_timestamp.is_empty() {
+            self.end(|own| own == name).await?;
+            return self.write(resource, object, json!({"metadata": {"finalizers": finalizers}})).await;
+        }
+        let words = words(&json["spec"]);
+        let command = format!("holdfast -n {} fault {}", text(&json["spec"]["namespace"]), words.join(" "));
+        let next = match text(&json["status"]["phase"]) {
+            _ if json["status"]["command"] != command => {
+                self.end(|own| own == name).await?;
+                finalizers.push(FINALIZER);
+                let mut starting = status("Starting", "");
+                (starting["command"], starting["targets"]) = (command.into(), Value::Null);
+                self.write(resource, object, json!({"metadata": {"finalizers": finalizers}, "status": starting}))
+                    .await?;
+                let result = self.impose(name, &json["spec"], words).await;
+                self.unwritten
+                    .insert(metadata.uid.clone(), result.unwrap_or_else(|error| status("Failed", &error.message)));
+                return Ok(());
+            }
+            "Starting" => {
+                let lost = || status("Failed", "the launcher has ended while it imposed the fault");
+                self.unwritten.get(&metadata.uid).cloned().unwrap_or_else(lost)
+            }
+            "Active" if self.faults(|own| own == name).await?.is_empty() => status("Ended", "the fault is over"),
+            _ => return Ok(()),
+        };
+        self.write(resource, object, json!({"status": next})).await
+    }
+
+    /// Imposes a fault, and returns its status.
+    async fn impose(&self, name: &str, spec: &Value, words: Vec<String>) -> Result<Value, CliError> {
+        let (injection, by) = (parse(spec, words)?, format!("{BY}{name}"));
+        let injector = Injector { dir: &self.dir, namespace: text(&spec["namespace"]), by: &by };
+        let injected = match injector.inject(&injection, draw_seed()?).await {
+            Ok(injected) => injected,
+            // It may have hit some of its targets.
+            Err(error) => return self.end(|own| own == name).await.and(Err(error)),
+        };
+        let is_over = self.faults(|own| own == name).await?.is_empty();
+        let mut status = status(if is_over { "Ended" } else { "Active" }, &injected.messages.join("; "));
+        status["targets"] = injected.targets.iter().map(ToString::to_string).collect();
+        Ok(status)
+    }
+
+    async fn write(&self, resource: &ApiResource, object: &DynamicObject, patch: Value) -> Result<(), CliError> {
+        let options = WriteOptions { expected_revision: object.revision(), ..WriteOptions::default() };
+        match dynamic::patch(&self.client, resource, "", object.name(), &Patch::Merge(patch), &options).await {
+            Err(error) if error.is_not_found() => Err(CliError::refused(format!("fault {} is gone", object.name()))),
+            changed => Ok(changed.map(drop)?),
+        }
+    }
+
+    /// The active faults of the objects with some names.
+    async fn faults(&self, is_meant: impl Fn(&str) -> bool) -> Result<Vec<local_cluster::Fault>, CliError> {
+        let mut faults = Control::connect(&self.dir).await?.status().await?.faults;
+        faults.retain(|fault| fault.by.strip_prefix(BY).is_some_and(&is_meant));
+        Ok(faults)
+    }
+
+    /// Ends those faults.
+    async fn end(&self, is_meant: impl Fn(&str) -> bool) -> Result<(), CliError> {
+        for fault in self.faults(is_meant).await? {
+            let mut control = Control::connect(&self.dir).await?.by(&fault.by);
+            send(&self.client, &mut control, end_request(&fault)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The condition lets `kubectl wait` wait for a fault that may be over at once.
+fn status(phase: &str, message: &str) -> Value {
+    let is_imposed = if matches!(phase, "Active" | "Ended") { "True" } else { "False" };
+    json!({"phase": phase, "message": message, "conditions": [{"type": "Imposed", "status": is_imposed}]})
+}
+
+/// The words after `holdfast fault` that a spec stands for.
+fn words(spec: &Value) -> Vec<String> {
+    let from: Vec<&str> = spec["from"].as_array().into_iter().flatten().map(text).collect();
+    let flags = [("for", "duration"), ("one-way", "oneWay"), ("jitter", "jitter"), ("container", "container")];
+    let flags =
+        flags.map(|(flag, field)| (flag, text(&spec[field]).to_owned())).into_iter().chain([("from", from.join(","))]);
+    let flags = flags.filter(|(_, value)| !value.is_empty()).map(|(flag, value)| format!("--{flag}={value}"));
+    let arguments = ["--", text(&spec["target"])].into_iter().chain(text(&spec["value"]).split_whitespace());
+    std::iter::once(text(&spec["action"]).to_owned())
+        .chain(flags)
+        .chain((spec["newBoot"] == true).then(|| "--new-boot".to_owned()))
+        .chain(arguments.map(str::to_owned))
+        .collect()
+}
+
+fn parse(spec: &Value, words: Vec<String>) -> Result<Injection, CliError> {
+    #[derive(Parser)]
+    #[command(no_binary_name = true)]
+    struct Line {
+        #[command(subcommand)]
+        injection: Injection,
+    }
+    let first_lines = |error: clap::Error| {
+        let all = error.to_string();
+        let words: Vec<&str> = all.split("\n\n").next().unwrap_or_default().split_whitespace().skip(1).collect();
+        CliError::usage(words.join(" "))
+    };
+    let Line { injection } = Line::try_parse_from(words).map_err(first_lines)?;
+    let is_momentary =
+        matches!(injection, Injection::Reset { .. } | Injection::Crash { .. } | Injection::Restart { .. });
+    for part in text(&spec["target"]).split(',') {
+        let spares_servers = match Selector::parse(part, text(&spec["namespace"]))? {
+            Selector::Named(Endpoint::Process(ProcessName::Server(_))) => false,
+            Selector::Named(_)
+            | Selector::NodeOf(_)
+            | Selector::Every(Some(Sort::Node))
+            | Selector::Any { sort: Sort::Node, .. } => true,
+            _ => false,
+        };
+        if !spares_servers && !is_momentary && text(&spec["duration"]).is_empty() {
+            return Err(CliError::usage(
+                "a fault of a server needs a duration: without a majority, nobody can delete it",
+            ));
+        }
+    }
+    Ok(injection)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spec_is_a_command_or_is_refused_with_the_reason() {
+        let table = [
+            ("{action: partition, target: n1, from: [s1, n2], oneWay: out}", "Partition"),
+            ("{action: disk, target: leader, value: slow 50ms, duration: 5s}", "Disk"),
+            ("{action: clock, target: n1, value: -30s}", "Clock"),
+            ("{action: restart, target: s1}", "Restart"),
+            ("{action: restart, target: node-of/web-0, newBoot: true}", "new_boot: true"),
+            ("{action: kill, target: 'n1,leader'}", "needs a duration"),
+            ("{action: pause, target: s2}", "needs a duration"),
+            ("{action: delay, target: n1}", "<TIME>"),
+            ("{action: kill, target: n1, jitter: 1s}", "--jitter"),
+            ("{action: kill, target: --every=1s}", "--every=1s"),
+        ];
+        for (spec, expected) in table {
+            let mut spec = api::manifest::parse_value("spec", spec).expect("it is YAML");
+            spec["namespace"] = "default".into();
+            let result =
+                parse(&spec, words(&spec)).map_or_else(|error| error.message, |injection| format!("{injection:?}"));
+            assert!(result.contains(expected), "{spec}: {result}");
+        }
+    }
+}

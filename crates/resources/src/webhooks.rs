@@ -1,0 +1,300 @@
+//! Admission webhooks: which of them a write concerns, what they are sent, and what their answers mean.
+
+use crate::json::{elements, text};
+use crate::metadata::{labels_of, selects};
+use crate::parsed::Parsed;
+use crate::resource::Resource;
+use crate::rights::User;
+use crate::write::{Content, Part, Proposal, Write};
+use api::patch::{PatchKind, patch};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use domain::record::Store;
+use domain::{State, StoredKind};
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+
+const MUTATING: StoredKind = StoredKind::MutatingWebhookConfiguration;
+const VALIDATING: StoredKind = StoredKind::ValidatingWebhookConfiguration;
+/// The kinds of which Holdfast itself makes objects.
+const MADE_HERE: [&str; 5] = ["pods", "persistentvolumeclaims", "persistentvolumes", "replicasets", "jobs"];
+
+/// Finds the webhooks of a state.
+#[derive(Debug, Default)]
+pub struct Webhooks(Parsed<Value>);
+
+impl Webhooks {
+    /// The hooks with a rule for the resource of a write, the mutating ones first. None sees a configuration, so one that is dead can
+    /// always be removed.
+    #[must_use]
+    pub fn of(&self, state: &State, write: &Write) -> Vec<Hook> {
+        if matches!(write.resource.row.store, Store::Stored(MUTATING | VALIDATING)) {
+            return Vec::new();
+        }
+        let mut hooks = Vec::new();
+        for kind in [MUTATING, VALIDATING] {
+            for configuration in self.0.all(state, kind, "") {
+                let hook =
+                    |index| Hook { configuration: Arc::clone(&configuration), index, is_mutating: kind == MUTATING };
+                let all = (0..elements(&configuration["webhooks"]).len()).map(hook);
+                hooks.extend(all.filter(|hook| hook.version_for(write, None).is_some()));
+            }
+        }
+        hooks
+    }
+}
+
+/// One webhook.
+#[derive(Clone, Debug)]
+pub struct Hook {
+    configuration: Arc<Value>,
+    index: usize,
+    /// Whether it may change an object.
+    pub is_mutating: bool,
+}
+
+/// A write that hooks are asked about.
+#[derive(Clone, Copy, Debug)]
+pub struct Review<'a> {
+    /// The request.
+    pub write: &'a Write,
+    /// Its objects.
+    pub proposal: &'a Proposal,
+    /// Its caller.
+    pub user: &'a User,
+    /// Whether nothing is stored.
+    pub is_dry_run: bool,
+}
+
+/// The answer of a hook.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The write may go on, with this object if the hook has changed it, and with these warnings.
+    Allowed(Option<Value>, Vec<String>),
+    /// It is refused.
+    Denied(Denial),
+}
+
+/// The `Status` of a write that a hook has refused, or has not answered for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Denial {
+    /// From 400 to 599.
+    pub code: u16,
+    /// May be empty.
+    pub reason: String,
+    /// A sentence.
+    pub message: String,
+    /// An object.
+    pub details: Value,
+}
+
+impl Review<'_> {
+    fn operation(&self) -> &'static str {
+        match (&self.write.content, &self.proposal.former) {
+            (Content::Delete(_), _) => "DELETE",
+            (Content::Evict(_), _) | (_, None) => "CREATE",
+            _ => "UPDATE",
+        }
+    }
+}
+
+fn subresource(write: &Write) -> &'static str {
+    match (write.part, &write.content) {
+        (_, Content::Evict(_)) => "eviction",
+        (Part::Object, _) => "",
+        (Part::Scale, _) => "scale",
+        (Part::Status, _) => "status",
+    }
+}
+
+fn lists(rule: &Value, list: &str, wanted: &str) -> bool {
+    elements(&rule[list]).iter().any(|one| one == "*" || one == wanted)
+}
+
+fn own_version(resource: &Resource) -> &str {
+    resource.row.api_version.rsplit('/').next().unwrap_or_default()
+}
+
+fn api_version(group: &str, version: &str) -> String {
+    if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") }
+}
+
+impl Hook {
+    fn spec(&self) -> &Value {
+        &self.configuration["webhooks"][self.index]
+    }
+
+    /// Its `clientConfig`.
+    #[must_use]
+    pub fn client(&self) -> &Value {
+        &self.spec()["clientConfig"]
+    }
+
+    /// How long a call may take.
+    #[must_use]
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(self.spec()["timeoutSeconds"].as_u64().unwrap_or_default())
+    }
+
+    /// Whether it is called again after a later hook has changed the object.
+    #[must_use]
+    pub fn is_reinvoked(&self) -> bool {
+        self.spec()["reinvocationPolicy"] == "IfNeeded"
+    }
+
+    /// The version in which it wants to see a write, if a rule matches. Without an operation, any will do.
+    fn version_for<'a>(&self, write: &'a Write, operation: Option<&str>) -> Option<&'a str> {
+        let (resource, below) = (&write.resource, subresource(write));
+        let is_resource = |one: &Value| {
+            let (plural, own) = text(one).split_once('/').unwrap_or((text(one), ""));
+            [&*resource.row.plural, "*"].contains(&plural) && [below, "*"].contains(&own)
+        };
+        let other_scope = if resource.is_namespaced() { "Cluster" } else { "Namespaced" };
+        let rules: Vec<&Value> = elements(&self.spec()["rules"])
+            .iter()
+            .filter(|rule| {
+                operation.is_none_or(|operation| lists(rule, "operations", operation)) && rule["scope"] != other_scope
+            })
+            .filter(|rule| {
+                lists(rule, "apiGroups", resource.row.group()) && elements(&rule["resources"]).iter().any(is_resource)
+            })
+            .collect();
+        let custom = resource.custom().filter(|_| self.spec()["matchPolicy"] == "Equivalent");
+        let others =
+            custom.into_iter().flat_map(|custom| &custom.definition.versions).map(|version| version.name.as_str());
+        std::iter::once(own_version(resource))
+            .chain(others)
+            .find(|version| rules.iter().any(|rule| lists(rule, "apiVersions", version)))
+    }
+
+    fn selects(&self, state: &State, Review { write, proposal, .. }: Review<'_>) -> bool {
+        let objects = || [&proposal.object, &proposal.former].into_iter().flatten();
+        let of_namespace = match write.resource.row.store {
+            Store::Namespaces => objects().next().map(labels_of),
+            _ => state.namespaces.get(&proposal.key.namespace).map(|namespace| namespace.meta.labels.clone()),
+        };
+        of_namespace.is_none_or(|labels| selects(&self.spec()["namespaceSelector"], &labels))
+            && objects().any(|object| selects(&self.spec()["objectSelector"], &labels_of(object)))
+    }
+
+    /// The `AdmissionReview` for it, if its rules and its selectors match.
+    #[must_use]
+    pub fn request(&self, state: &State, review: Review<'_>, uid: &str) -> Option<Value> {
+        let (Review { write, proposal, user, is_dry_run }, operation) = (review, review.operation());
+        let version = self.version_for(write, Some(operation)).filter(|_| self.selects(state, review))?;
+        let (row, below, key) = (&write.resource.row, subresource(write), &proposal.key);
+        let kind = |version| match below {
+            "eviction" => json!({"group": "policy", "version": "v1", "kind": "Eviction"}),
+            "scale" => json!({"group": "autoscaling", "version": "v1", "kind": "Scale"}),
+            _ => json!({"group": row.group(), "version": version, "kind": row.kind}),
+        };
+        let resource = |version| json!({"group": row.group(), "version": version, "resource": row.plural});
+        let in_version = |object: &Option<Value>| {
+            let mut object = object.clone()?;
+            object["apiVersion"] = api_version(text(&kind(version)["group"]), text(&kind(version)["version"])).into();
+            Some(object)
+        };
+        let (object, former) = match below {
+            "eviction" => {
+                let metadata = json!({"namespace": key.namespace.as_str(), "name": key.name.as_str()});
+                (Some(json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata})), None)
+            }
+            _ => (in_version(&proposal.object), in_version(&proposal.former)),
+        };
+        let options = format!("{}{}Options", &operation[..1], operation[1..].to_lowercase());
+        let own = own_version(&write.resource);
+        let mut request = json!({"uid": uid, "kind": kind(version), "resource": resource(version), "requestKind": kind(own),
+            "requestResource": resource(own), "name": key.name.as_str(), "operation": operation, "userInfo": user.to_json(),
+            "object": object, "oldObject": former, "dryRun": is_dry_run, "options": {"apiVersion": "meta.k8s.io/v1", "kind": options}});
+        let texts = [("namespace", key.namespace.as_str()), ("subResource", below), ("requestSubResource", below)];
+        texts.into_iter().filter(|(_, text)| !text.is_empty()).for_each(|(name, text)| request[name] = text.into());
+        let form = elements(&self.spec()["admissionReviewVersions"])
+            .iter()
+            .map(text)
+            .find(|one| ["v1", "v1beta1"].contains(one));
+        Some(
+            json!({"apiVersion": format!("admission.k8s.io/{}", form?), "kind": "AdmissionReview", "request": request}),
+        )
+    }
+
+    /// The meaning of what it has answered to a request, or of the reason why it has not.
+    #[must_use]
+    pub fn answer(&self, review: Review<'_>, sent: &Value, received: Result<Value, String>) -> Answer {
+        let name = &self.spec()["name"];
+        match received.and_then(|received| self.read(review, sent, &received["response"])) {
+            Ok(answer) => answer,
+            Err(why) if self.spec()["failurePolicy"] == "Ignore" => {
+                Answer::Allowed(None, vec![format!("webhook {name} has failed, which its policy ignores: {why}")])
+            }
+            // Programs know this error by its first words.
+            Err(why) => {
+                let message = format!("Internal error occurred: failed calling webhook {name}: {why}");
+                Answer::Denied(Denial { code: 500, reason: "InternalError".to_owned(), message, details: json!({}) })
+            }
+        }
+    }
+
+    fn read(&self, review: Review<'_>, sent: &Value, response: &Value) -> Result<Answer, String> {
+        if !response.is_object()
+            || sent["apiVersion"] == "admission.k8s.io/v1" && response["uid"] != sent["request"]["uid"]
+        {
+            return Err("its answer has no response with the uid of the request".to_owned());
+        }
+        if response["allowed"] != true {
+            let status = &response["status"];
+            let why = [&status["message"], &status["reason"]].map(text).into_iter().find(|why| !why.is_empty());
+            return Ok(Answer::Denied(Denial {
+                code: status["code"]
+                    .as_u64()
+                    .and_then(|code| code.try_into().ok())
+                    .filter(|code| (400..600).contains(code))
+                    .unwrap_or(400),
+                reason: text(&status["reason"]).to_owned(),
+                message: format!(
+                    "admission webhook {} denied the request: {}",
+                    self.spec()["name"],
+                    why.unwrap_or("it gives no reason")
+                ),
+                details: if status["details"].is_object() { status["details"].clone() } else { json!({}) },
+            }));
+        }
+        let warnings = elements(&response["warnings"]).iter().map(|warning| text(warning).to_owned()).collect();
+        let operations = BASE64_STANDARD
+            .decode(text(&response["patch"]))
+            .map_err(|why| format!("its patch is not base64: {why}"))?;
+        if operations.is_empty() {
+            return Ok(Answer::Allowed(None, warnings));
+        }
+        let operations: Value =
+            serde_json::from_slice(&operations).map_err(|why| format!("its patch is not JSON: {why}"))?;
+        if operations.is_null() || operations == json!([]) {
+            return Ok(Answer::Allowed(None, warnings));
+        }
+        let Some(proposed) = review.proposal.object.as_ref().filter(|_| self.is_mutating) else {
+            return Err("it has sent a patch, and may not change this request".to_owned());
+        };
+        let mut object = sent["request"]["object"].clone();
+        patch(&mut object, &operations, PatchKind::Operations)
+            .map_err(|why| format!("its patch does not apply: {why}"))?;
+        if !object.is_object() {
+            return Err("its patch leaves no object".to_owned());
+        }
+        object["apiVersion"] = proposed["apiVersion"].clone();
+        Ok(Answer::Allowed(Some(object).filter(|object| object != proposed), warnings))
+    }
+}
+
+/// What a hook would see in Kubernetes, and does not see here.
+pub(crate) fn warnings(hook: &Value) -> Vec<String> {
+    let rules = || elements(&hook["rules"]).iter();
+    let sees_own = rules().any(|rule| {
+        lists(rule, "operations", "CREATE") && MADE_HERE.iter().any(|plural| lists(rule, "resources", plural))
+    });
+    let table = [
+        (sees_own, "sees only writes through this API, and not the pods, claims and other objects that Holdfast makes"),
+        (rules().any(|rule| elements(&rule["operations"]).contains(&"CONNECT".into())), "is not called for CONNECT"),
+        (hook["matchConditions"].is_array(), "is called whatever its matchConditions say: CEL is not evaluated"),
+    ];
+    table.into_iter().filter(|(holds, _)| *holds).map(|(_, what)| format!("webhook {} {what}", hook["name"])).collect()
+}

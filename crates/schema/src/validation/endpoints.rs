@@ -1,0 +1,74 @@
+//! The rules for Endpoints and EndpointSlices.
+
+use super::field::Field;
+use super::syntax::{LABEL, PORTS, PROTOCOLS, SUBDOMAIN};
+use std::net::IpAddr;
+
+const ENDPOINTS_MAX: usize = 1_000;
+const ADDRESSES_MAX: usize = 100;
+
+pub(super) fn check_subsets(subsets: &Field<'_>) {
+    for subset in subsets.items() {
+        if !subset.has("addresses") && !subset.has("notReadyAddresses") {
+            subset.missing("needs addresses or notReadyAddresses");
+        }
+        for address in subset.at("addresses").items().chain(subset.at("notReadyAddresses").items()) {
+            check_address(&address.at("ip"), None);
+            check_place(&address);
+        }
+        let ports = subset.at("ports");
+        for port in ports.items() {
+            if 1 < ports.count() {
+                port.at("name").require();
+            }
+            port.at("port").within_even_if_absent(PORTS);
+            check_port(&port);
+        }
+    }
+}
+
+pub(super) fn check_slice(slice: &Field<'_>) {
+    let (family, endpoints) = (slice.at("addressType"), slice.at("endpoints"));
+    family.require_one_of(&["FQDN", "IPv4", "IPv6"]);
+    if ENDPOINTS_MAX < endpoints.count() {
+        return endpoints.too_many(ENDPOINTS_MAX);
+    }
+    for endpoint in endpoints.items() {
+        let addresses = endpoint.at("addresses");
+        match addresses.count() {
+            0 => addresses.missing("needs an address"),
+            1..=ADDRESSES_MAX if family.text() == "FQDN" => addresses.items().for_each(|name| name.is(SUBDOMAIN)),
+            1..=ADDRESSES_MAX => addresses.items().for_each(|one| check_address(&one, Some(family.text() == "IPv4"))),
+            _ => addresses.too_many(ADDRESSES_MAX),
+        }
+        check_place(&endpoint);
+    }
+    slice.at("ports").unique_by("name");
+    for port in slice.at("ports").items() {
+        port.at("port").within(PORTS);
+        check_port(&port);
+    }
+}
+
+/// Kubernetes also refuses loopback addresses. Here, pods may have them.
+fn check_address(address: &Field<'_>, is_v4: Option<bool>) {
+    match address.text().parse::<IpAddr>() {
+        Ok(ip) if is_v4.is_some_and(|is_v4| is_v4 != ip.is_ipv4()) => address.invalid("must be of the addressType"),
+        Ok(ip) if ip.is_unspecified() || ip.is_multicast() => address.invalid("must be the address of one host"),
+        Ok(IpAddr::V4(ip)) if ip.is_link_local() => address.invalid("must not be link-local"),
+        Ok(_) => {}
+        Err(_) => address.invalid("must be an IP address"),
+    }
+}
+
+fn check_place(endpoint: &Field<'_>) {
+    endpoint.at("hostname").is(LABEL);
+    endpoint.at("nodeName").is(SUBDOMAIN);
+}
+
+fn check_port(port: &Field<'_>) {
+    if !port.at("name").text().is_empty() {
+        port.at("name").is(LABEL);
+    }
+    port.at("protocol").one_of(PROTOCOLS);
+}
