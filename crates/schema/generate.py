@@ -17,11 +17,12 @@ from go_types import GoField, GoProgram
 VERSION = "v1_35"
 KINDS = {
     "api/admissionregistration/v1": "ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding",
-    "api/apps/v1": "ControllerRevision Deployment ReplicaSet StatefulSet",
+    "api/apps/v1": "ControllerRevision DaemonSet Deployment ReplicaSet StatefulSet",
     "api/authentication/v1": "SelfSubjectReview",
     "api/authorization/v1": "SelfSubjectAccessReview SelfSubjectRulesReview",
     "api/autoscaling/v1": "Scale",
     "api/autoscaling/v2": "HorizontalPodAutoscaler",
+    "api/batch/v1": "CronJob Job",
     "api/coordination/v1": "Lease",
     "api/core/v1": "ConfigMap Endpoints Event LimitRange Namespace Node PersistentVolume PersistentVolumeClaim Pod "
     "PodTemplate ReplicationController ResourceQuota Secret Service ServiceAccount",
