@@ -169,6 +169,7 @@ impl AgentCore {
             | Input::ContainerExited { uid, .. }
             | Input::ProbeDone { uid, .. }
             | Input::HookDone { uid, .. }
+            | Input::PodReleased { uid }
             | Input::CleanFailed { uid, .. } => {
                 if let Some(pod) = self.pods.wake(uid) {
                     pod.on_change(now_ms, input);
@@ -396,6 +397,10 @@ impl AgentCore {
         // boot had started a shutdown. And the next agent must not start a pod that was already reported as ended.
         if let Some(grace_ms) = known.and_then(|known| known.stop_within_ms) {
             stop_within(&mut pod, grace_ms);
+        }
+        // The same holds for a pod that has finished, whose volumes another node may have by now.
+        if known.is_some_and(|known| known.is_finished) && !pod.is_finished {
+            Arc::make_mut(&mut pod).is_finished = true;
         }
         if known == Some(&pod) {
             return false;

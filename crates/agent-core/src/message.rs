@@ -199,6 +199,8 @@ pub enum Input {
     HookDone { uid: Uid, container: Name, attempt: u32, kind: HookKind, result: Result<(), String> },
     /// The pod has no process any more, its volumes are unpublished, and its directory is removed.
     PodCleaned { uid: Uid },
+    /// The result of [`Output::ReleasePod`].
+    PodReleased { uid: Uid },
     /// The pod has no process any more, and something of it cannot be removed yet. This is tried again.
     CleanFailed { uid: Uid, failure: Failure },
     /// The machine is shutting down: the pods must end within this time, and the control plane must receive that. If
@@ -249,6 +251,9 @@ pub enum Output {
     /// [`Input::PodCleaned`], however long that takes: the end of the pod is not reported before. Until then,
     /// [`Input::CleanFailed`] may say why.
     CleanPod { uid: Uid },
+    /// The same for a pod that has finished, except that its directory stays, with its logs. Answered by
+    /// [`Input::PodReleased`].
+    ReleasePod { uid: Uid },
     /// Remove the storage of a volume. Answered by [`Input::VolumeRemoved`].
     RemoveVolume(VolumeRemoval),
     /// The node is shut down as far as possible: the process of the agent may end.

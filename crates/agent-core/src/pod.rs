@@ -60,6 +60,10 @@ enum Stage {
     Attaching { missing: BTreeSet<VolumeName> },
     /// The containers are kept running, or are being stopped.
     Active,
+    /// The pod has finished, and gives up its volumes and its network.
+    Releasing,
+    /// Only its directory is left.
+    Released,
     /// The pod is being removed from the node.
     Cleaning,
     /// The pod was removed from the node.
@@ -128,7 +132,12 @@ impl Pod {
     /// Whether anything of the pod may be on this node.
     pub(crate) const fn is_here(&self) -> bool {
         match self.stage {
-            Stage::Retrying { .. } | Stage::Attaching { .. } | Stage::Active | Stage::Cleaning => true,
+            Stage::Retrying { .. }
+            | Stage::Attaching { .. }
+            | Stage::Active
+            | Stage::Releasing
+            | Stage::Released
+            | Stage::Cleaning => true,
             Stage::Waiting | Stage::Gone => false,
         }
     }
@@ -136,7 +145,7 @@ impl Pod {
     /// The digest of a pod that has its volumes, and is not being stopped.
     pub(crate) fn digest_if_active(&self) -> Option<u64> {
         let pod = self.assigned.as_ref()?;
-        (self.stage == Stage::Active && pod.stop_within_ms.is_none()).then(|| pod.digest())
+        (self.stage == Stage::Active && pod.stop_within_ms.is_none() && !pod.is_finished).then(|| pod.digest())
     }
 
     /// Lets the status be reported again, because the control plane has lost reports.
@@ -204,7 +213,17 @@ impl Pod {
                 self.failure = Failure::default();
             }
             (Stage::Cleaning, Input::CleanFailed { failure, .. }) => self.failure = failure,
-            (Stage::Waiting | Stage::Retrying { .. } | Stage::Attaching { .. } | Stage::Cleaning | Stage::Gone, _) => {}
+            (Stage::Releasing, Input::PodReleased { .. }) => self.stage = Stage::Released,
+            (
+                Stage::Waiting
+                | Stage::Retrying { .. }
+                | Stage::Attaching { .. }
+                | Stage::Releasing
+                | Stage::Released
+                | Stage::Cleaning
+                | Stage::Gone,
+                _,
+            ) => {}
         }
     }
 
@@ -249,6 +268,7 @@ impl Pod {
             | Input::VolumePlaced { .. }
             | Input::VolumeMeasured { .. }
             | Input::PodCleaned { .. }
+            | Input::PodReleased { .. }
             | Input::CleanFailed { .. }
             | Input::VolumeRemoved { .. } => {}
         }
@@ -284,10 +304,19 @@ impl Pod {
             self.stop(now_ms, &pod, grace_ms, out);
             return;
         }
+        if pod.is_finished {
+            self.release(out);
+            return;
+        }
         let is_to_begin = match self.stage {
             Stage::Waiting => true,
             Stage::Retrying { at_ms } => at_ms <= now_ms,
-            Stage::Attaching { .. } | Stage::Active | Stage::Cleaning | Stage::Gone => false,
+            Stage::Attaching { .. }
+            | Stage::Active
+            | Stage::Releasing
+            | Stage::Released
+            | Stage::Cleaning
+            | Stage::Gone => false,
         };
         if is_to_begin {
             if !may_begin {
@@ -392,10 +421,23 @@ impl Pod {
         }));
     }
 
+    /// Gives up all but the logs. This waits for the order of the control plane, which the ledger keeps: so the next agent cannot
+    /// start the pod again on volumes that another node has.
+    fn release(&mut self, out: &mut Vec<Output>) {
+        match self.stage {
+            Stage::Waiting | Stage::Retrying { .. } | Stage::Attaching { .. } | Stage::Active => {
+                self.stage = Stage::Releasing;
+                self.containers.clear();
+                out.push(Output::ReleasePod { uid: self.uid });
+            }
+            Stage::Releasing | Stage::Released | Stage::Cleaning | Stage::Gone => {}
+        }
+    }
+
     fn stop(&mut self, now_ms: u64, pod: &Arc<AssignedPod>, grace_ms: u64, out: &mut Vec<Output>) {
         match self.stage {
             Stage::Waiting => self.stage = Stage::Gone,
-            Stage::Retrying { .. } | Stage::Attaching { .. } => {
+            Stage::Retrying { .. } | Stage::Attaching { .. } | Stage::Releasing | Stage::Released => {
                 self.stage = Stage::Cleaning;
                 out.push(Output::CleanPod { uid: self.uid });
             }
@@ -452,6 +494,7 @@ impl Pod {
         // one when it has started or failed.
         let is_settling = |container: &ContainerRun| container.is_unchecked() || container.is_starting();
         let is_on_its_way = pod.stop_within_ms.is_some()
+            || self.stage == Stage::Releasing
             || self.containers.iter().any(is_settling)
             || self.stage == Stage::Active && self.limits.is_settling();
         let cannot_end = self.stage == Stage::Cleaning && self.failure != Failure::default();
@@ -465,6 +508,7 @@ impl Pod {
             has_volumes: self.stage == Stage::Active,
             is_gone,
             grown: self.sizes.grown(pod),
+            is_released: self.stage == Stage::Released,
         };
         if self.reported.as_ref() == Some(&report) {
             return None;
@@ -517,9 +561,13 @@ impl Pod {
                 let runs = self.containers.iter().filter(|run| is_wanted(run.role()));
                 runs.map(|run| run.status(spec(Some(pod), run.name()))).collect()
             }
-            Stage::Waiting | Stage::Retrying { .. } | Stage::Attaching { .. } | Stage::Cleaning | Stage::Gone => {
-                Vec::new()
-            }
+            Stage::Waiting
+            | Stage::Retrying { .. }
+            | Stage::Attaching { .. }
+            | Stage::Releasing
+            | Stage::Released
+            | Stage::Cleaning
+            | Stage::Gone => Vec::new(),
         }
     }
 
@@ -538,7 +586,12 @@ impl Pod {
                 let volumes = self.local_volumes.retries_at_ms().chain(self.limits.next_at_ms());
                 runs.chain(volumes).chain(self.sizes.next_at_ms()).filter(is_later).min()
             }
-            Stage::Waiting | Stage::Attaching { .. } | Stage::Cleaning | Stage::Gone => None,
+            Stage::Waiting
+            | Stage::Attaching { .. }
+            | Stage::Releasing
+            | Stage::Released
+            | Stage::Cleaning
+            | Stage::Gone => None,
         }
     }
 }

@@ -190,6 +190,7 @@ impl World {
                 self.pending.retain(|input| uid_of(input) != Some(uid));
                 Input::PodCleaned { uid }
             }
+            Output::ReleasePod { uid } => Input::PodReleased { uid },
             Output::RemoveVolume(removal) => Input::VolumeRemoved { volume: removal.volume, result: Ok(()) },
             Output::Send(FromAgent::Report { number, removed_volumes, .. }) => {
                 self.removed.insert(number, removed_volumes);

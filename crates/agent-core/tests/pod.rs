@@ -614,3 +614,20 @@ fn a_post_start_hook_that_fails_restarts_its_container() {
     let out = agent.hooked(1, HookKind::PostStart, Ok(()));
     assert!(matches!(out[..], [Output::RunProbe { kind: ProbeKind::Readiness, .. }]), "{out:?}");
 }
+
+#[test]
+fn a_finished_pod_is_released_only_by_order_and_never_starts_again() {
+    let restart = domain::spec::RestartPolicy::Never;
+    let pod = pod_of(Template { containers: vec![named("main")], restart, ..Template::default() });
+    let finished = AssignedPod { is_finished: true, ..pod.clone() };
+    let mut agent = Agent::new();
+    agent.assign(&pod, &[]);
+    agent.started("main");
+    assert_eq!((agent.exited("main", 0), agent.status.phase), (Vec::new(), Phase::Succeeded));
+    for mut agent in [agent, Agent::new()] {
+        assert_eq!(agent.assign(&finished, &[]), [Output::ReleasePod { uid: UID }]);
+        assert_eq!(agent.step(Input::PodReleased { uid: UID }), []);
+        assert_eq!(agent.assign(&pod, &[]), []);
+        assert_eq!(agent.assign(&stopping(&pod, 0), &[]), [Output::CleanPod { uid: UID }]);
+    }
+}

@@ -99,7 +99,8 @@ pub async fn run(
     let tunnels = Tunnels::new(Some(Arc::clone(&context)));
     let mut pods = Pods::new(Arc::clone(&context));
     let live = pods.adopt(&ledger).await;
-    let volumes: Vec<_> = ledger.pods.values().flat_map(|pod| pod.volumes.clone()).collect();
+    let volumes: Vec<_> =
+        ledger.pods.values().filter(|pod| !pod.is_finished).flat_map(|pod| pod.volumes.clone()).collect();
     reconcile_volumes(&context, volumes).await;
     tracing::info!(node = config.node, boot = %registration.boot_id, pods = live.len(), "agent begins");
 
@@ -336,6 +337,7 @@ impl<R: Runtime> Node<R> {
             }
             Output::KillPod { uid } => self.pods.start_action(uid, PodAction::Kill),
             Output::CleanPod { uid } => self.pods.start_action(uid, PodAction::Clean),
+            Output::ReleasePod { uid } => self.pods.start_action(uid, PodAction::Release),
             Output::RemoveVolume(removal) => self.pods.remove_volume(removal),
             Output::End => self.is_over = true,
         }

@@ -126,13 +126,19 @@ impl Runtime for NullRuntime {
             PodAction::Measure { volume } => {
                 self.send_input(Input::VolumeMeasured { uid, volume, used_bytes: Some(0) });
             }
-            PodAction::Start { container, .. } => {
+            PodAction::Release => self.send_input(Input::PodReleased { uid }),
+            PodAction::Start { pod, container, .. } => {
                 self.running.insert((uid, container.clone()));
+                let is_main = pod.template.containers.iter().any(|main| main.name == container);
+                let ending = (is_main && pod.is_of_job()).then(|| container.clone());
                 let runs = RUNS.to_owned();
                 let started_at_ms = u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or_default();
                 // The container has no process. The reported one is this process, whose end also ends the container.
                 let pid = std::process::id();
                 self.send_input(Input::ContainerStarted { uid, container, pid, runs, started_at_ms });
+                if let Some(container) = ending {
+                    self.start_action(uid, PodAction::Stop { container, grace: std::time::Duration::ZERO });
+                }
             }
             PodAction::Stop { container, .. } => {
                 // A second request to stop may shorten the grace, but the container exits only once.

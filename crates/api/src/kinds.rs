@@ -153,7 +153,8 @@ pub const fn api_version_of(kind: ObjectKind) -> Option<&'static str> {
             | Stored::ResourceQuota
             | Stored::ServiceAccount,
         ) => "v1",
-        Typed::Deployment | Typed::ReplicaSet | Typed::StatefulSet => "apps/v1",
+        Typed::DaemonSet | Typed::Deployment | Typed::ReplicaSet | Typed::StatefulSet => "apps/v1",
+        Typed::CronJob | Typed::Job => "batch/v1",
         Typed::PodDisruptionBudget => "policy/v1",
         Typed::StorageClass | Typed::Stored(Stored::CSIDriver) => "storage.k8s.io/v1",
         Typed::Stored(Stored::ClusterRole | Stored::ClusterRoleBinding | Stored::Role | Stored::RoleBinding) => {

@@ -44,6 +44,7 @@ pub mod quantity;
 pub mod reason;
 pub mod rollout;
 pub mod routes;
+pub mod schedule;
 pub mod selector;
 mod text;
 pub mod time;

@@ -82,6 +82,9 @@ pub const fn sources(kind: ObjectKind) -> &'static [ObjectKind] {
         ObjectKind::PodDisruptionBudget => &[ObjectKind::Deployment, Pod, ObjectKind::ReplicaSet, StatefulSet],
         ObjectKind::ConfigMap
         | ObjectKind::Deployment
+        | ObjectKind::CronJob
+        | ObjectKind::DaemonSet
+        | ObjectKind::Job
         | ObjectKind::ReplicaSet
         | ObjectKind::Stored(_)
         | ObjectKind::Namespace
@@ -145,6 +148,9 @@ impl Changes<'_> {
             ObjectKind::Cluster
             | ObjectKind::ConfigMap
             | ObjectKind::Deployment
+            | ObjectKind::CronJob
+            | ObjectKind::DaemonSet
+            | ObjectKind::Job
             | ObjectKind::ReplicaSet
             | ObjectKind::Stored(_)
             | ObjectKind::Namespace
@@ -170,7 +176,10 @@ impl Changes<'_> {
     /// A node gets a new revision when a pod comes or goes.
     fn nodes(&self) -> impl Iterator<Item = &NodeName> {
         let is_move = |event: &&Event| {
-            matches!(event, Event::PodBound { .. } | Event::PodRemoved { .. } | Event::PodEnded { .. })
+            matches!(
+                event,
+                Event::PodBound { .. } | Event::PodReleased { .. } | Event::PodRemoved { .. } | Event::PodEnded { .. }
+            )
         };
         let nodes = self.events.iter().any(is_move).then_some(&self.state.nodes).into_iter().flatten();
         nodes.filter(|(_, node)| self.since < node.meta.modified).map(|(name, _)| name)

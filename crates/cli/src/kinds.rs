@@ -11,7 +11,8 @@ use crate::error::CliError;
 /// The kinds that `all` means.
 pub(crate) const ALL: [Resource; 3] = [Resource::Pod, Resource::Service, Resource::StatefulSet];
 /// The kinds that it also means, if the cluster serves them and no names are given.
-const ALL_DYNAMIC: [&str; 2] = ["deployments.apps", "replicasets.apps"];
+const ALL_DYNAMIC: [&str; 5] =
+    ["daemonsets.apps", "deployments.apps", "replicasets.apps", "cronjobs.batch", "jobs.batch"];
 
 /// A kind of objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,7 +149,9 @@ pub(crate) fn list_of_kinds() -> String {
         None => format!("  {}\n", row.singular()),
     });
     let kinds: String = kinds.chain(others).collect();
-    format!("Kinds:\n{kinds}  all: pods, services, statefulsets, deployments and replicasets")
+    format!(
+        "Kinds:\n{kinds}  all: pods, services, statefulsets, daemonsets, deployments, replicasets, cronjobs and jobs"
+    )
 }
 
 /// Parses one kind, for a verb that needs its message.

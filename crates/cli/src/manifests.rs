@@ -71,8 +71,11 @@ impl Manifest {
                 let containers = specs.flat_map(|(spec, _)| spec.init_containers.iter().chain(&spec.containers));
                 containers.map(|container| (container.image.as_str(), !container.command.is_empty())).collect()
             }
-            Body::Untyped(document) if ["Deployment", "ReplicaSet"].contains(&document.kind()) => {
-                let spec = &document.json["spec"]["template"]["spec"];
+            Body::Untyped(document)
+                if ["CronJob", "DaemonSet", "Deployment", "Job", "ReplicaSet"].contains(&document.kind()) =>
+            {
+                let owner = document.json["spec"].get("jobTemplate").unwrap_or(&document.json);
+                let spec = &owner["spec"]["template"]["spec"];
                 let containers = ["initContainers", "containers"].into_iter().filter_map(|list| spec[list].as_array());
                 containers
                     .flatten()

@@ -13,9 +13,11 @@ use domain::agent::{
 };
 use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
+use domain::cron::{Concurrency, CronSpec, Schedule};
 use domain::event::{Batch, Event, Registration, RemovalCause};
 use domain::extra::{Details, Extra, Owner, Propagation};
 use domain::id::Key;
+use domain::job::{IndexRange, JobSpec, Run, Step, Verdict};
 use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
@@ -32,7 +34,8 @@ use domain::spec::{
     UpdateStrategy, VolumeSpec,
 };
 use domain::status::{
-    ClaimStatus, FormerCopy, Noted, PodSurroundings, Progress, Remains, SetStatus, Status, WorkloadStatus,
+    ActiveJob, ClaimStatus, DaemonSetStatus, FormerCopy, JobStatus, Noted, PodSurroundings, Progress, Remains,
+    SetStatus, Status, WorkloadStatus,
 };
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
 use domain::{AppliedBatch, BudgetState};
@@ -48,7 +51,7 @@ record! {
         // Field 9 was a list of the boots that had ended, oldest first. If a list is decoded, its last element is used.
         9: former_boot, 10: pod_range, 11: directory_id since 1, 12: memory since 1,
     }
-    PodReport { 1: pod, 2: uid, 3: status, 4: has_volumes, 5: is_gone, 6: grown }
+    PodReport { 1: pod, 2: uid, 3: status, 4: has_volumes, 5: is_gone, 6: grown, 7: is_released since 2 }
     VolumeSize { 1: volume, 2: size_bytes }
     Memory { 1: seen, 2: incarnation, 3: inventory }
     Seen { 1: revision, 2: at_ms, 3: joins }
@@ -93,6 +96,10 @@ variants! {
         45: BarePodCreated { 1: pod, 2: template } since 1,
         46: OwnedPodCreated { 1: pod, 2: owner } since 2,
         47: PodDiscounted { 1: pod, 2: uid } since 2,
+        48: JobPodCreated { 1: pod, 2: job, 3: index } since 2,
+        49: DaemonPodCreated { 1: pod, 2: owner, 3: node, 4: revision } since 2,
+        50: PodDismissed { 1: pod, 2: uid } since 2,
+        51: PodReleased { 1: pod, 2: uid } since 2,
 
         60: ClaimCreated { 1: claim, 2: labels, 3: spec, 4: annotations },
         61: ClaimBound { 1: claim, 2: volume },
@@ -162,6 +169,20 @@ variants! {
         171: WorkloadAnnotated { 1: kind, 2: workload, 3: annotations } since 2,
         172: ReplicaSetScaled { 1: set, 2: replicas, 3: desired, 4: total_max, 5: deployment, 6: deployment_uid } since 2,
         173: WorkloadRemoved { 1: kind, 2: workload } since 2,
+        174: RunAdvanced { 1: kind, 2: workload, 3: step } since 2,
+    }
+
+    Step {
+        1: Started,
+        2: Suspended,
+        3: PodSucceeded { 1: pod, 2: uid, 3: index },
+        4: PodFailed { 1: pod, 2: uid },
+        5: BackOffEnded,
+        6: Decided { 1: verdict },
+        7: Finished { 1: verdict },
+        8: Scheduled { 1: at_ms },
+        9: Skipped { 1: at_ms },
+        10: JobCompleted,
     }
 
     RemovalCause {
@@ -288,7 +309,9 @@ plain_enums! {
     Operator { 0: In, 1: NotIn, 2: Exists, 3: DoesNotExist, 4: Above, 5: Below }
     RestartPolicy { 0: Always, 1: OnFailure, 2: Never }
     Exposure { 0: ClusterIp, 1: NodePort, 2: LoadBalancer }
-    WorkloadKind { 0: Deployment, 1: ReplicaSet }
+    WorkloadKind { 0: Deployment, 1: ReplicaSet, 2: DaemonSet, 3: Job, 4: CronJob }
+    Concurrency { 0: Allow, 1: Forbid, 2: Replace }
+    Verdict { 0: CompletionsReached, 1: BackoffLimitExceeded, 2: DeadlineExceeded }
     Propagation { 0: Unsaid, 1: Background, 2: Foreground, 3: Orphan }
     Progress { 0: Complete, 1: Updating, 2: TimedOut, 3: Paused }
     Role { 0: View, 1: Admin, 2: Node, 3: Server, 4: JoinServer, 5: JoinNode }
@@ -307,7 +330,13 @@ record! {
         14: node_affinity since 1, 15: pod_affinity since 1, 16: has_node_network since 1, 17: shares_processes since 1,
         18: host_aliases since 1, 19: restart since 1, 20: kept since 1, 21: node_name since 2, 22: spelling since 2,
     }
-    WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout }
+    WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout, 7: job, 8: cron }
+    JobSpec { 1: completions, 2: is_indexed, 3: backoff_limit, 4: deadline_ms, 5: ttl_ms, 6: is_suspended, 7: has_own_selector }
+    CronSpec {
+        1: schedule, 2: text, 3: concurrency, 4: starting_deadline_ms, 5: is_suspended, 6: completed_max, 7: failed_max,
+        8: job_labels, 9: job_annotations,
+    }
+    Schedule { 1: minutes, 2: hours, 3: days, 4: months, 5: weekdays, 6: is_either_day }
     Rollout { 1: rolling, 2: revision_history_max, 3: progress_deadline_ms, 4: is_paused }
     Rolling { 1: max_surge, 2: max_unavailable }
     Requirement { 1: key, 2: operator, 3: values }
@@ -367,7 +396,13 @@ record! {
     Owner { 1: api_version, 2: kind, 3: known, 4: name, 5: uid, 6: foreign_uid, 7: is_controller, 8: blocks_deletion }
     Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions }
     Stored { 1: meta, 2: body, 3: status }
-    Workload { 1: meta, 2: spec }
+    Workload { 1: meta, 2: spec, 3: run }
+    Run {
+        1: started_at_ms, 2: is_suspended, 3: suspension_at_ms, 4: succeeded, 5: completed, 6: failed, 7: failed_in_a_row,
+        8: backs_off_since_ms, 9: verdict, 10: decided_at_ms, 11: finished_at_ms, 12: scheduled_at_ms, 13: skipped_at_ms,
+        14: succeeded_at_ms,
+    }
+    IndexRange { 1: first, 2: last }
     Namespace { 1: meta }
     Set {
         1: meta, 2: spec, 3: revisions, 4: current_revision, 5: update_revision, 6: incarnations, 7: collision_count,
@@ -376,7 +411,7 @@ record! {
     Pod {
         1: meta, 2: set, 3: owner, 4: ordinal, 5: incarnation, 6: template, 7: revision, 8: service_name, 9: claims,
         10: binding, 11: status, 12: ready_at_ms, 13: is_available, 14: deletion, 15: hold, 16: unplaced,
-        17: finalizers, 18: end,
+        17: finalizers, 18: end, 19: released since 2,
     }
     PodEnd { 1: cause, 2: at_ms, 3: node }
     PodClaim { 1: volume, 2: claim }
@@ -386,7 +421,7 @@ record! {
         1: name, 2: is_running, 3: is_ready, 4: restart_count, 5: pid, 6: runs, 7: last_exit, 8: reason, 9: is_starting,
         10: was_out_of_memory, 11: exit_message since 2,
     }
-    Deletion { 1: at_ms, 2: grace_ms, 3: is_forced }
+    Deletion { 1: at_ms, 2: grace_ms, 3: is_forced, 4: is_dismissal since 2 }
     Hold { 1: since, 2: at_ms, 3: node, 4: heard_at_ms, 5: is_discounted since 2 }
     LeftBehind { 1: node, 2: at_ms }
     Unplaced { 1: node_count, 2: reasons }
@@ -431,6 +466,9 @@ record! {
         1: generation, 2: replicas, 3: ready, 4: available, 5: held, 6: updated, 7: wanted, 8: newest, 9: has_minimum,
         10: minimum_at_ms, 11: progress, 12: progress_at_ms,
     }
+    DaemonSetStatus { 1: generation, 2: desired, 3: current, 4: ready, 5: available, 6: updated, 7: misscheduled, 8: held }
+    JobStatus { 1: active, 2: ready, 3: terminating, 4: held }
+    ActiveJob { 1: name, 2: uid }
     FormerCopy { 1: pod, 2: uid, 3: node, 4: at_ms }
 }
 
@@ -438,6 +476,7 @@ variants! {
     Status {
         1: Endpoints, 2: Set(1: counts), 3: Budget(1: counts), 4: Claim(1: volume), 5: Volume(1: refusal), 6: Pod(1: surroundings),
         7: Node(1: former), 8: Deployment(1: counts), 9: ReplicaSet(1: counts), 10: Namespace(1: remains),
+        20: DaemonSet(1: counts), 21: Job(1: counts), 22: CronJob(1: active),
     }
 }
 
@@ -456,6 +495,7 @@ record! {
     AssignedPod {
         1: pod, 2: uid, 3: uid_text, 4: ordinal, 5: set, 6: address, 7: service_name, 8: labels, 9: template,
         10: volumes, 11: stop_within_ms, 12: annotations,
+        20: is_finished,
     }
     AssignedVolume {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,
@@ -467,4 +507,4 @@ record! {
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network, 9: hostname }
 }
 
-shared! { Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }
+shared! { Binding, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

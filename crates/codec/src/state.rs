@@ -47,6 +47,11 @@ const DEPLOYMENTS: u32 = 30;
 const REPLICA_SETS: u32 = 31;
 const STORED: u32 = 32;
 
+/// The same of daemon sets, jobs and cron jobs.
+const DAEMON_SETS: u32 = 40;
+const JOBS: u32 = 41;
+const CRON_JOBS: u32 = 42;
+
 /// The target size of a piece; a single object may make it larger.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 
@@ -109,6 +114,9 @@ fn encode<E>(
     state.access.write_field(ACCESS, out);
     encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
     encode_map(&state.deployments, DEPLOYMENTS, out, &mut written)?;
+    encode_map(&state.daemon_sets, DAEMON_SETS, out, &mut written)?;
+    encode_map(&state.jobs, JOBS, out, &mut written)?;
+    encode_map(&state.cron_jobs, CRON_JOBS, out, &mut written)?;
     encode_map(&state.replica_sets, REPLICA_SETS, out, &mut written)?;
     encode_map(&state.stored, STORED, out, &mut written)?;
     encode_map(&state.configs, 14, out, &mut written)?;
@@ -223,6 +231,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut servers, mut founders, mut last_server) = (None, None, None);
     let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
+    let (mut daemon_sets, mut jobs, mut cron_jobs) = (None, None, None);
     let (mut deployments, mut replica_sets, mut stored) = (None, None, None);
     while let Some((number, wire)) = input.key()? {
         match number {
@@ -253,6 +262,9 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
             NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
             DEPLOYMENTS => Field::read_field(&mut deployments, wire, &mut input)?,
+            DAEMON_SETS => Field::read_field(&mut daemon_sets, wire, &mut input)?,
+            JOBS => Field::read_field(&mut jobs, wire, &mut input)?,
+            CRON_JOBS => Field::read_field(&mut cron_jobs, wire, &mut input)?,
             REPLICA_SETS => Field::read_field(&mut replica_sets, wire, &mut input)?,
             STORED => Field::read_field(&mut stored, wire, &mut input)?,
             _ => input.unknown("State", number, wire)?,
@@ -283,6 +295,9 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.access = Field::finish(access)?;
     state.namespaces = Field::finish(namespaces)?;
     state.deployments = Field::finish(deployments)?;
+    state.daemon_sets = Field::finish(daemon_sets)?;
+    state.jobs = Field::finish(jobs)?;
+    state.cron_jobs = Field::finish(cron_jobs)?;
     state.replica_sets = Field::finish(replica_sets)?;
     state.stored = Field::finish(stored)?;
     Ok(state)

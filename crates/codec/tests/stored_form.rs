@@ -224,6 +224,8 @@ fn a_snapshot_has_notes_and_the_other_fields_of_level_2() {
     let mut state = state_at_level(EventLevel(2));
     assert_eq!(encode_with_level(&state).1, EventLevel(2));
     samples::notes().iter().chain(&samples::owners::additions()).for_each(|event| state.apply(event));
+    samples::jobs::events().iter().for_each(|event| state.apply(event));
+    assert!(!state.daemon_sets.is_empty() && !state.jobs.is_empty() && !state.cron_jobs.is_empty());
     assert!(!state.deployments.is_empty() && !state.replica_sets.is_empty() && !state.stored.is_empty());
     let back: State = decode_state(&encode(&state), EventLevel(2)).unwrap();
     assert_eq!(format!("{state:#?}"), format!("{back:#?}"));

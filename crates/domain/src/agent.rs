@@ -182,11 +182,20 @@ pub struct AssignedPod {
     pub volumes: Vec<AssignedVolume>,
     /// `Some`: it is to stop, within this time.
     pub stop_within_ms: Option<u64>,
+    /// The pod has finished: nothing of it may start, and the node is to keep only its logs.
+    pub is_finished: bool,
     /// The pod's own annotations.
     pub annotations: crate::spec::Labels,
 }
 
 impl AssignedPod {
+    /// Whether a job has made it.
+    #[must_use]
+    pub fn is_of_job(&self) -> bool {
+        self.template.restart != crate::spec::RestartPolicy::Always
+            && self.template.labels.contains_key(&crate::job::LABEL_JOB_NAME.into())
+    }
+
     /// Its host name.
     #[must_use]
     pub fn hostname(&self) -> &str {

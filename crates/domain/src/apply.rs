@@ -4,6 +4,7 @@
 mod access;
 mod cluster;
 mod extra;
+mod job;
 mod notes;
 mod roll_call;
 mod stored;
@@ -21,6 +22,7 @@ use crate::object::{
 use crate::spec::{Labels, NamedClaim, SetSpec, Template};
 use crate::state::{PodKeys, State};
 use crate::status::NOTED_SINCE;
+use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
 use std::sync::{Arc, LazyLock};
 pub(crate) use stored::namespace_labels;
@@ -93,6 +95,10 @@ impl State {
             | Event::BarePodCreated { .. }
             | Event::OwnedPodCreated { .. }
             | Event::PodDiscounted { .. }
+            | Event::JobPodCreated { .. }
+            | Event::DaemonPodCreated { .. }
+            | Event::PodDismissed { .. }
+            | Event::PodReleased { .. }
             | Event::PodBound { .. }
             | Event::PodUnplaced { .. }
             | Event::PodReported { .. }
@@ -148,6 +154,7 @@ impl State {
             Event::WorkloadApplied { .. }
             | Event::WorkloadAnnotated { .. }
             | Event::ReplicaSetScaled { .. }
+            | Event::RunAdvanced { .. }
             | Event::WorkloadRemoved { .. } => self.apply_workload(event),
             Event::StoredApplied { .. }
             | Event::StoredRemoved { .. }
@@ -245,7 +252,15 @@ impl State {
     fn apply_pod(&mut self, event: &Event) {
         match event {
             Event::BarePodCreated { pod, template } => self.create_bare_pod(pod, template, None),
-            Event::OwnedPodCreated { pod, owner } => self.create_owned_pod(pod, owner),
+            Event::OwnedPodCreated { pod, owner } => self.create_pod_of(WorkloadKind::ReplicaSet, pod, owner, |_| {}),
+            Event::JobPodCreated { pod, job, index } => self.create_job_pod(pod, job, *index),
+            Event::DaemonPodCreated { pod, owner, node, revision } => {
+                self.create_daemon_pod(pod, owner, node, revision)
+            }
+            Event::PodDismissed { pod, uid } => self.pod_mut(pod, Some(*uid), |p, _| {
+                p.deletion.iter_mut().for_each(|deletion| Arc::make_mut(deletion).is_dismissal = true);
+            }),
+            Event::PodReleased { pod, uid } => self.release_pod(pod, *uid),
             Event::PodDiscounted { pod, uid } => self.pod_mut(pod, Some(*uid), |p, _| {
                 p.hold.iter_mut().for_each(|hold| Arc::make_mut(hold).is_discounted = true);
             }),
@@ -257,28 +272,15 @@ impl State {
             Event::PodBecameUnavailable { pod, uid } => self.pod_mut(pod, Some(*uid), |p, _| p.is_available = false),
             Event::PodDeletionRequested { pod, uid, grace_ms, is_forced } => {
                 self.pod_mut(pod, Some(*uid), |p, at_ms| {
-                    let since = p.deletion.as_ref().map_or(at_ms, |d| d.at_ms);
-                    let deletion = Deletion { at_ms: since, grace_ms: *grace_ms, is_forced: *is_forced };
-                    p.deletion = Some(Arc::new(deletion));
+                    let former = p.deletion.as_deref().cloned().unwrap_or(Deletion { at_ms, ..Deletion::default() });
+                    p.deletion = Some(Arc::new(Deletion { grace_ms: *grace_ms, is_forced: *is_forced, ..former }));
                 });
             }
             Event::PodRemoved { pod, uid, cause } => {
                 self.note_left_behind(pod, *uid, cause);
                 self.remove_pod(pod, *uid);
             }
-            Event::PodHeld { pod, uid, node, heard_at_ms } => {
-                let since = self.revision;
-                self.pod_mut(pod, Some(*uid), |p, at_ms| {
-                    p.hold = Some(Arc::new(Hold {
-                        since,
-                        at_ms,
-                        node: node.clone(),
-                        heard_at_ms: *heard_at_ms,
-                        is_discounted: false,
-                    }));
-                    p.is_available = false;
-                });
-            }
+            Event::PodHeld { pod, uid, node, heard_at_ms } => self.hold_pod(pod, *uid, node, *heard_at_ms),
             Event::PodResumed { pod, uid } => {
                 let is_outdated = self.event_level < UNREADY_TIMES_SINCE;
                 self.pod_mut(pod, Some(*uid), |p, at_ms| {
@@ -429,6 +431,20 @@ impl State {
         }
     }
 
+    fn hold_pod(&mut self, key: &Key, uid: Uid, node: &NodeName, heard_at_ms: u64) {
+        let since = self.revision;
+        self.pod_mut(key, Some(uid), |p, at_ms| {
+            p.hold = Some(Arc::new(Hold { since, at_ms, node: node.clone(), heard_at_ms, is_discounted: false }));
+            p.is_available = false;
+        });
+    }
+
+    fn release_pod(&mut self, key: &Key, uid: Uid) {
+        let Some(pod) = self.pod(key, uid).filter(|pod| pod.binding.is_some()).cloned() else { return };
+        self.release_resources(&pod);
+        self.pod_mut(key, Some(uid), |p, _| (p.released, p.hold) = (p.binding.take().map(Arc::new), None));
+    }
+
     fn end_pod(&mut self, key: &Key, uid: Uid, cause: &RemovalCause) {
         let Some(pod) = self.pod(key, uid).cloned() else { return };
         self.release_resources(&pod);
@@ -437,7 +453,8 @@ impl State {
             if p.status.is_ready && has_unready_times {
                 p.ready_at_ms = p.hold.as_ref().map_or(at_ms, |hold| hold.at_ms);
             }
-            let node = p.binding.take().map(|binding| binding.node);
+            let node = p.last_binding().map(|binding| binding.node.clone());
+            (p.binding, p.released) = (None, None);
             p.end = Some(Arc::new(PodEnd { cause: cause.clone(), at_ms, node }));
             p.deletion.get_or_insert_with(|| Arc::new(Deletion { at_ms, ..Deletion::default() }));
             (p.hold, p.is_available, p.status.is_ready) = (None, false, false);

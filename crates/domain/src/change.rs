@@ -150,7 +150,10 @@ fn places(state: &State, event: &Event, mut name: impl FnMut(Place, bool)) {
     match event {
         Event::PodCreated { set, .. } => name(Place::Object(Store::Sets, set.clone()), false),
         Event::PodBound { node, .. } => name(Place::node(node), false),
-        Event::PodAdopted { pod, .. } | Event::PodRemoved { pod, .. } | Event::PodEnded { pod, .. } => {
+        Event::PodAdopted { pod, .. }
+        | Event::PodReleased { pod, .. }
+        | Event::PodRemoved { pod, .. }
+        | Event::PodEnded { pod, .. } => {
             // A pod that the state lacks was made and bound in this batch, whose events name its set and its node.
             if let Some(record) = state.pods.get(pod) {
                 name(Place::Object(Store::Sets, record.set_key(pod)), false);
@@ -218,6 +221,9 @@ pub(crate) const fn store_of(kind: ObjectKind) -> Option<Store> {
         ObjectKind::Namespace => Store::Namespaces,
         ObjectKind::Deployment => Store::Workloads(WorkloadKind::Deployment),
         ObjectKind::ReplicaSet => Store::Workloads(WorkloadKind::ReplicaSet),
+        ObjectKind::CronJob => Store::Workloads(WorkloadKind::CronJob),
+        ObjectKind::DaemonSet => Store::Workloads(WorkloadKind::DaemonSet),
+        ObjectKind::Job => Store::Workloads(WorkloadKind::Job),
         ObjectKind::Stored(kind) => Store::Stored(kind),
         ObjectKind::Node => Store::Nodes,
         ObjectKind::PersistentVolume => Store::Volumes,

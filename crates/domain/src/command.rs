@@ -172,6 +172,8 @@ pub struct PodReport {
     pub is_gone: bool,
     /// Of its volumes that grow, those that have grown.
     pub grown: Vec<VolumeSize>,
+    /// It has finished, and nothing but its logs is left on the node. The rest of such a report says nothing.
+    pub is_released: bool,
 }
 
 /// How large a volume's file system was made.

@@ -12,6 +12,7 @@ use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, Share, TURNS, Turn};
 use crate::plan::{self, Awaited, Dirty};
 use crate::roll_call::ROLL_CALLS_SINCE;
 use crate::state::State;
+use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
 use std::collections::BTreeMap;
 
@@ -130,6 +131,8 @@ impl Draft {
                 self.time_passed_at_ms = at_ms;
                 self.dirty.pods.extend(self.state.ready_unavailable().cloned());
                 self.dirty.sets.extend(self.state.sets_with_stuck_pods());
+                self.dirty.jobs.extend(plan::due::workloads(&self.state, WorkloadKind::Job).cloned());
+                self.dirty.cron_jobs.extend(plan::due::workloads(&self.state, WorkloadKind::CronJob).cloned());
                 let due = plan::due::timed(&self.state).filter(|(at_ms, _)| *at_ms <= self.state.at_ms);
                 self.record_all(due.map(|(_, event)| event).collect());
             }

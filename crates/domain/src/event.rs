@@ -9,6 +9,7 @@ use crate::id::{
     BootId, ClassName, Fence, Incarnation, Key, MachineId, Name, NodeName, Ordinal, RequestId, Revision, RevisionName,
     ServerId, Uid, VolumeName,
 };
+use crate::job::Step;
 use crate::level::EventLevel;
 use crate::lookup::{ACCOUNT, DEFAULT_ACCOUNT};
 use crate::object::{PodClaim, PodStatus, Unplaced};
@@ -110,6 +111,14 @@ pub enum Event {
     OwnedPodCreated { pod: Key, owner: Name },
     /// It stays held, and its replica set no longer counts it, so another pod starts beside it.
     PodDiscounted { pod: Key, uid: Uid },
+    /// A job made a pod of its template.
+    JobPodCreated { pod: Key, job: Name, index: Option<u32> },
+    /// A daemon set made the pod for a node. `revision` is the label of its template.
+    DaemonPodCreated { pod: Key, owner: Name, node: NodeName, revision: Name },
+    /// Its job has asked it to stop, and does not count its end as a failure.
+    PodDismissed { pod: Key, uid: Uid },
+    /// It has finished, and its agent has kept only its logs. It has no place on the node any more, and cannot be held.
+    PodReleased { pod: Key, uid: Uid },
     /// A node was chosen.
     PodBound { pod: Key, node: NodeName, address: u32 },
     /// No node fits now.
@@ -195,13 +204,15 @@ pub enum Event {
     /// A config map or a secret is gone.
     ConfigRemoved { kind: ConfigKind, config: Key },
 
-    /// A deployment or a replica set was made or changed.
+    /// A workload was made or changed.
     WorkloadApplied { kind: WorkloadKind, workload: Key, labels: Labels, annotations: Labels, spec: WorkloadSpec },
     /// Only its annotations changed.
     WorkloadAnnotated { kind: WorkloadKind, workload: Key, annotations: Labels },
     /// A deployment that wants `desired` pods, and may have `total_max`, scaled one of its replica sets.
     ReplicaSetScaled { set: Key, replicas: u32, desired: u32, total_max: u32, deployment: Name, deployment_uid: Uid },
-    /// A deployment or a replica set is gone.
+    /// A job or a cron job took a step.
+    RunAdvanced { kind: WorkloadKind, workload: Key, step: Step },
+    /// A workload is gone.
     WorkloadRemoved { kind: WorkloadKind, workload: Key },
     /// An object of a stored kind was made or changed.
     StoredApplied { kind: StoredKind, object: Key, labels: Labels, annotations: Labels, body: Blob, status: Blob },
@@ -434,6 +445,10 @@ impl Event {
             Self::BarePodCreated { pod, .. }
             | Self::OwnedPodCreated { pod, .. }
             | Self::PodDiscounted { pod, .. }
+            | Self::JobPodCreated { pod, .. }
+            | Self::DaemonPodCreated { pod, .. }
+            | Self::PodDismissed { pod, .. }
+            | Self::PodReleased { pod, .. }
             | Self::PodBound { pod, .. }
             | Self::PodUnplaced { pod, .. }
             | Self::PodReported { pod, .. }
@@ -497,6 +512,7 @@ impl Event {
             }
             Self::WorkloadApplied { kind, workload, .. }
             | Self::WorkloadAnnotated { kind, workload, .. }
+            | Self::RunAdvanced { kind, workload, .. }
             | Self::WorkloadRemoved { kind, workload } => (kind.kind(), workload.clone()),
             Self::ReplicaSetScaled { set, .. } => (Kind::ReplicaSet, set.clone()),
             Self::StoredApplied { kind, object, .. } | Self::StoredRemoved { kind, object } => {

@@ -62,11 +62,14 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// The reference that a planner of the group `apps` gives to the objects that it makes.
+    /// The reference that a planner gives to the objects that it makes.
     #[must_use]
     pub fn controller(kind: ObjectKind, name: &Name, uid: Uid) -> Self {
         Self {
-            api_version: arcstr::literal!("apps/v1").into(),
+            api_version: match kind {
+                ObjectKind::CronJob | ObjectKind::Job => arcstr::literal!("batch/v1").into(),
+                _ => arcstr::literal!("apps/v1").into(),
+            },
             kind: kind.as_str().into(),
             known: Some(kind),
             name: name.clone(),

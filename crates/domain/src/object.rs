@@ -10,7 +10,8 @@ use crate::id::{
 };
 use crate::small_map::SmallMap;
 use crate::spec::{
-    BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, Template, VolumeSpec,
+    BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, RestartPolicy, ServiceSpec, SetSpec, Taint, Template,
+    VolumeSpec,
 };
 use crate::status::Noted;
 use imbl::OrdMap;
@@ -150,13 +151,27 @@ pub struct Pod {
     pub finalizers: Vec<Name>,
     /// Set when nothing of it is left, and its finalizers keep its object and its name.
     pub end: Option<Arc<PodEnd>>,
+    /// The binding that it had until it was released. It has finished, and that node keeps only its logs.
+    pub released: Option<Arc<Binding>>,
 }
 
 impl Pod {
-    /// Whether no stateful set has made it, but a user or a replica set.
+    /// Whether no stateful set has made it, but a user or a workload.
     #[must_use]
     pub fn is_bare(&self) -> bool {
         self.set.as_str().is_empty()
+    }
+
+    /// Whether it has run to its end. Other pods that have ended are deleted and replaced.
+    #[must_use]
+    pub fn has_finished(&self) -> bool {
+        self.template.restart != RestartPolicy::Always && matches!(self.status.phase, Phase::Succeeded | Phase::Failed)
+    }
+
+    /// Its binding, also after it was released.
+    #[must_use]
+    pub fn last_binding(&self) -> Option<&Binding> {
+        self.binding.as_ref().or(self.released.as_deref())
     }
 
     /// Running, ready and not held.
@@ -189,16 +204,17 @@ impl Pod {
         own.map_or_else(|| self.service_name.clone(), Name::new)
     }
 
-    /// Whether it has been ready, and is not now, though its node is reachable and nobody deletes it.
+    /// Whether it has been ready, and is not now, though it has a reachable node and nobody deletes it.
     #[must_use]
     pub fn is_failing(&self) -> bool {
-        0 < self.ready_at_ms && !self.is_ready() && self.hold.is_none() && self.deletion.is_none()
+        let stays = self.hold.is_none() && self.deletion.is_none() && self.released.is_none();
+        0 < self.ready_at_ms && !self.is_ready() && stays
     }
 
     /// Since when it is not ready, if it is not: since its readiness ended, or since it got its node.
     #[must_use]
     pub fn unready_since_ms(&self) -> u64 {
-        let placed_at_ms = self.binding.as_ref().map_or(self.meta.created_at_ms, |binding| binding.at_ms);
+        let placed_at_ms = self.last_binding().map_or(self.meta.created_at_ms, |binding| binding.at_ms);
         self.ready_at_ms.max(placed_at_ms)
     }
 
@@ -333,6 +349,8 @@ pub struct Deletion {
     pub grace_ms: u64,
     /// Asked for by force: an exit as soon as its node is unreachable.
     pub is_forced: bool,
+    /// Whether its job needs it no more, so that its end is no failure.
+    pub is_dismissal: bool,
 }
 
 /// The end of a pod: no process of it is left on any node, or a person has asserted that.

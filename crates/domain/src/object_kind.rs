@@ -62,8 +62,14 @@ object_kinds! {
         Cluster "cluster" false,
         /// A config map.
         ConfigMap "configmap" true,
+        /// A schedule of jobs.
+        CronJob "cronjob" true,
+        /// One pod on each node.
+        DaemonSet "daemonset" true,
         /// A series of replica sets, one for each template.
         Deployment "deployment" true,
+        /// Pods that run to their end.
+        Job "job" true,
         /// A namespace.
         Namespace "namespace" false,
         /// A machine that runs an agent.

@@ -38,7 +38,7 @@ pub enum Store {
     Budgets,
     /// [`State::namespaces`].
     Namespaces,
-    /// [`State::deployments`] or [`State::replica_sets`].
+    /// [`State::workloads`].
     Workloads(WorkloadKind),
     /// [`State::stored`].
     Stored(StoredKind),
@@ -84,7 +84,7 @@ pub enum Value {
     Budget(Arc<Budget>),
     /// A namespace.
     Namespace(Arc<Namespace>),
-    /// A deployment or a replica set.
+    /// A workload.
     Workload(WorkloadKind, Arc<Workload>),
     /// An object of a stored kind.
     Stored(StoredKind, Arc<Stored>),

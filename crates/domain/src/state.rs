@@ -12,9 +12,12 @@ use crate::object_kind::{ObjectKind, StoredKind};
 use crate::requests::Requests;
 use crate::roll_call::Past;
 use crate::status::Progress;
-use crate::workload::Workload;
+use crate::workload::{Workload, WorkloadKind};
 use imbl::{OrdMap, OrdSet};
 use std::sync::Arc;
+
+/// Older servers let a pod that has finished keep its place.
+const RELEASED_SINCE: EventLevel = EventLevel(2);
 
 /// The state.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +52,12 @@ pub struct State {
     pub deployments: OrdMap<Key, Arc<Workload>>,
     /// Replica sets.
     pub replica_sets: OrdMap<Key, Arc<Workload>>,
+    /// Daemon sets.
+    pub daemon_sets: OrdMap<Key, Arc<Workload>>,
+    /// Jobs.
+    pub jobs: OrdMap<Key, Arc<Workload>>,
+    /// Cron jobs.
+    pub cron_jobs: OrdMap<Key, Arc<Workload>>,
     /// The objects of all stored kinds.
     pub stored: OrdMap<(StoredKind, Key), Arc<Stored>>,
     /// Nodes.
@@ -78,11 +87,13 @@ pub struct State {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub(crate) pods_by_node: OrdMap<NodeName, OrdSet<Key>>,
+    /// The released pods, by the nodes that have their logs.
+    pub(crate) released_by_node: OrdMap<NodeName, OrdSet<Key>>,
     pub(crate) pods_by_set: OrdMap<Key, OrdSet<Key>>,
     /// Pairs of a claim and a pod that uses it. Hardly any claim has more than one pod.
     pub(crate) pods_by_claim: OrdSet<(Key, Key)>,
     pub(crate) pods_by_config: OrdMap<(ConfigKind, Key), OrdSet<Key>>,
-    /// Pods without a node.
+    /// Pods without a node, except for released ones.
     pub(crate) unplaced: OrdSet<Key>,
     /// Those of them with a required term about the zones of other pods.
     pub(crate) zone_bound: OrdSet<Key>,
@@ -112,6 +123,8 @@ pub(crate) struct Index {
     pub(crate) counted_held: OrdSet<Key>,
     /// Deployments whose rollouts are under way, and within their deadlines.
     pub(crate) updating: OrdSet<Key>,
+    /// The jobs and cron jobs that wait for a time, the earliest first.
+    pub(crate) timers: OrdSet<(u64, WorkloadKind, Key)>,
     /// The size of the JSON of all stored objects.
     pub(crate) stored_bytes: u64,
 }
@@ -123,6 +136,7 @@ pub(crate) struct PodKeys {
     group: Name,
     revision: RevisionName,
     node: Option<(NodeName, u32)>,
+    released_on: Option<NodeName>,
     is_ready_unavailable: bool,
     is_failing: bool,
     is_zone_bound: bool,
@@ -136,6 +150,7 @@ impl PodKeys {
             group: pod.group().clone(),
             revision: pod.revision.clone(),
             node: pod.binding.as_ref().map(|binding| (binding.node.clone(), binding.address)),
+            released_on: pod.released.as_ref().map(|binding| binding.node.clone()),
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),
             is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none()),
@@ -223,6 +238,21 @@ impl State {
     /// The pods bound to a node, in key order.
     pub fn pods_on<'a>(&'a self, node: &NodeName) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
         self.index.pods_by_node.get(node).into_iter().flatten().filter_map(|key| self.pods.get_key_value(key))
+    }
+
+    /// The released pods whose logs a node has, in key order.
+    pub fn released_on<'a>(&'a self, node: &NodeName) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
+        self.index.released_by_node.get(node).into_iter().flatten().filter_map(|key| self.pods.get_key_value(key))
+    }
+
+    /// The pods of which a node has anything: the bound ones, then the released ones.
+    pub(crate) fn pods_kept_by<'a>(&'a self, node: &NodeName) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
+        self.pods_on(node).chain(self.released_on(node))
+    }
+
+    /// Whether a pod has finished, in a cluster whose servers all know how to release it. Its status is then final.
+    pub(crate) fn is_finished(&self, pod: &Pod) -> bool {
+        RELEASED_SINCE <= self.event_level && pod.has_finished()
     }
 
     /// The pods whose names belong to this set, with any owner, in key order.
@@ -381,6 +411,11 @@ impl State {
         let updating =
             self.deployments.iter().filter(|(_, deployment)| deployment.noted().progress == Progress::Updating);
         self.index.updating = updating.map(|(key, _)| key.clone()).collect();
+        for kind in [WorkloadKind::Job, WorkloadKind::CronJob] {
+            let timers =
+                self.workloads(kind).iter().filter_map(|(key, one)| Some((one.due_at_ms(kind)?, kind, key.clone())));
+            self.index.timers.extend(timers.collect::<Vec<_>>());
+        }
         self.index.stored_bytes = self.stored.values().map(|stored| stored.size_bytes()).sum();
         for (key, claim) in &self.claims {
             if claim.volume.is_none() {
@@ -462,13 +497,14 @@ impl Index {
     fn add_pod_keys(&mut self, key: &Key, keys: &PodKeys) {
         let set = Key { namespace: key.namespace.clone(), name: keys.set.clone() };
         count_add(&mut self.revisions, &set, &keys.revision);
-        match &keys.node {
-            Some((node, address)) => {
+        match (&keys.node, &keys.released_on) {
+            (None, Some(node)) => index_add(&mut self.released_by_node, node, key),
+            (Some((node, address)), _) => {
                 index_add(&mut self.pods_by_node, node, key);
                 self.addresses.insert(*address);
                 count_add(&mut self.siblings, &Key { name: keys.group.clone(), ..set }, node);
             }
-            None => {
+            (None, None) => {
                 self.unplaced.insert(key.clone());
                 if keys.is_zone_bound {
                     self.zone_bound.insert(key.clone());
@@ -492,13 +528,14 @@ impl Index {
     fn drop_pod_keys(&mut self, key: &Key, keys: &PodKeys) {
         let set = Key { namespace: key.namespace.clone(), name: keys.set.clone() };
         count_drop(&mut self.revisions, &set, &keys.revision);
-        match &keys.node {
-            Some((node, address)) => {
+        match (&keys.node, &keys.released_on) {
+            (None, Some(node)) => index_drop(&mut self.released_by_node, node, key),
+            (Some((node, address)), _) => {
                 index_drop(&mut self.pods_by_node, node, key);
                 self.addresses.remove(address);
                 count_drop(&mut self.siblings, &Key { name: keys.group.clone(), ..set }, node);
             }
-            None => {
+            (None, None) => {
                 self.unplaced.remove(key);
                 self.zone_bound.remove(key);
             }

@@ -1,6 +1,8 @@
 //! The part of an object's status that follows from other objects. The record of the object has a copy of it, and each change of that
 //! is an event. So an object can be shown from its record alone, and one version of it has one content.
 
+mod daemon_set;
+mod job;
 mod workload;
 
 use crate::budget::{BudgetState, budget_state};
@@ -12,6 +14,8 @@ use crate::spec::AccessModes;
 use crate::state::State;
 use crate::why::storage_refusal;
 use crate::workload::Workload;
+pub use daemon_set::DaemonSetStatus;
+pub use job::{ActiveJob, JobStatus};
 use mutants::{Mutant, is_on};
 pub use workload::{Progress, WorkloadStatus};
 
@@ -54,6 +58,12 @@ pub enum Status {
     ReplicaSet(WorkloadStatus),
     /// Of a namespace that is being deleted.
     Namespace(Remains),
+    /// Of a daemon set.
+    DaemonSet(DaemonSetStatus),
+    /// Of a job.
+    Job(JobStatus),
+    /// Of a cron job.
+    CronJob(Vec<ActiveJob>),
 }
 
 /// What keeps a namespace.
@@ -134,6 +144,9 @@ impl Status {
             Self::Deployment(_) => ObjectKind::Deployment,
             Self::ReplicaSet(_) => ObjectKind::ReplicaSet,
             Self::Namespace(_) => ObjectKind::Namespace,
+            Self::CronJob(_) => ObjectKind::CronJob,
+            Self::DaemonSet(_) => ObjectKind::DaemonSet,
+            Self::Job(_) => ObjectKind::Job,
         }
     }
 }
@@ -247,6 +260,18 @@ impl State {
             ObjectKind::ReplicaSet => {
                 let set = self.replica_sets.get(key)?;
                 changed(WorkloadStatus::of_replica_set(self, key, set), &set.noted(), Status::ReplicaSet)
+            }
+            ObjectKind::DaemonSet => {
+                let set = self.daemon_sets.get(key)?;
+                changed(DaemonSetStatus::of(self, key, set), &set.noted_of_daemon_set(), Status::DaemonSet)
+            }
+            ObjectKind::Job => {
+                let job = self.jobs.get(key)?;
+                changed(JobStatus::of(self, key, job), &job.noted_of_job(), Status::Job)
+            }
+            ObjectKind::CronJob => {
+                let cron = self.cron_jobs.get(key)?;
+                changed(ActiveJob::all_of(self, key, cron), &cron.noted_jobs(), Status::CronJob)
             }
             ObjectKind::Namespace => {
                 let namespace = self.namespaces.get(&key.name).filter(|namespace| namespace.meta.is_deleting())?;

@@ -23,6 +23,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::PodHeld { uid, .. }
         | Event::PodResumed { uid, .. }
         | Event::PodDiscounted { uid, .. }
+        | Event::PodDismissed { uid, .. }
+        | Event::PodReleased { uid, .. }
         | Event::PodOrphaned { uid, .. }
         | Event::PodAdopted { uid, .. }
         | Event::PodMarked { uid, .. }
@@ -36,6 +38,8 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::NamespaceCreated { .. }
         | Event::AccountCreated { .. }
         | Event::OwnedPodCreated { .. }
+        | Event::JobPodCreated { .. }
+        | Event::DaemonPodCreated { .. }
         | Event::VolumeCreated { .. } => Some(Uid(revision.0)),
         Event::SetUpdated { set, .. }
         | Event::SetScaled { set, .. }
@@ -88,6 +92,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::WorkloadApplied { .. }
         | Event::WorkloadAnnotated { .. }
         | Event::ReplicaSetScaled { .. }
+        | Event::RunAdvanced { .. }
         | Event::WorkloadRemoved { .. }
         | Event::StoredApplied { .. }
         | Event::StoredRemoved { .. }

@@ -2,7 +2,9 @@
 //! commands that end it. Never decides anything: it reads the state as everybody else does.
 
 mod claim;
+mod daemon_set;
 mod deletion;
+mod job;
 mod node;
 mod pod;
 mod problems;
@@ -135,6 +137,9 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         _ if state.meta(kind, key).is_some_and(|meta| meta.is_deleting()) => Some(deletion::explain(state, kind, key)),
         ObjectKind::Deployment => Some(workload::explain_deployment(state, key, state.deployments.get(key)?)),
         ObjectKind::ReplicaSet => Some(workload::explain_replica_set(state, key, state.replica_sets.get(key)?)),
+        ObjectKind::DaemonSet => Some(daemon_set::explain(state, key, state.daemon_sets.get(key)?)),
+        ObjectKind::Job => Some(job::explain_job(state, key, state.jobs.get(key)?)),
+        ObjectKind::CronJob => Some(job::explain_cron_job(state, key, state.cron_jobs.get(key)?)),
         ObjectKind::Pod => match state.pods.get(key) {
             Some(pod) => Some(pod::with_former_copies(state, key, pod, pod::explain(state, key, pod))),
             None => set::explain_owed_pod(state, key),

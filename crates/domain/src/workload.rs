@@ -1,8 +1,10 @@
-//! Deployments and replica sets: pods without identities. A held one stays held like any other, but if it has no claims, another pod
-//! may start beside it.
+//! The record of all kinds that make pods without identities, and the rules of deployments and replica sets. A held pod of theirs stays
+//! held like any other, but if it has no claims, another pod may start beside it.
 
 use crate::affinity::Requirement;
+use crate::cron::CronSpec;
 use crate::id::{Key, Name, Uid};
+use crate::job::{JobSpec, Run};
 use crate::object::{Meta, Pod};
 use crate::object_kind::ObjectKind;
 use crate::plan::stateful_set::is_over;
@@ -21,7 +23,7 @@ pub const ANNOTATION_DESIRED: &str = "deployment.kubernetes.io/desired-replicas"
 /// The same with the surge.
 pub const ANNOTATION_MAX: &str = "deployment.kubernetes.io/max-replicas";
 
-/// Which of the two kinds.
+/// The kinds that have a [`Workload`] as their record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WorkloadKind {
     /// It makes replica sets.
@@ -29,6 +31,12 @@ pub enum WorkloadKind {
     Deployment,
     /// It makes pods.
     ReplicaSet,
+    /// It makes a pod for each node.
+    DaemonSet,
+    /// It makes pods until enough have succeeded.
+    Job,
+    /// It makes jobs.
+    CronJob,
 }
 
 impl WorkloadKind {
@@ -38,23 +46,28 @@ impl WorkloadKind {
         match self {
             Self::Deployment => ObjectKind::Deployment,
             Self::ReplicaSet => ObjectKind::ReplicaSet,
+            Self::DaemonSet => ObjectKind::DaemonSet,
+            Self::Job => ObjectKind::Job,
+            Self::CronJob => ObjectKind::CronJob,
         }
     }
 }
 
-/// A deployment or a replica set.
+/// An object of one of these kinds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Workload {
     /// Identity and labels.
     pub meta: Meta,
     /// The wanted properties.
     pub spec: WorkloadSpec,
+    /// Only for a job or a cron job.
+    pub run: Run,
 }
 
-/// The spec of both kinds.
+/// The spec of all these kinds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WorkloadSpec {
-    /// The wanted number of pods.
+    /// The wanted number of pods; for a job, how many may run at a time.
     pub replicas: u32,
     /// The labels of the objects that it manages.
     pub selector: Labels,
@@ -64,14 +77,18 @@ pub struct WorkloadSpec {
     pub template: Arc<Template>,
     /// How long a pod must be ready to count as available.
     pub min_ready_ms: u64,
-    /// Only for a deployment.
+    /// Only for a deployment or a daemon set.
     pub rollout: Rollout,
+    /// Only for a job or a cron job.
+    pub job: JobSpec,
+    /// Only for a cron job.
+    pub cron: CronSpec,
 }
 
-/// How a deployment changes from one template to the next.
+/// How a deployment or a daemon set changes from one template to the next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rollout {
-    /// `None` is `Recreate`: all old pods are gone before a new one is made.
+    /// `None` is `Recreate`: all old pods are gone before a new one is made. For a daemon set it is `OnDelete`.
     pub rolling: Option<Rolling>,
     /// How many replica sets without pods are kept.
     pub revision_history_max: u32,
@@ -182,12 +199,15 @@ pub struct Census {
 }
 
 impl State {
-    /// The objects of one of the two kinds.
+    /// The objects of one of these kinds.
     #[must_use]
     pub const fn workloads(&self, kind: WorkloadKind) -> &OrdMap<Key, Arc<Workload>> {
         match kind {
             WorkloadKind::Deployment => &self.deployments,
             WorkloadKind::ReplicaSet => &self.replica_sets,
+            WorkloadKind::DaemonSet => &self.daemon_sets,
+            WorkloadKind::Job => &self.jobs,
+            WorkloadKind::CronJob => &self.cron_jobs,
         }
     }
 
@@ -213,7 +233,7 @@ impl State {
     }
 
     /// The objects in a map that a workload manages.
-    fn managed<'a, T>(
+    pub(crate) fn managed<'a, T>(
         &'a self,
         (own_kind, key, uid): (ObjectKind, &'a Key, Uid),
         (kind, map): (ObjectKind, &'a OrdMap<Key, Arc<T>>),
@@ -232,7 +252,17 @@ impl State {
         key: &'a Key,
         set: &Workload,
     ) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> + use<'a> {
-        self.managed((ObjectKind::ReplicaSet, key, set.meta.uid), (ObjectKind::Pod, &self.pods), |pod| &pod.meta)
+        self.pods_managed_by(WorkloadKind::ReplicaSet, key, set)
+    }
+
+    /// The pods of a workload of this kind, in key order.
+    pub fn pods_managed_by<'a>(
+        &'a self,
+        kind: WorkloadKind,
+        key: &'a Key,
+        workload: &Workload,
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> + use<'a> {
+        self.managed((kind.kind(), key, workload.meta.uid), (ObjectKind::Pod, &self.pods), |pod| &pod.meta)
             .filter(|(_, pod)| pod.is_bare())
     }
 
@@ -249,7 +279,8 @@ impl State {
     /// How long a pod must be ready to be available.
     #[must_use]
     pub fn min_ready_ms(&self, key: &Key, pod: &Pod) -> u64 {
-        match self.replica_set_of(key, pod) {
+        let daemon_set = || self.controller_of(WorkloadKind::DaemonSet, key, &pod.meta).filter(|_| pod.is_bare());
+        match self.replica_set_of(key, pod).or_else(daemon_set) {
             Some((_, set)) => set.spec.min_ready_ms,
             None => self.sets.get(&pod.set_key(key)).map_or(0, |set| set.spec.min_ready_ms),
         }

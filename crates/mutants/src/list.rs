@@ -226,6 +226,12 @@ mutants! {
     CreatedInEndingNamespace = "created-in-ending-namespace",
     /// A replica set starts another pod beside a held one that has a claim.
     ClaimedPodReplaced = "claimed-pod-replaced",
+    /// A job starts another attempt beside a held pod.
+    HeldJobPodReplaced = "held-job-pod-replaced",
+    /// A pod of a job that is removed before it has finished is not counted.
+    CountLostWithPod = "count-lost-with-pod",
+    /// A cron job does not record the times for which it has made a job, and relies on the name of that job.
+    CronFiresTwice = "cron-fires-twice",
 }
 
 impl Mutant {

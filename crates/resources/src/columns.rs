@@ -1,5 +1,6 @@
 //! The columns that `kubectl get` prints for each kind. They are made from the JSON of an object.
 
+mod job;
 mod stored;
 
 use crate::pod::HELD;
@@ -68,6 +69,21 @@ fn columns(kind: &str) -> &'static [Column] {
             SELECTOR,
         ],
         "ReplicaSet" => &[NAME, DESIRED, CURRENT, READY_COUNT, AGE, CONTAINERS, IMAGES, SELECTOR],
+        "DaemonSet" => &[
+            NAME,
+            ("Desired", Number(|row| row.number("/status/desiredNumberScheduled"))),
+            ("Current", Number(|row| row.number("/status/currentNumberScheduled"))),
+            ("Ready", Number(|row| row.number("/status/numberReady"))),
+            ("Up-to-date", Number(|row| row.number("/status/updatedNumberScheduled"))),
+            ("Available", Number(|row| row.number("/status/numberAvailable"))),
+            ("Node Selector", Made(|row| or(pairs(row.at("/spec/template/spec/nodeSelector")), NONE))),
+            AGE,
+            CONTAINERS,
+            IMAGES,
+            SELECTOR,
+        ],
+        "Job" => job::JOB,
+        "CronJob" => job::CRON_JOB,
         "ReplicationController" => &[NAME, DESIRED, CURRENT, READY_COUNT, AGE, CONTAINERS, IMAGES, PLAIN_SELECTOR],
         "Pod" => &[
             NAME,

@@ -21,14 +21,11 @@ pub const REVIEWS: [(&str, &str, &str); 3] = [
 
 /// The kinds of Kubernetes that are not served, like the reviews, with whether they have namespaces. Discovery lists them, so that
 /// clients send their requests and show the refusal. Otherwise kubectl advises to turn its validation off.
-pub const UNSERVED: [(&str, &str, &str, bool); 7] = [
+pub const UNSERVED: [(&str, &str, &str, bool); 4] = [
     ("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "mutatingwebhookconfigurations", false),
     ("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "validatingwebhookconfigurations", false),
     ("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions", false),
     ("apiregistration.k8s.io/v1", "APIService", "apiservices", false),
-    ("apps/v1", "DaemonSet", "daemonsets", true),
-    ("batch/v1", "CronJob", "cronjobs", true),
-    ("batch/v1", "Job", "jobs", true),
 ];
 
 /// Clients keep a document of OpenAPI for ever under this text, so it changes with the kinds and their verbs.

@@ -5,6 +5,7 @@ use api::convert::{DEFAULT_NAMESPACE, sentence};
 use api::kinds::api_version_of;
 use api::time::format_ms;
 use domain::id::{Key, Revision, Uid};
+use domain::job::{Step, Verdict};
 use domain::object::{COMPLETED, CRASHING, INITIALIZING, PodStatus};
 use domain::{AppliedBatch, Event, ObjectKind, revisions_of, uid_text};
 use serde_json::{Value, json};
@@ -136,6 +137,15 @@ fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
         Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion() => (WARNING, "GivenUp"),
         Event::PodRemoved { .. } | Event::PodEnded { .. } => (NORMAL, "Removed"),
         Event::PodDiscounted { .. } => (NORMAL, "StartedBeside"),
+        Event::RunAdvanced { step, .. } => match step {
+            Step::Suspended => (NORMAL, "Suspended"),
+            Step::PodFailed { .. } => (WARNING, "PodFailed"),
+            Step::Finished { verdict: Verdict::CompletionsReached } => (NORMAL, "Completed"),
+            Step::Finished { verdict } => (WARNING, verdict.as_str()),
+            Step::Scheduled { .. } => (NORMAL, "SuccessfulCreate"),
+            Step::Skipped { .. } => (WARNING, "MissSchedule"),
+            _ => return None,
+        },
         Event::SetScaled { .. } => (NORMAL, "Scaled"),
         Event::ReplicaSetScaled { .. } => (NORMAL, "ScalingReplicaSet"),
         Event::RevisionTargeted { .. } => (NORMAL, "RolloutStarted"),

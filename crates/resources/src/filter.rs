@@ -148,6 +148,7 @@ fn selectable(resource: &Resource) -> impl Iterator<Item = &'static str> {
         Store::Services => "spec.clusterIP spec.type",
         Store::Namespaces => "status.phase",
         Store::Workloads(WorkloadKind::ReplicaSet) => "status.replicas",
+        Store::Workloads(WorkloadKind::Job) => "status.successful",
         _ => "",
     };
     fields.split_whitespace()
@@ -176,7 +177,7 @@ fn field(item: &Item, name: &str) -> String {
                 .unwrap_or_else(|| domain::DEFAULT_ACCOUNT.to_owned()),
             "spec.hostNetwork" => pod.template.has_node_network.to_string(),
             "status.phase" => pod.status.phase.as_str().to_owned(),
-            "status.podIP" | "status.podIPs" => address_text(pod.binding.as_ref().map_or(0, |binding| binding.address)),
+            "status.podIP" | "status.podIPs" => address_text(pod.last_binding().map_or(0, |binding| binding.address)),
             _ => String::new(),
         },
         (_, Some(Value::Node(node)), _) => node.is_cordoned.to_string(),
@@ -189,6 +190,7 @@ fn field(item: &Item, name: &str) -> String {
         .to_owned(),
         (_, Some(Value::Service(service)), _) if service.address == 0 => "None".to_owned(),
         (_, Some(Value::Service(service)), _) => address_text(service.address),
+        (_, Some(Value::Workload(WorkloadKind::Job, job)), _) => job.run.succeeded.to_string(),
         (_, Some(Value::Workload(_, workload)), _) => workload.noted().replicas.to_string(),
         (_, Some(Value::Namespace(namespace)), _) if namespace.meta.is_deleting() => "Terminating".to_owned(),
         (_, Some(Value::Namespace(_)), _) => "Active".to_owned(),

@@ -2,10 +2,12 @@
 //! has one content. This crate knows neither HTTP nor a clock.
 
 mod columns;
+mod daemon_set;
 pub mod discovery;
 mod endpoints;
 mod events;
 mod filter;
+mod job;
 mod json;
 mod metadata;
 mod objects;

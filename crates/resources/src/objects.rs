@@ -13,7 +13,7 @@ use domain::names::NamedService;
 use domain::object::{Budget, Claim, Namespace, Node, Set, Volume, VolumePhase};
 use domain::record::{Record, Value as Typed};
 use domain::spec::Template;
-use domain::{BudgetState, State};
+use domain::{BudgetState, ObjectKind, State};
 use schema::{Message, defaults};
 use serde_json::{Value, json};
 
@@ -50,10 +50,23 @@ pub(crate) fn meant(resource: &Resource, bare: &State, record: &Record) -> Value
     };
     (object["apiVersion"], object["kind"]) = (json!(resource.row.api_version), json!(resource.row.kind));
     defaults::fill(&mut object);
-    if matches!(record.value, Typed::Set(_) | Typed::Workload(..)) {
-        take(&mut object["spec"], "template");
-    }
+    forget_template(&mut object, &record.value);
     object
+}
+
+/// Where an object has the map with its pod template.
+pub(crate) fn template_place(kind: ObjectKind) -> &'static str {
+    if kind == ObjectKind::CronJob { "/spec/jobTemplate/spec" } else { "/spec" }
+}
+
+/// Removes the pod template from the JSON of a value that has one.
+pub(crate) fn forget_template(object: &mut Value, value: &Typed) {
+    let kind = match value {
+        Typed::Set(_) => ObjectKind::StatefulSet,
+        Typed::Workload(kind, _) => kind.kind(),
+        _ => return,
+    };
+    object.pointer_mut(template_place(kind)).into_iter().for_each(|spec| drop(take(spec, "template")));
 }
 
 /// A pod template as its typed fields give it, with defaults.
@@ -84,7 +97,7 @@ fn of_record(resource: &Resource, bare: &State, record: &Record) -> Value {
     spelling::restore(&mut object, &record.meta().extra().details.spelling);
     match &record.value {
         Typed::Set(set) => complete_set(&mut object, set),
-        Typed::Workload(kind, record) => workload::complete(&mut object, *kind, record),
+        Typed::Workload(kind, record) => workload::complete(&mut object, &bare.cluster, key, *kind, record),
         Typed::Claim(claim) => complete_claim(&mut object, claim),
         Typed::Volume(volume) => complete_volume(&mut object, volume),
         Typed::Node(node) => complete_node(&mut object, node),

@@ -21,7 +21,7 @@ pub(crate) const FORMER_COPY: &str = "FormerCopyMayRun";
 
 /// The node that a pod has, or had at its end.
 pub(crate) fn node(pod: &Pod) -> Option<&NodeName> {
-    pod.binding.as_ref().map(|binding| &binding.node).or_else(|| pod.end.as_ref()?.node.as_ref())
+    pod.last_binding().map(|binding| &binding.node).or_else(|| pod.end.as_ref()?.node.as_ref())
 }
 
 /// Why a pod is held, and the three exits.
@@ -86,7 +86,7 @@ fn add_status(status: &mut Value, pod: &Pod) {
     if !pod.status.containers.is_empty() && pod.status.phase != Phase::Failed {
         (status["reason"], status["message"]) = (Value::Null, Value::Null);
     }
-    let Some(binding) = &pod.binding else { return };
+    let Some(binding) = pod.last_binding() else { return };
     status["podIPs"] = json!([{"ip": status["podIP"]}]);
     let moved = pod.noted().host_address;
     if let Some(host) = [moved.as_str(), binding.host_address.as_str()].into_iter().find(|host| !host.is_empty()) {
@@ -126,7 +126,7 @@ fn identify(container: &mut Value, pod_uid: &str) {
 
 fn add_conditions(status: &mut Value, key: &Key, pod: &Pod) {
     let mut added = Vec::new();
-    if let Some(binding) = &pod.binding {
+    if let Some(binding) = pod.last_binding() {
         let is_done = |at: usize, is_sidecar: bool| {
             let reported = pod.status.init_containers.get(at);
             reported.is_some_and(|own| if is_sidecar { own.is_running } else { own.last_exit == Some(0) })

@@ -11,8 +11,11 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 /// The kinds that have no message of gRPC, with their plurals and their short names.
-const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 22] = [
+const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 25] = [
     (Store::Namespaces, "namespaces", &[Cow::Borrowed("ns")]),
+    (Store::Workloads(WorkloadKind::CronJob), "cronjobs", &[Cow::Borrowed("cj")]),
+    (Store::Workloads(WorkloadKind::DaemonSet), "daemonsets", &[Cow::Borrowed("ds")]),
+    (Store::Workloads(WorkloadKind::Job), "jobs", &[]),
     (Store::Workloads(WorkloadKind::Deployment), "deployments", &[Cow::Borrowed("deploy")]),
     (Store::Workloads(WorkloadKind::ReplicaSet), "replicasets", &[Cow::Borrowed("rs")]),
     (Store::Stored(StoredKind::CSIDriver), "csidrivers", &[]),
@@ -143,7 +146,8 @@ impl Resource {
     pub fn subresources(&self) -> &'static [&'static str] {
         match self.row.store {
             Store::Pods => &["attach", "eviction", "exec", "log", "portforward", "status"],
-            Store::Sets | Store::Workloads(_) => &["scale", "status"],
+            Store::Sets | Store::Workloads(WorkloadKind::Deployment | WorkloadKind::ReplicaSet) => &["scale", "status"],
+            Store::Workloads(WorkloadKind::CronJob | WorkloadKind::DaemonSet | WorkloadKind::Job) => &["status"],
             Store::Attachments
             | Store::Budgets
             | Store::Claims

@@ -1,10 +1,11 @@
-//! Deployments and replica sets as JSON.
+//! Workloads as JSON: the parts that all kinds have, and those of deployments and replica sets.
 
-use crate::objects::{condition, template};
+use crate::objects::{condition, template, template_place};
 use crate::pod::HELD;
+use crate::{daemon_set, job};
 use api::convert::workload_selector_to_wire;
 use api::time::format_ms;
-use domain::id::Generation;
+use domain::id::{Generation, Key, Name};
 use domain::spec::Amount;
 use domain::status::{Progress, WorkloadStatus};
 use domain::workload::{Workload, WorkloadKind, WorkloadSpec};
@@ -12,19 +13,34 @@ use serde_json::{Value, json};
 
 /// The spec, without its template.
 pub(crate) fn spec(kind: WorkloadKind, spec: &WorkloadSpec) -> Value {
-    let selector =
-        serde_json::to_value(workload_selector_to_wire(spec)).expect("invariant: every message can be written as JSON");
-    let mut shown = json!({"replicas": spec.replicas, "selector": selector});
+    let mut shown = match kind {
+        WorkloadKind::CronJob => job::cron_spec(spec),
+        WorkloadKind::DaemonSet => daemon_set::spec(spec),
+        WorkloadKind::Deployment => deployment_spec(spec),
+        WorkloadKind::Job => job::spec(spec),
+        WorkloadKind::ReplicaSet => json!({"replicas": spec.replicas}),
+    };
+    // A job has no selector before it is made, and a cron job never has one.
+    if !spec.selector.is_empty() || !spec.conditions.is_empty() {
+        shown["selector"] = serde_json::to_value(workload_selector_to_wire(spec))
+            .expect("invariant: every message can be written as JSON");
+    }
     if 0 < spec.min_ready_ms {
         shown["minReadySeconds"] = (spec.min_ready_ms / 1000).into();
     }
-    if kind == WorkloadKind::ReplicaSet {
-        return shown;
-    }
-    let amount = |amount| match amount {
+    shown
+}
+
+/// A number or a percentage.
+pub(crate) fn amount(amount: Amount) -> Value {
+    match amount {
         Amount::Count(count) => json!(count),
         Amount::Percent(percent) => json!(format!("{percent}%")),
-    };
+    }
+}
+
+fn deployment_spec(spec: &WorkloadSpec) -> Value {
+    let mut shown = json!({"replicas": spec.replicas});
     shown["strategy"] = spec.rollout.rolling.map_or_else(
         || json!({"type": "Recreate"}),
         |bounds| json!({"type": "RollingUpdate", "rollingUpdate": {"maxSurge": amount(bounds.max_surge), "maxUnavailable": amount(bounds.max_unavailable)}}),
@@ -38,28 +54,37 @@ pub(crate) fn spec(kind: WorkloadKind, spec: &WorkloadSpec) -> Value {
 }
 
 /// Adds the template and the status.
-pub(crate) fn complete(object: &mut Value, kind: WorkloadKind, workload: &Workload) {
-    object["spec"]["template"] = template(&workload.spec.template);
+pub(crate) fn complete(object: &mut Value, cluster: &Name, key: &Key, kind: WorkloadKind, workload: &Workload) {
+    if let Some(spec) = object.pointer_mut(template_place(kind.kind())) {
+        spec["template"] = template(&workload.spec.template);
+    }
+    object["status"] = match kind {
+        WorkloadKind::CronJob => job::cron_status(cluster, key, workload),
+        WorkloadKind::DaemonSet => daemon_set::status(workload),
+        WorkloadKind::Deployment | WorkloadKind::ReplicaSet => status(kind, workload),
+        WorkloadKind::Job => job::status(workload),
+    };
+}
+
+fn status(kind: WorkloadKind, workload: &Workload) -> Value {
     let noted = workload.noted();
     let count = |count: u32| Some(count).filter(|count| 0 < *count);
     let mut status = json!({"replicas": count(noted.replicas), "readyReplicas": count(noted.ready),
         "availableReplicas": count(noted.available), "observedGeneration": Some(noted.generation.0).filter(|number| 0 < *number)});
     let mut conditions = Vec::new();
-    match kind {
-        WorkloadKind::ReplicaSet => status["fullyLabeledReplicas"] = json!(count(noted.replicas)),
-        WorkloadKind::Deployment if noted.generation == Generation::default() => {}
-        WorkloadKind::Deployment => {
-            status["updatedReplicas"] = json!(count(noted.updated));
-            status["unavailableReplicas"] = json!(count(noted.wanted.saturating_sub(noted.available)));
-            conditions.extend(rollout_conditions(&noted));
-        }
+    if kind == WorkloadKind::ReplicaSet {
+        status["fullyLabeledReplicas"] = json!(count(noted.replicas));
+    } else if noted.generation != Generation::default() {
+        status["updatedReplicas"] = json!(count(noted.updated));
+        status["unavailableReplicas"] = json!(count(noted.wanted.saturating_sub(noted.available)));
+        conditions.extend(rollout_conditions(&noted));
     }
     if 0 < noted.held {
         let message = format!("{} of its pods are held; another pod starts only beside one without claims", noted.held);
         conditions.push(condition(HELD, true, None, "NodeUnreachable", &message));
     }
     crate::json::put(&mut status, "conditions", conditions.into());
-    object["status"] = status;
+    status
 }
 
 /// Programs read these reasons: `kubectl rollout status`, Helm, Argo CD.

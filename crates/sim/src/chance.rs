@@ -66,6 +66,8 @@ pub enum Stream {
     Administrators,
     /// The requests about workloads, owners, finalizers and namespaces.
     Objects,
+    /// The requests about jobs, cron jobs and daemon sets.
+    Jobs,
 }
 
 /// One stream.

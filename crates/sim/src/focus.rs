@@ -239,6 +239,16 @@ pub fn late_changes(seed: u64) -> Scenario {
     Scenario { setup, steps }
 }
 
+/// The same as [`objects`], with jobs, cron jobs and daemon sets, and with pods that crash.
+#[must_use]
+pub fn jobs(seed: u64) -> Scenario {
+    let mut scenario = objects(seed);
+    scenario.setup.pods.crash_permille = 500;
+    scenario.steps.extend(generate::jobs::jobs(seed, &scenario.setup));
+    scenario.steps.sort_by_key(|step| step.at_ms);
+    scenario
+}
+
 /// Workloads, owners and namespaces, while one node after another is cut off.
 #[must_use]
 pub fn objects(seed: u64) -> Scenario {

@@ -2,6 +2,7 @@
 //! seed leaves out some kinds of faults, because a fault may hide the bug that another one would show.
 
 mod backups;
+pub(crate) mod jobs;
 pub(crate) mod late;
 pub(crate) mod objects;
 pub(crate) mod options;
@@ -84,6 +85,7 @@ pub fn scenario(seed: u64) -> Scenario {
     }
     if objects::has_objects(seed) {
         steps.extend(objects::objects(seed, &setup));
+        steps.extend(seed.is_multiple_of(2).then(|| jobs::jobs(seed, &setup)).into_iter().flatten());
     }
     if tokens::has_tokens(seed) {
         steps.extend(tokens::tokens(seed, &setup));

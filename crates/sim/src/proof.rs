@@ -69,6 +69,9 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         | Mutant::CollectorForces
         | Mutant::CreatedInEndingNamespace
         | Mutant::ClaimedPodReplaced => judged(&focus::objects(seed), |_| {}).ended,
+        Mutant::HeldJobPodReplaced | Mutant::CountLostWithPod | Mutant::CronFiresTwice => {
+            judged(&focus::jobs(seed), |_| {}).ended
+        }
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,
         Mutant::SenderNotCompared | Mutant::AnyNumberAccepted | Mutant::AnyNodeRegistered => {

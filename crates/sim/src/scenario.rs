@@ -398,6 +398,12 @@ pub enum ObjectChange {
     Update { pick: u64, flavor: u32 },
     /// Let the rollout of a deployment rest, or go on.
     Pause { pick: u64, is_paused: bool },
+    /// Apply a job, a cron job or a daemon set. Its name determines its kind and its settings.
+    Job { namespace: u64, name: u64, flavor: u32 },
+    /// Suspend or resume a job.
+    SuspendJob { pick: u64, is_suspended: bool },
+    /// Suspend one more cron job.
+    SuspendCronJob,
     /// Apply a stateful set.
     Set { namespace: u64, name: u64, replicas: u32, flavor: u32 },
     /// Apply the claim that workloads share.

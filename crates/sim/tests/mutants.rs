@@ -51,6 +51,9 @@ fn the_bugs_of_writes_owners_and_workloads_are_caught_by_their_own_checkers() {
         (Mutant::CollectorForces, "collection"),
         (Mutant::CreatedInEndingNamespace, "collection"),
         (Mutant::ClaimedPodReplaced, "replicas"),
+        (Mutant::HeldJobPodReplaced, "job-once"),
+        (Mutant::CountLostWithPod, "job-once"),
+        (Mutant::CronFiresTwice, "job-once"),
     ] {
         let known = corpus.iter().find(|(name, _)| *name == mutant.name()).map(|(_, seed)| *seed);
         let caught = proof::prove(mutant, known.into_iter().chain(1..=SEEDS_MAX)).caught.expect("the bug is caught");

@@ -111,6 +111,26 @@ fn workloads_owners_and_namespaces_keep_every_promise_while_nodes_are_cut_off() 
 }
 
 #[test]
+fn jobs_and_daemon_sets_keep_every_promise_while_nodes_are_cut_off() {
+    let mut seen = BTreeSet::new();
+    for seed in 1..=6 {
+        let judged = judged(&focus::jobs(seed), |fact| {
+            let What::Applied { server: 1, batch, .. } = &fact.what else { return };
+            seen.extend(batch.events.iter().map(|event| match event {
+                Event::RunAdvanced { step, .. } => step.variant_name(),
+                other => other.variant_name(),
+            }));
+        });
+        assert_eq!(judged.ended.violation, None, "seed {seed} of the jobs");
+    }
+    for event in
+        ["PodReleased", "PodDismissed", "DaemonPodCreated", "PodFailed", "BackOffEnded", "Scheduled", "JobCompleted"]
+    {
+        assert!(seen.contains(event), "no seed has {event}");
+    }
+}
+
+#[test]
 fn strangers_change_nothing() {
     for seed in 1..=5 {
         let mut count = 0;

@@ -8,6 +8,7 @@ mod driver;
 mod helm;
 mod holds;
 mod in_turn;
+mod jobs;
 mod kubectl;
 mod nodes;
 mod python;

@@ -59,8 +59,16 @@ pub(crate) enum PodAction {
     Stop { container: Name, grace: Duration },
     Probe { container: Name, attempt: u32, kind: ProbeKind, probe: Probe },
     Hook { container: Name, attempt: u32, kind: HookKind, hook: Hook, timeout: Duration },
+    Release,
     Kill,
     Clean,
+}
+
+/// What becomes of the directory of a pod that leaves the node. It has the logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Directory {
+    Keep,
+    Remove,
 }
 
 /// Executes the actions that the core of a node requests.
@@ -235,8 +243,13 @@ impl PodTask {
                 PodAction::Hook { container, attempt, kind, hook, timeout } => {
                     self.hook(container, attempt, kind, hook, timeout);
                 }
+                PodAction::Release => {
+                    self.clean(Directory::Keep).await;
+                    self.context.send_input(Input::PodReleased { uid: self.uid }).await;
+                }
                 PodAction::Kill | PodAction::Clean => {
-                    self.clean().await;
+                    self.clean(Directory::Remove).await;
+                    self.context.send_input(Input::PodCleaned { uid: self.uid }).await;
                     return;
                 }
             }
@@ -264,7 +277,7 @@ impl PodTask {
                 Err(error) => tracing::warn!(pod = %self.uid, %error, "taking over the network of the pod"),
             }
         }
-        self.host_ports = pod.map(|pod| host_ports::serve(&self.context, pod));
+        self.host_ports = pod.filter(|pod| !pod.is_finished).map(|pod| host_ports::serve(&self.context, pod));
         live
     }
 
@@ -461,8 +474,8 @@ impl PodTask {
         });
     }
 
-    /// Removes everything of the pod from the node, and repeats that until it succeeds.
-    async fn clean(&mut self) {
+    /// Removes the pod from the node, and repeats that until it succeeds.
+    async fn clean(&mut self, directory: Directory) {
         self.probes.shutdown().await;
         if let Some(shim) = self.shim.take() {
             shim.dismiss();
@@ -479,16 +492,15 @@ impl PodTask {
                 network.close().await;
             }
         };
-        tokio::join!(closing, self.remove_until_done());
-        tracing::info!(pod = %self.uid, "cleaned");
-        self.context.send_input(Input::PodCleaned { uid: self.uid }).await;
+        tokio::join!(closing, self.remove_until_done(directory));
+        tracing::info!(pod = %self.uid, ?directory, "cleaned");
     }
 
-    async fn remove_until_done(&mut self) {
+    async fn remove_until_done(&mut self, directory: Directory) {
         let mut said = String::new();
         loop {
             cleanup::kill_pod(&self.dir).await;
-            let Err(Failure { message, .. }) = self.remove().await else { break };
+            let Err(Failure { message, .. }) = self.remove(directory).await else { break };
             tracing::warn!(pod = %self.uid, reason = message, "removing the pod");
             if said != message {
                 said.clone_from(&message);
@@ -501,7 +513,7 @@ impl PodTask {
 
     /// Removes the volumes first, then the directory: while the directory exists, the next agent knows that the pod
     /// must be cleaned.
-    async fn remove(&self) -> Result<(), Failure> {
+    async fn remove(&self, directory: Directory) -> Result<(), Failure> {
         let (volumes, uid, dir) = (self.context.volumes.clone(), self.uid, self.dir.clone());
         let removed_pods = layout::removed_pods_dir(&self.context.data_dir);
         let removed = removed_pods.join(uid.to_string());
@@ -510,12 +522,17 @@ impl PodTask {
             cleanup::remove_cgroups_of_pod(&dir).map_err(doing)?;
             volumes.detach_all(uid)?;
             volume::memory::release_memory_below(&dir).map_err(doing)?;
-            files::put_away(&dir, &removed_pods).map_err(doing)
+            match directory {
+                Directory::Keep => Ok(()),
+                Directory::Remove => files::put_away(&dir, &removed_pods).map_err(doing),
+            }
         })
         .await?;
         // Deleting the files takes longer than the rest of the removal, so it runs beside the next pod. Symbolic links
         // are not followed.
-        tokio::spawn(tunnel::delete_removed_pod(removed));
+        if directory == Directory::Remove {
+            tokio::spawn(tunnel::delete_removed_pod(removed));
+        }
         Ok(())
     }
 }

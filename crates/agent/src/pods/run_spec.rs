@@ -166,9 +166,10 @@ fn program(
     Ok(Program { resolved, env, privileges: if is_own { Privileges::default() } else { privileges? }, home: user.home })
 }
 
-/// The command of a stand-in. In place of an init container it ends at once.
+/// The command of a stand-in. In place of an init container, or of a container of a job, it ends at once.
 fn stand_in(root: &Path, pod: &AssignedPod, container: &Container, image_context: &image::ImageContext) -> Vec<String> {
-    if !container.is_sidecar && pod.template.init_containers.iter().any(|init| init.name == container.name) {
+    let is_init = pod.template.init_containers.iter().any(|init| init.name == container.name);
+    if !container.is_sidecar && (is_init || pod.is_of_job()) {
         return Resolved::builtin("done", image_context).argv;
     }
     let ports: BTreeSet<u16> =

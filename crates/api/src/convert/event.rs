@@ -8,6 +8,7 @@ use crate::v1;
 use codec::Variants as _;
 use domain::event::{Batch, Event, RemovalCause, USER};
 use domain::id::{Name, Revision, Uid};
+use domain::job::{Step, Verdict};
 use domain::object::PodStatus;
 use domain::{revisions_of, uid_text};
 use std::collections::BTreeMap;
@@ -103,6 +104,10 @@ pub fn sentence(event: &Event) -> String {
         Event::PodCreated { .. }
         | Event::BarePodCreated { .. }
         | Event::OwnedPodCreated { .. }
+        | Event::JobPodCreated { .. }
+        | Event::DaemonPodCreated { .. }
+        | Event::PodDismissed { .. }
+        | Event::PodReleased { .. }
         | Event::PodDiscounted { .. }
         | Event::PodBound { .. }
         | Event::PodUnplaced { .. }
@@ -153,6 +158,7 @@ pub fn sentence(event: &Event) -> String {
         Event::WorkloadApplied { .. }
         | Event::WorkloadAnnotated { .. }
         | Event::ReplicaSetScaled { .. }
+        | Event::RunAdvanced { .. }
         | Event::WorkloadRemoved { .. }
         | Event::StoredApplied { .. }
         | Event::StoredRemoved { .. }
@@ -210,6 +216,14 @@ fn pod_sentence(name: &str, event: &Event) -> String {
     match event {
         Event::BarePodCreated { .. } => format!("pod {name} was created without a set"),
         Event::OwnedPodCreated { owner, .. } => format!("pod {name} was created by replicaset {owner}"),
+        Event::JobPodCreated { job, .. } => format!("pod {name} was created by job {job}"),
+        Event::DaemonPodCreated { owner, node, .. } => {
+            format!("pod {name} was created by daemonset {owner} for node {node}")
+        }
+        Event::PodDismissed { .. } => {
+            format!("the job of pod {name} needs it no more, and will not count it as failed")
+        }
+        Event::PodReleased { .. } => format!("pod {name} has finished, and its node keeps only its logs"),
         Event::PodDiscounted { .. } => {
             format!("pod {name} stays held, and has no claims: its replicaset starts another pod beside it")
         }
@@ -311,6 +325,27 @@ fn node_sentence(name: &str, event: &Event) -> String {
     }
 }
 
+fn step_sentence(object: &str, step: &Step) -> String {
+    match step {
+        Step::Started => format!("{object} was started"),
+        Step::Suspended => format!("{object} was suspended"),
+        Step::PodSucceeded { pod, .. } => format!("{object} counts pod {pod} as succeeded"),
+        Step::PodFailed { pod, .. } => format!("{object} counts pod {pod} as failed"),
+        Step::BackOffEnded => format!("{object} has paused long enough after a failure"),
+        Step::Decided { verdict } => format!("{object} makes no more pods: {}", verdict.meaning()),
+        Step::Finished { verdict: Verdict::CompletionsReached } => format!("{object} is complete"),
+        Step::Finished { verdict } => format!("{object} has failed: {}", verdict.meaning()),
+        Step::Scheduled { at_ms } => format!("{object} made its job for {}", crate::time::format_ms(*at_ms)),
+        Step::Skipped { at_ms } => {
+            format!(
+                "{object} makes no job for {}: it is too late, or the name is taken",
+                crate::time::format_ms(*at_ms)
+            )
+        }
+        Step::JobCompleted => format!("a job of {object} is complete"),
+    }
+}
+
 /// `object` has the kind and the name.
 fn object_sentence(object: &str, event: &Event) -> String {
     match event {
@@ -318,6 +353,7 @@ fn object_sentence(object: &str, event: &Event) -> String {
             format!("{object} was made or changed")
         }
         Event::AccountCreated { .. } => format!("{object} was created"),
+        Event::RunAdvanced { step, .. } => step_sentence(object, step),
         Event::WorkloadAnnotated { .. } => format!("the annotations of {object} were changed"),
         Event::ReplicaSetScaled { replicas, .. } => format!("{object} was scaled to {replicas} replicas"),
         Event::WorkloadRemoved { .. } | Event::StoredRemoved { .. } | Event::NamespaceRemoved { .. } => {
@@ -362,6 +398,11 @@ fn cause_sentence(cause: &RemovalCause) -> String {
 fn details(event: &Event) -> BTreeMap<String, String> {
     let pairs: Vec<(&'static str, String)> = match event {
         Event::OwnedPodCreated { owner, .. } => vec![("replicaSet", owner.to_string())],
+        Event::JobPodCreated { job, .. } => vec![("job", job.to_string())],
+        Event::DaemonPodCreated { owner, node, .. } => {
+            vec![("daemonSet", owner.to_string()), ("node", node.to_string())]
+        }
+        Event::RunAdvanced { step, .. } => vec![("step", codec::Variants::variant_name(step).to_owned())],
         Event::ReplicaSetScaled { replicas, .. } => vec![("replicas", replicas.to_string())],
         Event::WorkloadApplied { .. }
         | Event::WorkloadAnnotated { .. }
@@ -375,6 +416,8 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::NamespaceApplied { .. }
         | Event::NamespaceRemoved { .. }
         | Event::AccountCreated { .. }
+        | Event::PodDismissed { .. }
+        | Event::PodReleased { .. }
         | Event::PodDiscounted { .. }
         | Event::NodeTainted { .. } => Vec::new(),
         Event::SetCreated { .. }

@@ -49,4 +49,6 @@ pub use storage::{
 };
 pub use template_out::template_to_wire;
 pub use why::{problem_to_wire, why_to_wire};
-pub use workload::{workload_from_wire, workload_selector_to_wire};
+pub use workload::{
+    workload_from_wire, workload_selector_from_wire, workload_selector_to_wire, workload_template_from_wire,
+};

@@ -36,7 +36,7 @@ pub fn pod_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
     spec.volumes.retain(|volume| volume.persistent_volume_claim.is_none());
     spec.volumes.splice(0..0, claims);
     let last_node = || pod.end.as_ref().and_then(|end| end.node.as_ref());
-    let node = pod.binding.as_ref().map(|binding| &binding.node).or_else(last_node);
+    let node = pod.last_binding().map(|binding| &binding.node).or_else(last_node);
     spec.node_name = node.unwrap_or(&pod.template.node_name).to_string();
     v1::Pod {
         api_version: "v1".to_owned(),
@@ -60,7 +60,7 @@ fn status_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::PodStatus {
         conditions: conditions(key, pod),
         reason,
         message,
-        pod_ip: pod.binding.as_ref().map(|binding| address_text(binding.address)).unwrap_or_default(),
+        pod_ip: pod.last_binding().map(|binding| address_text(binding.address)).unwrap_or_default(),
         host_ip: node.and_then(|node| node.info.get(&"address".into())).map(ToString::to_string).unwrap_or_default(),
         start_time: time_unless_zero(pod.status.started_at_ms),
         container_statuses: pod.status.containers.iter().map(container).collect(),
@@ -83,7 +83,7 @@ pub(super) fn former_pod_to_wire(state: &State, key: &Key, uid: Uid, left: &Left
 }
 
 fn conditions(key: &Key, pod: &Pod) -> Vec<v1::Condition> {
-    let scheduled = match (&pod.binding, &pod.unplaced) {
+    let scheduled = match (pod.last_binding(), &pod.unplaced) {
         (Some(binding), _) => condition("PodScheduled", "True", binding.at_ms, "", ""),
         (None, Some(unplaced)) => {
             let message = unplaced_message(unplaced);

@@ -1,10 +1,12 @@
-//! The parts of deployments and replica sets that have messages: their selectors and their templates.
+//! The parts of workloads that have messages: their selectors and their templates.
 
 use super::affinity::{label_selector_from_wire, label_selector_to_wire};
 use super::check::{At, FieldError};
 use super::template::template_from_wire;
 use crate::v1;
 use codec::template_hash;
+use domain::affinity::Requirement;
+use domain::spec::{Labels, RestartPolicy, Template};
 use domain::workload::WorkloadSpec;
 use std::sync::Arc;
 
@@ -17,17 +19,39 @@ pub fn workload_from_wire(
     template: Option<&v1::PodTemplateSpec>,
 ) -> Result<WorkloadSpec, FieldError> {
     let at = At::root("spec");
-    let (selector, conditions) = label_selector_from_wire(Some(selector), at.to("selector"))?;
-    if selector.is_empty() && conditions.is_empty() {
-        return Err(at.to("selector").refuse("must not be empty"));
-    }
-    let mut template = template_from_wire(template, &[], at.to("template"))?;
-    template.hash = template_hash(&template);
-    let spec = WorkloadSpec { selector, conditions, template: Arc::new(template), ..WorkloadSpec::default() };
+    let (selector, conditions) = workload_selector_from_wire(selector)?;
+    let template = workload_template_from_wire(template, RestartPolicy::Always)?;
+    let spec = WorkloadSpec { selector, conditions, template, ..WorkloadSpec::default() };
     if !spec.selects(&spec.template.labels) {
         return Err(at.to("template").to("metadata").to("labels").refuse("must match spec.selector"));
     }
     Ok(spec)
+}
+
+/// Reads a selector.
+///
+/// # Errors
+/// The first field that breaks a rule.
+pub fn workload_selector_from_wire(selector: &v1::LabelSelector) -> Result<(Labels, Vec<Requirement>), FieldError> {
+    let at = At::root("spec");
+    let (selector, conditions) = label_selector_from_wire(Some(selector), at.to("selector"))?;
+    if selector.is_empty() && conditions.is_empty() {
+        return Err(at.to("selector").refuse("must not be empty"));
+    }
+    Ok((selector, conditions))
+}
+
+/// Reads a template, and gives it this restart policy.
+///
+/// # Errors
+/// The first field that breaks a rule.
+pub fn workload_template_from_wire(
+    template: Option<&v1::PodTemplateSpec>,
+    restart: RestartPolicy,
+) -> Result<Arc<Template>, FieldError> {
+    let mut template = Template { restart, ..template_from_wire(template, &[], At::root("spec").to("template"))? };
+    template.hash = template_hash(&template);
+    Ok(Arc::new(template))
 }
 
 /// Writes the selector.

@@ -27,7 +27,7 @@ pub struct Drain {
     /// Seconds for each pod to stop [default: that of the pod].
     #[arg(long, value_name = "SECONDS")]
     grace_period: Option<i64>,
-    /// Also evict pods without a StatefulSet or a ReplicaSet, which nothing will create again.
+    /// Also evict pods without a controller, which nothing will create again.
     #[arg(long)]
     force: bool,
     /// Delete the pods instead of evicting them, which ignores disruption budgets.
@@ -36,7 +36,7 @@ pub struct Drain {
     /// Time after which the command gives up [default: never].
     #[arg(long, value_name = "TIME", value_parser = duration::parse_ms)]
     pub timeout: Option<u64>,
-    /// Has no effect, because there are no DaemonSets; accepted for scripts that use kubectl.
+    /// Do not mention the pods of DaemonSets, which stay in any case.
     #[arg(long)]
     ignore_daemonsets: bool,
     /// Has no effect, because emptyDir volumes always end with their pod; accepted for scripts that use kubectl.
@@ -48,7 +48,16 @@ pub struct Drain {
 pub(crate) async fn run(client: &Client, args: &Drain) -> Result<(), CliError> {
     let node = args.node.strip_prefix("node/").unwrap_or(&args.node).to_owned();
     cordon::run(client, std::slice::from_ref(&node), true, None).await?;
-    let pods = pods_on(client, &node).await?;
+    let is_daemon = |pod: &v1::Pod| {
+        metadata(pod).owner_references.iter().any(|owner| owner.controller && owner.kind == "DaemonSet")
+    };
+    let (daemons, pods): (Vec<_>, Vec<_>) = pods_on(client, &node).await?.into_iter().partition(is_daemon);
+    if !daemons.is_empty() && !args.ignore_daemonsets {
+        print::note(format!(
+            "the pods of DaemonSets stay: {}",
+            daemons.iter().map(name).collect::<Vec<_>>().join(", ")
+        ));
+    }
     let has_controller = |pod: &v1::Pod| metadata(pod).owner_references.iter().any(|owner| owner.controller);
     let orphans: Vec<_> = pods.iter().filter(|pod| !has_controller(pod)).map(name).collect();
     if !orphans.is_empty() && !args.force {

@@ -196,7 +196,13 @@ pub(crate) fn ordinal(pod: &v1::Pod) -> String {
     match metadata.labels.get("apps.kubernetes.io/pod-index") {
         Some(index) => index.clone(),
         // The random suffix of its name may consist of digits.
-        None if metadata.owner_references.iter().any(|owner| owner.kind == "ReplicaSet") => String::new(),
+        None if metadata
+            .owner_references
+            .iter()
+            .any(|owner| ["DaemonSet", "Job", "ReplicaSet"].contains(&owner.kind.as_str())) =>
+        {
+            String::new()
+        }
         None => match metadata.name.rsplit_once('-') {
             Some((_, index)) if index.parse::<u32>().is_ok() => index.to_owned(),
             _ => String::new(),

@@ -85,6 +85,15 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
             add(kind, &name(key), &workload.meta, vec![("replicas", workload.spec.replicas.to_string())]);
         }
     }
+    for (kind, workloads) in [("ds", &state.daemon_sets), ("cronjob", &state.cron_jobs)] {
+        for (key, workload) in workloads {
+            add(kind, &name(key), &workload.meta, Vec::new());
+        }
+    }
+    for (key, job) in &state.jobs {
+        let counts = vec![("succeeded", job.run.succeeded.to_string()), ("failed", job.run.failed.to_string())];
+        add("job", &name(key), &job.meta, counts);
+    }
     for ((kind, key), stored) in state.stored.iter().filter(|((kind, key), _)| !is_built_in(*kind, key)) {
         let kind = ObjectKind::Stored(*kind);
         let name = if kind.is_namespaced() { name(key) } else { key.name.to_string() };
@@ -94,7 +103,7 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
         let restarts: u32 = pod.status.containers.iter().map(|container| container.restart_count).sum();
         let fields = vec![
             ("", columns::pod_status(&pod_to_wire(state, key, pod))),
-            ("node", or_empty(pod.binding.as_ref().map(|binding| &binding.node as _))),
+            ("node", or_empty(pod.last_binding().map(|binding| &binding.node as _))),
             ("incarnation", pod.incarnation.to_string()),
             ("restarts", restarts.to_string()),
         ];

@@ -1,5 +1,6 @@
 //! One value of everything that is stored, with every field filled in.
 
+pub(crate) mod jobs;
 pub(crate) mod owners;
 
 use domain::access::Role;
@@ -705,7 +706,15 @@ fn access_commands() -> Vec<Command> {
 
 fn pod_report() -> PodReport {
     let grown = vec![VolumeSize { volume: "pv-1".into(), size_bytes: 1 << 30 }];
-    PodReport { pod: pod(), uid: Uid(12), status: pod_status(), has_volumes: true, is_gone: true, grown }
+    PodReport {
+        pod: pod(),
+        uid: Uid(12),
+        status: pod_status(),
+        has_volumes: true,
+        is_gone: true,
+        grown,
+        is_released: false,
+    }
 }
 
 fn apply_config() -> Command {
@@ -872,6 +881,7 @@ fn assignment() -> Assignment {
         labels: labels(&[("app", "web")]),
         template: Arc::new(template()),
         volumes: vec![volume],
+        is_finished: false,
         stop_within_ms: Some(0),
         annotations: labels(&[("note", "pod")]),
     };

@@ -45,6 +45,7 @@ fn workload_spec() -> WorkloadSpec {
         template: Arc::new(Template { hash: 7, node_name: "n1".into(), spelling: json("{}"), ..template() }),
         min_ready_ms: 5_000,
         rollout: Rollout { rolling, revision_history_max: 10, progress_deadline_ms: 600_000, is_paused: true },
+        ..WorkloadSpec::default()
     }
 }
 
@@ -118,7 +119,7 @@ pub(crate) fn events() -> Vec<Event> {
         Event::StoredRemoved { kind: StoredKind::Lease, object: set() },
         Event::NamespaceRemoved { namespace: "shop".into() },
     ];
-    additions().into_iter().chain(removals).collect()
+    additions().into_iter().chain(removals).chain(super::jobs::events()).collect()
 }
 
 /// One command of each kind.

@@ -71,6 +71,9 @@ impl State {
             }
             ObjectKind::Secret => &mut Arc::make_mut(self.configs.get_mut(&(ConfigKind::Secret, key.clone()))?).meta,
             ObjectKind::Deployment => &mut Arc::make_mut(self.deployments.get_mut(key)?).meta,
+            ObjectKind::CronJob => &mut Arc::make_mut(self.cron_jobs.get_mut(key)?).meta,
+            ObjectKind::DaemonSet => &mut Arc::make_mut(self.daemon_sets.get_mut(key)?).meta,
+            ObjectKind::Job => &mut Arc::make_mut(self.jobs.get_mut(key)?).meta,
             ObjectKind::Namespace => &mut Arc::make_mut(self.namespaces.get_mut(&key.name)?).meta,
             ObjectKind::Node => &mut Arc::make_mut(self.nodes.get_mut(&NodeName::from(name()))?).meta,
             ObjectKind::PersistentVolume => &mut Arc::make_mut(self.volumes.get_mut(&VolumeName::from(name()))?).meta,

@@ -1,9 +1,9 @@
-//! Applies the events of deployments and replica sets.
+//! Applies the events of workloads.
 
 use crate::event::Event;
 use crate::extra::{Details, Extra, Owner};
-use crate::id::{Key, Name};
-use crate::object_kind::ObjectKind;
+use crate::id::{Key, Name, NodeName};
+use crate::spec::Template;
 use crate::state::State;
 use crate::workload::{ANNOTATION_DESIRED, ANNOTATION_MAX, Workload, WorkloadKind};
 use imbl::OrdMap;
@@ -15,7 +15,8 @@ impl State {
             Event::WorkloadApplied { kind, workload, labels, annotations, spec } => {
                 let old = self.workloads(*kind).get(workload).map(|old| (&old.meta, old.spec != *spec));
                 let meta = self.next_meta(old, labels, annotations);
-                self.workloads_mut(*kind).insert(workload.clone(), Arc::new(Workload { meta, spec: spec.clone() }));
+                let run = self.workloads(*kind).get(workload).map(|old| old.run.clone()).unwrap_or_default();
+                self.put_workload(*kind, workload, Some(Workload { meta, spec: spec.clone(), run }));
             }
             Event::WorkloadAnnotated { kind, workload, annotations } => {
                 self.workload_mut(*kind, workload, |record| record.meta.annotations.clone_from(annotations));
@@ -30,8 +31,12 @@ impl State {
                     }
                 });
             }
+            Event::RunAdvanced { kind, workload, step } => {
+                let at_ms = self.at_ms;
+                self.workload_mut(*kind, workload, |record| record.run.advance(step, at_ms));
+            }
             Event::WorkloadRemoved { kind, workload } => {
-                self.workloads_mut(*kind).remove(workload);
+                self.put_workload(*kind, workload, None);
                 if *kind == WorkloadKind::Deployment {
                     self.index.updating.remove(workload);
                 }
@@ -40,30 +45,62 @@ impl State {
         }
     }
 
-    pub(super) fn create_owned_pod(&mut self, key: &Key, owner: &Name) {
-        let set = self.replica_sets.get(&Key { namespace: key.namespace.clone(), name: owner.clone() });
-        let Some(set) = set.cloned() else { return };
+    /// Makes a pod of a workload. `adapt` changes the template for this pod alone.
+    pub(super) fn create_pod_of(
+        &mut self,
+        kind: WorkloadKind,
+        key: &Key,
+        owner: &Name,
+        adapt: impl FnOnce(&mut Arc<Template>),
+    ) {
+        let workload = self.workloads(kind).get(&Key { namespace: key.namespace.clone(), name: owner.clone() });
+        let Some(workload) = workload else { return };
         let extra = Extra {
-            owners: vec![Owner::controller(ObjectKind::ReplicaSet, owner, set.meta.uid)],
+            owners: vec![Owner::controller(kind.kind(), owner, workload.meta.uid)],
             details: Details { generate_name: format!("{owner}-").into(), ..Details::default() },
             ..Extra::default()
         };
-        self.create_bare_pod(key, &set.spec.template, Some(Arc::new(extra)));
+        let mut template = Arc::clone(&workload.spec.template);
+        adapt(&mut template);
+        self.create_bare_pod(key, &template, Some(Arc::new(extra)));
+    }
+
+    pub(super) fn create_daemon_pod(&mut self, key: &Key, owner: &Name, node: &NodeName, revision: &Name) {
+        self.create_pod_of(WorkloadKind::DaemonSet, key, owner, |template| {
+            let template = Arc::make_mut(template);
+            template.node_name = node.clone();
+            template.labels.insert(super::LABEL_REVISION.into(), revision.clone());
+        });
     }
 
     const fn workloads_mut(&mut self, kind: WorkloadKind) -> &mut OrdMap<Key, Arc<Workload>> {
         match kind {
             WorkloadKind::Deployment => &mut self.deployments,
             WorkloadKind::ReplicaSet => &mut self.replica_sets,
+            WorkloadKind::DaemonSet => &mut self.daemon_sets,
+            WorkloadKind::Job => &mut self.jobs,
+            WorkloadKind::CronJob => &mut self.cron_jobs,
         }
     }
 
     fn workload_mut(&mut self, kind: WorkloadKind, key: &Key, change: impl FnOnce(&mut Workload)) {
-        let revision = self.revision;
-        if let Some(workload) = self.workloads_mut(kind).get_mut(key) {
-            let workload = Arc::make_mut(workload);
-            change(workload);
-            workload.meta.modified = revision;
+        let Some(mut workload) = self.workloads(kind).get(key).map(|known| Workload::clone(known)) else { return };
+        change(&mut workload);
+        workload.meta.modified = self.revision;
+        self.put_workload(kind, key, Some(workload));
+    }
+
+    /// Replaces or removes a workload, and its timer.
+    fn put_workload(&mut self, kind: WorkloadKind, key: &Key, workload: Option<Workload>) {
+        let timer = |workload: &Workload| Some((workload.due_at_ms(kind)?, kind, key.clone()));
+        let next = workload.as_ref().and_then(timer);
+        let former = match workload {
+            Some(workload) => self.workloads_mut(kind).insert(key.clone(), Arc::new(workload)),
+            None => self.workloads_mut(kind).remove(key),
+        };
+        if let Some(former) = former.as_deref().and_then(timer) {
+            self.index.timers.remove(&former);
         }
+        self.index.timers.extend(next);
     }
 }

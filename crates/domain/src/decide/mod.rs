@@ -276,17 +276,30 @@ pub(crate) fn removal(state: &State, key: &Key, pod: &Pod, cause: &RemovalCause)
 /// Invariant `time-alone-never-detaches`: each caller has a report of the agent, a new boot, or the assertion of a
 /// user, and passes it as `cause`.
 pub(crate) fn removal_of_all(state: &State, leaving: &[(&Key, &Pod)], cause: &RemovalCause) -> Vec<Event> {
-    let (mut events, mut releases, mut released) = (Vec::new(), Vec::new(), BTreeSet::new());
-    let keys: BTreeSet<&Key> = leaving.iter().map(|(key, _)| *key).collect();
+    let mut events = Vec::new();
     for (key, pod) in leaving {
         events.extend(claims_of_leaving(state, key, pod));
-        let (pod_key, uid, by) = ((*key).clone(), pod.meta.uid, cause.clone());
+        events.extend(state.count_in_job(key, pod, false).filter(|_| !is_on(Mutant::CountLostWithPod)));
+        // The agent of a released pod has reported its end before.
+        let by = if pod.released.is_some() { RemovalCause::Stopped } else { cause.clone() };
+        let (pod_key, uid) = ((*key).clone(), pod.meta.uid);
         // Finalizers keep the object of a pod in every case. `--force` replaces the evidence that the pod has ended,
         // and nothing else.
         events.push(match pod.finalizers.as_slice() {
             [] => Event::PodRemoved { pod: pod_key, uid, cause: by },
             [..] => Event::PodEnded { pod: pod_key, uid, cause: by },
         });
+    }
+    // Volumes are released after the pods are removed.
+    events.extend(detachments(state, leaving, cause));
+    events
+}
+
+/// Releases the volumes of pods that leave their nodes, unless another pod on the node uses them.
+fn detachments(state: &State, leaving: &[(&Key, &Pod)], cause: &RemovalCause) -> Vec<Event> {
+    let (mut releases, mut released) = (Vec::new(), BTreeSet::new());
+    let keys: BTreeSet<&Key> = leaving.iter().map(|(key, _)| *key).collect();
+    for (_, pod) in leaving {
         let Some(binding) = &pod.binding else { continue };
         for claim in &pod.claims {
             let Some(volume) = state.claims.get(&claim.claim).and_then(|c| c.volume.as_ref()) else { continue };
@@ -308,7 +321,5 @@ pub(crate) fn removal_of_all(state: &State, leaving: &[(&Key, &Pod)], cause: &Re
             }
         }
     }
-    // Volumes are released after the pods are removed.
-    events.extend(releases);
-    events
+    releases
 }

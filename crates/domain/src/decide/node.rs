@@ -1,10 +1,10 @@
 //! Decides the commands of users and agents about nodes. This includes the start of a hold, and two of its exits.
 
-use super::{Decision, agent_texts, not_found, pod, removal, removal_of_all};
+use super::{Decision, agent_texts, detachments, not_found, pod, removal, removal_of_all};
 use crate::command::{PodReport, Rejection};
 use crate::event::{Event, Registration, RemovalCause};
-use crate::id::{BootId, Incarnation, MachineId, Name, NodeName, Uid, VolumeName};
-use crate::object::{Node, Pod, Volume, VolumePhase};
+use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
+use crate::object::{Node, Phase, Pod, Volume, VolumePhase};
 use crate::spec::{Labels, Taint};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -59,7 +59,7 @@ pub(super) fn remove(state: &State, name: &NodeName) -> Decision {
 }
 
 fn remove_all_pods(state: &State, name: &NodeName, cause: &RemovalCause) -> Vec<Event> {
-    let pods: Vec<_> = state.pods_on(name).map(|(key, pod)| (key, &**pod)).collect();
+    let pods: Vec<_> = state.pods_kept_by(name).map(|(key, pod)| (key, &**pod)).collect();
     let mut events = removal_of_all(state, &pods, cause);
     let volume_of = |event: &Event| match event {
         Event::AttachmentReleased { volume, .. } => Some(volume.clone()),
@@ -165,7 +165,7 @@ fn registered(state: &State, name: &NodeName, registration: &Registration, lefto
 }
 
 fn resumed(state: &State, name: &NodeName, node: &Node, registration: &Registration, running: &[Uid]) -> Vec<Event> {
-    let own: BTreeSet<Uid> = state.pods_on(name).map(|(_, pod)| pod.meta.uid).collect();
+    let own: BTreeSet<Uid> = state.pods_kept_by(name).map(|(_, pod)| pod.meta.uid).collect();
     let leftovers: Vec<Uid> = running.iter().copied().filter(|uid| !own.contains(uid)).collect();
     let mut events = Vec::new();
     let is_left_behind_over = state.left_behind_on(name).any(|(_, uid, _)| !leftovers.contains(&uid));
@@ -227,7 +227,7 @@ pub(super) fn note_shutdown(
     match (grace_ms, &node.shutdown) {
         (Some(grace_ms), None) => {
             let mut events = vec![Event::NodeShutdownBegan { node: node_name, grace_ms }];
-            for (key, pod) in state.pods_on(name) {
+            for (key, pod) in state.pods_kept_by(name) {
                 events.extend(pod::delete(state, key, Some(pod.template.grace_ms.min(grace_ms)), false, None)?);
             }
             Ok(events)
@@ -253,7 +253,7 @@ pub(super) fn report(
             actual: node.incarnation,
         });
     }
-    let (mut events, mut gone, mut grown) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let (mut events, mut gone, mut released, mut grown) = (Vec::new(), Vec::new(), Vec::new(), BTreeSet::new());
     // If there is more than one report about a pod, the last one is the newest.
     let newest: BTreeMap<Uid, usize> = reports.iter().enumerate().map(|(index, report)| (report.uid, index)).collect();
     for (_, report) in reports.iter().enumerate().filter(|(index, report)| newest[&report.uid] == *index) {
@@ -268,12 +268,15 @@ pub(super) fn report(
         {
             if report.is_gone {
                 gone.push((&report.pod, &**pod));
+            } else if report.is_released {
+                released.extend(state.is_finished(pod).then_some((&report.pod, &**pod)));
             } else {
                 report_pod(state, name, pod, report, &mut grown, &mut events);
             }
         }
     }
     events.extend(removal_of_all(state, &gone, &RemovalCause::Stopped));
+    events.extend(release(state, &events, &released));
     // The end of a pod may be reported just after a user has force-deleted it.
     let former: BTreeSet<Uid> = state.left_behind_on(name).map(|(_, uid, _)| uid).collect();
     let leftovers: BTreeSet<Uid> = node.leftovers.iter().copied().collect();
@@ -290,6 +293,17 @@ pub(super) fn report(
         }
     }
     Ok(events)
+}
+
+/// Takes pods that have finished from their node, with their volumes. `earlier` may have removed other users of these.
+fn release(state: &State, earlier: &[Event], pods: &[(&Key, &Pod)]) -> Vec<Event> {
+    if pods.is_empty() {
+        return Vec::new();
+    }
+    let mut after = state.clone();
+    earlier.iter().for_each(|event| after.apply(event));
+    let releases = pods.iter().map(|(key, pod)| Event::PodReleased { pod: (*key).clone(), uid: pod.meta.uid });
+    releases.chain(detachments(&after, pods, &RemovalCause::Stopped)).collect()
 }
 
 fn report_pod<'a>(
@@ -323,7 +337,10 @@ fn report_pod<'a>(
         }
     }
     let status = agent_texts::shortened(&report.status, &pod.template);
-    if pod.status != *status {
+    if pod.status != *status && !state.is_finished(pod) {
+        if matches!(status.phase, Phase::Succeeded | Phase::Failed) {
+            events.extend(state.count_in_job(&report.pod, pod, status.phase == Phase::Succeeded));
+        }
         events.push(Event::PodReported { pod: report.pod.clone(), uid: report.uid, status: status.into_owned() });
     }
 }

@@ -38,7 +38,9 @@ pub(super) fn register(state: &State, name: &NodeName, registration: &Registrati
     if state.awaits(name) && is_same_boot {
         let running: BTreeSet<Uid> = running.iter().copied().collect();
         let pods = state.pods_on(name).map(|(key, pod)| (key, &**pod));
-        let (here, ended): (Vec<_>, Vec<_>) = pods.partition(|(_, pod)| running.contains(&pod.meta.uid));
+        let (here, mut ended): (Vec<_>, Vec<_>) = pods.partition(|(_, pod)| running.contains(&pod.meta.uid));
+        // Lost changes may have deleted a released pod, and given its uid to another one.
+        ended.extend(state.released_on(name).map(|(key, pod)| (key, &**pod)));
         events.extend(removal_of_all(state, &ended, &RemovalCause::Stopped));
         let goes_on = |key: &Key, pod: &Pod| match inventory {
             Some(inventory) => inventory.pods.get(&pod.meta.uid) == Some(&assigned(state, name, key, pod).digest()),

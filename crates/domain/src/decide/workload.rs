@@ -1,4 +1,4 @@
-//! Decides the commands of users about deployments and replica sets.
+//! Decides the commands of users about workloads.
 
 use super::{Decision, set_size};
 use crate::command::Rejection;
@@ -27,6 +27,13 @@ pub(super) fn apply(
     if !spec.selects(&spec.template.labels) {
         return Err(invalid("spec.template.metadata.labels", "`selector` does not match template `labels`"));
     }
+    let fixed = |spec: &WorkloadSpec| (spec.job.completions, spec.job.is_indexed, spec.job.has_own_selector);
+    if known.is_some_and(|known| kind == WorkloadKind::Job && fixed(&known.spec) != fixed(spec)) {
+        return Err(invalid("spec", "completions, completionMode and manualSelector are immutable"));
+    }
+    if known.is_some_and(|known| kind == WorkloadKind::Job && !known.spec.template.means_same(&spec.template)) {
+        return Err(invalid("spec.template", "field is immutable"));
+    }
     let mut annotations = annotations.clone();
     if let Some(known) = known {
         // The planner would write the revision back, so the same manifest would be a change each time.
@@ -44,6 +51,9 @@ pub(super) fn apply(
         ..SetSpec::default()
     };
     set_size::check_kind(word, key, known.map(|known| as_set(&known.spec)).as_ref(), &as_set(spec))?;
+    if kind == WorkloadKind::Job && known.is_none() {
+        return Ok(vec![state.job_creation(key, labels, annotations, spec.clone())]);
+    }
     let labels = labels.clone();
     Ok(vec![Event::WorkloadApplied { kind, workload: key.clone(), labels, annotations, spec: spec.clone() }])
 }

@@ -38,8 +38,9 @@ impl<'a> Assignments<'a> {
     #[must_use]
     pub fn whole(&self, node: &NodeName) -> Option<Assignment> {
         let record = self.state.nodes.get(node)?;
-        let here = self.state.pods_on(node).filter(|(_, pod)| is_bound_here(pod, node, record.incarnation));
-        let pods: Vec<_> = here.map(|(key, pod)| Arc::new(assigned(self.state, node, key, pod))).collect();
+        let here = self.state.pods_kept_by(node).filter(|(_, pod)| is_here(pod, node, record.incarnation));
+        let mut pods: Vec<_> = here.map(|(key, pod)| Arc::new(assigned(self.state, node, key, pod))).collect();
+        pods.sort_by(|one, other| one.pod.cmp(&other.pod));
         let wanted: BTreeSet<_> = pods.iter().flat_map(|pod| pod.template.configs(&pod.pod.namespace)).collect();
         Some(Assignment {
             revision: self.state.revision,
@@ -62,7 +63,7 @@ impl<'a> Assignments<'a> {
         let mut change = AssignmentChange { is_shutting_down, ..AssignmentChange::default() };
         let mut configs = touch.configs.clone();
         for key in &touch.pods {
-            let here = self.state.pods.get(key).filter(|pod| is_bound_here(pod, node, sent.incarnation));
+            let here = self.state.pods.get(key).filter(|pod| is_here(pod, node, sent.incarnation));
             let now = here.map(|pod| Arc::new(assigned(self.state, node, key, pod)));
             let place = sent.pods.binary_search_by(|other| other.pod.cmp(key));
             if is_unchanged(&sent.pods, place, now.as_ref()) {
@@ -141,12 +142,17 @@ fn replace_at<T>(list: &mut Vec<T>, place: Result<usize, usize>, now: Option<T>)
     list.splice(at..at + usize::from(place.is_ok()), now).next()
 }
 
-/// Whether a pod is bound to this node and this incarnation of it.
-fn is_bound_here(pod: &Pod, node: &NodeName, incarnation: Incarnation) -> bool {
-    pod.binding.as_ref().is_some_and(|binding| binding.node == *node && binding.incarnation == incarnation)
+/// Whether a pod is bound to this node and this incarnation of it, or was released there.
+fn is_here(pod: &Pod, node: &NodeName, incarnation: Incarnation) -> bool {
+    pod.last_binding().is_some_and(|binding| binding.node == *node && binding.incarnation == incarnation)
 }
 
 pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> AssignedPod {
+    if pod.released.is_some() {
+        // The node only keeps its logs, and needs neither its template nor its secrets for that.
+        let (uid, uid_text) = (pod.meta.uid, uid_text(state, pod));
+        return AssignedPod { pod: key.clone(), uid, uid_text, is_finished: true, ..AssignedPod::default() };
+    }
     let volumes = pod
         .claims
         .iter()
@@ -177,6 +183,7 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
         labels: pod.meta.labels.clone(),
         template: without_spelling(&pod.template),
         volumes,
+        is_finished: state.is_finished(pod),
         stop_within_ms: pod.deletion.as_ref().map(|d| d.grace_ms),
         annotations: pod.meta.annotations.clone(),
     }

@@ -17,8 +17,15 @@ use mutants::{Mutant, is_on};
 const STEP_OBJECTS_MAX: usize = 4_096;
 
 /// The kinds that leave a namespace first, in order. The others follow when no pod is left that may need them.
-const RUNNING: [ObjectKind; 4] =
-    [ObjectKind::Deployment, ObjectKind::ReplicaSet, ObjectKind::StatefulSet, ObjectKind::Pod];
+const RUNNING: [ObjectKind; 7] = [
+    ObjectKind::CronJob,
+    ObjectKind::Job,
+    ObjectKind::DaemonSet,
+    ObjectKind::Deployment,
+    ObjectKind::ReplicaSet,
+    ObjectKind::StatefulSet,
+    ObjectKind::Pod,
+];
 
 /// Takes the next step for the objects of all kinds that have this key.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {

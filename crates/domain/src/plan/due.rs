@@ -1,9 +1,10 @@
-//! What the passing of time alone does to deployments and replica sets. It ends no hold.
+//! What the passing of time alone does to workloads. It ends no hold.
 
 use crate::event::Event;
+use crate::id::Key;
 use crate::state::State;
 use crate::status::{Progress, Status, WorkloadStatus};
-use crate::workload::StandIn;
+use crate::workload::{StandIn, WorkloadKind};
 
 /// The events that follow at some time, each with that time: the toleration of a held pod runs out, or the deadline of a rollout.
 pub(crate) fn timed(state: &State) -> impl Iterator<Item = (u64, Event)> + '_ {
@@ -21,4 +22,10 @@ pub(crate) fn timed(state: &State) -> impl Iterator<Item = (u64, Event)> + '_ {
         Some((at_ms, Event::StatusNoted { object: key.clone(), status }))
     });
     discounts.chain(deadlines)
+}
+
+/// The jobs or the cron jobs whose time has come. Their planners find out what for.
+pub(crate) fn workloads(state: &State, kind: WorkloadKind) -> impl Iterator<Item = &Key> {
+    let due = state.index.timers.iter().take_while(|(at_ms, ..)| *at_ms <= state.at_ms);
+    due.filter(move |(_, of, _)| *of == kind).map(|(.., key)| key)
 }

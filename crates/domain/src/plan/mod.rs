@@ -4,12 +4,15 @@
 mod assignment;
 pub(crate) mod claim;
 mod collector;
+mod cron_job;
+mod daemon_set;
 mod deployment;
 pub(crate) mod due;
+mod job;
 pub(crate) mod notes;
 pub(crate) mod placement;
 pub(crate) mod pod;
-mod replica_set;
+pub(crate) mod replica_set;
 pub(crate) mod stateful_set;
 mod touched;
 pub(crate) mod turn;
@@ -25,6 +28,7 @@ pub(crate) use waits::{Awaited, Dirty, note_changes};
 
 use crate::event::Event;
 use crate::object_kind::ObjectKind;
+use crate::workload::WorkloadKind;
 
 const COLLECTOR: &str = "garbage-collector";
 
@@ -40,6 +44,10 @@ impl Event {
             Self::NamespaceCreated { .. } | Self::NamespaceRemoved { .. } => "namespace-controller",
             Self::AccountCreated { .. } => "serviceaccount-controller",
             Self::OwnedPodCreated { .. } | Self::PodDiscounted { .. } => "replicaset-controller",
+            Self::DaemonPodCreated { .. } => "daemonset-controller",
+            Self::WorkloadApplied { kind: WorkloadKind::Job, .. }
+            | Self::RunAdvanced { kind: WorkloadKind::CronJob, .. } => "cronjob-controller",
+            Self::JobPodCreated { .. } | Self::PodDismissed { .. } | Self::RunAdvanced { .. } => "job-controller",
             Self::WorkloadApplied { .. } | Self::WorkloadAnnotated { .. } | Self::ReplicaSetScaled { .. } => {
                 "deployment-controller"
             }
@@ -60,7 +68,10 @@ impl Event {
                 | ObjectKind::Server
                 | ObjectKind::Token => "statefulset-controller",
                 ObjectKind::ConfigMap
+                | ObjectKind::CronJob
+                | ObjectKind::DaemonSet
                 | ObjectKind::Deployment
+                | ObjectKind::Job
                 | ObjectKind::Namespace
                 | ObjectKind::PodDisruptionBudget
                 | ObjectKind::ReplicaSet

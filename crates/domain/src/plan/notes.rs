@@ -93,6 +93,11 @@ impl Unnoted {
                 self.objects.extend(state.meta(kind, &key).and_then(|meta| meta.controller()?.place(&key)));
                 self.objects.insert((kind, key));
             }
+            (ObjectKind::Job, _) => {
+                self.objects.extend(state.meta(kind, &key).and_then(|meta| meta.controller()?.place(&key)));
+                self.objects.insert((kind, key));
+            }
+            (ObjectKind::CronJob | ObjectKind::DaemonSet, _) => drop(self.objects.insert((kind, key))),
             (ObjectKind::Node, _) => self.see_node(state, &key.name.shared().into(), event),
             (ObjectKind::StatefulSet | ObjectKind::PersistentVolumeClaim | ObjectKind::PodDisruptionBudget, _) => {
                 self.objects.insert((kind, key));
@@ -102,6 +107,7 @@ impl Unnoted {
     }
 
     fn see_node(&mut self, state: &State, node: &NodeName, event: &Event) {
+        self.objects.extend(state.daemon_sets.keys().map(|key| (ObjectKind::DaemonSet, key.clone())));
         self.left_behind.get_or_insert_with(|| state.left_behind.clone());
         if let Event::NodeRegistered { registration, .. } | Event::NodeUpdated { registration, .. } = event
             && state.nodes.get(node).and_then(|node| node.address())
@@ -145,6 +151,9 @@ impl Unnoted {
             (ObjectKind::Service, state.services.keys().collect()),
             (ObjectKind::Deployment, state.deployments.keys().collect()),
             (ObjectKind::ReplicaSet, state.replica_sets.keys().collect()),
+            (ObjectKind::CronJob, state.cron_jobs.keys().collect()),
+            (ObjectKind::DaemonSet, state.daemon_sets.keys().collect()),
+            (ObjectKind::Job, state.jobs.keys().collect()),
             (ObjectKind::ConfigMap, state.configs.keys().map(|(_, key)| key).collect()),
         ];
         for (kind, keys) in namespaced {
@@ -172,7 +181,12 @@ impl Unnoted {
             }
             let sets = before.iter().chain(after).filter_map(|pod| state.replica_set_of(key, pod));
             objects.extend(sets.map(|(set, _)| (ObjectKind::ReplicaSet, set.clone())));
+            let controllers = before.iter().chain(after).filter_map(|pod| pod.meta.controller()?.place(key));
+            objects.extend(controllers.filter(|(kind, _)| matches!(kind, ObjectKind::DaemonSet | ObjectKind::Job)));
         }
+        let jobs = objects.iter().filter(|(kind, _)| *kind == ObjectKind::Job);
+        let crons: Vec<_> = jobs.filter_map(|(_, key)| state.jobs.get(key)?.meta.controller()?.place(key)).collect();
+        objects.extend(crons.into_iter().filter(|(kind, _)| *kind == ObjectKind::CronJob));
         let sets = objects.iter().filter(|(kind, _)| *kind == ObjectKind::ReplicaSet);
         let deployments = sets.filter_map(|(_, key)| state.deployment_of(key, state.replica_sets.get(key)?));
         let deployments: Vec<_> = deployments.map(|(key, _)| (ObjectKind::Deployment, key.clone())).collect();

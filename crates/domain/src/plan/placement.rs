@@ -64,6 +64,8 @@ impl Memo {
             | Event::PodCreated { .. }
             | Event::BarePodCreated { .. }
             | Event::OwnedPodCreated { .. }
+            | Event::JobPodCreated { .. }
+            | Event::DaemonPodCreated { .. }
             | Event::ClaimCreated { .. }
             | Event::ClaimBound { .. }
             | Event::VolumeCreated { .. }

@@ -1,4 +1,4 @@
-//! Pods: binds them to nodes, removes deleted ones that never had a node, and updates whether they are available.
+//! Pods: binds them to nodes, removes deleted ones that have no node, and updates whether they are available.
 
 use crate::address;
 use crate::decide::removal;
@@ -29,7 +29,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         return;
     }
     let uid = pod.meta.uid;
-    if pod.binding.is_none() {
+    if pod.last_binding().is_none() {
         bind(draft, key, &pod);
     } else if pod.is_ready() && pod.is_available != is_ready_long_enough(state, key, &pod) {
         let pod_key = key.clone();

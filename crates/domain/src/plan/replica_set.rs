@@ -10,13 +10,13 @@ use crate::id::{Key, Name, fnv1a};
 use crate::object::{Meta, Phase, Pod};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
-use crate::workload::{StandIn, Workload};
+use crate::workload::{StandIn, Workload, WorkloadKind};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// One step makes or deletes no more pods than this.
-const STEP_PODS_MAX: usize = 4_096;
+pub(super) const STEP_PODS_MAX: usize = 4_096;
 /// The longest part of the name of a pod before its last five characters: the name is a host name, too.
 const PREFIX_BYTES_MAX: usize = 58;
 /// Of two pods, a scale-down deletes the one with the lower number in this annotation.
@@ -27,7 +27,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let state = draft.state();
     let Some(set) = state.replica_sets.get(key).filter(|set| !set.meta.is_deleting()).cloned() else { return };
     let (census, pods_max) = (state.census(key, &set), STEP_PODS_MAX / draft.share.divisor());
-    let steps = [ownership, discounts, surplus];
+    let steps = [own_pods, discounts, surplus];
     let mut events =
         steps.into_iter().map(|step| step(state, key, &set)).find(|events| !events.is_empty()).unwrap_or_default();
     let mut missing = set.spec.replicas.saturating_sub(census.replicas + census.blocking);
@@ -39,7 +39,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     draft.count_work(CALL_WORK * u64::from(census.total));
     draft.record_all(events);
     for _ in (0..missing).take(pods_max) {
-        draft.record(Event::OwnedPodCreated { pod: free_name(draft.state(), key), owner: key.name.clone() });
+        draft.record(Event::OwnedPodCreated { pod: free_name(draft.state(), key, ""), owner: key.name.clone() });
     }
 }
 
@@ -53,14 +53,16 @@ fn places_of_strays(state: &State, key: &Key, set: &Workload) -> u32 {
 }
 
 /// Characters for a name, in the alphabet of Kubernetes, which spells no words.
-pub(super) fn suffix(seed: &str, len: usize) -> String {
+pub(crate) fn suffix(seed: &str, len: usize) -> String {
     const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let digits = std::iter::successors(Some(fnv1a(seed).rotate_left(29)), |rest| Some(rest / 27));
     digits.take(len).map(|rest| char::from(ALPHABET[(rest % 27) as usize])).collect()
 }
 
-fn free_name(state: &State, set: &Key) -> Key {
-    let prefix: String = format!("{}-", set.name).chars().take(PREFIX_BYTES_MAX).collect();
+/// A name for a pod of a workload. `infix` stands between the name of the workload and the random part, and is never cut.
+pub(super) fn free_name(state: &State, set: &Key, infix: &str) -> Key {
+    let stem = format!("{}-", set.name).replace('.', "-");
+    let prefix: String = stem.chars().take(PREFIX_BYTES_MAX - infix.len()).chain(infix.chars()).collect();
     let name = |attempt: u64| format!("{prefix}{}", suffix(&format!("{attempt} {} {prefix}", state.revision), 5));
     let mut keys = (0..).map(|attempt| Key { namespace: set.namespace.clone(), name: name(attempt).into() });
     keys.find(|key| !state.pods.contains_key(key)).expect("invariant: there are more names than pods")
@@ -75,15 +77,19 @@ pub(super) fn with_controller(kind: ObjectKind, key: &Key, meta: &Meta, controll
     Event::OwnersChanged { kind, object: key.clone(), owners: others.into_iter().chain(controller).collect() }
 }
 
-/// Releases the pods that its selector no longer matches, and adopts those that it matches and nobody manages.
-fn ownership(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
+fn own_pods(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
+    ownership(state, WorkloadKind::ReplicaSet, key, set)
+}
+
+/// Releases the pods that the selector of a workload no longer matches, and adopts those that it matches and nobody manages.
+pub(super) fn ownership(state: &State, kind: WorkloadKind, key: &Key, set: &Workload) -> Vec<Event> {
     let is_selected = |pod: &Pod| set.spec.selects(&pod.meta.labels);
-    let strays = state.pods_of(key, set).filter(|(_, pod)| pod.deletion.is_none() && !is_selected(pod));
+    let strays = state.pods_managed_by(kind, key, set).filter(|(_, pod)| pod.deletion.is_none() && !is_selected(pod));
     let unmanaged = state.index.unmanaged.range(Key { name: Name::default(), ..key.clone() }..);
     let near =
         unmanaged.take_while(|pod| pod.namespace == key.namespace).filter_map(|pod| state.pods.get_key_value(pod));
     let found = near.filter(|(_, pod)| pod.deletion.is_none() && !is_over(pod) && is_selected(pod));
-    let own = || Some(Owner::controller(ObjectKind::ReplicaSet, &key.name, set.meta.uid));
+    let own = || Some(Owner::controller(kind.kind(), &key.name, set.meta.uid));
     let released = strays.map(|(key, pod)| with_controller(ObjectKind::Pod, key, &pod.meta, None));
     released.chain(found.map(|(key, pod)| with_controller(ObjectKind::Pod, key, &pod.meta, own()))).collect()
 }
@@ -108,13 +114,17 @@ fn surplus(state: &State, key: &Key, set: &Workload) -> Vec<Event> {
         sort_for_deletion(&mut counted);
     }
     let leaving = counted.into_iter().take(excess).chain(ended).chain(discounted.into_iter().skip(wanted));
-    let stop = |key: &Key, pod: &Pod| Event::PodDeletionRequested {
+    leaving.map(|(key, pod)| stop(key, pod)).collect()
+}
+
+/// Deletes a pod with its whole grace.
+pub(super) fn stop(key: &Key, pod: &Pod) -> Event {
+    Event::PodDeletionRequested {
         pod: key.clone(),
         uid: pod.meta.uid,
         grace_ms: pod.template.grace_ms,
         is_forced: false,
-    };
-    leaving.map(|(key, pod)| stop(key, pod)).collect()
+    }
 }
 
 /// The order of Kubernetes: a pod that serves less goes first, then a cheaper one, one from a fuller node, and a newer one.

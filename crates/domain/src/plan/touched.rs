@@ -95,7 +95,16 @@ impl Touched {
             | Event::PodAdopted { pod, .. }
             | Event::PodDeletionRequested { pod, .. }
             | Event::PodEnded { pod, .. }
+            | Event::PodReleased { pod, .. }
             | Event::PodRemoved { pod, .. } => self.note_bound_pod(state, pod),
+            // A pod that has finished is to be released.
+            Event::PodReported { pod, .. } if state.pods.get(pod).is_some_and(|pod| state.is_finished(pod)) => {
+                self.note_bound_pod(state, pod);
+            }
+            Event::EventLevelRaised { .. } => {
+                let finished = state.pods.iter().filter(|(_, pod)| state.is_finished(pod));
+                finished.for_each(|(pod, _)| self.note_bound_pod(state, pod));
+            }
             Event::AttachmentRequested { volume, node, .. } | Event::AttachmentReleased { volume, node, .. } => {
                 self.note_users(state, volume, node);
             }
@@ -126,7 +135,6 @@ impl Touched {
             // No assignment depends on these. If an event that changes an assignment is listed here, the agent never
             // receives that change.
             Event::ClusterFormed { .. }
-            | Event::EventLevelRaised { .. }
             | Event::SetCreated { .. }
             | Event::SetUpdated { .. }
             | Event::SetScaled { .. }
@@ -138,6 +146,10 @@ impl Touched {
             | Event::BarePodCreated { .. }
             | Event::OwnedPodCreated { .. }
             | Event::PodDiscounted { .. }
+            | Event::JobPodCreated { .. }
+            | Event::DaemonPodCreated { .. }
+            | Event::PodDismissed { .. }
+            | Event::RunAdvanced { .. }
             | Event::WorkloadApplied { .. }
             | Event::WorkloadAnnotated { .. }
             | Event::ReplicaSetScaled { .. }
@@ -202,7 +214,7 @@ impl Touched {
     }
 
     fn note_bound_pod(&mut self, state: &State, pod: &Key) {
-        if let Some(binding) = state.pods.get(pod).and_then(|record| record.binding.as_ref()) {
+        if let Some(binding) = state.pods.get(pod).and_then(|record| record.last_binding()) {
             self.note_pod(&binding.node, pod);
         }
     }

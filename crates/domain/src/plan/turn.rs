@@ -15,7 +15,7 @@ pub(crate) const EVENT_WORK: u64 = 64;
 pub(crate) const CALL_WORK: u64 = 8;
 
 /// The number of shares in a batch.
-pub(crate) const TURNS: usize = 7;
+pub(crate) const TURNS: usize = 10;
 
 /// How much of a batch planning may take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -103,6 +103,9 @@ impl Dirty {
             // These count all their pods, so they come after them.
             (&mut self.replica_sets, plan::replica_set::reconcile),
             (&mut self.deployments, plan::deployment::reconcile),
+            (&mut self.daemon_sets, plan::daemon_set::reconcile),
+            (&mut self.jobs, plan::job::reconcile),
+            (&mut self.cron_jobs, plan::cron_job::reconcile),
         ]
     }
 
@@ -116,6 +119,9 @@ impl Dirty {
             &self.pods,
             &self.replica_sets,
             &self.deployments,
+            &self.daemon_sets,
+            &self.jobs,
+            &self.cron_jobs,
         ]
         .iter()
         .all(|objects| objects.is_empty())

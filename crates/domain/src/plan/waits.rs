@@ -11,6 +11,7 @@ use crate::object::{Phase, Pod, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimTemplate, ClassSpec, Labels, PodManagement, SetSpec};
 use crate::state::State;
+use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -52,6 +53,8 @@ pub(crate) enum Awaited {
     Object(ObjectKind, Key, Option<Arc<Extra>>),
     /// An owner that is gone, or has begun to go.
     Owner(Uid),
+    /// The labels, the taints or the state of any node.
+    NodeFacts,
 }
 
 /// The objects that planners have to check again.
@@ -67,6 +70,9 @@ pub(crate) struct Dirty {
     pub(crate) collected: BTreeSet<Key>,
     pub(crate) replica_sets: BTreeSet<Key>,
     pub(crate) deployments: BTreeSet<Key>,
+    pub(crate) cron_jobs: BTreeSet<Key>,
+    pub(crate) daemon_sets: BTreeSet<Key>,
+    pub(crate) jobs: BTreeSet<Key>,
 }
 
 /// Adds to `changes` the things that an event is about to change. `state` is the state before the event, because some
@@ -85,7 +91,10 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::RolloutCompleted { set, .. }
         | Event::RevisionForgotten { set, .. } => changes.push(Awaited::Set(set.clone())),
         Event::PodCreated { set, ordinal, .. } => changes.push(Awaited::Pod(set.pod(*ordinal))),
-        Event::BarePodCreated { pod, .. } | Event::OwnedPodCreated { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
+        Event::BarePodCreated { pod, .. }
+        | Event::OwnedPodCreated { pod, .. }
+        | Event::JobPodCreated { pod, .. }
+        | Event::DaemonPodCreated { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
         Event::PodBound { .. } => changes.extend((!state.index.zone_bound.is_empty()).then_some(Awaited::Zones)),
         Event::PodReported { pod, .. }
         | Event::PodBecameAvailable { pod, .. }
@@ -98,7 +107,9 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         // The revision of a pod is one of its labels.
         Event::PodAdopted { pod, .. } => changes.push(Awaited::Labels(pod.clone())),
         Event::PodMarked { pod, labels, .. } => note_labels(state, pod, labels, changes),
-        Event::PodRemoved { pod, .. } | Event::PodEnded { pod, .. } => note_end(state, pod, changes),
+        Event::PodRemoved { pod, .. } | Event::PodEnded { pod, .. } | Event::PodReleased { pod, .. } => {
+            note_end(state, pod, changes);
+        }
         Event::ClaimCreated { claim, .. }
         | Event::ClaimUpdated { claim, .. }
         | Event::ClaimBound { claim, .. }
@@ -141,6 +152,8 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::VolumeGrown { .. }
         // Only owners and dependents wait for these.
         | Event::PodDiscounted { .. }
+        | Event::PodDismissed { .. }
+        | Event::RunAdvanced { .. }
         | Event::WorkloadApplied { .. }
         | Event::WorkloadAnnotated { .. }
         | Event::ReplicaSetScaled { .. }
@@ -214,15 +227,22 @@ fn note_end(state: &State, key: &Key, changes: &mut Vec<Awaited>) {
 }
 
 impl Dirty {
-    /// Every object that a planner looks at, except for pods and sets that wait for time to pass.
+    /// Every object that a planner looks at, except for pods and sets that wait for time to pass, and workloads whose time has come.
     pub(crate) fn all(state: &State) -> Self {
         let patient = state.sets_with_failing_pods();
+        let undue = |kind| {
+            let due: BTreeSet<&Key> = super::due::workloads(state, kind).collect();
+            state.workloads(kind).keys().filter(|key| !due.contains(key)).cloned().collect()
+        };
         let mut all = Self {
             sets: state.sets.keys().filter(|set| !patient.contains(*set)).cloned().collect(),
             claims: state.claims.keys().cloned().collect(),
             collected: state.owned_or_deleting().collect(),
             replica_sets: state.replica_sets.keys().cloned().collect(),
             deployments: state.deployments.keys().cloned().collect(),
+            daemon_sets: state.daemon_sets.keys().cloned().collect(),
+            jobs: undue(WorkloadKind::Job),
+            cron_jobs: undue(WorkloadKind::CronJob),
             ..Self::default()
         };
         let ripening: BTreeSet<&Key> = state.ready_unavailable().collect();
@@ -281,6 +301,7 @@ impl Dirty {
             Awaited::Nodes => self.pods.extend(state.unplaced().cloned()),
             Awaited::Zones => state.index.zone_bound.iter().for_each(|pod| self.wake_pod(state, pod)),
             Awaited::Drivers => self.claims.extend(state.unbound_claims().cloned()),
+            Awaited::NodeFacts => self.daemon_sets.extend(state.daemon_sets.keys().cloned()),
             Awaited::Level => *self = Self::all(state),
             Awaited::Object(kind, key, before) => self.wake_relatives(state, kind, &key, before.as_deref()),
             Awaited::Owner(uid) => self.collected.extend(state.dependents(uid).map(|(_, key)| key.clone())),

@@ -1,4 +1,4 @@
-//! What the collector, replica sets and deployments wait for: changes of their own objects, of owners, and of dependents.
+//! What the collector and workloads wait for: changes of their own objects, of owners, and of dependents.
 
 use super::waits::{Awaited, Dirty};
 use crate::event::Event;
@@ -7,9 +7,13 @@ use crate::id::Key;
 use crate::names::in_namespace;
 use crate::object_kind::ObjectKind;
 use crate::state::State;
+use crate::workload::{Workload, WorkloadKind};
 
 /// Adds the changes of an event for owners and dependents. `state` is the state before it.
 pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
+    if !state.daemon_sets.is_empty() && event.object().0 == ObjectKind::Node {
+        changes.push(Awaited::NodeFacts);
+    }
     let concerns_deletion = event.is_removal()
         || matches!(
             event,
@@ -22,7 +26,12 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
                 | Event::ClaimFinalizersChanged { .. }
         );
     let concerns_workloads = match event {
-        Event::WorkloadApplied { .. } | Event::WorkloadAnnotated { .. } | Event::ReplicaSetScaled { .. } => true,
+        Event::WorkloadApplied { .. }
+        | Event::WorkloadAnnotated { .. }
+        | Event::ReplicaSetScaled { .. }
+        | Event::RunAdvanced { .. }
+        | Event::JobPodCreated { .. }
+        | Event::DaemonPodCreated { .. } => true,
         Event::BarePodCreated { .. }
         | Event::OwnedPodCreated { .. }
         | Event::PodReported { .. }
@@ -31,7 +40,9 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
         | Event::PodHeld { .. }
         | Event::PodDiscounted { .. }
         | Event::PodResumed { .. }
-        | Event::PodMarked { .. } => !state.replica_sets.is_empty(),
+        | Event::PodMarked { .. } => {
+            [&state.replica_sets, &state.daemon_sets, &state.jobs].iter().any(|all| !all.is_empty())
+        }
         _ => false,
     };
     if !concerns_deletion
@@ -76,6 +87,14 @@ impl Dirty {
         match kind {
             ObjectKind::Pod => self.wake_for_pod(state, key, owners != former),
             ObjectKind::ReplicaSet => self.wake_for_replica_set(state, key),
+            ObjectKind::DaemonSet => {
+                self.daemon_sets.insert(key.clone());
+                if let Some(set) = state.daemon_sets.get(key) {
+                    self.wake_for_ready_time(state, WorkloadKind::DaemonSet, key, set);
+                }
+            }
+            ObjectKind::Job => drop(self.jobs.insert(key.clone())),
+            ObjectKind::CronJob => drop(self.cron_jobs.insert(key.clone())),
             ObjectKind::Deployment => {
                 self.deployments.insert(key.clone());
                 // Its strategy decides about their held pods.
@@ -98,6 +117,9 @@ impl Dirty {
                 self.replica_sets.insert(key);
             }
             ObjectKind::Deployment => drop(self.deployments.insert(key)),
+            ObjectKind::CronJob => drop(self.cron_jobs.insert(key)),
+            ObjectKind::DaemonSet => drop(self.daemon_sets.insert(key)),
+            ObjectKind::Job => drop(self.jobs.insert(key)),
             _ => {}
         }
     }
@@ -118,21 +140,28 @@ impl Dirty {
             self.pods.insert(key.clone());
         }
         if state.index.unmanaged.contains(key) {
-            let adopting =
-                in_namespace(&state.replica_sets, &key.namespace).filter(|(_, set)| set.spec.selects(&pod.meta.labels));
-            self.replica_sets.extend(adopting.map(|(key, _)| key.clone()));
+            for (sets, waiting) in
+                [(&state.replica_sets, &mut self.replica_sets), (&state.daemon_sets, &mut self.daemon_sets)]
+            {
+                let adopting = in_namespace(sets, &key.namespace).filter(|(_, set)| set.spec.selects(&pod.meta.labels));
+                waiting.extend(adopting.map(|(key, _)| key.clone()));
+            }
         }
+    }
+
+    /// A changed workload may ask for another time of readiness.
+    fn wake_for_ready_time(&mut self, state: &State, kind: WorkloadKind, key: &Key, set: &Workload) {
+        let is_long_enough = |since_ms: u64| since_ms.saturating_add(set.spec.min_ready_ms) <= state.at_ms;
+        let changed = state
+            .pods_managed_by(kind, key, set)
+            .filter(|(_, pod)| pod.is_ready() && pod.is_available != is_long_enough(pod.ready_at_ms));
+        self.pods.extend(changed.map(|(key, _)| key.clone()));
     }
 
     fn wake_for_replica_set(&mut self, state: &State, key: &Key) {
         let Some(set) = state.replica_sets.get(key) else { return };
         self.replica_sets.insert(key.clone());
-        // It may ask for another time of readiness.
-        let is_long_enough = |since_ms: u64| since_ms.saturating_add(set.spec.min_ready_ms) <= state.at_ms;
-        let changed = state
-            .pods_of(key, set)
-            .filter(|(_, pod)| pod.is_ready() && pod.is_available != is_long_enough(pod.ready_at_ms));
-        self.pods.extend(changed.map(|(key, _)| key.clone()));
+        self.wake_for_ready_time(state, WorkloadKind::ReplicaSet, key, set);
         if set.meta.controller().is_none() {
             let adopting =
                 in_namespace(&state.deployments, &key.namespace).filter(|(_, one)| one.spec.selects(&set.meta.labels));

@@ -40,7 +40,7 @@ pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
             ..Explanation::default()
         };
     }
-    let Some(binding) = &pod.binding else {
+    let Some(binding) = pod.last_binding() else {
         return roll_call::explain_pod(state, key).unwrap_or_else(|| explain_unplaced(state, key, pod));
     };
     let node = &binding.node;

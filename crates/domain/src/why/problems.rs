@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Explanation, Reason, explain, pod, storage_refusal};
 use crate::id::Key;
+use crate::job::Verdict;
 use crate::object::Claim;
 use crate::object_kind::ObjectKind;
 use crate::state::State;
@@ -23,7 +24,7 @@ pub struct Problem {
     pub count: usize,
 }
 
-/// The problems of nodes, pods, sets, claims and namespaces, in this order, because a node is often the cause of the others. A
+/// The problems of nodes, pods, sets, jobs, claims and namespaces, in this order, because a node is often the cause of the others. A
 /// namespace limits them to the objects in it and to nodes.
 #[must_use]
 pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
@@ -36,6 +37,9 @@ pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
     let mut problems = join(state, ObjectKind::Node, state.nodes.keys().map(|name| Key::cluster_wide(name.as_str())));
     problems.extend(join(state, ObjectKind::Pod, pods.filter(is_there).cloned()));
     problems.extend(join(state, ObjectKind::StatefulSet, state.sets.keys().filter(is_there).cloned()));
+    let failed =
+        state.jobs.iter().filter(|(_, job)| job.run.verdict.is_some_and(|one| one != Verdict::CompletionsReached));
+    problems.extend(join(state, ObjectKind::Job, failed.map(|(key, _)| key).filter(is_there).cloned()));
     problems.extend(join(state, ObjectKind::PersistentVolumeClaim, claims.filter(is_there).cloned()));
     let ending =
         state.keys(ObjectKind::Namespace, None).filter(|key| namespace.is_none_or(|name| key.name.as_str() == name));
@@ -61,13 +65,20 @@ fn join(state: &State, kind: ObjectKind, keys: impl Iterator<Item = Key>) -> Vec
 fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String> {
     let blocking = explanation.blocking.as_ref().map(|(_, key)| key);
     Some(match explanation.reason {
-        Reason::AsWanted | Reason::NodeCordoned | Reason::RolloutPartitioned | Reason::RolloutByHand => return None,
+        Reason::AsWanted
+        | Reason::NodeCordoned
+        | Reason::Suspended
+        | Reason::RolloutPartitioned
+        | Reason::RolloutByHand => return None,
         Reason::Held => format!("held: node {} is unreachable", blocking?.name),
         Reason::RollCall => "waits for the roll call: the cluster continues from older data".to_owned(),
         Reason::Stopping => "stopping".to_owned(),
         Reason::NoNodeFits => format!("pending: {}", pod::placement_obstacle(state.pods.get(key)?)),
         Reason::NotReady => pod::readiness_obstacle(state.pods.get(key)?),
         Reason::NotAvailableYet => "ready, but not long enough to be available".to_owned(),
+        Reason::JobFailed => "failed".to_owned(),
+        // Its job tries again, or is listed itself.
+        Reason::Ended if state.job_of(key, state.pods.get(key)?).is_some() => return None,
         Reason::Ended => "ended, and not replaced yet".to_owned(),
         Reason::PodFinalizing => "ended, and kept by its finalizers".to_owned(),
         Reason::WaitsForPod | Reason::WaitsForPodToGo => {

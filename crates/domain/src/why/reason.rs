@@ -60,6 +60,12 @@ reasons! {
     /// Pods that are made anew by hand get the new revision, as it was told.
     RolloutByHand,
 
+    // Jobs and cron jobs.
+    /// Too many of its pods have failed, or it was active for too long.
+    JobFailed,
+    /// It starts nothing until it is resumed.
+    Suspended,
+
     // Claims.
     /// It is to go, and a pod still uses it.
     ClaimInUse,

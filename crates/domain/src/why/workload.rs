@@ -9,8 +9,11 @@ use crate::state::State;
 use crate::workload::{StandIn, Workload};
 use std::sync::Arc;
 
-/// A sentence about a held pod of a replica set.
+/// A sentence about a held pod of a replica set or of a job.
 pub(super) fn stand_in(state: &State, key: &Key, pod: &Pod) -> Option<String> {
+    if let Some((job, _)) = state.job_of(key, pod).filter(|_| pod.may_run()) {
+        return Some(format!("job {} starts no other attempt in its place", job.name));
+    }
     let (hold, (set, _)) = (pod.hold.as_ref()?, state.replica_set_of(key, pod)?);
     let none = |why: &str| format!("replicaset {} starts no other pod in its place, because {why}", set.name);
     Some(match state.stand_in(key, pod)? {
@@ -56,16 +59,25 @@ pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload
     explain_pods(state, &name, deployment, &new, &old)
 }
 
+/// Explains a workload by a pod that it waits for.
+pub(super) fn waits_for(
+    state: &State,
+    name: &str,
+    reason: Reason,
+    what: &str,
+    (key, pod): (&Key, &Arc<Pod>),
+) -> Explanation {
+    let inner = pod::explain(state, key, pod);
+    let sentence = format!("{name} waits until pod {} {what}: {}", key.name, inner.sentence);
+    Explanation { reason, sentence, blocking: Some((ObjectKind::Pod, key.clone())), ..inner }
+}
+
 type Pods<'a> = [(&'a Key, &'a Arc<Pod>)];
 
 /// Explains a workload by its first pod that is in the way. `old` has those of former templates and replica sets.
 fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, old: &Pods<'_>) -> Explanation {
     let (all, wanted) = (|| new.iter().chain(old), workload.spec.replicas);
-    let waits = |reason, what: &str, (key, pod): &(&Key, &Arc<Pod>)| {
-        let inner = pod::explain(state, key, pod);
-        let sentence = format!("{name} waits until pod {} {what}: {}", key.name, inner.sentence);
-        Explanation { reason, sentence, blocking: Some((ObjectKind::Pod, (*key).clone())), ..inner }
-    };
+    let waits = |reason, what: &str, pod: &(&Key, &Arc<Pod>)| waits_for(state, name, reason, what, *pod);
     let keeps_place = |(key, pod): &&(&Key, &Arc<Pod>)| {
         matches!(state.stand_in(key, pod), Some(StandIn::HasClaim | StandIn::Recreates))
     };

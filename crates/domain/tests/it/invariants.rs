@@ -679,6 +679,7 @@ impl World {
                     has_volumes: true,
                     is_gone,
                     grown: Vec::new(),
+                    is_released: false,
                 }
             });
             let reports = reports.collect();

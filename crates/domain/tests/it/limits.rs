@@ -180,7 +180,7 @@ fn an_agent_cannot_fill_the_memory_of_the_servers() {
         ..ContainerStatus::default()
     };
     let status = PodStatus { message: long, containers: vec![container; 50], ..PodStatus::default() };
-    let report = PodReport { pod, uid, status, has_volumes: false, is_gone: false, grown: Vec::new() };
+    let report = PodReport { pod, uid, status, ..PodReport::default() };
     let reports = vec![report; 1_000];
     let (incarnation, ended, removed_volumes) = (Incarnation(1), Vec::<Uid>::new(), Vec::new());
     story.log.clear();

@@ -104,6 +104,11 @@ fn case(reason: Reason) -> Case {
         | Reason::NodeCordoned
         | Reason::NodeEndsLeftovers => node_case(reason),
         Reason::Finalizing | Reason::WaitsForDependent => deletion_case(reason),
+        Reason::JobFailed | Reason::Suspended => {
+            let mut spec = crate::story::jobs::job(1, Some(1));
+            (spec.job.deadline_ms, spec.job.is_suspended) = (Some(0), reason == Reason::Suspended);
+            (Story::working(spec), ObjectKind::Job, "work")
+        }
     }
 }
 
@@ -422,8 +427,14 @@ fn what_a_set_waits_for_is_its_lowest_pod_that_is_not_available() {
 
 /// Whether the reason is that of an object which is as a person wants it, or which waits for a pod that is listed.
 fn is_unlisted(reason: Reason) -> bool {
-    let is_wanted =
-        matches!(reason, Reason::AsWanted | Reason::NodeCordoned | Reason::RolloutPartitioned | Reason::RolloutByHand);
+    let is_wanted = matches!(
+        reason,
+        Reason::AsWanted
+            | Reason::NodeCordoned
+            | Reason::Suspended
+            | Reason::RolloutPartitioned
+            | Reason::RolloutByHand
+    );
     is_wanted || matches!(reason, Reason::WaitsForPod | Reason::WaitsForPodToGo)
 }
 

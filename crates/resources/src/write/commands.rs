@@ -3,7 +3,7 @@
 use super::refusal::{cause, cause_of};
 use super::typed::Converted;
 use super::{Part, Planning, Refusal, status};
-use crate::json::{body, elements, take, text, to_blob};
+use crate::json::{body, elements, text, to_blob};
 use crate::{metadata, objects, spelling};
 use api::convert::{finalizers_of, marks_of, owners_from_wire};
 use api::v1;
@@ -100,9 +100,7 @@ impl Planning<'_> {
         }
         let record = Record { key: self.key.clone(), value: value.clone() };
         let mut written = body(object);
-        if matches!(value, Typed::Set(_) | Typed::Workload(..)) {
-            take(&mut written["spec"], "template");
-        }
+        objects::forget_template(&mut written, value);
         spelling::of(body(&objects::meant(self.write.resource, &self.bare, &record)), written)
     }
 

@@ -3,7 +3,7 @@
 use super::incoming::is_current;
 use super::{Class, Content, Refusal, Write, advice};
 use crate::pod::hold_message;
-use domain::extra::Propagation;
+use domain::extra::{FOREGROUND, Propagation};
 use domain::record::{Record, Value as Typed};
 use domain::{Command, ObjectKind, State, uid_text};
 
@@ -45,6 +45,12 @@ pub(super) fn plan(
         return Err(Refusal::forbidden(resource, key, "this namespace may not be deleted"));
     }
     let Deletion { propagation, grace_ms, force, .. } = *how;
+    let has_policy = state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND);
+    if kind == ObjectKind::Job && propagation == Propagation::Unsaid && !has_policy {
+        let command = Command::Delete { kind, object: key.clone(), propagation: Propagation::Orphan, grace_ms, force };
+        let warning = "the pods of a job stay by default: set propagationPolicy=Background to delete them, too";
+        return Ok((command, vec![warning.to_owned()]));
+    }
     match (&write.content, &record.value) {
         (Content::Evict(_), Typed::Pod(pod)) => match &pod.hold {
             Some(hold) => {

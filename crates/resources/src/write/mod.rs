@@ -5,6 +5,7 @@ mod advice;
 mod commands;
 mod deletion;
 mod incoming;
+mod job;
 mod node;
 mod refusal;
 mod status;

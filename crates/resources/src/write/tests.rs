@@ -177,10 +177,16 @@ fn samples() -> Vec<Value> {
     let mut template = set["spec"]["template"].clone();
     template["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "scratch", "mountPath": "/data"}]);
     let selector = json!({"matchExpressions": [{"key": "app", "operator": "In", "values": ["db"]}]});
-    for kind in ["Deployment", "ReplicaSet"] {
+    for kind in ["DaemonSet", "Deployment", "ReplicaSet"] {
         all.push(json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": "web"}, "spec": {"selector": selector, "template": template}}));
     }
     all.push(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare", "labels": {"a": "b"}}, "spec": template["spec"]}));
+    template["spec"]["restartPolicy"] = "OnFailure".into();
+    let job = json!({"metadata": {"labels": {"a": "b"}}, "spec": {"backoffLimit": 0, "template": template}});
+    all.push(json!({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "web"},
+        "spec": {"schedule": "@daily", "timeZone": "Etc/UTC", "jobTemplate": job}}));
+    all.push(json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "web", "labels": {"a": "b"}},
+        "spec": {"manualSelector": true, "selector": selector, "parallelism": 2, "template": template}}));
     all.push(set);
     all
 }
@@ -252,6 +258,62 @@ fn people_change_only_their_own_parts_of_a_node() {
     assert!(patch(json!({"spec": {"providerID": "x"}})).unwrap_err().contains("the agent of the node sets it"));
     assert!(patch(json!({"metadata": {"finalizers": ["a.test/b"]}})).unwrap_err().contains("only a person removes it"));
     assert_eq!(elements(&cluster.get(&node)["spec"]["taints"]), [taints[0].clone()]);
+}
+
+fn job(more: &Value) -> Value {
+    let template = json!({"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": "a:1"}]}});
+    let mut job =
+        json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "v1.2"}, "spec": {"template": template}});
+    api::patch::patch(&mut job["spec"], more, PatchKind::Merge).unwrap();
+    job
+}
+
+#[test]
+fn a_job_gets_its_selector_and_can_be_applied_again() {
+    let job = job(&json!({"completions": 2, "ttlSecondsAfterFinished": 0}));
+    let apply = || Content::Apply { object: job.clone(), force: false };
+    for content in [apply(), Content::Upsert(job.clone())] {
+        let mut cluster = Cluster::new();
+        assert_eq!([cluster.write(&job, content.clone()), cluster.write(&job, content)], [Ok(true), Ok(false)]);
+        let shown = cluster.get(&job);
+        let labels = &shown["spec"]["template"]["metadata"]["labels"];
+        assert_eq!(
+            shown["spec"]["selector"]["matchLabels"],
+            json!({"batch.kubernetes.io/controller-uid": shown["metadata"]["uid"]})
+        );
+        assert_eq!((&labels["job-name"], &shown["metadata"]["labels"]), (&json!("v1.2"), labels));
+        assert_eq!(cluster.write(&job, Content::Replace(shown)), Ok(false));
+        let mut patch = |spec| cluster.write(&job, Content::Patch(PatchKind::Merge, json!({"spec": spec})));
+        assert_eq!(patch(json!({"suspend": true, "parallelism": 2})), Ok(true));
+        assert!(patch(json!({"completions": 3})).unwrap_err().contains("immutable"));
+    }
+}
+
+#[test]
+fn fields_of_jobs_and_daemon_sets_without_an_effect_are_refused() {
+    let sample = |kind: &str, more: Value| {
+        let mut object = samples().into_iter().find(|sample| sample["kind"] == kind).unwrap();
+        api::patch::patch(&mut object["spec"], &more, PatchKind::Merge).unwrap();
+        object
+    };
+    let surge = json!({"updateStrategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}});
+    for (object, named) in [
+        (job(&json!({"podFailurePolicy": {"rules": [{"action": "Ignore"}]}})), "spec.podFailurePolicy"),
+        (job(&json!({"backoffLimitPerIndex": 0})), "spec.backoffLimitPerIndex"),
+        (job(&json!({"managedBy": "example.com/queue"})), "spec.managedBy"),
+        (job(&json!({"selector": {"matchLabels": {"a": "b"}}})), "spec.selector"),
+        (job(&json!({"completionMode": "Indexed"})), "metadata.name"),
+        (sample("CronJob", json!({"timeZone": "Europe/Oslo"})), "spec.timeZone"),
+        (sample("CronJob", json!({"schedule": "@every 5m"})), "spec.schedule"),
+        (
+            sample("CronJob", json!({"jobTemplate": {"spec": {"maxFailedIndexes": 1}}})),
+            "spec.jobTemplate.spec.maxFailedIndexes",
+        ),
+        (sample("DaemonSet", surge), "spec.updateStrategy.rollingUpdate.maxSurge"),
+    ] {
+        let refusal = Cluster::new().put(&object).unwrap_err();
+        assert!(refusal.contains(named), "{refusal}");
+    }
 }
 
 /// The JSON pointers to all parts of a value.

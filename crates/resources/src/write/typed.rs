@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// The most replica sets without pods that a deployment keeps. Kubernetes' word for "all" is the highest number.
 const REVISION_HISTORY_MAX: u32 = 1_000;
 
-type Causes = Vec<Cause>;
+pub(super) type Causes = Vec<Cause>;
 
 /// An object that has a spec and nothing else.
 pub(super) struct Converted {
@@ -33,6 +33,9 @@ impl Planning<'_> {
     pub(super) fn convert(&self, object: &Value, warnings: &mut Vec<String>) -> Result<Converted, Causes> {
         let (known, mut drops_claim) = (self.live.as_ref().map(|live| &live.record.value), false);
         let value = match (self.kind, known) {
+            (ObjectKind::CronJob, _) => typed(WorkloadKind::CronJob, self.cron_job(object, warnings)?),
+            (ObjectKind::DaemonSet, _) => self.workload(WorkloadKind::DaemonSet, object, warnings)?,
+            (ObjectKind::Job, _) => typed(WorkloadKind::Job, self.job(object, warnings)?),
             (ObjectKind::Deployment, _) => self.workload(WorkloadKind::Deployment, object, warnings)?,
             (ObjectKind::ReplicaSet, _) => self.workload(WorkloadKind::ReplicaSet, object, warnings)?,
             _ => match (read(object, warnings)?, known) {
@@ -112,20 +115,21 @@ impl Planning<'_> {
 
     /// A template with its spelling. If the stored one is shown as a template of the same meaning, its typed fields stay, so that no
     /// pod is replaced for a default that only Kubernetes has.
-    fn template(
+    pub(super) fn template(
         &self,
         new: Arc<Template>,
         object: &Value,
         meaning: impl Fn(&Value) -> Option<Arc<Template>>,
     ) -> Arc<Template> {
-        let written = &object["spec"]["template"];
+        let pointer = format!("{}/template", objects::template_place(self.kind));
+        let written = object.pointer(&pointer).unwrap_or(&Value::Null);
         let known = self.live.as_ref().and_then(|live| match &live.record.value {
             Typed::Set(set) => Some((&set.spec.template, &live.normal)),
             Typed::Workload(_, workload) => Some((&workload.spec.template, &live.normal)),
             _ => None,
         });
         let mut template = match known {
-            Some((known, former)) if former["spec"]["template"] == *written => return Arc::clone(known),
+            Some((known, former)) if former.pointer(&pointer) == Some(written) => return Arc::clone(known),
             Some((known, former))
                 if !known.means_same(&new) && meaning(former).is_some_and(|old| old.means_same(&new)) =>
             {
@@ -159,7 +163,7 @@ impl Planning<'_> {
         spec.template = self
             .template(spec.template, object, |former| Some(pods_of_workload(former, &mut Vec::new()).ok()?.template));
         if kind == WorkloadKind::Deployment {
-            let bound = |field: &str| amount(&given["strategy"]["rollingUpdate"][field], field);
+            let bound = |field: &str| amount(given, "strategy", field);
             let rolling = || {
                 Ok::<_, Causes>(Rolling { max_surge: bound("maxSurge")?, max_unavailable: bound("maxUnavailable")? })
             };
@@ -176,8 +180,37 @@ impl Planning<'_> {
                 is_paused: given["paused"] == true,
             };
         }
-        Ok(Typed::Workload(kind, Arc::new(Workload { spec, ..Workload::default() })))
+        if kind == WorkloadKind::DaemonSet {
+            spec.rollout.rolling = daemon_set_bounds(given, warnings)?;
+        }
+        Ok(typed(kind, spec))
     }
+}
+
+fn typed(kind: WorkloadKind, spec: WorkloadSpec) -> Typed {
+    Typed::Workload(kind, Arc::new(Workload { spec, ..Workload::default() }))
+}
+
+/// The refusal of a field whose effect Holdfast lacks.
+pub(super) fn forbidden(field: &str, why: &str) -> Cause {
+    Cause { reason: "FieldValueForbidden", ..cause(field, format!("is not supported: {why}")) }
+}
+
+/// The bounds of a daemon set's rolling update, or `None` for `OnDelete`.
+fn daemon_set_bounds(spec: &Value, warnings: &mut Vec<String>) -> Result<Option<Rolling>, Causes> {
+    // Every daemon set gets 10 by default.
+    if spec["revisionHistoryLimit"] != 0 && spec["revisionHistoryLimit"] != 10 {
+        warnings.push("spec.revisionHistoryLimit: a daemon set keeps no former templates".to_owned());
+    }
+    if spec["updateStrategy"]["type"] == "OnDelete" {
+        return Ok(None);
+    }
+    let max_surge = Amount::Count(0);
+    if ![max_surge, Amount::Percent(0)].contains(&amount(spec, "updateStrategy", "maxSurge")?) {
+        let why = "a node gets its new pod when the former one is gone";
+        return Err(vec![forbidden("spec.updateStrategy.rollingUpdate.maxSurge", why)]);
+    }
+    Ok(Some(Rolling { max_surge, max_unavailable: amount(spec, "updateStrategy", "maxUnavailable")? }))
 }
 
 /// An object of a kind that needs nothing of the stored one.
@@ -201,25 +234,33 @@ fn plain(wire: &Object) -> Result<Typed, convert::FieldError> {
     })
 }
 
-/// The selector and the template of a workload. The reader of manifests knows a template only as a part of a set.
-fn pods_of_workload(object: &Value, warnings: &mut Vec<String>) -> Result<WorkloadSpec, Causes> {
-    let given = &object["spec"];
-    let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "workload"}, "spec": {"template": given["template"]}});
+/// The template of a workload as a message. The reader of manifests knows a template only as a part of a set.
+pub(super) fn wire_template(given: &Value, warnings: &mut Vec<String>) -> Result<Option<v1::PodTemplateSpec>, Causes> {
+    let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "workload"}, "spec": {"template": given}});
     let mut notes = Vec::new();
     let template = v1::StatefulSet::of(read(&set, &mut notes)?).and_then(|set| set.spec?.template);
-    // The pods of a replica set do get these two.
+    // The pods of a workload do get these two.
     warnings.extend(notes.into_iter().filter(|note| !note.contains("`hostname`") && !note.contains("`subdomain`")));
+    Ok(template)
+}
+
+/// The selector and the template of a workload.
+fn pods_of_workload(object: &Value, warnings: &mut Vec<String>) -> Result<WorkloadSpec, Causes> {
+    let given = &object["spec"];
+    let template = wire_template(&given["template"], warnings)?;
     let selector = serde_json::from_value(given["selector"].clone())
         .map_err(|why| vec![cause("spec.selector", why.to_string())])?;
     convert::workload_from_wire(&selector, template.as_ref()).map_err(cause_of)
 }
 
-fn amount(value: &Value, field: &str) -> Result<Amount, Causes> {
+/// A bound of a rolling update.
+fn amount(spec: &Value, strategy: &str, field: &str) -> Result<Amount, Causes> {
+    let value = &spec[strategy]["rollingUpdate"][field];
     let count = value.as_u64().and_then(|count| count.try_into().ok()).map(Amount::Count);
     let share = || text(value).strip_suffix('%')?.parse().ok().map(Amount::Percent);
-    count
-        .or_else(share)
-        .ok_or_else(|| vec![cause(format!("spec.strategy.rollingUpdate.{field}"), "must be a number or a percentage")])
+    count.or_else(share).ok_or_else(|| {
+        vec![cause(format!("spec.{strategy}.rollingUpdate.{field}"), "must be a number or a percentage")]
+    })
 }
 
 /// Reads an object as a manifest, without the parts that have other commands, and without the defaults that would be warned of.

@@ -1,6 +1,7 @@
 //! The defaults of Kubernetes, filled into objects as JSON. A value of an unexpected type is left as it is.
 
 mod edit;
+mod job;
 mod pod;
 mod service;
 mod storage;
@@ -24,6 +25,9 @@ pub fn fill(object: &mut Value) {
         "StatefulSet" => |object| object.child("spec").then(workload::of_stateful_set),
         "Deployment" => |object| object.child("spec").then(workload::of_deployment),
         "ReplicaSet" => |object| object.child("spec").then(workload::of_replica_set),
+        "DaemonSet" => |object| object.child("spec").then(workload::of_daemon_set),
+        "Job" => |object| object.child("spec").then(job::of_job),
+        "CronJob" => |object| object.child("spec").then(job::of_cron_job),
         "ReplicationController" => workload::of_replication_controller,
         "Service" => |object| object.child("spec").then(service::of_spec),
         "PersistentVolumeClaim" => |object| object.child("spec").then(storage::of_claim),
@@ -54,6 +58,8 @@ pub fn fill(object: &mut Value) {
 pub fn after_update(object: &mut Value, former: &Value) {
     if object["kind"] == "Service" {
         object.get_mut("spec").then(|spec| service::after_update(spec, &former["spec"]));
+    } else if object["kind"] == "Job" {
+        job::after_update(object, former);
     } else if object["kind"] == "Namespace" && former.has("spec") {
         // The spec has only finalizers, which an ordinary update cannot change.
         object.set("spec", former["spec"].clone());

@@ -53,6 +53,19 @@ pub(super) fn of_deployment(spec: &mut Value) {
     }
 }
 
+pub(super) fn of_daemon_set(spec: &mut Value) {
+    spec.child("template").then(pod::of_template);
+    spec.or("revisionHistoryLimit", REVISIONS_KEPT);
+    let Some(strategy) = spec.child("updateStrategy") else { return };
+    strategy.or("type", "RollingUpdate");
+    if strategy["type"] == "RollingUpdate"
+        && let Some(rolling) = strategy.child("rollingUpdate")
+    {
+        rolling.or("maxUnavailable", 1);
+        rolling.or("maxSurge", 0);
+    }
+}
+
 pub(super) fn of_replication_controller(controller: &mut Value) {
     controller.child("status").then(|status| status.or("replicas", 0));
     let Some(spec) = controller.child("spec") else { return };

@@ -5,6 +5,7 @@ mod cluster;
 mod config;
 mod container;
 mod field;
+mod job;
 mod limits;
 mod metadata;
 mod network;
@@ -59,6 +60,9 @@ fn check_values(object: &Field<'_>) {
         "StatefulSet" => workload::check_stateful_set(&spec),
         "Deployment" => workload::check_deployment(&spec),
         "ReplicaSet" => workload::check_replica_set(&spec, &[]),
+        "DaemonSet" => workload::check_daemon_set(&spec),
+        "Job" => job::check_job(object),
+        "CronJob" => job::check_cron_job(object),
         "ReplicationController" => workload::check_replication_controller(&spec),
         "PodDisruptionBudget" => workload::check_budget(&spec),
         "Service" => service::check(&spec),

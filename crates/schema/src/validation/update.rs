@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 const IMMUTABLE: &str = "field is immutable";
 /// The fields of a stateful set's spec that cannot change, apart from the claim templates.
 const SET_FIXED: [&str; 3] = ["selector", "serviceName", "podManagementPolicy"];
+const JOB_FIXED: [&str; 6] = ["selector", "manualSelector", "template", "completions", "completionMode", "managedBy"];
 
 pub(super) fn check(object: &Field<'_>, former: &Value) {
     check_finalizers(&object.at("metadata").at("finalizers"), &former["metadata"]);
@@ -17,7 +18,8 @@ pub(super) fn check(object: &Field<'_>, former: &Value) {
     match object.at("kind").text() {
         "Pod" if spec.value != former_spec => spec.forbidden("the spec of a pod cannot change: replace the pod"),
         "StatefulSet" => check_stateful_set(&spec, former_spec),
-        "Deployment" | "ReplicaSet" => fixed(&spec, former_spec, "selector"),
+        "DaemonSet" | "Deployment" | "ReplicaSet" => fixed(&spec, former_spec, "selector"),
+        "Job" => JOB_FIXED.into_iter().for_each(|name| fixed(&spec, former_spec, name)),
         "Service" => check_service(&spec, former_spec),
         "PersistentVolumeClaim" => check_claim(&spec, former),
         "PersistentVolume" => check_volume(&spec, former_spec),

@@ -9,6 +9,11 @@ const MISMATCH: &str = "the selector does not match the labels of the template";
 
 pub(super) fn check_replica_set(spec: &Field<'_>, claims: &[&str]) {
     check_pods(spec, claims);
+    check_selector(spec);
+}
+
+/// The selector must be there, and must match the template.
+pub(super) fn check_selector(spec: &Field<'_>) {
     let selector = spec.at("selector");
     selector::check(&selector);
     let labels = spec.at("template").at("metadata").at("labels");
@@ -106,6 +111,26 @@ pub(super) fn check_deployment(spec: &Field<'_>) {
             }
         }
         _ => strategy.with(&strategy.value["type"]).unsupported(&["Recreate", "RollingUpdate"]),
+    }
+}
+
+pub(super) fn check_daemon_set(spec: &Field<'_>) {
+    check_replica_set(spec, &[]);
+    spec.at("revisionHistoryLimit").at_least(0);
+    let strategy = spec.at("updateStrategy");
+    match strategy.at("type").text() {
+        "OnDelete" => {}
+        "RollingUpdate" => {
+            let [unavailable, surge] = ["maxUnavailable", "maxSurge"].map(|name| strategy.at("rollingUpdate").at(name));
+            check_share(&unavailable);
+            check_share(&surge);
+            match (is_zero(unavailable.value), is_zero(surge.value)) {
+                (true, true) => unavailable.missing("must not be 0 if maxSurge is 0"),
+                (false, false) => surge.invalid("must be 0 if maxUnavailable is not"),
+                _ => {}
+            }
+        }
+        _ => strategy.with(&strategy.value["type"]).unsupported(&["RollingUpdate", "OnDelete"]),
     }
 }
 

@@ -27,7 +27,7 @@ impl Container {
     pub(crate) fn find(tunnels: &Tunnels, state: &State, key: &Key, name: &str) -> Result<Self, ApiError> {
         let pod = state.pods.get(key).ok_or_else(|| ApiError::not_found("pod", key.name.as_str()))?;
         let name = container_of(key, pod, name)?;
-        let node = pod.binding.as_ref().ok_or_else(|| waiting(pod, key, &name))?.node.clone();
+        let node = pod.last_binding().ok_or_else(|| waiting(pod, key, &name))?.node.clone();
         tunnels.check_reachable(&node)?;
         Ok(Self { tunnels: tunnels.clone(), key: key.clone(), pod: Arc::clone(pod), name, node })
     }
@@ -93,10 +93,11 @@ fn waiting(pod: &Pod, key: &Key, container: &str) -> ApiError {
     let mut all = pod.status.containers.iter().chain(&pod.status.init_containers);
     let own = all.find(|status| status.name.as_str() == container).map(|status| status.reason.as_str());
     // A reason that concerns the whole pod, such as a missing volume, is recorded only for the pod.
-    let reason = match (&pod.binding, own.filter(|reason| !reason.is_empty()).unwrap_or(pod.status.reason.as_str())) {
-        (None, _) => "the pod has no node yet",
-        (Some(_), "") => "it is starting",
-        (Some(_), reason) => reason,
-    };
+    let reason =
+        match (pod.last_binding(), own.filter(|reason| !reason.is_empty()).unwrap_or(pod.status.reason.as_str())) {
+            (None, _) => "the pod has no node yet",
+            (Some(_), "") => "it is starting",
+            (Some(_), reason) => reason,
+        };
     ApiError::new(NOT_STARTED, format!("container {container} of pod {} has not started: {reason}", key.name))
 }

@@ -100,7 +100,7 @@ mod tests {
             ("/api/v1/namespaces/a/status", "namespaces /a status"),
             ("/apis/apps/v1/namespaces/a/statefulsets/b/scale", "statefulsets a/b scale"),
             ("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", "SelfSubjectAccessReview"),
-            ("/apis/batch/v1/namespaces/a/jobs", "Job"),
+            ("/apis/apiregistration.k8s.io/v1/apiservices", "APIService"),
             ("/api/v1/pods/b", ""),
             ("/api/v1/namespaces/a/nodes", ""),
             ("/api/v1/namespaces//pods", ""),

@@ -240,7 +240,7 @@ async fn a_request_that_is_not_served_gets_a_status() {
     let table = [
         (Role::Admin, "GET", set, "", 404, "statefulsets.apps \"db\" not found"),
         (Role::Admin, "GET", "/apis/apps/v9/deployments", "", 404, "could not find"),
-        (Role::Admin, "POST", "/apis/batch/v1/namespaces/default/jobs", "{}", 422, "the kind Job"),
+        (Role::Admin, "POST", "/apis/apiregistration.k8s.io/v1/apiservices", "{}", 422, "the kind APIService"),
         (Role::Admin, "PUT", "/api/v1/namespaces/default/finalize", "{}", 422, "namespaces/finalize"),
         (Role::Admin, "PATCH", "/api/v1/namespaces/default/pods/bare/ephemeralcontainers", "{}", 422, "use exec"),
         (Role::Admin, "POST", "/api/v1/namespaces", kept, 422, "spec.finalizers"),
@@ -298,8 +298,8 @@ async fn the_body_of_a_refused_request_is_read_so_that_its_connection_stays_open
 
 #[tokio::test]
 async fn a_kind_that_is_not_served_has_an_empty_list() {
-    let list = start().await.get("/apis/batch/v1/namespaces/default/jobs?labelSelector=a").await;
-    assert_eq!((&list["kind"], &list["items"]), (&json!("JobList"), &json!([])));
+    let list = start().await.get("/apis/apiregistration.k8s.io/v1/apiservices?labelSelector=a").await;
+    assert_eq!((&list["kind"], &list["items"]), (&json!("APIServiceList"), &json!([])));
 }
 
 #[tokio::test]

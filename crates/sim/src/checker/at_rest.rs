@@ -128,8 +128,8 @@ fn judge_pod(scene: &Scene, key: &Key, pod: &Pod) -> Result<bool, String> {
         return Ok(true);
     }
     let state = scene.log.state();
-    if pod.end.is_some() {
-        // No process of it is left, and its object waits for its finalizers.
+    if pod.end.is_some() || pod.released.is_some() {
+        // No process of it is left.
         return Ok(false);
     }
     let Some(binding) = &pod.binding else {

@@ -107,7 +107,12 @@ fn has_other_planner(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) ->
     let is_managed_by = |kind| meta.controller().is_some_and(|owner| owner.known == Some(kind));
     match kind {
         ObjectKind::PersistentVolumeClaim | ObjectKind::PersistentVolume => true,
-        ObjectKind::Pod => state.pods[key].owner.is_some() || is_managed_by(ObjectKind::ReplicaSet),
+        ObjectKind::Pod => {
+            state.pods[key].owner.is_some()
+                || [ObjectKind::DaemonSet, ObjectKind::Job, ObjectKind::ReplicaSet].into_iter().any(is_managed_by)
+        }
+        // A job may have a time to live.
+        ObjectKind::Job => is_managed_by(ObjectKind::CronJob) || state.jobs[key].run.finished_at_ms.is_some(),
         // The history of a deployment has a limit.
         ObjectKind::ReplicaSet => is_managed_by(ObjectKind::Deployment) && state.replica_sets[key].spec.replicas == 0,
         _ => false,

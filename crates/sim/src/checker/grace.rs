@@ -73,6 +73,9 @@ impl Checker for Grace {
                     judge_shorter(step, pod, *uid, *grace_ms)?;
                     judge_whole(step, pod, *uid, *grace_ms)?;
                 }
+                Event::PodReleased { pod, uid } if scene.homes(*uid).next().is_some() => {
+                    return Err(format!("pod {pod} (uid {uid}) was released, and it still lives"));
+                }
                 Event::PodEnded { pod, uid, cause } | Event::PodRemoved { pod, uid, cause } if is_evidence(cause) => {
                     self.judged_count += 1;
                     if let Some(home) = scene.homes(*uid).next() {

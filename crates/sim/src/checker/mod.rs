@@ -11,12 +11,14 @@ mod collection;
 mod cordon;
 pub(crate) mod counter;
 mod creation;
+mod daemons;
 mod data_continuity;
 mod deleted_set_inert;
 mod eviction;
 mod fit;
 mod grace;
 mod holds;
+mod job_once;
 mod known_events;
 mod lasting;
 mod leaders;
@@ -56,11 +58,13 @@ pub use collection::Collection;
 pub use cordon::Cordon;
 pub use counter::NoLostUpdate;
 pub use creation::{ClaimsFirst, Scope, TemplatePurity};
+pub use daemons::Daemons;
 pub use data_continuity::DataContinuity;
 pub use deleted_set_inert::DeletedSetInert;
 pub use eviction::EvictionBudget;
 pub use grace::Grace;
 pub use holds::Holds;
+pub use job_once::JobOnce;
 pub use known_events::KnownEvents;
 pub use leaders::{OneLeader, SteadyLeader};
 pub use linearizable::Linearizable;
@@ -108,6 +112,8 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<OneLivePod>::default(),
         Box::<Collection>::default(),
         Box::<Replicas>::default(),
+        Box::<JobOnce>::default(),
+        Box::<Daemons>::default(),
         Box::<ReplacementNeedsEvidence>::default(),
         Box::<PartitionAloneChangesNothing>::default(),
         Box::<SingleWriter>::default(),
@@ -293,7 +299,10 @@ fn touched_sets(committed: &Committed<'_>) -> BTreeSet<Key> {
             (
                 ObjectKind::Cluster
                 | ObjectKind::ConfigMap
+                | ObjectKind::CronJob
+                | ObjectKind::DaemonSet
                 | ObjectKind::Deployment
+                | ObjectKind::Job
                 | ObjectKind::Namespace
                 | ObjectKind::Node
                 | ObjectKind::PersistentVolume

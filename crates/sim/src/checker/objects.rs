@@ -160,6 +160,14 @@ impl Checker for StatusNoted {
         for (key, deployment) in &state.deployments {
             equal("deployment", key, &numbers(deployment), &replicas(state, &state.replica_sets_of(key, deployment)))?;
         }
+        for (key, job) in &state.jobs {
+            let (noted, open) = (job.noted_of_job(), state.pods_of_job(key, job).filter(|(_, pod)| pod.may_run()));
+            equal("job", key, &((noted.active + noted.terminating) as usize), &open.count())?;
+        }
+        for (key, cron) in &state.cron_jobs {
+            let active = state.jobs_of(key, cron).into_iter().filter(|(_, job)| job.run.finished_at_ms.is_none());
+            equal("cronjob", key, &cron.noted_jobs().len(), &active.count())?;
+        }
         for (key, budget) in &state.budgets {
             equal("budget", key, &budget.noted(), &budget_state(state, key, budget))?;
         }

@@ -74,6 +74,10 @@ impl Checker for PartitionAloneChangesNothing {
             {
                 self.judged_count += self.cut.remove(node).map_or(0, |guard| guard.pods.len() as u64);
             }
+            // The report that a pod has finished may have been on its way.
+            if let Event::PodReleased { uid, .. } = event {
+                self.cut.values_mut().for_each(|guard| drop(guard.pods.remove(uid)));
+            }
             let (Event::PodEnded { uid, cause, .. } | Event::PodRemoved { uid, cause, .. }) = event else { continue };
             let Some((node, guard)) = self.cut.iter_mut().find(|(_, guard)| guard.pods.contains_key(uid)) else {
                 continue;

@@ -62,6 +62,16 @@ impl Checker for ReplacementNeedsEvidence {
                     }
                     .map_err(|why| format!("pod {pod} (uid {uid}) was removed as {cause:?}, yet {why}"))?;
                 }
+                Event::PodReleased { pod, uid } => {
+                    self.judged_count += 1;
+                    let record = step.before.pod(pod, *uid).filter(|record| record.has_finished());
+                    record
+                        .map_or_else(
+                            || Err("it has not finished".to_owned()),
+                            |record| judge_word(committed, step, record),
+                        )
+                        .map_err(|why| format!("pod {pod} (uid {uid}) was released, yet {why}"))?;
+                }
                 _ => {}
             }
         }
@@ -83,6 +93,8 @@ impl ReplacementNeedsEvidence {
             return Err("no such pod was there".to_owned());
         };
         match cause {
+            // Its agent has reported its end before.
+            RemovalCause::Stopped if pod.released.is_some() => Ok(()),
             RemovalCause::NeverPlaced => match &pod.binding {
                 Some(binding) => Err(format!("it was bound to {}", binding.node)),
                 None => Ok(()),

@@ -106,6 +106,7 @@ pub(super) enum PodAction {
     Stop { container: Name, grace_ms: u64 },
     Probe { container: Name, attempt: u32, kind: ProbeKind },
     Hook { container: Name, attempt: u32, kind: HookKind },
+    Release,
     Clean,
 }
 
@@ -294,6 +295,7 @@ impl World<'_> {
                 self.hand(node, uid, PodAction::Hook { container, attempt, kind });
             }
             Output::KillPod { uid } | Output::CleanPod { uid } => self.hand(node, uid, PodAction::Clean),
+            Output::ReleasePod { uid } => self.hand(node, uid, PodAction::Release),
             Output::RemoveVolume(removal) => self.begin_removal(node, removal),
             Output::End => self.power_off_in_order(node),
         }

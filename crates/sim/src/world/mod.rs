@@ -12,6 +12,7 @@ mod connection;
 mod directories;
 mod founding;
 mod informers;
+mod job_changes;
 mod late_changes;
 mod links;
 mod machine;

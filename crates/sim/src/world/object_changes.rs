@@ -1,5 +1,6 @@
 //! The requests that write and delete objects of any kind. They leave the namespace `default` alone, except for its counter.
 
+use super::job_changes;
 use super::object_specs::{BARE_PODS, CLAIM, TAINT, WORKLOADS, template, workload_spec};
 use super::workload::{self, NAMESPACE, node_name};
 use crate::checker::counter;
@@ -71,16 +72,24 @@ pub(super) fn command(change: &ObjectChange, state: &State) -> Option<Command> {
             let taint = |effect: &str| Taint { key: TAINT.into(), value: Name::default(), effect: effect.into() };
             Command::TaintNode { node: node_name(node), taints: effect.map(taint).into_iter().collect() }
         }
+        ObjectChange::Job { namespace, name, flavor } => {
+            let (kind, name) = one_of(&job_changes::KINDS, name)?;
+            job_changes::apply(state, kind, Key::new(one_of(&NAMESPACES, namespace)?, name), flavor)?
+        }
+        ObjectChange::SuspendJob { pick, is_suspended } => job_changes::suspend_job(state, pick, is_suspended)?,
+        ObjectChange::SuspendCronJob => job_changes::suspend_cron_job(state)?,
         _ => return creation(change),
     })
 }
 
-/// The changes that take back all finalizers and taints, with which some objects would never be at rest.
+/// The changes that take back all finalizers, taints and schedules, with which some objects would never be at rest.
 pub(super) fn clean_up(state: &State, nodes: u64) -> Vec<ObjectChange> {
     let is_tainted = |node: &u64| state.nodes.get(&node_name(*node)).is_some_and(|node| !node.own_taints.is_empty());
     let taints = (1..=nodes).filter(is_tainted).map(|node| ObjectChange::Taint { node, effect: None });
     let kept = objects(state).filter(|object| is_kept(state, object));
-    kept.map(|_| ObjectChange::Release { pick: 0 }).chain(taints).collect()
+    let schedules =
+        state.cron_jobs.values().filter(|cron| !cron.spec.cron.is_suspended).map(|_| ObjectChange::SuspendCronJob);
+    kept.map(|_| ObjectChange::Release { pick: 0 }).chain(taints).chain(schedules).collect()
 }
 
 fn creation(change: &ObjectChange) -> Option<Command> {
@@ -135,7 +144,7 @@ fn changed_workload(
     change: impl FnOnce(&Key, &mut WorkloadSpec),
 ) -> Option<Command> {
     let workload = workload::nth(state.workloads(kind).keys(), pick)?;
-    let Workload { meta, mut spec } = (**state.workloads(kind).get(&workload)?).clone();
+    let Workload { meta, mut spec, .. } = (**state.workloads(kind).get(&workload)?).clone();
     change(&workload, &mut spec);
     Some(Command::ApplyWorkload { kind, workload, labels: meta.labels, annotations: meta.annotations, spec })
 }

@@ -41,12 +41,14 @@ pub(super) fn workload_spec(kind: WorkloadKind, name: &str, replicas: u32, flavo
         template: template(name, flavor),
         min_ready_ms: if name == "edge" { 1_000 } else { 0 },
         rollout: if kind == WorkloadKind::Deployment { rollout } else { Rollout::default() },
+        ..WorkloadSpec::default()
     }
 }
 
 /// The template of a workload or of a bare pod.
 pub(super) fn template(name: &str, flavor: u32) -> Arc<Template> {
-    let has_claim = matches!((name, flavor), ("blog" | "wiki" | "files" | "writer", _) | ("mixed", 1));
+    let has_claim =
+        matches!((name, flavor), ("blog" | "wiki" | "files" | "writer" | "migrate" | "backup", _) | ("mixed", 1));
     let mut template = workload::template(name, flavor, has_claim);
     template.containers.iter_mut().for_each(|container| container.requests.cpu_milli = 100);
     template.volumes.extend(has_claim.then(|| NamedClaim { volume: VOLUME.into(), claim: CLAIM.into() }));

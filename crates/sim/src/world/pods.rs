@@ -20,6 +20,8 @@ const READY_MS: (u64, u64) = (0, 3_000);
 const END_MS: (u64, u64) = (1, 2_000);
 /// How long a pod that is going to crash lives.
 const CRASH_MS: (u64, u64) = (0, 30_000);
+/// How long the work of a job takes.
+const WORK_MS: (u64, u64) = (100, 12_000);
 
 /// An event of a pod's process.
 #[derive(Debug)]
@@ -29,6 +31,8 @@ pub(super) enum PodEvent {
     End,
     /// It ends by itself. That is a fault, so it does not happen once the faults have ended.
     Crash,
+    /// The process of a job has done its work.
+    Finish,
 }
 
 impl World<'_> {
@@ -56,7 +60,7 @@ impl World<'_> {
             let duration = match &action {
                 PodAction::Attach { .. } | PodAction::Place { .. } | PodAction::Hook { .. } => ATTACH_MS,
                 PodAction::Start { .. } => START_MS,
-                PodAction::Clean => CLEAN_MS,
+                PodAction::Release | PodAction::Clean => CLEAN_MS,
                 PodAction::Stop { container, grace_ms } => {
                     self.stop(node, uid, container, *grace_ms);
                     continue;
@@ -90,6 +94,7 @@ impl World<'_> {
             PodAction::Hook { container, attempt, kind } => {
                 self.give_agent(node, Input::HookDone { uid, container, attempt, kind, result: Ok(()) });
             }
+            PodAction::Release => self.release(node, uid),
             PodAction::Clean => self.clean(node, uid),
             PodAction::Stop { .. } | PodAction::Probe { .. } => {}
         }
@@ -154,8 +159,12 @@ impl World<'_> {
         let process = self.draw_process(pod, container, attempt, volumes);
         let Some(pid) = self.put_process(node, process) else { return failed("the machine is down") };
         let Some(machine) = self.machines.get(&node) else { return failed("the machine is down") };
-        let name = machine.name.clone();
+        let (name, boot) = (machine.name.clone(), machine.boot);
         let started_at_ms = machine.clock.wall(self.now_ms);
+        if pod.is_of_job() {
+            let work_ms = self.chances.pods.between(WORK_MS.0..=WORK_MS.1);
+            self.after(work_ms, Event::Pod(node, boot, pid, PodEvent::Finish));
+        }
         let container = container.clone();
         self.tell(What::ProcessStarted { node: name.clone(), pod: pod.pod.clone(), uid, container: container.clone() });
         for (volume, lines) in found {
@@ -243,7 +252,7 @@ impl World<'_> {
                 }
                 self.plan_write(node, boot, pid);
             }
-            PodEvent::End => self.end_process(node, pid, 0),
+            PodEvent::End | PodEvent::Finish => self.end_process(node, pid, 0),
             PodEvent::Crash if self.is_calm => {}
             PodEvent::Crash => self.end_process(node, pid, 1),
         }
@@ -297,13 +306,26 @@ impl World<'_> {
         self.after(0, Event::Agent(node, life, AgentEvent::Input(input)));
     }
 
-    /// Nothing of the pod is left on the node.
-    fn clean(&mut self, node: u64, uid: Uid) {
-        let Some(machine) = self.machines.get_mut(&node) else { return };
+    fn kill_pod(&mut self, node: u64, uid: Uid) {
+        let Some(machine) = self.machines.get(&node) else { return };
         let pids: Vec<u32> = machine.processes.iter().filter(|(_, p)| p.uid == uid).map(|(pid, _)| *pid).collect();
         for pid in pids {
             self.kill_process(node, pid);
         }
+    }
+
+    /// Only the directory of the pod is left on the node.
+    fn release(&mut self, node: u64, uid: Uid) {
+        self.kill_pod(node, uid);
+        let Some(machine) = self.machines.get(&node) else { return };
+        let (name, life) = (machine.name.clone(), machine.life);
+        self.tell(What::Cleaned { node: name, uid });
+        self.after(0, Event::Agent(node, life, AgentEvent::Input(Input::PodReleased { uid })));
+    }
+
+    /// Nothing of the pod is left on the node.
+    fn clean(&mut self, node: u64, uid: Uid) {
+        self.kill_pod(node, uid);
         let Some(machine) = self.machines.get_mut(&node) else { return };
         machine.pods.remove(&uid);
         let (name, life) = (machine.name.clone(), machine.life);

@@ -18,6 +18,9 @@ pub(super) async fn show(client: &Client, object: &DynamicObject) -> Result<(), 
     match object.kind() {
         "Deployment" => show_deployment(client, object).await?,
         "ReplicaSet" => show_replica_set(client, object).await?,
+        "DaemonSet" => show_daemon_set(client, object).await?,
+        "Job" => show_job(client, object).await?,
+        "CronJob" => show_cron_job(object.json()),
         _ => return show_fields(object.json().clone()),
     }
     let condition = |condition: &Value| v1::Condition {
@@ -57,6 +60,62 @@ async fn show_deployment(client: &Client, deployment: &DynamicObject) -> Result<
 
 async fn show_replica_set(client: &Client, set: &DynamicObject) -> Result<(), CliError> {
     field("Replicas", replicas(set.json()));
+    show_pods(client, set).await
+}
+
+async fn show_daemon_set(client: &Client, set: &DynamicObject) -> Result<(), CliError> {
+    let [desired, there, updated, available] =
+        ["desiredNumberScheduled", "currentNumberScheduled", "updatedNumberScheduled", "numberAvailable"]
+            .map(|name| count(set.json(), &format!("/status/{name}")));
+    field("Nodes", format!("{desired} desired, {there} with a pod, {updated} updated, {available} available"));
+    show_given(
+        set.json(),
+        &[
+            ("Strategy", "/spec/updateStrategy/type"),
+            ("Max unavailable", "/spec/updateStrategy/rollingUpdate/maxUnavailable"),
+        ],
+    );
+    show_pods(client, set).await
+}
+
+async fn show_job(client: &Client, job: &DynamicObject) -> Result<(), CliError> {
+    let [active, succeeded, failed] =
+        ["/status/active", "/status/succeeded", "/status/failed"].map(|path| count(job.json(), path));
+    field("Attempts", format!("{active} active, {succeeded} succeeded, {failed} failed"));
+    let fields = [
+        ("Completions", "/spec/completions"),
+        ("Parallelism", "/spec/parallelism"),
+        ("Backoff limit", "/spec/backoffLimit"),
+        ("Indexes done", "/status/completedIndexes"),
+        ("Started", "/status/startTime"),
+        ("Completed", "/status/completionTime"),
+    ];
+    show_given(job.json(), &fields);
+    show_pods(client, job).await
+}
+
+fn show_cron_job(cron: &Value) {
+    let fields = [
+        ("Schedule", "/spec/schedule"),
+        ("Concurrency", "/spec/concurrencyPolicy"),
+        ("Suspended", "/spec/suspend"),
+        ("Last schedule", "/status/lastScheduleTime"),
+        ("Last success", "/status/lastSuccessfulTime"),
+    ];
+    show_given(cron, &fields);
+    show_containers(&cron["spec"]["jobTemplate"]);
+    section("Active jobs:", items(cron, "/status/active").map(|job| text(job, "/name")));
+}
+
+/// Prints those of these fields that an object has.
+fn show_given(object: &Value, fields: &[(&str, &str)]) {
+    for (name, pointer) in fields.iter().filter(|(_, pointer)| object.pointer(pointer).is_some()) {
+        field(name, text(object, pointer));
+    }
+}
+
+/// Prints the selector, the containers and the pods of a workload.
+async fn show_pods(client: &Client, set: &DynamicObject) -> Result<(), CliError> {
     field("Selector", selector(set.json()));
     show_containers(set.json());
     let (_, pods) = Pages::new(client, &Kind::Typed(Resource::Pod), set.namespace(), "").all().await?;

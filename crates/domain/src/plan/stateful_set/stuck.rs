@@ -60,6 +60,7 @@ impl State {
         self.ready_unavailable().next().is_some()
             || self.failing_outdated().next().is_some()
             || crate::plan::due::timed(self).next().is_some()
+            || !self.index.timers.is_empty()
     }
 
     /// The pods that were ready, fail now, and are to be replaced by a rollout, each with its set.

@@ -1,5 +1,6 @@
 //! A small world for tests: one draft, and agents that do their work at once.
 
+pub(crate) mod jobs;
 pub(crate) mod objects;
 
 use domain::command::PodReport;
@@ -158,7 +159,15 @@ impl Story {
                     && !pod.template.containers.iter().any(|one| self.broken_images.contains(one.image.as_str()));
                 let status = PodStatus { phase: Phase::Running, is_ready, ..PodStatus::default() };
                 let is_gone = pod.stop_within_ms.is_some();
-                PodReport { pod: pod.pod.clone(), uid: pod.uid, status, has_volumes: true, is_gone, grown: Vec::new() }
+                PodReport {
+                    pod: pod.pod.clone(),
+                    uid: pod.uid,
+                    status,
+                    has_volumes: true,
+                    is_gone,
+                    grown: Vec::new(),
+                    is_released: pod.is_finished,
+                }
             });
             let command = Command::Report {
                 node: node.clone(),
