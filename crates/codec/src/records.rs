@@ -29,9 +29,9 @@ use domain::security::{ContainerSecurity, PodSecurity};
 use domain::spec::{
     AccessModes, Amount, AntiAffinity, BudgetBound, BudgetSpec, ClaimRetention, ClaimSpec, ClaimTemplate, ClassSpec,
     Container, EnvFrom, EnvValue, EnvVar, Exposure, FieldFile, Header, Hook, HostAlias, HttpOptions, KeyFile,
-    LocalSource, LocalVolume, Mount, NamedClaim, PodManagement, Port, Probe, ProbeAction, Projection, Reclaim,
-    Resources, RestartPolicy, Retention, ServicePort, ServiceSpec, SetSpec, Taint, TargetPort, Template, Toleration,
-    UpdateStrategy, VolumeSpec,
+    LocalSource, LocalVolume, Mount, NamedClaim, PodManagement, PodOptions, Port, Probe, ProbeAction, Projection,
+    Reclaim, Resources, RestartPolicy, Retention, ServicePort, ServiceSpec, SetSpec, Taint, TargetPort, Template,
+    Toleration, UpdateStrategy, VolumeSpec,
 };
 use domain::status::{
     ActiveJob, ClaimStatus, DaemonSetStatus, FormerCopy, JobStatus, Noted, PodSurroundings, Progress, Remains,
@@ -329,6 +329,7 @@ record! {
         8: grace_ms, 9: volumes, 10: local_volumes, 11: init_containers, 12: security, 13: finalizers,
         14: node_affinity since 1, 15: pod_affinity since 1, 16: has_node_network since 1, 17: shares_processes since 1,
         18: host_aliases since 1, 19: restart since 1, 20: kept since 1, 21: node_name since 2, 22: spelling since 2,
+        23: options since 2,
     }
     WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout, 7: job, 8: cron }
     JobSpec { 1: completions, 2: is_indexed, 3: backoff_limit, 4: deadline_ms, 5: ttl_ms, 6: is_suspended, 7: has_own_selector }
@@ -337,6 +338,7 @@ record! {
         8: job_labels, 9: job_annotations,
     }
     Schedule { 1: minutes, 2: hours, 3: days, 4: months, 5: weekdays, 6: is_either_day }
+    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links }
     Rollout { 1: rolling, 2: revision_history_max, 3: progress_deadline_ms, 4: is_paused }
     Rolling { 1: max_surge, 2: max_unavailable }
     Requirement { 1: key, 2: operator, 3: values }

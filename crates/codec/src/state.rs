@@ -46,6 +46,8 @@ const NAMESPACES: u32 = 29;
 const DEPLOYMENTS: u32 = 30;
 const REPLICA_SETS: u32 = 31;
 const STORED: u32 = 32;
+/// The field number of the revision that raised the event level to 2.
+const LEVEL_TWO_SINCE: u32 = 40;
 
 /// The same of daemon sets, jobs and cron jobs.
 const DAEMON_SETS: u32 = 40;
@@ -112,6 +114,7 @@ fn encode<E>(
     state.past.write_field(PAST, out);
     state.left_behind.write_field(LEFT_BEHIND, out);
     state.access.write_field(ACCESS, out);
+    state.level_two_since.write_field(LEVEL_TWO_SINCE, out);
     encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
     encode_map(&state.deployments, DEPLOYMENTS, out, &mut written)?;
     encode_map(&state.daemon_sets, DAEMON_SETS, out, &mut written)?;
@@ -233,6 +236,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
     let (mut daemon_sets, mut jobs, mut cron_jobs) = (None, None, None);
     let (mut deployments, mut replica_sets, mut stored) = (None, None, None);
+    let mut level_two_since = None;
     while let Some((number, wire)) = input.key()? {
         match number {
             // They are decoded separately.
@@ -260,6 +264,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             PAST => Field::read_field(&mut past, wire, &mut input)?,
             LEFT_BEHIND => Field::read_field(&mut left_behind, wire, &mut input)?,
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
+            LEVEL_TWO_SINCE => Field::read_field(&mut level_two_since, wire, &mut input)?,
             NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
             DEPLOYMENTS => Field::read_field(&mut deployments, wire, &mut input)?,
             DAEMON_SETS => Field::read_field(&mut daemon_sets, wire, &mut input)?,
@@ -293,6 +298,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.event_level = Field::finish(event_level)?;
     state.left_behind = Field::finish(left_behind)?;
     state.access = Field::finish(access)?;
+    state.level_two_since = Field::finish(level_two_since)?;
     state.namespaces = Field::finish(namespaces)?;
     state.deployments = Field::finish(deployments)?;
     state.daemon_sets = Field::finish(daemon_sets)?;

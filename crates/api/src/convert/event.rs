@@ -403,7 +403,9 @@ fn details(event: &Event) -> BTreeMap<String, String> {
             vec![("daemonSet", owner.to_string()), ("node", node.to_string())]
         }
         Event::RunAdvanced { step, .. } => vec![("step", codec::Variants::variant_name(step).to_owned())],
-        Event::ReplicaSetScaled { replicas, .. } => vec![("replicas", replicas.to_string())],
+        Event::ReplicaSetScaled { replicas, deployment, .. } => {
+            vec![("replicas", replicas.to_string()), ("deployment", deployment.to_string())]
+        }
         Event::WorkloadApplied { .. }
         | Event::WorkloadAnnotated { .. }
         | Event::WorkloadRemoved { .. }
