@@ -1,4 +1,4 @@
-//! The rollouts of Deployments: how far one is, by the rules of `kubectl rollout status`, and a restart.
+//! The rollouts of Deployments and DaemonSets: how far one is, by the rules of `kubectl rollout status`, and a restart.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::output::{duration, print};
 /// The pause between two reads of a rollout that is followed.
 const READ_PAUSE: Duration = Duration::from_millis(100);
 
-/// One Deployment of a cluster.
+/// One Deployment of a cluster, or one DaemonSet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deployment<'a> {
     pub(crate) client: &'a Client,
@@ -46,14 +46,14 @@ impl Deployment<'_> {
         within_ms: Option<u64>,
         show: fn(String),
     ) -> Result<(), CliError> {
-        let name = self.name;
+        let (kind, name) = (self.resource.kind().to_lowercase(), self.name);
         let deadline = within_ms.map(|ms| Instant::now() + Duration::from_millis(ms));
-        let refused = |text| CliError::refused(text).hint(why::command(self.namespace, &format!("deployment/{name}")));
+        let refused = |text| CliError::refused(text).hint(why::command(self.namespace, &format!("{kind}/{name}")));
         let mut shown = String::new();
         loop {
             match progress(&self.read().await?) {
                 Progress::Done => {
-                    show(format!("deployment {name:?} successfully rolled out"));
+                    show(format!("{kind} {name:?} successfully rolled out"));
                     return Ok(());
                 }
                 Progress::DeadlineExceeded => {
@@ -61,7 +61,7 @@ impl Deployment<'_> {
                 }
                 Progress::Waiting(words) if words == shown => {}
                 Progress::Waiting(words) => {
-                    show(format!("Waiting for deployment {name:?} rollout to finish: {words}..."));
+                    show(format!("Waiting for {kind} {name:?} rollout to finish: {words}..."));
                     shown = words;
                 }
             }
@@ -103,6 +103,8 @@ fn progress(deployment: &Value) -> Progress {
     let mut conditions = status["conditions"].as_array().into_iter().flatten();
     if observed < deployment["metadata"]["generation"].as_u64().unwrap_or(0) {
         Progress::Waiting("the change has not been observed yet".to_owned())
+    } else if deployment["kind"] == "DaemonSet" {
+        progress_of_daemons(status)
     } else if conditions.any(|condition| condition["reason"] == "ProgressDeadlineExceeded") {
         Progress::DeadlineExceeded
     } else if updated < wanted {
@@ -111,6 +113,18 @@ fn progress(deployment: &Value) -> Progress {
         Progress::Waiting(format!("{} old replicas are pending termination", all - updated))
     } else if available < updated {
         Progress::Waiting(format!("{available} of {updated} updated replicas are available"))
+    } else {
+        Progress::Done
+    }
+}
+
+fn progress_of_daemons(status: &Value) -> Progress {
+    let [wanted, updated, available] = ["desiredNumberScheduled", "updatedNumberScheduled", "numberAvailable"]
+        .map(|field| status[field].as_u64().unwrap_or(0));
+    if updated < wanted {
+        Progress::Waiting(format!("{updated} out of {wanted} new pods have been updated"))
+    } else if available < wanted {
+        Progress::Waiting(format!("{available} of {wanted} updated pods are available"))
     } else {
         Progress::Done
     }

@@ -50,9 +50,9 @@ const STORED: u32 = 32;
 const LEVEL_TWO_SINCE: u32 = 40;
 
 /// The same of daemon sets, jobs and cron jobs.
-const DAEMON_SETS: u32 = 40;
-const JOBS: u32 = 41;
-const CRON_JOBS: u32 = 42;
+const DAEMON_SETS: u32 = 50;
+const JOBS: u32 = 51;
+const CRON_JOBS: u32 = 52;
 
 /// The target size of a piece; a single object may make it larger.
 pub(super) const PIECE_BYTES: usize = 1 << 20;

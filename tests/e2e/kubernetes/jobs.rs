@@ -66,6 +66,8 @@ fn a_daemon_set_is_rolled_out_and_outlasts_a_drain() {
     kubectl.ok("set image ds/logs main=pause:2");
     kubectl.wait("rollout status ds/logs");
     assert_eq!(kubectl.each("pods", "spec.containers[0].image"), ["pause:2"; 2]);
+    cluster.ok(&["rollout", "restart", "ds/logs"]);
+    assert!(cluster.ok(&["rollout", "status", "ds/logs", "--timeout=60s"]).contains("successfully rolled out"));
     kubectl.shows("describe ds logs", &["2 Running / 0 Waiting"]);
     assert!(cluster.ok(&["describe", "ds", "logs"]).contains("2 desired"));
 }

@@ -24,7 +24,7 @@ const READ_PAUSE_MS: u64 = 100;
 pub enum Rollout {
     /// Follow a rollout until it is complete.
     Status {
-        /// The set or deployment: KIND NAME or KIND/NAME.
+        /// The set, deployment or daemonset: KIND NAME or KIND/NAME.
         #[arg(required = true, num_args = 1..=2)]
         target: Vec<String>,
         /// Follow the rollout; --watch=false prints its state once.
@@ -54,7 +54,7 @@ pub enum Rollout {
     },
     /// Replace all pods, one after another.
     Restart {
-        /// The set or deployment: KIND NAME or KIND/NAME.
+        /// The set, deployment or daemonset: KIND NAME or KIND/NAME.
         #[arg(required = true, num_args = 1..=2)]
         target: Vec<String>,
     },
@@ -139,7 +139,10 @@ fn deployment<'a>(
     namespace: &'a str,
     name: &'a str,
 ) -> Result<Deployment<'a>, CliError> {
-    let resource = kind.as_deployments().ok_or_else(|| for_kubectl(&kind.word()))?;
+    let resource = match kind {
+        Kind::Dynamic(resource) if resource.qualified_name() == "daemonset.apps" => resource,
+        _ => kind.as_deployments().ok_or_else(|| for_kubectl(&kind.word()))?,
+    };
     Ok(Deployment { client, resource, namespace, name })
 }
 
