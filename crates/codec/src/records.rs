@@ -509,4 +509,4 @@ record! {
     Endpoint { 1: uid, 2: address, 3: node, 4: is_named, 5: is_member, 6: ports, 7: is_draining, 8: has_node_network, 9: hostname }
 }
 
-shared! { Binding, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }
+shared! { Binding, CronSpec, Extra, Stored, Workload, Noted, Namespace, Access, Memory, Past, AssignedPod, TemplateRevision, Set, Pod, PodEnd, Deletion, Hold, Unplaced, Claim, Volume, Growth, Class, Service, Budget, Config, ConfigSpec, Node, NamedPod, NamedService, Token }

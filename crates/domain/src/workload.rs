@@ -81,8 +81,8 @@ pub struct WorkloadSpec {
     pub rollout: Rollout,
     /// Only for a job or a cron job.
     pub job: JobSpec,
-    /// Only for a cron job.
-    pub cron: CronSpec,
+    /// Only for a cron job. It is behind a pointer, because every event has room for a spec.
+    pub cron: Arc<CronSpec>,
 }
 
 /// How a deployment or a daemon set changes from one template to the next.

@@ -85,11 +85,8 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
             add(kind, &name(key), &workload.meta, vec![("replicas", workload.spec.replicas.to_string())]);
         }
     }
-    for (kind, workloads) in [("ds", &state.daemon_sets), ("cronjob", &state.cron_jobs)] {
-        for (key, workload) in workloads {
-            add(kind, &name(key), &workload.meta, Vec::new());
-        }
-    }
+    state.daemon_sets.iter().for_each(|(key, set)| add("ds", &name(key), &set.meta, Vec::new()));
+    state.cron_jobs.iter().for_each(|(key, cron)| add("cronjob", &name(key), &cron.meta, Vec::new()));
     for (key, job) in &state.jobs {
         let counts = vec![("succeeded", job.run.succeeded.to_string()), ("failed", job.run.failed.to_string())];
         add("job", &name(key), &job.meta, counts);

@@ -30,7 +30,13 @@ fn applied(kind: WorkloadKind) -> Event {
         job_labels: labels(&[("app", "web")]),
         job_annotations: labels(&[("note", "n")]),
     };
-    let spec = WorkloadSpec { replicas: 2, template: Arc::new(template()), job, cron, ..WorkloadSpec::default() };
+    let spec = WorkloadSpec {
+        replicas: 2,
+        template: Arc::new(template()),
+        job,
+        cron: Arc::new(cron),
+        ..WorkloadSpec::default()
+    };
     Event::WorkloadApplied { kind, workload: set(), labels: labels(&[]), annotations: labels(&[]), spec }
 }
 

@@ -75,7 +75,7 @@ fn start(state: &State, key: &Key, cron: &Workload, jobs: &Jobs<'_>) -> Vec<Even
     }
     let mut annotations = spec.job_annotations.clone();
     annotations.insert(ANNOTATION_SCHEDULED.into(), time_text(at_ms).into());
-    let job_spec = WorkloadSpec { cron: CronSpec::default(), ..cron.spec.clone() };
+    let job_spec = WorkloadSpec { cron: Arc::default(), ..cron.spec.clone() };
     let owners = vec![Owner::controller(ObjectKind::CronJob, &key.name, cron.meta.uid)];
     let mut events = vec![
         state.job_creation(&job, &spec.job_labels, annotations, job_spec),

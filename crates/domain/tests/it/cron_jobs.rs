@@ -8,6 +8,7 @@ use domain::extra::Propagation;
 use domain::object::Phase;
 use domain::workload::{WorkloadKind, WorkloadSpec};
 use domain::{Draft, ObjectKind};
+use std::sync::Arc;
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -18,7 +19,11 @@ fn ticking(change: impl FnOnce(&mut CronSpec)) -> Story {
     let mut cron = CronSpec { schedule, completed_max: 2, failed_max: 1, ..CronSpec::default() };
     change(&mut cron);
     let mut story = Story::at_newest_level();
-    story.change(apply_workload(WorkloadKind::CronJob, key("tick"), WorkloadSpec { cron, ..job(1, Some(1)) }));
+    story.change(apply_workload(
+        WorkloadKind::CronJob,
+        key("tick"),
+        WorkloadSpec { cron: Arc::new(cron), ..job(1, Some(1)) },
+    ));
     assert!(jobs(&story).is_empty());
     story.pass(MINUTE_MS);
     story.rest();
@@ -54,10 +59,10 @@ fn a_new_leader_does_not_repeat_a_minute_whose_job_is_gone() {
 fn of_missed_times_only_the_last_is_started_and_only_within_the_deadline() {
     for (deadline_ms, expected) in [(None, &["tick-1", "tick-6"][..]), (Some(20_000), &["tick-1"])] {
         let mut story = ticking(|cron| cron.starting_deadline_ms = deadline_ms);
-        story.edit(WorkloadKind::CronJob, "tick", |spec| spec.cron.is_suspended = true);
+        story.edit(WorkloadKind::CronJob, "tick", |spec| Arc::make_mut(&mut spec.cron).is_suspended = true);
         story.pass(5 * MINUTE_MS + 30_000);
         assert_eq!(jobs(&story), ["tick-1"]);
-        story.edit(WorkloadKind::CronJob, "tick", |spec| spec.cron.is_suspended = false);
+        story.edit(WorkloadKind::CronJob, "tick", |spec| Arc::make_mut(&mut spec.cron).is_suspended = false);
         assert_eq!(jobs(&story), expected);
     }
 }

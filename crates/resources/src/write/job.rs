@@ -63,7 +63,7 @@ impl Planning<'_> {
             )]);
         }
         spec.template = self.template(spec.template, object, |_| None);
-        spec.cron = cron_settings(&object["spec"], warnings)?;
+        spec.cron = Arc::new(cron_settings(&object["spec"], warnings)?);
         Ok(spec)
     }
 }

@@ -38,7 +38,7 @@ pub(super) fn apply(state: &State, kind: WorkloadKind, workload: Key, flavor: u3
     let spec = match kind {
         WorkloadKind::Job if state.jobs.contains_key(&workload) => return None,
         WorkloadKind::DaemonSet => daemon_set(name, flavor),
-        WorkloadKind::CronJob => WorkloadSpec { cron: cron(name), ..job(name) },
+        WorkloadKind::CronJob => WorkloadSpec { cron: Arc::new(cron(name)), ..job(name) },
         _ => job(name),
     };
     Some(Command::ApplyWorkload { kind, workload, labels: Labels::new(), annotations: Labels::new(), spec })
@@ -57,7 +57,7 @@ pub(super) fn suspend_job(state: &State, pick: u64, is_suspended: bool) -> Optio
 pub(super) fn suspend_cron_job(state: &State) -> Option<Command> {
     let (workload, cron) = state.cron_jobs.iter().find(|(_, cron)| !cron.spec.cron.is_suspended)?;
     let Workload { meta, mut spec, .. } = Workload::clone(cron);
-    spec.cron.is_suspended = true;
+    Arc::make_mut(&mut spec.cron).is_suspended = true;
     let (kind, labels, annotations) = (WorkloadKind::CronJob, meta.labels, meta.annotations);
     Some(Command::ApplyWorkload { kind, workload: workload.clone(), labels, annotations, spec })
 }
