@@ -260,9 +260,9 @@ fn commands_that_are_nested_too_deeply_are_refused() {
 fn an_unknown_kind_needs_a_newer_version() {
     let mut bytes = encode(&Event::DeletionRequested { kind: ObjectKind::Pod, object: Key::default() });
     let at = bytes.windows(3).position(|name| name == b"Pod").unwrap();
-    bytes[at..at + 3].copy_from_slice(b"Job");
+    bytes[at..at + 3].copy_from_slice(b"Toy");
     let refused = decode::<Event>(&bytes).unwrap_err();
-    assert!(refused == CodecError::KindUnknown("Job".to_owned()) && refused.needs_newer_version(), "{refused}");
+    assert!(refused == CodecError::KindUnknown("Toy".to_owned()) && refused.needs_newer_version(), "{refused}");
 }
 
 #[test]

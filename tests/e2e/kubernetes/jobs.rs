@@ -28,7 +28,7 @@ fn finished_pods_release_their_volume_keep_their_logs_and_are_not_held() {
     assert!(cluster.ok(&["why", "job/shards"]).contains("is complete"));
 
     cluster.ok(&["fault", "partition", "n1"]);
-    kubectl.wait("wait --for=condition=Ready=false node/n1");
+    cluster.wait("the node is unreachable", || kubectl.ok("get nodes").contains("NotReady"));
     assert!(!kubectl.ok("get pods").contains("Held"));
     kubectl.ok("delete job shards --cascade=foreground");
     assert_eq!(kubectl.ok("get pods -o name"), "");
