@@ -18,12 +18,13 @@ VERSION = "v1_35"
 KINDS = {
     "api/admissionregistration/v1": "MutatingWebhookConfiguration ValidatingAdmissionPolicy "
     "ValidatingAdmissionPolicyBinding ValidatingWebhookConfiguration",
-    "api/apps/v1": "ControllerRevision Deployment ReplicaSet StatefulSet",
+    "api/apps/v1": "ControllerRevision DaemonSet Deployment ReplicaSet StatefulSet",
     "api/authentication/v1": "SelfSubjectReview TokenRequest TokenReview",
     "api/authorization/v1": "LocalSubjectAccessReview SelfSubjectAccessReview SelfSubjectRulesReview "
     "SubjectAccessReview",
     "api/autoscaling/v1": "Scale",
     "api/autoscaling/v2": "HorizontalPodAutoscaler",
+    "api/batch/v1": "CronJob Job",
     "api/coordination/v1": "Lease",
     "api/core/v1": "ConfigMap Endpoints Event LimitRange Namespace Node PersistentVolume PersistentVolumeClaim Pod "
     "PodTemplate ReplicationController ResourceQuota Secret Service ServiceAccount",

@@ -14,7 +14,8 @@ use crate::error::CliError;
 /// The kinds that `all` means.
 pub(crate) const ALL: [Resource; 3] = [Resource::Pod, Resource::Service, Resource::StatefulSet];
 /// The kinds that it also means, if the cluster serves them and no names are given.
-const ALL_DYNAMIC: [&str; 2] = ["deployments.apps", "replicasets.apps"];
+const ALL_DYNAMIC: [&str; 5] =
+    ["daemonsets.apps", "deployments.apps", "replicasets.apps", "cronjobs.batch", "jobs.batch"];
 
 /// How long a mistyped kind keeps a command waiting for a cluster that does not answer.
 const CUSTOM_KINDS_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -195,7 +196,9 @@ pub(crate) fn list_of_kinds() -> String {
         None => format!("  {}\n", row.singular()),
     });
     let kinds: String = kinds.chain(others).collect();
-    format!("Kinds:\n{kinds}  all: pods, services, statefulsets, deployments and replicasets")
+    format!(
+        "Kinds:\n{kinds}  all: pods, services, statefulsets, daemonsets, deployments, replicasets, cronjobs and jobs"
+    )
 }
 
 /// Parses one kind, for a verb that needs its message.
@@ -257,7 +260,7 @@ mod tests {
     #[test]
     fn a_kind_without_a_message_is_refused_with_the_reason() {
         assert!(parse_kind("deploy").unwrap_err().message.contains("use kubectl"));
-        assert!(parse_kind("jobs").unwrap_err().message.contains("not supported here"));
+        assert!(parse_kind("csinodes").unwrap_err().message.contains("not supported here"));
         assert!(Catalogue::default().parse("deploy").unwrap_err().message.contains("needs version 0.3.0"));
     }
 

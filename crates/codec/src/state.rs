@@ -49,6 +49,11 @@ const STORED: u32 = 32;
 /// The field number of the revision that raised the event level to 2.
 const LEVEL_TWO_SINCE: u32 = 40;
 
+/// The same of daemon sets, jobs and cron jobs.
+const DAEMON_SETS: u32 = 50;
+const JOBS: u32 = 51;
+const CRON_JOBS: u32 = 52;
+
 /// The target size of a piece; a single object may make it larger.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
 
@@ -112,6 +117,9 @@ fn encode<E>(
     state.level_two_since.write_field(LEVEL_TWO_SINCE, out);
     encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
     encode_map(&state.deployments, DEPLOYMENTS, out, &mut written)?;
+    encode_map(&state.daemon_sets, DAEMON_SETS, out, &mut written)?;
+    encode_map(&state.jobs, JOBS, out, &mut written)?;
+    encode_map(&state.cron_jobs, CRON_JOBS, out, &mut written)?;
     encode_map(&state.replica_sets, REPLICA_SETS, out, &mut written)?;
     encode_map(&state.stored, STORED, out, &mut written)?;
     encode_map(&state.configs, 14, out, &mut written)?;
@@ -226,6 +234,7 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut servers, mut founders, mut last_server) = (None, None, None);
     let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
+    let (mut daemon_sets, mut jobs, mut cron_jobs) = (None, None, None);
     let (mut deployments, mut replica_sets, mut stored) = (None, None, None);
     let mut level_two_since = None;
     while let Some((number, wire)) = input.key()? {
@@ -258,6 +267,9 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             LEVEL_TWO_SINCE => Field::read_field(&mut level_two_since, wire, &mut input)?,
             NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
             DEPLOYMENTS => Field::read_field(&mut deployments, wire, &mut input)?,
+            DAEMON_SETS => Field::read_field(&mut daemon_sets, wire, &mut input)?,
+            JOBS => Field::read_field(&mut jobs, wire, &mut input)?,
+            CRON_JOBS => Field::read_field(&mut cron_jobs, wire, &mut input)?,
             REPLICA_SETS => Field::read_field(&mut replica_sets, wire, &mut input)?,
             STORED => Field::read_field(&mut stored, wire, &mut input)?,
             _ => input.unknown("State", number, wire)?,
@@ -289,6 +301,9 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.level_two_since = Field::finish(level_two_since)?;
     state.namespaces = Field::finish(namespaces)?;
     state.deployments = Field::finish(deployments)?;
+    state.daemon_sets = Field::finish(daemon_sets)?;
+    state.jobs = Field::finish(jobs)?;
+    state.cron_jobs = Field::finish(cron_jobs)?;
     state.replica_sets = Field::finish(replica_sets)?;
     state.stored = Field::finish(stored)?;
     Ok(state)

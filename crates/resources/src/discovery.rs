@@ -30,11 +30,8 @@ pub const REVIEWS: [(&str, &str, &str); 6] = [
 
 /// The kinds of Kubernetes that are not served, like the reviews, with whether they have namespaces. Discovery lists them, so that
 /// clients send their requests and show the refusal. Otherwise kubectl advises to turn its validation off.
-pub const UNSERVED: [(&str, &str, &str, bool); 4] = [
+pub const UNSERVED: [(&str, &str, &str, bool); 1] = [
     ("apiregistration.k8s.io/v1", "APIService", "apiservices", false),
-    ("apps/v1", "DaemonSet", "daemonsets", true),
-    ("batch/v1", "CronJob", "cronjobs", true),
-    ("batch/v1", "Job", "jobs", true),
 ];
 
 /// A document of OpenAPI v2 without types, in protobuf: its field 1, `swagger`, is "2.0". kubectl checks a `List`, and an object whose

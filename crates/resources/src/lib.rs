@@ -3,10 +3,12 @@
 
 mod columns;
 mod custom;
+mod daemon_set;
 pub mod discovery;
 mod endpoints;
 mod events;
 mod filter;
+mod job;
 mod json;
 mod metadata;
 mod objects;

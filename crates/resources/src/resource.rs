@@ -12,8 +12,11 @@ use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
 /// The kinds that have no message of gRPC, with their plurals and their short names.
-const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 25] = [
+const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 28] = [
     (Store::Namespaces, "namespaces", &[Cow::Borrowed("ns")]),
+    (Store::Workloads(WorkloadKind::CronJob), "cronjobs", &[Cow::Borrowed("cj")]),
+    (Store::Workloads(WorkloadKind::DaemonSet), "daemonsets", &[Cow::Borrowed("ds")]),
+    (Store::Workloads(WorkloadKind::Job), "jobs", &[]),
     (Store::Workloads(WorkloadKind::Deployment), "deployments", &[Cow::Borrowed("deploy")]),
     (Store::Workloads(WorkloadKind::ReplicaSet), "replicasets", &[Cow::Borrowed("rs")]),
     (Store::Stored(StoredKind::CSIDriver), "csidrivers", &[]),
@@ -195,7 +198,8 @@ impl Resource {
         match self.row.store {
             Store::Stored(StoredKind::ServiceAccount) => &["token"],
             Store::Pods => &["attach", "eviction", "exec", "log", "portforward", "status"],
-            Store::Sets | Store::Workloads(_) => &["scale", "status"],
+            Store::Sets | Store::Workloads(WorkloadKind::Deployment | WorkloadKind::ReplicaSet) => &["scale", "status"],
+            Store::Workloads(WorkloadKind::CronJob | WorkloadKind::DaemonSet | WorkloadKind::Job) => &["status"],
             Store::Attachments
             | Store::Budgets
             | Store::Claims

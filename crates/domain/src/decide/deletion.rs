@@ -110,6 +110,9 @@ pub(crate) fn removal(state: &State, kind: ObjectKind, key: &Key) -> Vec<Event> 
         ObjectKind::Secret => Event::ConfigRemoved { kind: ConfigKind::Secret, config: object },
         ObjectKind::Deployment => Event::WorkloadRemoved { kind: WorkloadKind::Deployment, workload: object },
         ObjectKind::ReplicaSet => Event::WorkloadRemoved { kind: WorkloadKind::ReplicaSet, workload: object },
+        ObjectKind::CronJob => Event::WorkloadRemoved { kind: WorkloadKind::CronJob, workload: object },
+        ObjectKind::DaemonSet => Event::WorkloadRemoved { kind: WorkloadKind::DaemonSet, workload: object },
+        ObjectKind::Job => Event::WorkloadRemoved { kind: WorkloadKind::Job, workload: object },
         ObjectKind::PodDisruptionBudget => Event::BudgetRemoved { budget: object },
         // As in Kubernetes, written Endpoints go with their service.
         ObjectKind::Service => {

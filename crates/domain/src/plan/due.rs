@@ -2,9 +2,10 @@
 
 use crate::event::Event;
 use crate::object_kind::StoredKind;
+use crate::id::Key;
 use crate::state::State;
 use crate::status::{Progress, Status, WorkloadStatus};
-use crate::workload::StandIn;
+use crate::workload::{StandIn, WorkloadKind};
 
 /// The most posted events that expire in one step.
 const EXPIRIES_MAX: usize = 64;
@@ -31,4 +32,10 @@ pub(crate) fn timed(state: &State) -> impl Iterator<Item = (u64, Event)> + '_ {
         .take(EXPIRIES_MAX)
         .map(|(at_ms, key)| (*at_ms, Event::StoredRemoved { kind: StoredKind::Event, object: key.clone() }));
     discounts.chain(deadlines).chain(expiries)
+}
+
+/// The jobs or the cron jobs whose time has come. Their planners find out what for.
+pub(crate) fn workloads(state: &State, kind: WorkloadKind) -> impl Iterator<Item = &Key> {
+    let due = state.index.timers.iter().take_while(|(at_ms, ..)| *at_ms <= state.at_ms);
+    due.filter(move |(_, of, _)| *of == kind).map(|(.., key)| key)
 }

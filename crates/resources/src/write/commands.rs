@@ -118,9 +118,7 @@ impl Planning<'_> {
         }
         let record = Record { key: self.key.clone(), value: value.clone() };
         let mut written = body(object);
-        if matches!(value, Typed::Set(_) | Typed::Workload(..)) {
-            take(&mut written["spec"], "template");
-        }
+        objects::forget_template(&mut written, value);
         spelling::of(body(&objects::meant(&self.write.resource, &self.bare, &record)), written)
     }
 

@@ -7,6 +7,7 @@ mod definition;
 mod deletion;
 mod facts;
 mod incoming;
+mod job;
 mod node;
 mod refusal;
 mod status;

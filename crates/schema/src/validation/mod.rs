@@ -8,6 +8,7 @@ mod custom;
 mod endpoints;
 mod event;
 mod field;
+mod job;
 mod limits;
 mod metadata;
 mod network;
@@ -65,6 +66,9 @@ fn check_values(object: &Field<'_>) {
         "StatefulSet" => workload::check_stateful_set(&spec),
         "Deployment" => workload::check_deployment(&spec),
         "ReplicaSet" => workload::check_replica_set(&spec, &[]),
+        "DaemonSet" => workload::check_daemon_set(&spec),
+        "Job" => job::check_job(object),
+        "CronJob" => job::check_cron_job(object),
         "ReplicationController" => workload::check_replication_controller(&spec),
         "PodDisruptionBudget" => workload::check_budget(&spec),
         "Service" => service::check(&spec),
