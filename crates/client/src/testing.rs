@@ -63,6 +63,12 @@ impl LocalCluster {
         &self.data_dir
     }
 
+    /// The file for `KUBECONFIG`, by which clients of Kubernetes act as its administrator.
+    #[must_use]
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.data_dir.join("kubeconfig")
+    }
+
     /// A new [lasting](Client::lasting) client.
     #[must_use]
     pub fn client(&self) -> Client {

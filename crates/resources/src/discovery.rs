@@ -30,9 +30,7 @@ pub const REVIEWS: [(&str, &str, &str); 6] = [
 
 /// The kinds of Kubernetes that are not served, like the reviews, with whether they have namespaces. Discovery lists them, so that
 /// clients send their requests and show the refusal. Otherwise kubectl advises to turn its validation off.
-pub const UNSERVED: [(&str, &str, &str, bool); 1] = [
-    ("apiregistration.k8s.io/v1", "APIService", "apiservices", false),
-];
+pub const UNSERVED: [(&str, &str, &str, bool); 1] = [("apiregistration.k8s.io/v1", "APIService", "apiservices", false)];
 
 /// A document of OpenAPI v2 without types, in protobuf: its field 1, `swagger`, is "2.0". kubectl checks a `List`, and an object whose
 /// kind is misspelled, against this version, and sends nothing if the document is missing. Without types, it leaves the check to the server.

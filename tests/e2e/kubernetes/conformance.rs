@@ -20,3 +20,12 @@ fn answers_are_those_of_kubernetes_except_for_the_known_differences() {
     assert_eq!(said.code, Some(0), "{}\n{}", said.stdout, said.stderr);
     println!("{}", said.stdout);
 }
+
+#[test]
+fn the_page_of_differences_names_the_known_cases_and_no_others() {
+    let known = include_str!("../../conformance/known.txt").lines().filter(|line| !line.starts_with('#'));
+    let known: std::collections::BTreeSet<&str> = known.filter_map(|line| line.split_whitespace().next()).collect();
+    let rows = include_str!("../../../docs/reference/differences.md").lines().filter_map(|row| row.strip_suffix('|'));
+    let named = rows.filter_map(|row| row.rsplit('|').next()).flat_map(|cell| cell.split('`').skip(1).step_by(2));
+    assert_eq!(named.collect::<std::collections::BTreeSet<_>>(), known);
+}

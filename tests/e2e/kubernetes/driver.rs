@@ -80,6 +80,15 @@ impl<'a> Kubectl<'a> {
         self.ok("apply -f applied.yaml")
     }
 
+    /// Imposes a fault as an object, and waits until it has its effect.
+    #[track_caller]
+    pub(super) fn fault(self, name: &str, spec: &str) {
+        self.apply(&format!(
+            "{{apiVersion: holdfast.dev/v1, kind: Fault, metadata: {{name: {name}}}, spec: {{{spec}}}}}"
+        ));
+        self.wait(&format!("wait --for=condition=Imposed fault/{name}"));
+    }
+
     /// The result of `get` with these arguments.
     #[track_caller]
     pub(super) fn get(self, arguments: &str) -> Value {

@@ -5,12 +5,15 @@ mod conformance;
 mod contention;
 mod deployments;
 mod driver;
+mod fault_objects;
+mod from_pods;
 mod helm;
 mod holds;
 mod in_turn;
 mod jobs;
 mod kubectl;
 mod nodes;
+mod operators;
 mod python;
 mod tutorial;
 

@@ -1,8 +1,8 @@
 //! What the passing of time alone does to workloads and posted events. It ends no hold.
 
 use crate::event::Event;
-use crate::object_kind::StoredKind;
 use crate::id::Key;
+use crate::object_kind::StoredKind;
 use crate::state::State;
 use crate::status::{Progress, Status, WorkloadStatus};
 use crate::workload::{StandIn, WorkloadKind};

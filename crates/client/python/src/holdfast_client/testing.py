@@ -40,6 +40,8 @@ class LocalCluster(Client):
         directory = tempfile.mkdtemp(prefix="holdfast-")
         self.data_dir = Path(directory, DATA_DIR)
         """The value of HOLDFAST_CLUSTER for a program under test."""
+        self.kubeconfig = self.data_dir / "kubeconfig"
+        """The file for KUBECONFIG, by which clients of Kubernetes act as its administrator."""
         # Ctrl-C must not reach it.
         self._janitor = subprocess.Popen(
             ["sh", "-c", JANITOR, self._program, self.data_dir, directory],

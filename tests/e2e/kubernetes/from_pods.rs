@@ -1,0 +1,128 @@
+//! Pods that call the API, pods that the API calls, and services that lead where a program says.
+
+use super::driver::{Kubectl, assert_has};
+use crate::harness::{Cluster, SHORT_LEASE, SMALL};
+use crate::needs;
+use std::process::Command;
+
+const CALLER: &str = include_str!("manifests/caller.yaml");
+
+/// Waits until the last whole line of the pod `caller` is this.
+fn wait_answers(cluster: &Cluster, expected: &str) {
+    cluster.wait(expected, || cluster.run(&["logs", "caller", "--tail=2"]).stdout.lines().any(|line| line == expected));
+}
+
+#[test]
+#[ignore = "needs kubectl and curl"]
+fn a_pod_has_the_rights_of_its_account_until_it_is_cut_off_or_gone() {
+    needs::program("curl");
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=3", "--agents=1"]].concat());
+    let kubectl = Kubectl::newest(&cluster);
+    kubectl.apply(CALLER);
+    wait_answers(&cluster, "200 403 5432");
+    kubectl.fault("cut", "action: partition, target: pod/caller");
+    wait_answers(&cluster, "000 000 5432");
+    kubectl.ok("delete fault cut");
+    wait_answers(&cluster, "200 403 5432");
+
+    // The pod follows its agent to another server.
+    let (leader, _) = cluster.leader();
+    cluster.ok(&["fault", "kill", leader]);
+    cluster.ok(&["delete", "rolebinding", "caller"]);
+    wait_answers(&cluster, "403 403 5432");
+    cluster.ok(&["fault", "restart", leader]);
+
+    let token = cluster.ok(&["exec", "caller", "--", "cat", "/var/run/secrets/kubernetes.io/serviceaccount/token"]);
+    let who = format!("auth whoami --token={token}");
+    cluster
+        .wait("the server is back", || kubectl.run(&who, &[]).stdout.contains("system:serviceaccount:default:caller"));
+    kubectl.fault("cut", "action: partition, target: n1");
+    kubectl.wait("wait --for=condition=Held pod/caller");
+    kubectl.ok("delete pod caller --force --grace-period=0");
+    kubectl.fails(&format!("get --raw /api --token={token}"), "the token has ended with its pod caller");
+}
+
+#[test]
+#[ignore = "needs kubectl and curl"]
+fn a_pod_in_the_network_of_the_machine_reaches_the_api_too() {
+    needs::program("curl");
+    let cluster = Cluster::up_with(&[&SMALL[..], &["--network=host"]].concat());
+    Kubectl::newest(&cluster).apply(CALLER);
+    wait_answers(&cluster, "200 403 5432");
+}
+
+#[test]
+#[ignore = "needs kubectl, openssl and Python"]
+fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api() {
+    needs::program("openssl");
+    needs::python();
+    let cluster = Cluster::up_with(&["--servers=3", "--agents=1"]);
+    let kubectl = Kubectl::newest(&cluster);
+    let line = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /CN=hook -addext subjectAltName=DNS:hook.default.svc";
+    assert!(
+        Command::new("openssl")
+            .args(line.split(' '))
+            .current_dir(cluster.working_dir())
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    kubectl.ok("create secret tls tls --cert=cert.pem --key=key.pem");
+    kubectl.apply(include_str!("manifests/webhook.yaml"));
+    cluster.wait_ready(&["hook"]);
+    let bundle = &kubectl.get("secret/tls")["data"]["tls.crt"];
+    kubectl.apply(&format!(
+        "{{apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {{name: hook}}, webhooks: [{{
+            name: hook.example.com, sideEffects: None, admissionReviewVersions: [v1], timeoutSeconds: 5,
+            clientConfig: {{service: {{namespace: default, name: hook, path: /label}}, caBundle: {bundle}}},
+            rules: [{{operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: [configmaps, mutatingwebhookconfigurations]}}]}}]}}"
+    ));
+    kubectl.ok("create configmap good");
+    assert_eq!(kubectl.get("configmap/good")["metadata"]["labels"]["seen"], "yes");
+    kubectl.fails("create configmap bad", "denied the request: not today");
+
+    kubectl.fault("cut", "action: partition, target: n1");
+    kubectl.fails("create configmap late", "failed calling webhook \"hook.example.com\"");
+    cluster.ok(&["create", "configmap", "bad"]);
+    kubectl.ok("delete mutatingwebhookconfiguration hook");
+    kubectl.ok("create configmap late");
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn a_service_without_a_selector_leads_to_the_addresses_that_are_written_for_it() {
+    needs::program("curl");
+    let cluster = Cluster::up_with(&SMALL);
+    let pod = |name: &str, image: &str| {
+        format!(
+            "{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}}, spec: {{containers: [{{name: c, image: {image}}}]}}}}"
+        )
+    };
+    let service = "{apiVersion: v1, kind: Service, metadata: {name: primary}, spec: {ports: [{name: http, port: 8}]}}";
+    cluster
+        .apply(&cluster.file("pods.yaml", &[&pod("web", "nginx"), &pod("client", "pause"), service].join("\n---\n")));
+    cluster.wait_ready(&["web", "client"]);
+    let address = cluster.field("pod", "web", "/status/podIP").unwrap();
+    let is_answered = || {
+        cluster
+            .run(&["exec", "client", "--", "curl", "--silent", "--noproxy", "*", "--max-time", "2", "primary:8"])
+            .code
+            == Some(0)
+    };
+    let written = [
+        format!("{{apiVersion: v1, kind: Endpoints, metadata: {{name: primary}}, subsets: [{{addresses: [{{ip: {address}}}], ports: [{{name: http, port: 80}}]}}]}}"),
+        format!(
+            "{{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {{name: a, labels: {{kubernetes.io/service-name: primary}}}},
+              addressType: IPv4, ports: [{{name: http, port: 80}}], endpoints: [{{addresses: [{address}]}}]}}"
+        ),
+    ];
+    for manifest in written {
+        let file = cluster.file("written.yaml", &manifest);
+        cluster.apply(&file);
+        cluster.wait("the service leads to the pod", is_answered);
+        assert_has(&cluster.ok(&["get", "endpoints", "primary"]), &[address.as_str().unwrap()]);
+        cluster.ok(&["delete", "-f", file.to_str().unwrap()]);
+        cluster.wait("the service leads nowhere", || !is_answered());
+    }
+}
