@@ -232,6 +232,14 @@ impl State {
         })
     }
 
+    /// The pods that a deleted job of this name has left behind on nodes, and that may still run. No job would wait for them.
+    pub fn orphans_of_job<'a>(&'a self, key: &'a Key) -> impl Iterator<Item = &'a Key> {
+        let is_orphan = |pod: &Pod| pod.meta.controller().is_none() && pod.binding.is_some() && pod.may_run();
+        crate::names::in_namespace(&self.pods, &key.namespace)
+            .filter(move |(_, pod)| is_orphan(pod) && pod.meta.labels.get(&LABEL_JOB_NAME.into()) == Some(&key.name))
+            .map(|(key, _)| key)
+    }
+
     /// The name of the job of a pod that may still run, if that job is gone.
     pub(crate) fn former_job_of<'a>(&self, key: &Key, pod: &'a Pod) -> Option<&'a Name> {
         let owner = pod.meta.controller().filter(|owner| owner.known == Some(ObjectKind::Job))?;

@@ -6,6 +6,7 @@ use crate::config::{Blob, ConfigRef};
 use crate::id::{ClassName, Key, Name, NodeName, Ordinal};
 pub use crate::labels::Labels;
 use crate::security::{ContainerSecurity, PodSecurity};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A StatefulSet's spec.
@@ -255,9 +256,14 @@ impl Template {
     }
 
     /// The kept fields, without those that Kubernetes fills in or has two names for.
-    fn meant_kept(&self) -> impl Iterator<Item = (&Name, &Name)> {
+    fn meant_kept(&self) -> impl Iterator<Item = (&Name, Cow<'_, str>)> {
         let is_filled_in = |path: &str| matches!(path, "serviceAccount" | "serviceAccountName" | "enableServiceLinks");
-        self.kept.iter().filter(move |(path, _)| !is_filled_in(path.as_str()))
+        self.kept.iter().filter(move |(path, _)| !is_filled_in(path.as_str())).map(|(path, json)| {
+            match path.as_str().ends_with("/serviceAccountToken") {
+                true => (path, json.as_str().replace(r#""expirationSeconds":3600,"#, "").into()),
+                false => (path, json.as_str().into()),
+            }
+        })
     }
 
     /// The name of its service account.

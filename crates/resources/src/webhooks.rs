@@ -1,6 +1,6 @@
 //! Admission webhooks: which of them a write concerns, what they are sent, and what their answers mean.
 
-use crate::json::{elements, text};
+use crate::json::{elements, put, text};
 use crate::metadata::{labels_of, selects};
 use crate::parsed::Parsed;
 use crate::resource::Resource;
@@ -9,6 +9,7 @@ use crate::write::{Content, Part, Proposal, Write};
 use api::patch::{PatchKind, patch};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use domain::extra::Propagation;
 use domain::record::Store;
 use domain::{State, StoredKind};
 use serde_json::{Value, json};
@@ -90,6 +91,21 @@ pub struct Denial {
 }
 
 impl Review<'_> {
+    /// The options of the request, such as `DeleteOptions`.
+    fn options(&self) -> Value {
+        let operation = self.operation();
+        let kind = format!("{}{}Options", &operation[..1], operation[1..].to_lowercase());
+        let mut options = json!({"apiVersion": "meta.k8s.io/v1", "kind": kind});
+        put(&mut options, "dryRun", json!(self.is_dry_run.then_some(["All"])));
+        put(&mut options, "fieldManager", json!(self.write.manager));
+        if let Content::Delete(how) = &self.write.content {
+            let policy = (how.propagation != Propagation::Unsaid).then(|| format!("{:?}", how.propagation));
+            put(&mut options, "propagationPolicy", json!(policy));
+            put(&mut options, "gracePeriodSeconds", json!(how.grace_ms.map(|ms| ms / 1_000)));
+        }
+        options
+    }
+
     fn operation(&self) -> &'static str {
         match (&self.write.content, &self.proposal.former) {
             (Content::Delete(_), _) => "DELETE",
@@ -202,11 +218,11 @@ impl Hook {
             }
             _ => (in_version(&proposal.object), in_version(&proposal.former)),
         };
-        let options = format!("{}{}Options", &operation[..1], operation[1..].to_lowercase());
+        let options = review.options();
         let own = own_version(&write.resource);
         let mut request = json!({"uid": uid, "kind": kind(version), "resource": resource(version), "requestKind": kind(own),
             "requestResource": resource(own), "name": key.name.as_str(), "operation": operation, "userInfo": user.to_json(),
-            "object": object, "oldObject": former, "dryRun": is_dry_run, "options": {"apiVersion": "meta.k8s.io/v1", "kind": options}});
+            "object": object, "oldObject": former, "dryRun": is_dry_run, "options": options});
         let texts = [("namespace", key.namespace.as_str()), ("subResource", below), ("requestSubResource", below)];
         texts.into_iter().filter(|(_, text)| !text.is_empty()).for_each(|(name, text)| request[name] = text.into());
         let form = elements(&self.spec()["admissionReviewVersions"])
@@ -227,12 +243,14 @@ impl Hook {
             Err(why) if self.spec()["failurePolicy"] == "Ignore" => {
                 Answer::Allowed(None, vec![format!("webhook {name} has failed, which its policy ignores: {why}")])
             }
-            // Programs know this error by its first words.
-            Err(why) => {
-                let message = format!("Internal error occurred: failed calling webhook {name}: {why}");
-                Answer::Denied(Denial { code: 500, reason: "InternalError".to_owned(), message, details: json!({}) })
-            }
+            Err(why) => self.failure(&why),
         }
+    }
+
+    /// Programs know this error by its first words.
+    fn failure(&self, why: &str) -> Answer {
+        let message = format!("Internal error occurred: failed calling webhook {}: {why}", self.spec()["name"]);
+        Answer::Denied(Denial { code: 500, reason: "InternalError".to_owned(), message, details: json!({}) })
     }
 
     fn read(&self, review: Review<'_>, sent: &Value, response: &Value) -> Result<Answer, String> {
@@ -275,10 +293,11 @@ impl Hook {
             return Err("it has sent a patch, and may not change this request".to_owned());
         };
         let mut object = sent["request"]["object"].clone();
-        patch(&mut object, &operations, PatchKind::Operations)
-            .map_err(|why| format!("its patch does not apply: {why}"))?;
-        if !object.is_object() {
-            return Err("its patch leaves no object".to_owned());
+        // The hook has answered, so its failure policy does not count.
+        match patch(&mut object, &operations, PatchKind::Operations) {
+            Err(why) => return Ok(self.failure(&format!("its patch does not apply: {why}"))),
+            Ok(()) if !object.is_object() => return Ok(self.failure("its patch leaves no object")),
+            Ok(()) => {}
         }
         object["apiVersion"] = proposed["apiVersion"].clone();
         Ok(Answer::Allowed(Some(object).filter(|object| object != proposed), warnings))

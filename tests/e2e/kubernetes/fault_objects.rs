@@ -14,13 +14,13 @@ fn a_fault_lasts_as_long_as_its_object_and_follows_its_spec() {
     let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--agents=2"]].concat());
     let kubectl = Kubectl::newest(&cluster);
     kubectl.fault("cut", "action: partition, target: n1");
-    kubectl.wait("wait --for=condition=Ready=false node/n1");
+    kubectl.wait("wait --for=condition=Ready=Unknown node/n1");
     kubectl.shows("get faults", &["cut partition n1 Active"]);
     assert_has(&cluster.ok(&["get", "faults"]), &["cut", "Active"]);
 
     kubectl.ok(r#"patch fault cut --type=merge -p {"spec":{"action":"kill","target":"n2"}}"#);
     kubectl.wait("wait --for=condition=Ready node/n1");
-    kubectl.wait("wait --for=condition=Ready=false node/n2");
+    kubectl.wait("wait --for=condition=Ready=Unknown node/n2");
     assert_eq!(kubectl.get("fault/cut")["status"]["targets"], json!(["n2"]));
     kubectl.ok("delete fault cut");
     assert_eq!(faults(&cluster), Vec::<Value>::new());

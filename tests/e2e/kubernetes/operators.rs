@@ -43,7 +43,7 @@ fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
     });
     wait("the replica has the row", &|| sql("pg-1", "$POD_IP", "select sum(n) from rows") == "1\n");
 
-    kubectl.fault("cut", "action: partition, target: node-of/pg-0");
+    kubectl.fault("cut", "action: partition, target: node of pod/pg-0");
     wait("the service leads to the new primary", &|| {
         sql("pg-1", "pg-primary", "insert into rows select 2 except select n from rows").contains("INSERT")
     });
@@ -68,7 +68,7 @@ fn two_controller_managers_hand_their_lease_over_across_a_partition() {
     kubectl.wait("rollout status deploy/manager");
     let first = holder();
 
-    kubectl.fault("cut", &format!("action: partition, target: node-of/{first}"));
+    kubectl.fault("cut", &format!("action: partition, target: node of pod/{first}"));
     cluster.wait("the other copy has the lease", || holder() != first);
     kubectl.ok(r#"patch rc idle -p {"spec":{"replicas":2}}"#);
     kubectl.wait("wait --for=jsonpath={.status.replicas}=2 rc/idle");

@@ -434,7 +434,8 @@ fn every_field_of_a_set_that_is_not_there_is_kept_or_refused_with_a_reason() {
     });
     for (message, place) in places {
         let (_, fields) = known::FIELDS_ELSEWHERE.iter().find(|(known, _)| *known == message).unwrap();
-        for field in *fields {
+        // An account has its effect, and is checked where the template is converted.
+        for field in fields.iter().filter(|field| !field.starts_with("serviceAccount")) {
             let mut set = set.clone();
             set.pointer_mut(place).unwrap()[*field] = serde_json::json!({"some": "value"});
             let Content { mistakes, warnings, .. } = read("f.yaml", &set.to_string());

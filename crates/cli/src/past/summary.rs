@@ -59,9 +59,13 @@ pub fn compare(before: &State, after: &State) -> Vec<Compared> {
     before.keys().chain(after.keys()).collect::<BTreeSet<_>>().into_iter().map(compared).collect()
 }
 
-/// Whether every namespace has this object.
-fn is_built_in(kind: StoredKind, key: &Key) -> bool {
-    kind == StoredKind::ServiceAccount && key.name.as_str() == DEFAULT_ACCOUNT
+/// Whether every cluster has this object, or programs write it every few seconds.
+fn is_routine(kind: StoredKind, key: &Key) -> bool {
+    match kind {
+        StoredKind::ServiceAccount => key.name.as_str() == DEFAULT_ACCOUNT,
+        StoredKind::CustomResourceDefinition => key.name.as_str() == crate::commands::fault::objects::PLURAL,
+        kind => matches!(kind, StoredKind::Event | StoredKind::Lease),
+    }
 }
 
 /// Each object with the revision of its last change, and its fields.
@@ -91,7 +95,7 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
         let counts = vec![("succeeded", job.run.succeeded.to_string()), ("failed", job.run.failed.to_string())];
         add("job", &name(key), &job.meta, counts);
     }
-    for ((kind, key), stored) in state.stored.iter().filter(|((kind, key), _)| !is_built_in(*kind, key)) {
+    for ((kind, key), stored) in state.stored.iter().filter(|((kind, key), _)| !is_routine(*kind, key)) {
         let kind = ObjectKind::Stored(*kind);
         let name = if kind.is_namespaced() { name(key) } else { key.name.to_string() };
         add(kind.word(), &name, &stored.meta, Vec::new());
@@ -121,7 +125,7 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
             vec![("", format!("{:?}", volume.phase)), ("attached to", places.collect::<Vec<_>>().join(" and "))];
         add("pv", key.as_str(), &volume.meta, fields);
     }
-    for ((kind, key), config) in &state.configs {
+    for ((kind, key), config) in state.configs.iter().filter(|((kind, key), _)| !state.is_built_in(kind.kind(), key)) {
         let kind = if *kind == ConfigKind::Secret { "secret" } else { "cm" };
         add(
             kind,
@@ -130,7 +134,11 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
             vec![("keys", (config.spec.data.len() + config.spec.binary_data.len()).to_string())],
         );
     }
-    state.services.iter().for_each(|(key, service)| add("svc", &name(key), &service.meta, Vec::new()));
+    state
+        .services
+        .iter()
+        .filter(|(key, _)| !state.is_built_in(ObjectKind::Service, key))
+        .for_each(|(key, service)| add("svc", &name(key), &service.meta, Vec::new()));
     state.budgets.iter().for_each(|(key, budget)| add("pdb", &name(key), &budget.meta, Vec::new()));
     state.classes.iter().for_each(|(key, class)| add("sc", key.as_str(), &class.meta, Vec::new()));
     all

@@ -3,10 +3,12 @@
 
 mod access;
 mod affinity;
+mod api_access;
 mod bare_pods;
 mod collector;
 mod continuation;
 mod cron_jobs;
+mod custom_kinds;
 mod daemon_sets;
 mod deployments;
 mod eviction;

@@ -14,7 +14,7 @@ const WRITE: &str = "create delete deletecollection patch update";
 const CORE: &str = "configmaps persistentvolumeclaims pods replicationcontrollers replicationcontrollers/scale serviceaccounts services";
 const APPS: &str =
     "daemonsets deployments deployments/scale replicasets replicasets/scale statefulsets statefulsets/scale";
-const STREAMS: &str = "pods/attach pods/exec pods/portforward";
+const STREAMS: &str = "pods/attach pods/exec pods/portforward pods/proxy services/proxy";
 
 /// Each rule: its role, its verbs, its group and its resources.
 const RULES: &[(&str, &str, &str, &[&str])] = &[
@@ -43,7 +43,7 @@ const RULES: &[(&str, &str, &str, &[&str])] = &[
     ("edit", "create", "", &["pods/eviction serviceaccounts/token"]),
     ("edit", "impersonate", "", &["serviceaccounts"]),
     ("edit", WRITE, "", &[CORE, STREAMS, "events secrets"]),
-    ("edit", WRITE, "apps", &[APPS]),
+    ("edit", WRITE, "apps", &[APPS, "deployments/rollback"]),
     ("edit", WRITE, "autoscaling", &["horizontalpodautoscalers"]),
     ("edit", WRITE, "batch", &["cronjobs jobs"]),
     ("edit", WRITE, "coordination.k8s.io", &["leases"]),

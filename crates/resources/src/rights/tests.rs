@@ -8,7 +8,7 @@ const ROLES: &str = "
   {apiGroups: [apps], resources: ['*/scale'], verbs: ['*']}, {apiGroups: [''], resources: [pods], verbs: [get, list]},
   {apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [view], verbs: [bind]}]}
 ---
-{kind: RoleBinding, metadata: {name: own}, roleRef: {kind: Role, name: own}, subjects: [{kind: ServiceAccount, name: db}]}
+{kind: RoleBinding, metadata: {name: own}, roleRef: {apiGroup: '', kind: Role, name: own}, subjects: [{kind: ServiceAccount, name: db}]}
 ---
 {kind: ClusterRole, metadata: {name: widgets, labels: {rbac.authorization.k8s.io/aggregate-to-view: 'true', in: ring}},
   aggregationRule: {clusterRoleSelectors: [{matchLabels: {in: ring}}]}}

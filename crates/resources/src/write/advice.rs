@@ -54,11 +54,28 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
         ObjectKind::Stored(StoredKind::MutatingWebhookConfiguration | StoredKind::ValidatingWebhookConfiguration) => {
             elements(&object["webhooks"]).iter().flat_map(crate::webhooks::warnings).collect()
         }
+        ObjectKind::Secret
+            if object["type"] == "kubernetes.io/service-account-token" && object["data"]["token"].is_null() =>
+        {
+            vec!["this Secret gets no token: use a TokenRequest, such as `kubectl create token`".to_owned()]
+        }
         ObjectKind::Stored(StoredKind::EndpointSlice) if object["addressType"] != "IPv4" => {
             vec!["this EndpointSlice is stored, and has no effect: services lead only to addresses of IPv4".to_owned()]
         }
         _ => Vec::new(),
     }
+}
+
+/// The warnings for the written objects that a service replaces when it gets a selector.
+pub(super) fn of_selector(state: &State, kind: ObjectKind, key: &Key, object: &Value) -> Vec<String> {
+    let has_selector = kind == ObjectKind::Service && object["spec"]["selector"].is_object();
+    let written = [StoredKind::Endpoints, StoredKind::EndpointSlice].map(ObjectKind::Stored).into_iter();
+    let replaced = written.filter(|kind| has_selector && state.meta(*kind, key).is_some());
+    replaced
+        .map(|kind| {
+            format!("the written {kind} {} is removed with its annotations: the selector finds the pods", key.name)
+        })
+        .collect()
 }
 
 /// What an exit means for the volumes of a pod, or why a deletion will wait.

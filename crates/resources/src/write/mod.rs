@@ -297,6 +297,7 @@ impl Planning<'_> {
         warnings.extend(advice::of_new(self.kind).filter(|_| self.live.is_none()));
         if self.former().is_none_or(|former| body(former) != body(&object)) {
             warnings.extend(advice::of_content(self.kind, &object));
+            warnings.extend(advice::of_selector(self.state, self.kind, &self.key, &object));
         }
         Ok(Some(Command::Put { kind: self.kind, object: self.key.clone(), commands }))
     }
@@ -311,6 +312,13 @@ impl Planning<'_> {
             && self.state.is_deleting(ObjectKind::Stored(DEFINITION), &kind.definition())
         {
             return Err(Refusal::forbidden(resource, &self.key, "its definition is being deleted"));
+        }
+        if self.kind == ObjectKind::Job
+            && let Some(pod) = self.state.orphans_of_job(&self.key).next()
+        {
+            let why =
+                format!("pod {} of a former job of this name may still run: wait for its end, or delete it", pod.name);
+            return Err(Refusal::conflict(resource, &self.key, &why));
         }
         if self.state.is_ending(namespace) {
             return Err(Refusal::ending(resource, &self.key));

@@ -440,3 +440,13 @@ fn a_pod_takes_its_own_export_and_no_other_pull_policy() {
     export["spec"]["containers"][0]["imagePullPolicy"] = "Never".into();
     assert!(!apply(&export).0);
 }
+
+#[test]
+fn a_job_is_not_made_again_beside_the_pod_that_its_deletion_has_left() {
+    let mut cluster = Cluster::new();
+    let job = json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "once"},
+        "spec": {"template": {"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}}}});
+    cluster.put(&job).unwrap();
+    cluster.write(&job, Content::Delete(Deletion::default())).unwrap();
+    assert!(cluster.put(&job).unwrap_err().contains("of a former job of this name may still run"));
+}

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 
 pub(super) fn of_binding(binding: &mut Value) {
-    binding.child("roleRef").then(|role| role.or("apiGroup", RBAC_GROUP));
+    // Programs in Go send this field even if it is empty.
+    let lacks_group = |role: &&mut Value| role["apiGroup"].is_null() || role["apiGroup"] == "";
+    binding.child("roleRef").filter(lacks_group).then(|role| role.set("apiGroup", RBAC_GROUP));
     for subject in binding.each("subjects").filter(|subject| subject["kind"] == "User" || subject["kind"] == "Group") {
         subject.or("apiGroup", RBAC_GROUP);
     }

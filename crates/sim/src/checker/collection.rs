@@ -6,12 +6,15 @@ use super::ownership::{awaits_dependents, find, is_abandoned, is_collected, is_p
 use super::{Checker, Committed, Step};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
+use domain::StoredKind;
 use domain::event::RemovalCause;
 use domain::extra::{ORPHAN, Owner};
 use domain::id::Key;
 use domain::object::Meta;
 use domain::{Event, ObjectKind, State};
 use std::collections::BTreeMap;
+
+const DEFINITION: ObjectKind = ObjectKind::Stored(StoredKind::CustomResourceDefinition);
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -69,10 +72,14 @@ impl Collection {
         self.judged_count += 1;
         let is_due = match before.pods.get(key).filter(|_| kind == ObjectKind::Pod) {
             Some(pod) => is_pod_collected(before, key, pod),
-            None => is_collected(before, key, meta),
+            None => is_collected(before, key, meta) || has_ending_definition(before, kind),
         };
         if is_due { Ok(()) } else { Err(format!("was collected, and its owners keep it: {:?}", meta.owners())) }
     }
+}
+
+fn has_ending_definition(state: &State, kind: ObjectKind) -> bool {
+    matches!(kind, ObjectKind::Stored(StoredKind::Custom(custom)) if state.is_deleting(DEFINITION, &custom.definition()))
 }
 
 /// Whether an event gives up a pod that nobody has force-deleted before.
@@ -121,13 +128,13 @@ fn has_other_planner(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) ->
 
 /// The objects in the namespace with this name.
 fn contents<'a>(state: &'a State, namespace: &'a Key) -> impl Iterator<Item = (ObjectKind, Key)> + 'a {
-    let kinds = ObjectKind::ALL.iter().copied().filter(|kind| kind.is_namespaced());
+    let kinds = state.kinds().filter(|kind| kind.is_namespaced());
     kinds.flat_map(|kind| state.keys(kind, Some(&namespace.name)).map(move |key| (kind, key)))
 }
 
 /// The objects for which the collector has a next step.
 fn outstanding(state: &State) -> BTreeMap<(ObjectKind, Key), String> {
-    let all = ObjectKind::ALL.iter().flat_map(|&kind| state.keys(kind, None).map(move |key| (kind, key)));
+    let all = state.kinds().flat_map(|kind| state.keys(kind, None).map(move |key| (kind, key)));
     let complain = |(kind, key): (ObjectKind, Key)| {
         let why = next_step(state, kind, &key, state.meta(kind, &key)?)?;
         let complaint = format!("{} {key} {why}", kind.word());
@@ -139,6 +146,9 @@ fn outstanding(state: &State) -> BTreeMap<(ObjectKind, Key), String> {
 fn next_step(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Option<&'static str> {
     if !state.is_deleting(kind, key) {
         let has_pods = || state.keys(ObjectKind::Pod, Some(&key.namespace)).next().is_some();
+        if has_ending_definition(state, kind) {
+            return Some("stays, and its definition is being deleted");
+        }
         if state.is_ending(&key.namespace) && (kind == ObjectKind::Pod || !has_pods()) {
             return Some("stays, and its namespace is being deleted");
         }
@@ -150,6 +160,10 @@ fn next_step(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Option<
     let is_kept = match kind {
         ObjectKind::Pod | ObjectKind::PersistentVolumeClaim | ObjectKind::PersistentVolume => true,
         ObjectKind::Namespace => contents(state, key).next().is_some(),
+        DEFINITION => state.kinds().any(|own| {
+            matches!(own, ObjectKind::Stored(StoredKind::Custom(custom)) if custom.definition() == *key)
+                && state.keys(own, None).next().is_some()
+        }),
         _ => false,
     };
     let has_finalizers = state.finalizers(kind, key).iter().any(|name| name.as_str() != ORPHAN);

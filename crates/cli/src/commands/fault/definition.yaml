@@ -31,7 +31,7 @@ spec:
                   type: string
                   enum: [partition, split, delay, loss, bandwidth, reset, disk, clock, cpu, memory, crash, kill, shutdown, restart, pause]
                 target:
-                  description: Names and selectors with commas between them, such as n1, pod/web-0, node-of/web-0 or leader.
+                  description: Names and selectors with commas between them, such as n1, pod/web-0, node of pod/web-0 or leader.
                   type: string
                   minLength: 1
                   maxLength: 4096
@@ -74,6 +74,7 @@ spec:
               properties:
                 phase: {type: string, enum: [Starting, Active, Ended, Failed]}
                 message: {type: string}
+                observedGeneration: {type: integer}
                 command: {type: string, description: 'The spec that this status is for, as a command.'}
                 targets: {type: array, items: {type: string}, description: 'The servers, nodes and pods that it has hit.'}
                 conditions:

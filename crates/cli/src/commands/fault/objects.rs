@@ -20,7 +20,8 @@ use crate::output::print;
 use crate::selectors::{Selector, Sort};
 
 const DEFINITION: &str = include_str!("definition.yaml");
-const PLURAL: &str = "faults.holdfast.dev";
+/// The name of the definition.
+pub(crate) const PLURAL: &str = "faults.holdfast.dev";
 /// It keeps an object until its fault has ended.
 const FINALIZER: &str = "holdfast.dev/heal";
 /// The launcher knows the faults of an object by this and its name.
@@ -147,7 +148,11 @@ impl Controller {
         Ok(status)
     }
 
-    async fn write(&self, resource: &ApiResource, object: &DynamicObject, patch: Value) -> Result<(), CliError> {
+    async fn write(&self, resource: &ApiResource, object: &DynamicObject, mut patch: Value) -> Result<(), CliError> {
+        // The status is no subresource, so its own change raises the generation. `kubectl wait` ignores the status of a former one.
+        if patch["status"].is_object() {
+            patch["status"]["observedGeneration"] = (object.metadata().generation + 1).into();
+        }
         let options = WriteOptions { expected_revision: object.revision(), ..WriteOptions::default() };
         match dynamic::patch(&self.client, resource, "", object.name(), &Patch::Merge(patch), &options).await {
             Err(error) if error.is_not_found() => Err(CliError::refused(format!("fault {} is gone", object.name()))),
@@ -241,7 +246,7 @@ mod tests {
             ("{action: disk, target: leader, value: slow 50ms, duration: 5s}", "Disk"),
             ("{action: clock, target: n1, value: -30s}", "Clock"),
             ("{action: restart, target: s1}", "Restart"),
-            ("{action: restart, target: node-of/web-0, newBoot: true}", "new_boot: true"),
+            ("{action: restart, target: node of pod/web-0, newBoot: true}", "new_boot: true"),
             ("{action: kill, target: 'n1,leader'}", "needs a duration"),
             ("{action: pause, target: s2}", "needs a duration"),
             ("{action: delay, target: n1}", "<TIME>"),

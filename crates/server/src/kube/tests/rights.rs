@@ -34,8 +34,8 @@ fn cases(api_version: &str, plural: &str, is_namespaced: bool, verbs: &[&'static
         .collect();
     for name in below {
         let methods: &[_] = match *name {
-            "scale" | "status" => &of_object,
-            "log" => &of_object[..1],
+            "scale" | "status" if verbs.contains(&"update") => &of_object,
+            "log" | "status" => &of_object[..1],
             "eviction" | "token" => &[("POST", "create")],
             _ => &[("GET", "create"), ("POST", "create")],
         };
