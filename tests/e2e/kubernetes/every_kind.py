@@ -11,6 +11,7 @@ groups = {
     "admissionregistration.k8s.io": client.AdmissionregistrationV1Api(),
     "apps": client.AppsV1Api(),
     "autoscaling": client.AutoscalingV2Api(),
+    "batch": client.BatchV1Api(),
     "coordination.k8s.io": client.CoordinationV1Api(),
     "discovery.k8s.io": client.DiscoveryV1Api(),
     "events.k8s.io": client.EventsV1Api(),
@@ -27,7 +28,6 @@ without_lists = {
     "apiregistration.k8s.io",
     "authentication.k8s.io",
     "authorization.k8s.io",
-    "batch",
 }
 assert served - set(groups) == without_lists, served
 assert client.VersionApi().get_code().major == "1"
@@ -36,6 +36,11 @@ labels = {"app": "front"}
 template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": "pause"}]}}
 front = {"metadata": {"name": "front"}, "spec": {"selector": {"matchLabels": labels}, "template": template}}
 groups["apps"].create_namespaced_deployment("default", front)
+groups["apps"].create_namespaced_daemon_set("default", front)
+job = {"spec": {"template": {"spec": {**template["spec"], "restartPolicy": "Never"}}}}
+groups["batch"].create_namespaced_job("default", {"metadata": {"name": "once"}, **job})
+yearly = {"metadata": {"name": "yearly"}, "spec": {"schedule": "@yearly", "jobTemplate": job}}
+groups["batch"].create_namespaced_cron_job("default", yearly)
 groups["coordination.k8s.io"].create_namespaced_lease("default", {"metadata": {"name": "front"}})
 
 empty = set()
