@@ -45,6 +45,10 @@ fn a_fault_that_cannot_be_imposed_says_why_and_none_is_imposed_twice() {
     kubectl.wait("wait --for=jsonpath={.status.phase}=Ended fault/brief");
 
     kubectl.fault("slow", "action: delay, target: n1, value: 5ms");
+    let imposed = faults(&cluster);
+    kubectl.ok("replace -f applied.yaml");
+    kubectl.wait("wait --for=jsonpath={.metadata.finalizers[0]} fault/slow");
+    assert_eq!(faults(&cluster)[0]["id"], imposed[0]["id"]);
     cluster.ok(&["down"]);
     cluster.up_again();
     kubectl.wait("wait --for=jsonpath={.status.phase}=Ended fault/slow");

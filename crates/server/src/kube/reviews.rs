@@ -91,6 +91,9 @@ fn of_access(call: &Call, state: &State, kind: &str, scope: Option<&str>, spec: 
         (given @ Value::Object(_), Value::Null) => {
             let [verb, group, resource, subresource, namespace, name] =
                 ["verb", "group", "resource", "subresource", "namespace", "name"].map(|field| text(&given[field]));
+            // Programs also name a subresource as rules do.
+            let (resource, subresource) =
+                resource.split_once('/').filter(|_| subresource.is_empty()).unwrap_or((resource, subresource));
             // Without a resource, it would be taken for a path.
             Action {
                 verb,

@@ -352,7 +352,7 @@ impl Checker for Explained {
                 self.judge(state, ObjectKind::Deployment, key)?;
             }
         }
-        for &kind in ObjectKind::ALL {
+        for kind in state.kinds() {
             let is_deleting = |key: &Key| state.meta(kind, key).is_some_and(|meta| meta.is_deleting());
             state.keys(kind, None).filter(is_deleting).try_for_each(|key| self.judge(state, kind, &key))?;
         }

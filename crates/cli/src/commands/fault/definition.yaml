@@ -10,6 +10,7 @@ spec:
     - name: v1
       served: true
       storage: true
+      subresources: {status: {}}
       additionalPrinterColumns:
         - {name: Action, type: string, jsonPath: .spec.action}
         - {name: Target, type: string, jsonPath: .spec.target}
@@ -75,7 +76,6 @@ spec:
                 phase: {type: string, enum: [Starting, Active, Ended, Failed]}
                 message: {type: string}
                 observedGeneration: {type: integer}
-                command: {type: string, description: 'The spec that this status is for, as a command.'}
                 targets: {type: array, items: {type: string}, description: 'The servers, nodes and pods that it has hit.'}
                 conditions:
                   type: array

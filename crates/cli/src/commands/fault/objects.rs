@@ -108,17 +108,17 @@ impl Controller {
             self.end(|own| own == name).await?;
             return self.write(resource, object, json!({"metadata": {"finalizers": finalizers}})).await;
         }
-        let words = words(&json["spec"]);
-        let command = format!("holdfast -n {} fault {}", text(&json["spec"]["namespace"]), words.join(" "));
+        if finalizers.len() == metadata.finalizers.len() {
+            finalizers.push(FINALIZER);
+            return self.write(resource, object, json!({"metadata": {"finalizers": finalizers}})).await;
+        }
         let next = match text(&json["status"]["phase"]) {
-            _ if json["status"]["command"] != command => {
+            _ if json["status"]["observedGeneration"] != metadata.generation => {
                 self.end(|own| own == name).await?;
-                finalizers.push(FINALIZER);
                 let mut starting = status("Starting", "");
-                (starting["command"], starting["targets"]) = (command.into(), Value::Null);
-                self.write(resource, object, json!({"metadata": {"finalizers": finalizers}, "status": starting}))
-                    .await?;
-                let result = self.impose(name, &json["spec"], words).await;
+                (starting["observedGeneration"], starting["targets"]) = (metadata.generation.into(), Value::Null);
+                self.write(resource, object, json!({"status": starting})).await?;
+                let result = self.impose(name, &json["spec"]).await;
                 self.unwritten
                     .insert(metadata.uid.clone(), result.unwrap_or_else(|error| status("Failed", &error.message)));
                 return Ok(());
@@ -134,8 +134,8 @@ impl Controller {
     }
 
     /// Imposes a fault, and returns its status.
-    async fn impose(&self, name: &str, spec: &Value, words: Vec<String>) -> Result<Value, CliError> {
-        let (injection, by) = (parse(spec, words)?, format!("{BY}{name}"));
+    async fn impose(&self, name: &str, spec: &Value) -> Result<Value, CliError> {
+        let (injection, by) = (parse(spec)?, format!("{BY}{name}"));
         let injector = Injector { dir: &self.dir, namespace: text(&spec["namespace"]), by: &by };
         let injected = match injector.inject(&injection, draw_seed()?).await {
             Ok(injected) => injected,
@@ -148,11 +148,7 @@ impl Controller {
         Ok(status)
     }
 
-    async fn write(&self, resource: &ApiResource, object: &DynamicObject, mut patch: Value) -> Result<(), CliError> {
-        // The status is no subresource, so its own change raises the generation. `kubectl wait` ignores the status of a former one.
-        if patch["status"].is_object() {
-            patch["status"]["observedGeneration"] = (object.metadata().generation + 1).into();
-        }
+    async fn write(&self, resource: &ApiResource, object: &DynamicObject, patch: Value) -> Result<(), CliError> {
         let options = WriteOptions { expected_revision: object.revision(), ..WriteOptions::default() };
         match dynamic::patch(&self.client, resource, "", object.name(), &Patch::Merge(patch), &options).await {
             Err(error) if error.is_not_found() => Err(CliError::refused(format!("fault {} is gone", object.name()))),
@@ -202,7 +198,7 @@ fn words(spec: &Value) -> Vec<String> {
         .collect()
 }
 
-fn parse(spec: &Value, words: Vec<String>) -> Result<Injection, CliError> {
+fn parse(spec: &Value) -> Result<Injection, CliError> {
     #[derive(Parser)]
     #[command(no_binary_name = true)]
     struct Line {
@@ -214,7 +210,7 @@ fn parse(spec: &Value, words: Vec<String>) -> Result<Injection, CliError> {
         let words: Vec<&str> = all.split("\n\n").next().unwrap_or_default().split_whitespace().skip(1).collect();
         CliError::usage(words.join(" "))
     };
-    let Line { injection } = Line::try_parse_from(words).map_err(first_lines)?;
+    let Line { injection } = Line::try_parse_from(words(spec)).map_err(first_lines)?;
     let is_momentary =
         matches!(injection, Injection::Reset { .. } | Injection::Crash { .. } | Injection::Restart { .. });
     for part in text(&spec["target"]).split(',') {
@@ -256,8 +252,7 @@ mod tests {
         for (spec, expected) in table {
             let mut spec = api::manifest::parse_value("spec", spec).expect("it is YAML");
             spec["namespace"] = "default".into();
-            let result =
-                parse(&spec, words(&spec)).map_or_else(|error| error.message, |injection| format!("{injection:?}"));
+            let result = parse(&spec).map_or_else(|error| error.message, |injection| format!("{injection:?}"));
             assert!(result.contains(expected), "{spec}: {result}");
         }
     }

@@ -58,8 +58,12 @@ pub(super) async fn patch(
         "json" => PatchKind::Operations,
         other => return Err(ApiError::invalid("type", &format!("must be merge, strategic or json, and is {other:?}"))),
     };
-    let content = Content::Patch(kind, parse("patch", request.patch)?);
-    let write = write_of(resource, key.clone(), content, request.expected_revision);
+    let patch = parse("patch", request.patch)?;
+    let is_of_status = patch.as_object().is_some_and(|fields| fields.keys().eq(["status"]));
+    let has_status = resource.is_custom() && resource.subresources().contains(&"status");
+    let part = if is_of_status && has_status { Part::Status } else { Part::Object };
+    let write =
+        Write { part, ..write_of(resource, key.clone(), Content::Patch(kind, patch), request.expected_revision) };
     Ok(changed(registry, resource, &key, registry.write(context, write, &request.request_id, request.dry_run).await?))
 }
 

@@ -118,6 +118,19 @@ async fn no_caller_has_a_right_that_no_role_gives_it() {
 }
 
 #[tokio::test]
+async fn a_review_takes_a_subresource_in_both_of_its_forms() {
+    let kube = start().await;
+    let (group, resource) = (String::new(), "pods/status".to_owned());
+    kube.grant("app", &Case { method: "PUT", path: String::new(), verb: "update", group, resource }).await;
+    for (resource, below, expected) in [("pods", "status", true), ("pods/status", "", true), ("pods", "", false)] {
+        let attributes = json!({"verb": "update", "resource": resource, "subresource": below});
+        let review = json!({"spec": {"user": "system:serviceaccount:default:app", "resourceAttributes": attributes}});
+        let answer = kube.write("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", &review).await;
+        assert_eq!(answer["status"]["allowed"], expected, "{resource} {below}");
+    }
+}
+
+#[tokio::test]
 async fn the_right_to_patch_or_to_update_creates_nothing() {
     let kube = start().await;
     for (method, verb) in [("PATCH", "patch"), ("PUT", "update")] {
