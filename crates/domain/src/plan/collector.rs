@@ -2,11 +2,12 @@
 //! waited. It deletes as a user would, and never by force: a held pod stays held, and keeps whatever waits for it.
 
 use super::turn::CALL_WORK;
+use super::waits::templates_of;
 use crate::decide::{deletion, finalizers_changed, removal, set_removal};
 use crate::draft::Draft;
 use crate::event::{Event, RemovalCause};
 use crate::extra::{FOREGROUND, ORPHAN, Owner, Propagation};
-use crate::id::{Key, Name};
+use crate::id::{Key, Name, Ordinal};
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
 use crate::spec::Retention;
@@ -69,8 +70,7 @@ fn check_owners(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Vec<
     if owners.len() == meta.owners().len() {
         return Vec::new();
     }
-    let has_set = kind == ObjectKind::Pod && state.pods.get(key).is_some_and(|pod| pod.owner.is_some());
-    if !owners.is_empty() || has_set {
+    if !owners.is_empty() || has_set(state, kind, key, meta) {
         return vec![Event::OwnersChanged { kind, object: key.clone(), owners }];
     }
     let has_dependents = kind == ObjectKind::StatefulSet || state.dependents(meta.uid).next().is_some();
@@ -82,6 +82,20 @@ fn check_owners(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Vec<
         _ => Propagation::Unsaid,
     };
     delete(state, kind, key, propagation)
+}
+
+/// Whether a set owns an object without a reference: its pod, or a claim that is to go with it and has no other controller.
+fn has_set(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> bool {
+    match kind {
+        ObjectKind::Pod => state.pods.get(key).is_some_and(|pod| pod.owner.is_some()),
+        ObjectKind::PersistentVolumeClaim if meta.controller().is_none() => templates_of(state, key).any(|(set, _)| {
+            let set = &state.sets[&set];
+            let ordinal = key.name.as_str().rsplit('-').next().and_then(|number| number.parse().ok());
+            let has_made = ordinal.is_some_and(|ordinal| set.incarnations.contains_key(&Ordinal(ordinal)));
+            has_made && set.spec.retention.when_deleted == Retention::Delete && !set.meta.is_deleting()
+        }),
+        _ => false,
+    }
 }
 
 fn delete(state: &State, kind: ObjectKind, key: &Key, propagation: Propagation) -> Vec<Event> {

@@ -186,6 +186,38 @@ fn a_set_that_orphans_its_pods_saves_their_claims_whatever_finalizers_it_has() {
 }
 
 #[test]
+fn a_claim_with_another_owner_outlives_its_set_and_a_scale_down_and_goes_with_that_owner() {
+    let scale_down = Command::ScaleSet { set: key("web"), replicas: 0, current: None, force_unready: false };
+    for command in [Command::DeleteSet { set: key("web"), orphan: false }, scale_down] {
+        let mut story = Story::at_newest_level();
+        let retention = ClaimRetention { when_deleted: Retention::Delete, when_scaled: Retention::Delete };
+        story.apply("web", SetSpec { retention, ..set(2) });
+        story.rest();
+        let [owner] = story.make_roles(["owner"]);
+        let [plain, owned] = ["www-web-0", "www-web-1"].map(|name| object(ObjectKind::PersistentVolumeClaim, name));
+        story.set_owners(&owned, vec![Owner { is_controller: Some(true), ..story.reference(&owner) }]);
+        story.change(command);
+        story.rest();
+        assert!(story.names().is_empty() && !story.has(&plain));
+        assert!(story.has(&owned) && !story.is_deleting(&owned));
+        story.delete(&owner, Propagation::Background);
+        assert!(!story.has(&owned));
+    }
+}
+
+#[test]
+fn a_claim_that_is_to_go_with_its_set_outlives_an_owner_that_is_not_its_controller() {
+    let (mut story, web) = with_set();
+    let ([owner], claim) = (story.make_roles(["owner"]), object(ObjectKind::PersistentVolumeClaim, "www-web-1"));
+    story.own(&claim, &owner);
+    story.delete(&owner, Propagation::Background);
+    assert!(story.has(&claim) && !story.is_deleting(&claim));
+    story.delete(&web, Propagation::Background);
+    story.rest();
+    assert!(!story.has(&claim));
+}
+
+#[test]
 fn a_set_goes_with_its_owner_and_its_pod_only_with_the_set() {
     let (mut story, web) = with_set();
     let [of_set, of_pod] = story.make_roles(["of-set", "of-pod"]);

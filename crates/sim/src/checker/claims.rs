@@ -113,7 +113,10 @@ impl Checker for SurplusClaims {
             }
             self.judged_count += 1;
             let mut claims = set.spec.claim_templates.iter().map(|template| set_key.claim(&template.name, pod.ordinal));
-            let stays = |claim: &Key| step.before.claims.get(claim).is_some_and(|claim| claim.deleting_at_ms.is_none());
+            let stays = |claim: &Key| {
+                let claim = step.before.claims.get(claim);
+                claim.is_some_and(|claim| claim.deleting_at_ms.is_none() && claim.meta.owners().is_empty())
+            };
             if let Some(claim) = claims.find(stays) {
                 return Err(format!("pod {key} is gone after a scale-down, and its claim {claim} stays"));
             }

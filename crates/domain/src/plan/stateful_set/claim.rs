@@ -5,8 +5,10 @@ use super::STEP_EVENTS_MAX;
 use super::revision::revision_for;
 use crate::draft::{class_of, class_or_default};
 use crate::event::Event;
+use crate::extra::Owner;
 use crate::id::{Key, Ordinal};
-use crate::object::{Pod, PodClaim, Set};
+use crate::object::{Claim, Pod, PodClaim, Set};
+use crate::object_kind::ObjectKind;
 use crate::plan::claim::volume_growth;
 use crate::spec::{ClaimSpec, ClaimTemplate, Retention};
 use crate::state::State;
@@ -129,11 +131,15 @@ pub(crate) fn claims_after_scale_down(state: &State, key: &Key, set: &Set, ordin
     }
 }
 
-/// Deletes the claims that a set has at an ordinal.
+/// Deletes the claims that a set has at an ordinal. One that has another owner stays, and goes with that owner.
 pub(crate) fn claim_deletions(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Vec<Event> {
     let claims = set.spec.claim_templates.iter().map(|template| key.claim(&template.name, ordinal));
+    let is_own = |owner: &Owner| {
+        owner.uid == set.meta.uid || owner.known == Some(ObjectKind::Pod) && owner.name == key.pod(ordinal).name
+    };
+    let goes = |claim: &Claim| claim.deleting_at_ms.is_none() && claim.meta.owners().iter().all(is_own);
     claims
-        .filter(|claim| state.claims.get(claim).is_some_and(|c| c.deleting_at_ms.is_none()))
+        .filter(|claim| state.claims.get(claim).is_some_and(|claim| goes(claim)))
         .map(|claim| Event::ClaimDeletionRequested { claim })
         .collect()
 }
