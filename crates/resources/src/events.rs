@@ -37,6 +37,12 @@ impl Notice {
         })
     }
 
+    /// Whether a name ends with a revision. client-go ends those of its Events with the time, whose first digit is not 0.
+    #[must_use]
+    pub fn may_have_name(name: &str) -> bool {
+        name.rsplit_once('.').is_some_and(|(_, number)| number.len() == 16 && number.starts_with('0'))
+    }
+
     /// The revision of its event.
     #[must_use]
     pub const fn revision(&self) -> Revision {

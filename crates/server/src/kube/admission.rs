@@ -1,7 +1,7 @@
 //! The checks of a write that depend on its object: the rights to create it and to grant what it grants, and webhooks.
 
 use super::{Call, webhook};
-use crate::registry::{Admission, Context, WriteError, Written};
+use crate::registry::{Admission, At, Context, WriteError, Written};
 use api::ApiError;
 use domain::record::Store;
 use domain::{State, StoredKind};
@@ -10,7 +10,8 @@ use futures_util::future::{BoxFuture, join_all};
 use monitoring::clock::wall_ms;
 use resources::rights::Action;
 use resources::webhooks::{Answer, Hook, Review};
-use resources::write::{Content, Part, Plan, Proposal, Refusal, Write};
+use resources::write::{Class, Content, Part, Plan, Proposal, Refusal, Write};
+use resources::{Item, Notice};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -23,11 +24,26 @@ impl Call {
         is_dry_run: bool,
     ) -> Result<Written, WriteError> {
         let (registry, state) = (&self.kube.registry, self.kube.registry.forward().core().state());
+        if !matches!(write.content, Content::Create(..)) && self.is_of_own_event(context, &write).await? {
+            let why =
+                "this Event is derived from the log, and goes with it: only posted Events can be changed or deleted";
+            return Err(WriteError::Refused(Refusal::new(Class::NotAllowed, why)));
+        }
         let may_lack_rights = self.has_roles() && (grants(&write) || self.check_creation(&state, &write).is_err());
         if may_lack_rights || !self.kube.webhooks.of(&state, &write).is_empty() {
             return registry.write_admitted(context, write, is_dry_run, &Checks { call: self, is_dry_run }).await;
         }
         registry.write(context, write, "", is_dry_run).await
+    }
+
+    /// Whether a write is of one of Holdfast's own Events. After a 404 for those, kubectl would wait for ever until they are gone.
+    async fn is_of_own_event(&self, context: &Context, write: &Write) -> Result<bool, WriteError> {
+        if write.resource.derived != Some(Store::Log) || !Notice::may_have_name(write.key.name.as_str()) {
+            return Ok(false);
+        }
+        let found = self.kube.registry.item(context, &write.resource, &write.key, At::Present).await;
+        let (_, item) = found.map_err(|error| WriteError::Failed(error, write.key.clone()))?;
+        Ok(matches!(item, Some(Item::Notice(_))))
     }
 
     /// An update or an apply that creates its object also needs the right for that.

@@ -119,3 +119,12 @@ async fn a_watch_has_derived_and_posted_events() {
         assert_eq!(lines.next().await.unwrap()["object"]["reason"], reason);
     }
 }
+
+#[tokio::test]
+async fn a_derived_event_is_listed_and_its_deletion_is_refused() {
+    let (kube, path) = (start().await, "/api/v1/namespaces/default/events");
+    let events = kube.get(path).await;
+    let name = events["items"][0]["metadata"]["name"].as_str().unwrap();
+    assert_eq!(kube.send(Role::Admin, request("DELETE", &format!("{path}/{name}"), "")).await.status(), 405);
+    assert_eq!(kube.send(Role::Admin, request("DELETE", &format!("{path}/a.{:016x}", 1), "")).await.status(), 404);
+}
