@@ -1,5 +1,5 @@
-//! The objects that a command line names: by name, all of a kind, or those with certain labels; and the pods of a set
-//! or a service.
+//! The objects that a command line names: by name, all of a kind, or those with certain labels; and the pods of a
+//! workload or a service.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,11 @@ use api::v1::services_client::ServicesClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
 use client::{Client, Resource, read};
+use serde_json::{Value, json};
 
-use crate::any_object::Pages;
+use crate::any_object::{self, Pages};
 use crate::error::CliError;
-use crate::kinds::{ALL, Catalogue, Kind, parse_kind, parse_list};
+use crate::kinds::{ALL, Catalogue, Kind, built_in_rows, parse_kind, parse_list};
 use crate::output::print;
 
 /// The kinds or objects that a command line names.
@@ -165,14 +166,17 @@ pub(crate) async fn find_objects_to_change(
 /// The container that a verb works on.
 #[derive(Debug, Args)]
 pub struct ContainerTarget {
-    /// POD or pod/POD, or sts/NAME or svc/NAME for the first ready pod of a set or a service.
+    /// POD, or KIND/NAME for the first ready pod of a workload or a service, such as sts/web.
     pub pod: String,
     /// Name of the container [default: the first].
     #[arg(short, long, value_name = "NAME", default_value = "", hide_default_value = true)]
     pub(crate) container: String,
 }
 
-/// One pod, or the pods of a set or a service.
+/// The kinds without a message that have pods.
+const WORKLOADS: [&str; 4] = ["DaemonSet", "Deployment", "Job", "ReplicaSet"];
+
+/// One pod, or the pods of a workload or a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PodTarget {
     /// POD or pod/POD.
@@ -181,21 +185,26 @@ pub enum PodTarget {
     Set(String),
     /// svc/NAME.
     Service(String),
+    /// KIND/NAME of another workload, such as job/NAME.
+    Workload { kind: String, name: String },
 }
 
 impl PodTarget {
-    /// Parses POD, pod/POD, sts/NAME and svc/NAME.
+    /// Parses POD and KIND/NAME.
     pub fn parse(text: &str) -> Result<Self, CliError> {
-        if !text.contains('/') {
-            return Ok(Self::Pod(text.to_owned()));
+        let Some((word, name)) = text.split_once('/') else { return Ok(Self::Pod(text.to_owned())) };
+        let row = built_in_rows().find(|row| row.names().contains(&word.to_ascii_lowercase()));
+        if let Some(row) = row.filter(|row| WORKLOADS.contains(&&*row.kind) && !name.is_empty()) {
+            return Ok(Self::Workload { kind: row.singular(), name: name.to_owned() });
         }
         match Targets::parse_one(&[text.to_owned()])? {
             (Resource::Pod, name) => Ok(Self::Pod(name)),
             (Resource::StatefulSet, name) => Ok(Self::Set(name)),
             (Resource::Service, name) => Ok(Self::Service(name)),
-            (other, _) => {
-                Err(CliError::usage(format!("expected a pod, set or service, not {text}, which is a {}", other.word())))
-            }
+            (other, _) => Err(CliError::usage(format!(
+                "expected a pod, workload or service, not {text}, which is a {}",
+                other.word()
+            ))),
         }
     }
 }
@@ -230,6 +239,12 @@ pub(crate) async fn find_pods(client: &Client, namespace: &str, target: &PodTarg
             let object = read!(client, ServicesClient.get(get(name)))?.object;
             (format!("service/{name}"), object.and_then(|service| service.spec).unwrap_or_default().selector)
         }
+        PodTarget::Workload { kind, name } => {
+            let what = format!("{kind}/{name}");
+            let (kind, name) = Targets::resolve(client, std::slice::from_ref(&what)).await?.one()?;
+            let (_, object) = any_object::get(client, &kind, namespace, &name).await?;
+            (what, labels_of_selector(&json!(object)["spec"]["selector"]).collect())
+        }
     };
     let pods = pods_with_labels(client, namespace, &selector_of(labels)).await?;
     if pods.is_empty() {
@@ -246,6 +261,15 @@ pub(crate) async fn pods_with_labels(
     selector: &str,
 ) -> Result<Vec<v1::Pod>, CliError> {
     Ok(client.list(namespace, selector).await?)
+}
+
+/// The labels that the selector of a workload demands. Each of its expressions is `In` with one value.
+fn labels_of_selector(selector: &Value) -> impl Iterator<Item = (String, String)> {
+    let labels =
+        selector["matchLabels"].as_object().into_iter().flatten().map(|(key, value)| (Some(key.as_str()), value));
+    let expressions = selector["matchExpressions"].as_array().into_iter().flatten();
+    let pairs = labels.chain(expressions.map(|expression| (expression["key"].as_str(), &expression["values"][0])));
+    pairs.filter_map(|(key, value)| Some((key?.to_owned(), value.as_str()?.to_owned())))
 }
 
 fn selector_of(labels: impl IntoIterator<Item = (String, String)>) -> String {

@@ -19,6 +19,7 @@ fn finished_pods_release_their_volume_keep_their_logs_and_are_not_held() {
     cluster.wait("the volume is released", || kubectl.ok("get volumeattachments -o name").is_empty());
     let last = "logs -l job-name=shards,batch.kubernetes.io/job-completion-index=1";
     assert_eq!(kubectl.ok(last), "0\n1\n");
+    assert_eq!(cluster.ok(&["logs", "job/shards", "--all-pods"]), "0\n0\n1\n");
     kubectl.shows("get pods -o wide", &["Completed", "n1"]);
 
     cluster.ok(&["fault", "kill", "n1"]);

@@ -49,7 +49,7 @@ const KEEP_ALIVE_COUNT: u32 = 3;
 
 #[derive(Debug, Args)]
 pub struct PortForward {
-    /// POD or pod/POD, or sts/NAME or svc/NAME for the first ready pod of a set or a service.
+    /// POD, or KIND/NAME for the first ready pod of a workload or a service, such as sts/web.
     target: String,
     /// [LOCAL:]REMOTE, or :REMOTE for any free local port. REMOTE is a port of the pod, or with svc/NAME of the service,
     /// by number or by name.
@@ -127,7 +127,7 @@ pub(crate) async fn run(client: Client, args: &PortForward, namespace: &str) -> 
             let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.clone(), stale: false };
             read!(client, ServicesClient.get(request))?.object.and_then(|service| service.spec)
         }
-        PodTarget::Pod(_) | PodTarget::Set(_) => None,
+        PodTarget::Pod(_) | PodTarget::Set(_) | PodTarget::Workload { .. } => None,
     };
     let name = pod.metadata.as_ref().map(|metadata| metadata.name.clone()).unwrap_or_default();
     if columns::is_held(&pod) {

@@ -218,7 +218,7 @@ pub(crate) fn objects(command: &StepCommand) -> Vec<(Resource, ObjectName)> {
     let pod = |text: &str| match PodTarget::parse(text) {
         Ok(PodTarget::Pod(name)) => vec![named((Resource::Pod, name))],
         Ok(PodTarget::Set(name)) => vec![named((Resource::StatefulSet, name))],
-        Ok(PodTarget::Service(_)) | Err(_) => Vec::new(),
+        Ok(PodTarget::Service(_) | PodTarget::Workload { .. }) | Err(_) => Vec::new(),
     };
     let words: &[String] = match verb {
         Verb::Cordon(args) | Verb::Uncordon(args) => return args.nodes.iter().map(node).collect(),

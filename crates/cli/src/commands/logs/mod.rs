@@ -24,7 +24,7 @@ const LINE_BYTES_MAX: usize = 1024 * 1024;
 
 #[derive(Debug, Args)]
 pub struct Logs {
-    /// POD or pod/POD, or sts/NAME or svc/NAME for the first ready pod of a set or a service.
+    /// POD, or KIND/NAME for the first ready pod of a workload or a service, such as sts/web.
     #[arg(required_unless_present = "selector")]
     target: Option<String>,
     /// Name of the container; the same as --container.
@@ -40,7 +40,7 @@ pub struct Logs {
         hide_default_value = true
     )]
     selector: String,
-    /// Print the logs of all pods of the set or the service.
+    /// Print the logs of all pods of the workload or the service.
     #[arg(long)]
     all_pods: bool,
     /// Name of the container [default: the first].
