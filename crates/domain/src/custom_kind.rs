@@ -2,11 +2,12 @@
 
 use crate::id::Key;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 
 /// The names of every custom kind that this process has seen, about 200 bytes for each. They are never freed, so that a kind is
 /// copied as cheaply as a built-in one.
-static SEEN: Mutex<BTreeSet<&'static Names>> = Mutex::new(BTreeSet::new());
+#[expect(clippy::disallowed_types, reason = "kinds are compared by their names, so no result depends on this table")]
+static SEEN: std::sync::Mutex<BTreeSet<&'static Names>> = std::sync::Mutex::new(BTreeSet::new());
 
 /// The kind of a custom resource, in all its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

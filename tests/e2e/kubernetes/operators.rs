@@ -110,7 +110,7 @@ fn an_operator_keeps_its_set_through_each_of_the_three_exits() {
         assert_eq!(kubectl.each("pvc", "spec.volumeName"), volume);
         kubectl.ok("delete faults --all");
     }
-    assert_has(&cluster.ok(&["describe", "store", "a"]), &["Ready"]);
+    assert_has(&cluster.ok(&["describe", "store", "a"]), &["1Mi"]);
     cluster.ok(&["delete", "store", "a"]);
     cluster.wait("the set goes with its owner", || cluster.list("statefulsets").is_empty());
 }

@@ -127,12 +127,8 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
     }
     for ((kind, key), config) in state.configs.iter().filter(|((kind, key), _)| !state.is_built_in(kind.kind(), key)) {
         let kind = if *kind == ConfigKind::Secret { "secret" } else { "cm" };
-        add(
-            kind,
-            &name(key),
-            &config.meta,
-            vec![("keys", (config.spec.data.len() + config.spec.binary_data.len()).to_string())],
-        );
+        let keys = config.spec.data.len() + config.spec.binary_data.len();
+        add(kind, &name(key), &config.meta, vec![("keys", keys.to_string())]);
     }
     state
         .services

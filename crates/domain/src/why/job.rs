@@ -26,7 +26,7 @@ pub(super) fn explain_job(state: &State, key: &Key, job: &Workload) -> Explanati
     let failed = state.pods_of_job(key, job).filter(|(_, pod)| pod.status.phase == Phase::Failed);
     let last_failed = failed.max_by_key(|(_, pod)| pod.meta.uid);
     let exits = last_failed.map(|(key, _)| Exit::ReadLogs(key.clone(), None)).into_iter().collect();
-    let counts = format!("{} pods have succeeded, and {} have failed", run.succeeded, run.failed);
+    let counts = format!("of its pods, {} succeeded and {} failed", run.succeeded, run.failed);
     match (run.verdict, live().find(|(_, pod)| !pod::is_as_wanted(pod)), run.retry_at_ms()) {
         (Some(Verdict::CompletionsReached), ..) => said(Reason::AsWanted, format!("{name} is complete: {counts}")),
         (Some(verdict), ..) => Explanation {
@@ -41,7 +41,7 @@ pub(super) fn explain_job(state: &State, key: &Key, job: &Workload) -> Explanati
             let sentence = format!("{name} waits for {pause} after a failure before it makes a pod: {counts}");
             Explanation { since_ms: run.backs_off_since_ms, exits, ..said(Reason::WaitsToMakePod, sentence) }
         }
-        (None, None, None) => said(Reason::AsWanted, format!("{name} has {} active pods; {counts}", live().count())),
+        (None, None, None) => said(Reason::AsWanted, format!("{name} is active: {counts}")),
     }
 }
 

@@ -235,6 +235,15 @@ pub(crate) fn names_of(config: &ServerConfig) -> Vec<String> {
     vec![host, machine, "localhost".to_owned(), "127.0.0.1".to_owned(), "::1".to_owned()]
 }
 
+/// The names and addresses by which pods call the Kubernetes API.
+fn names_for_pods() -> impl Iterator<Item = String> {
+    let names = ["", ".default", ".default.svc", ".default.svc.cluster.local"]
+        .map(|rest| format!("{}{rest}", domain::api_access::SERVICE));
+    let addresses =
+        [domain::api_access::ADDRESS.into(), std::net::Ipv4Addr::LOCALHOST].map(|address| address.to_string());
+    names.into_iter().chain(addresses)
+}
+
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 mod tests {
@@ -301,13 +310,4 @@ mod tests {
         authorities.lock().unwrap().insert(0, Authority::generate().unwrap());
         assert!(!is_kept(one, now) && is_kept(one, now), "another authority");
     }
-}
-
-/// The names and addresses by which pods call the Kubernetes API.
-fn names_for_pods() -> impl Iterator<Item = String> {
-    let names = ["", ".default", ".default.svc", ".default.svc.cluster.local"]
-        .map(|rest| format!("{}{rest}", domain::api_access::SERVICE));
-    let addresses =
-        [domain::api_access::ADDRESS.into(), std::net::Ipv4Addr::LOCALHOST].map(|address| address.to_string());
-    names.into_iter().chain(addresses)
 }
