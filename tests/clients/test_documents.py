@@ -34,18 +34,27 @@ def run_in_turn(cluster, autoscaler, deployer, *others):
 def test_python(cluster, tmp_path):
     *programs, test = examples("python")
     (tmp_path / "test_example.py").write_text(test)
-    run_in_turn(cluster, *([sys.executable, "-c", text] for text in programs), [sys.executable, "-m", "pytest", "-q", tmp_path])
+    run_in_turn(
+        cluster, *([sys.executable, "-c", text] for text in programs), [sys.executable, "-m", "pytest", "-q", tmp_path]
+    )
 
 
 def test_operators(tmp_path):
     text = (ROOT / "docs" / "guide" / "operators.md").read_text()
-    [python], [go], [fault] = (re.findall(rf"^```{name}\n(.*?)^```", text, re.DOTALL | re.MULTILINE) for name in ("python", "go", "yaml"))
+    [python], [go], [fault] = (
+        re.findall(rf"^```{name}\n(.*?)^```", text, re.DOTALL | re.MULTILINE) for name in ("python", "go", "yaml")
+    )
     (tmp_path / "test_example.py").write_text(python)
     (tmp_path / "example_test.go").write_text(go)
     (tmp_path / "cut.yaml").write_text(fault)
     program = Path(os.environ["HOLDFAST_PROGRAM"])
     (tmp_path / "install.yaml").write_text(subprocess.check_output([program, "example", "web"], text=True))
-    variables = {**os.environ, "PATH": f"{program.parent}:{os.environ['PATH']}", "GO111MODULE": "off", "GOCACHE": str(tmp_path / "go")}
+    variables = {
+        **os.environ,
+        "PATH": f"{program.parent}:{os.environ['PATH']}",
+        "GO111MODULE": "off",
+        "GOCACHE": str(tmp_path / "go"),
+    }
     for command in ([sys.executable, "-m", "pytest", "-q"], ["go", "test"]):
         subprocess.run(command, cwd=tmp_path, env=variables, check=True, timeout=600)
 

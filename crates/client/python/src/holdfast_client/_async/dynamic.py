@@ -24,7 +24,7 @@ Kind = ApiResource | str | type[Message]
 
 
 class Dynamic:
-    """The objects of the namespace of a client, as JSON. A kind is an ApiResource, or a name or a class, which take one more call."""
+    """The objects of the namespace of a client, as JSON. A kind is an ApiResource; a name or a class takes one more call."""
 
     def __init__(self, client: "Client", servers: Servers) -> None:
         self._client, self._servers = client, servers
@@ -58,9 +58,7 @@ class Dynamic:
         reply = await self._client.call(rpc.Objects.Get, v1.GetObjectRequest(name=name, **await self._place(kind)))
         return object_of(reply.object)
 
-    async def list(
-        self, kind: Kind, selector: str = "", *, fields: str = ""
-    ) -> builtins.list[DynamicObject]:
+    async def list(self, kind: Kind, selector: str = "", *, fields: str = "") -> builtins.list[DynamicObject]:
         """The objects with the labels of a selector such as "app=web", and with fields such as "metadata.name=web"."""
         return (await self._list(await self._place(kind), selector, fields))[1]
 
