@@ -104,7 +104,8 @@ fn a_deployment_is_applied_shown_scaled_and_restarted() {
         ok(&cluster, "rollout restart deploy/web --request-id=again");
     }
     assert_eq!(cluster.list("rs").len(), 3);
-    for line in ["rollout undo deploy/web", "edit deploy/web", "logs deploy/web", "set image deploy/web a=b"] {
+    ok(&cluster, "logs deploy/web");
+    for line in ["rollout undo deploy/web", "edit deploy/web", "set image deploy/web a=b"] {
         fails(&cluster, line, "use kubectl");
     }
     fails(&cluster, "get csinodes", "not supported here");

@@ -265,9 +265,9 @@ mod tests {
     }
 
     #[test]
-    fn the_cluster_is_asked_for_every_name_of_such_a_kind() {
+    fn every_name_of_such_a_kind_is_known_without_a_cluster() {
         for name in untyped_rows().flat_map(|row| row.names()) {
-            assert!(manifest::is_kind_elsewhere(&name), "{name}");
+            assert!(parse_kind(&name).unwrap_err().message.contains("use kubectl"), "{name}");
         }
     }
 }

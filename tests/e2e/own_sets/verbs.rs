@@ -18,7 +18,7 @@ fn fields_without_effect_are_kept_and_other_kinds_are_skipped() {
     assert_eq!((said.code, said.stdout.as_str()), (Some(1), "statefulset.apps/db created\n"), "{said:#?}");
     assert_eq!(
         said.stderr.lines().filter(|line| line.starts_with("warning: all/below/set.yaml:")).count(),
-        2,
+        1,
         "{said:#?}"
     );
     assert!(said.stderr.contains("all/other.yaml:1:1: CSINode \"web\" is skipped"), "{said:#?}");

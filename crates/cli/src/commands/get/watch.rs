@@ -220,7 +220,7 @@ mod tests {
             ("sts/web", vec![Resource::StatefulSet], false, ("StatefulSet", "db", "web", "a=b")),
             ("sts/web", vec![Resource::StatefulSet], true, ("Pod StatefulSet", "db", "", "")),
             ("pods,nodes", vec![Resource::Pod, Resource::Node], false, ("Node Pod", "", "", "a=b")),
-            ("endpoints/web", vec![Resource::Endpoints], false, ("Node Pod Service", "", "", "")),
+            ("endpoints/web", vec![Resource::Endpoints], false, ("Endpoints Node Pod Service", "", "", "")),
             ("pods,events", vec![Resource::Pod, Resource::Event], false, ("", "db", "", "")),
         ];
         for (words, resources, needs_pods, expected) in table {
