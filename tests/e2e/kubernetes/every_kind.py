@@ -28,6 +28,7 @@ without_lists = {
     "apiregistration.k8s.io",
     "authentication.k8s.io",
     "authorization.k8s.io",
+    "holdfast.dev",
 }
 assert served - set(groups) == without_lists, served
 assert client.VersionApi().get_code().major == "1"
@@ -59,11 +60,12 @@ for api in groups.values():
             if not listed:
                 break
         assert not listed, resource.kind
-# Only kinds that are stored without an effect have no object here.
+# Only roles, webhooks and kinds that are stored without an effect have no object here.
 stored = {"CSIDriver", "ClusterRole", "ClusterRoleBinding", "HorizontalPodAutoscaler", "Ingress", "IngressClass"}
 stored |= {"LimitRange", "NetworkPolicy", "PodTemplate", "PriorityClass", "ReplicationController", "ResourceQuota"}
 stored |= {"Role", "RoleBinding", "RuntimeClass", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"}
-assert empty <= stored, empty - stored
+webhooks = {"MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"}
+assert empty <= stored | webhooks, empty - stored
 
 pods = dynamic.DynamicClient(client.ApiClient()).resources.get(api_version="v1", kind="Pod")
 assert len(pods.get(namespace="default", label_selector="app=shop").items) == 2

@@ -77,7 +77,7 @@ fn reads(kubectl: Kubectl<'_>) {
     kubectl.shows("delete pod shop-0 --dry-run=server", &["deleted", "(server dry run)"]);
     kubectl.shows("label cm shop seen=yes", &["configmap/shop labeled"]);
     kubectl.fails("debug shop-0 --image=busybox", "does not serve pods/ephemeralcontainers");
-    kubectl.fails("get pods --as anna", "impersonation");
+    kubectl.fails("get pods --as anna", "User \"anna\" cannot list resource \"pods\"");
 }
 
 fn runs_commands(kubectl: Kubectl<'_>) {
