@@ -1,5 +1,6 @@
 //! Claims: finds the volume for each, and handles the end of both. Never detaches a volume.
 
+use super::collector::awaits_dependents;
 use crate::draft::{Draft, class_of, class_or_default, volume_name};
 use crate::driver::{self, DriverInfo};
 use crate::event::Event;
@@ -35,11 +36,20 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     }
 }
 
-/// Removes a deleted claim once no bound pod uses it. Its reclaim policy determines the end of its volume.
+/// A pod that keeps a claim from being removed.
+///
+/// A pod that has ended, but whose object is kept by finalizers, still does, as in Kubernetes. One that waits for its dependents
+/// does not: the claim may be one of them, and each would wait for the other.
+pub(crate) fn keeper<'a>(state: &'a State, claim: &'a Key) -> Option<&'a Key> {
+    let keeps = |key: &Key, pod: &Pod| {
+        pod.binding.is_some() || pod.end.is_some() && !awaits_dependents(state, ObjectKind::Pod, key)
+    };
+    state.users(claim).find(|(key, pod)| keeps(key, pod)).map(|(key, _)| key)
+}
+
+/// Removes a deleted claim once no pod keeps it. Its reclaim policy determines the end of its volume.
 fn end(state: &State, key: &Key, claim: &Claim) -> Vec<Event> {
-    // A pod that has ended, but whose object is kept by finalizers, still counts as a user, as in Kubernetes.
-    let uses = |pod: &Pod| pod.binding.is_some() || pod.end.is_some();
-    let is_kept = !claim.finalizers.is_empty() || state.users(key).any(|(_, pod)| uses(pod));
+    let is_kept = !claim.finalizers.is_empty() || keeper(state, key).is_some();
     if is_kept && !is_on(Mutant::ClaimDeletedUnderPod) {
         return Vec::new();
     }

@@ -53,7 +53,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
 }
 
 /// Whether an object waits until its dependents are gone.
-fn awaits_dependents(state: &State, kind: ObjectKind, key: &Key) -> bool {
+pub(super) fn awaits_dependents(state: &State, kind: ObjectKind, key: &Key) -> bool {
     state.is_deleting(kind, key) && state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND)
 }
 

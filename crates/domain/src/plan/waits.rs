@@ -101,9 +101,14 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::PodBecameUnavailable { pod, .. }
         | Event::PodHeld { pod, .. }
         | Event::PodResumed { pod, .. } => changes.push(Awaited::Health(pod.clone())),
-        Event::PodDeletionRequested { pod, .. }
-        | Event::PodOrphaned { pod, .. }
-        | Event::PodFinalizersChanged { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
+        Event::PodDeletionRequested { pod, .. } | Event::PodOrphaned { pod, .. } => {
+            changes.push(Awaited::Pod(pod.clone()));
+        }
+        Event::PodFinalizersChanged { pod, .. } => {
+            let claims = state.pods.get(pod).into_iter().flat_map(|record| &record.claims);
+            changes.extend(claims.map(|pod_claim| Awaited::Users(pod_claim.claim.clone())));
+            changes.push(Awaited::Pod(pod.clone()));
+        }
         // The revision of a pod is one of its labels.
         Event::PodAdopted { pod, .. } => changes.push(Awaited::Labels(pod.clone())),
         Event::PodMarked { pod, labels, .. } => note_labels(state, pod, labels, changes),

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
     let claim = state.claims.get(key)?;
     let name = display_name(key);
-    let user = state.users(key).find(|(_, pod)| pod.binding.is_some() || pod.end.is_some()).map(|(pod, _)| pod.clone());
+    let user = crate::plan::claim::keeper(state, key).cloned();
     Some(match (&claim.volume, claim.deleting_at_ms, user) {
         (_, Some(at), Some(pod)) => Explanation {
             reason: Reason::ClaimInUse,

@@ -206,6 +206,18 @@ fn a_claim_with_another_owner_outlives_its_set_and_a_scale_down_and_goes_with_th
 }
 
 #[test]
+fn a_pod_that_is_deleted_in_the_foreground_takes_along_the_claim_that_it_owns_and_uses() {
+    let (mut story, _) = with_set();
+    let (pod, claim) = (object(ObjectKind::Pod, "web-1"), object(ObjectKind::PersistentVolumeClaim, "www-web-1"));
+    story.set_owners(&claim, vec![story.reference(&pod)]);
+    story.delete(&pod, Propagation::Foreground);
+    assert!(story.is_deleting(&claim) && removals(&story).is_empty(), "the pod still runs");
+    story.rest();
+    assert_eq!(removals(&story)[..1], ["www-web-1"]);
+    assert!(story.has(&pod) && !story.is_deleting(&pod) && !story.is_deleting(&claim));
+}
+
+#[test]
 fn a_claim_that_is_to_go_with_its_set_outlives_an_owner_that_is_not_its_controller() {
     let (mut story, web) = with_set();
     let ([owner], claim) = (story.make_roles(["owner"]), object(ObjectKind::PersistentVolumeClaim, "www-web-1"));
