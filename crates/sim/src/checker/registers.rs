@@ -1,18 +1,18 @@
 //! `registers`: the replica counts that clients wrote, compared and read are those of a register that executes one
 //! operation at a time.
 //!
-//! This is the algorithm of Wing and Gong with Lowe's memory: it tries every operation that may be next, and never
-//! tries the same set of finished operations with the same value twice. It ignores revisions, which `linearizable`
-//! relies on. A history is cut wherever no operation is in progress, so each search is short.
+//! [`order::search`] looks for such an order. It ignores revisions, which `linearizable` relies on. A history is cut wherever no
+//! operation is in progress, so each search is short.
 
 use super::{Checker, Committed};
 use crate::history::{Fact, Question, Response, What};
 use crate::scene::Scene;
 use domain::id::{Key, RequestId};
 use domain::{Command, Rejection, Request};
+use history::order::{self, Call, Found, Goal};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A search has at most so many operations: one bit for each.
+/// A search has at most so many operations.
 const OPERATIONS_MAX: usize = 128;
 /// The search gives up when it needs more memory. Then it neither proves nor refutes the history.
 const MEMORY_MAX: usize = 100_000;
@@ -57,7 +57,7 @@ struct Operation {
     action: Action,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Action {
     /// It became this; only one that `creates` may do so where nothing was.
     Write { new: u32, creates: bool },
@@ -71,9 +71,10 @@ enum Action {
     Nothing,
 }
 
-impl Action {
-    /// The value afterwards, if the operation is possible with this value before.
-    fn of(self, value: Value) -> Option<Value> {
+impl order::Action for Action {
+    type Value = Value;
+
+    fn apply(self, value: Value) -> Option<Value> {
         match self {
             Self::Write { new, creates } => (creates || value.is_some()).then_some(Some(new)),
             Self::Replace(old, new) => (value == Some(old)).then_some(Some(new)),
@@ -83,6 +84,12 @@ impl Action {
         }
     }
 
+    fn is_read(self) -> bool {
+        matches!(self, Self::Read(_) | Self::Nothing)
+    }
+}
+
+impl Action {
     /// The effect of a request if it is executed.
     fn asked(request: &Request) -> Option<(Key, Self)> {
         match &request.command {
@@ -263,34 +270,13 @@ impl Register {
 
 /// Every value that the register can have after all answered operations; `None`: too many ways to try.
 fn possible(values: &BTreeSet<Value>, operations: &[Operation]) -> Option<BTreeSet<Value>> {
-    let all_answered: u128 =
-        operations.iter().enumerate().filter(|(_, op)| op.answered.is_some()).fold(0, |set, (i, _)| set | 1 << i);
-    let mut found = BTreeSet::new();
-    let mut memory: BTreeSet<(u128, Value)> = values.iter().map(|value| (0, *value)).collect();
-    let mut untried: Vec<(u128, Value)> = memory.iter().copied().collect();
-    while let Some((done, value)) = untried.pop() {
-        if done & all_answered == all_answered {
-            found.insert(value);
-        }
-        let is_undone = |index: usize| done & (1 << index) == 0;
-        let first_answer =
-            operations.iter().enumerate().filter(|(i, _)| is_undone(*i)).filter_map(|(_, op)| op.answered);
-        let first_answer = first_answer.min().unwrap_or(u64::MAX);
-        for (index, operation) in operations.iter().enumerate() {
-            if !is_undone(index) || first_answer < operation.asked {
-                continue;
-            }
-            if let Some(next) = operation.action.of(value)
-                && memory.insert((done | 1 << index, next))
-            {
-                untried.push((done | 1 << index, next));
-            }
-        }
-        if MEMORY_MAX < memory.len() {
-            return None;
-        }
+    let call = |op: &Operation| Call { asked: op.asked, answered: op.answered, action: op.action };
+    let (first, calls) = (Vec::from_iter(values.iter().copied()), Vec::from_iter(operations.iter().map(call)));
+    match order::search(&first, &calls, Goal::AllValues, MEMORY_MAX) {
+        Found::Order(values) => Some(values.into_iter().collect()),
+        Found::NoOrder { .. } => Some(BTreeSet::new()),
+        Found::GaveUp => None,
     }
-    Some(found)
 }
 
 #[cfg(test)]

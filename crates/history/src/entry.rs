@@ -1,0 +1,75 @@
+//! One line of a history, in the words of Jepsen.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// What the operations of a history work on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Model {
+    /// Values are added, and all of them are read.
+    Set,
+    /// Each key has one value, which is read, written, or compared and set.
+    Register,
+}
+
+impl FromStr for Model {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "set" => Ok(Self::Set),
+            "register" => Ok(Self::Register),
+            _ => Err("expected set or register"),
+        }
+    }
+}
+
+/// The beginning of an operation, or its outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    Invoke,
+    Ok,
+    /// It has certainly not happened.
+    Fail,
+    /// It may have happened, or may still happen.
+    Info,
+}
+
+/// What an operation does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Function {
+    Add,
+    Read,
+    Write,
+    /// Compare and set.
+    Cas,
+}
+
+/// An operation begins or ends.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Entry {
+    /// It has one operation at a time.
+    pub process: Value,
+    #[serde(rename = "type")]
+    pub kind: Kind,
+    #[serde(rename = "f")]
+    pub function: Function,
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub key: Value,
+    #[serde(default)]
+    pub value: Value,
+    /// In nanoseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<u64>,
+    /// A name for people, which several processes may share.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub client: Value,
+    /// Why it was not acknowledged.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub error: Value,
+}

@@ -1,0 +1,28 @@
+//! Histories of the operations of clients, and their verdicts. docs/reference/histories.md has the format and the rules. This crate
+//! knows nothing of clusters.
+//!
+//! A [`History`] is read from [`Entry`]s. [`judge`] gives it to the checker of its [`Model`].
+
+mod clients;
+mod entry;
+pub mod order;
+mod reading;
+mod register;
+mod set;
+mod verdict;
+
+pub use entry::{Entry, Function, Kind, Model};
+pub use reading::{History, Operation, ReadError};
+pub use verdict::{Conclusion, Verdict};
+
+/// Judges a history. Times in the sentences count from `origin_ns`.
+#[must_use]
+pub fn judge(history: &History, origin_ns: u64) -> Verdict {
+    let words = verdict::Words { history, origin_ns };
+    let mut verdict = match history.model {
+        Model::Set => set::judge(&words),
+        Model::Register => register::judge(&words),
+    };
+    verdict.clients = clients::describe(&words);
+    verdict
+}

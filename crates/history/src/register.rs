@@ -1,0 +1,128 @@
+//! The checker of registers: the operations on each key are linearizable. A register begins with `null`.
+
+use std::collections::BTreeMap;
+
+use foldhash::HashSet;
+
+use crate::entry::{Function, Kind};
+use crate::order::{self, Call, Found, Goal};
+use crate::reading::{NULL, Operation, Symbol};
+use crate::verdict::{Conclusion, Verdict, Words};
+
+/// The search for one key gives up after so many states. They take about 300 MB.
+const STATES_MAX: usize = 2_500_000;
+/// When so many keys have had their search given up, the others are not tried.
+const UNDECIDED_MAX: usize = 3;
+/// How many operations are shown around the one that no order explains.
+const NEIGHBOURS_MAX: usize = 12;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Action {
+    Read(Symbol),
+    Write(Symbol),
+    Cas(Symbol, Symbol),
+}
+
+impl order::Action for Action {
+    type Value = Symbol;
+
+    fn apply(self, value: Symbol) -> Option<Symbol> {
+        match self {
+            Self::Read(read) => (read == value).then_some(value),
+            Self::Write(new) => Some(new),
+            Self::Cas(old, new) => (old == value).then_some(new),
+        }
+    }
+
+    fn is_read(self) -> bool {
+        matches!(self, Self::Read(_))
+    }
+}
+
+fn action(operation: &Operation) -> Action {
+    match (operation.function, operation.values.as_slice()) {
+        (Function::Read, [value]) => Action::Read(*value),
+        (Function::Write, [value]) => Action::Write(*value),
+        (Function::Cas, [old, new]) => Action::Cas(*old, *new),
+        _ => unreachable!("invariant: only such operations were read"),
+    }
+}
+
+pub(crate) fn judge(words: &Words<'_>) -> Verdict {
+    let operations = &words.history.operations;
+    let mut keys = BTreeMap::<Symbol, Vec<&Operation>>::new();
+    let counts =
+        |one: &&Operation| one.outcome == Kind::Ok || one.outcome == Kind::Info && one.function != Function::Read;
+    operations.iter().filter(counts).for_each(|one| keys.entry(one.key).or_default().push(one));
+
+    let (mut first, mut undecided) = (None::<(&Operation, Vec<Symbol>)>, Vec::new());
+    for (key, operations) in &keys {
+        if UNDECIDED_MAX <= undecided.len() {
+            break;
+        }
+        let (operations, calls) = calls(operations, first.as_ref().map(|(operation, _)| operation.last()));
+        match order::search(&[NULL], &calls, Goal::AnyOrder, STATES_MAX) {
+            Found::Order(_) => {}
+            Found::NoOrder { call, values } => first = Some((operations[call], values)),
+            Found::GaveUp => undecided.push(*key),
+        }
+    }
+    let acknowledged = operations.iter().filter(|one| one.outcome == Kind::Ok);
+    match (first, undecided.first()) {
+        (Some((operation, values)), _) => unexplained(words, operation, &values, &keys[&operation.key]),
+        (None, Some(key)) => {
+            let sentence =
+                format!("undecided: too many operations on key {} overlap to try all orders", words.history.text(*key));
+            Verdict::new(Conclusion::Undecided, sentence)
+        }
+        _ if !operations.iter().any(Operation::is_acknowledged_write) => words.undecided("no write was acknowledged"),
+        _ if acknowledged.clone().all(|one| one.function == Function::Write) => words.undecided("no value was read"),
+        _ => Verdict::new(
+            Conclusion::Right,
+            format!("all {} acknowledged operations are linearizable", acknowledged.count()),
+        ),
+    }
+}
+
+/// The operations that matter to the search, and their calls. What is answered after `until` is not known yet.
+fn calls<'a>(
+    operations: &[&'a Operation],
+    until: Option<(u64, usize)>,
+) -> (Vec<&'a Operation>, Vec<Call<Action, (u64, usize)>>) {
+    let seen = operations.iter().filter_map(|one| match action(one) {
+        Action::Read(value) | Action::Cas(value, _) => Some(value),
+        Action::Write(_) => None,
+    });
+    let seen: HashSet<Symbol> = seen.collect();
+    let call = |operation: &&'a Operation| {
+        let answered =
+            operation.ended.filter(|ended| operation.outcome == Kind::Ok && until.is_none_or(|until| *ended < until));
+        let action = action(operation);
+        // An operation without an answer explains nothing unless somebody has seen its value.
+        let may_explain = matches!(action, Action::Write(new) | Action::Cas(_, new) if seen.contains(&new));
+        let matters = until.is_none_or(|until| operation.began < until) && (answered.is_some() || may_explain);
+        matters.then_some((*operation, Call { asked: operation.began, answered, action }))
+    };
+    operations.iter().filter_map(call).unzip()
+}
+
+/// `others` are the operations on its key.
+fn unexplained(words: &Words<'_>, operation: &Operation, values: &[Symbol], others: &[&Operation]) -> Verdict {
+    let mut near: Vec<_> =
+        others.iter().filter(|one| one.began < operation.last() && one.began != operation.began).collect();
+    near.sort_by_key(|one| std::cmp::Reverse(one.last()));
+    // The last write before it usually shows what is wrong, however many reads have come since.
+    let last_write = near.iter().position(|one| one.is_acknowledged_write() && one.last() < operation.began);
+    let mut shown: Vec<_> = near
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| *at < NEIGHBOURS_MAX || Some(*at) == last_write)
+        .map(|(_, one)| one)
+        .collect();
+    shown.sort_by_key(|one| one.began);
+    let values: Vec<_> = values.iter().take(NEIGHBOURS_MAX).map(|value| words.history.text(*value)).collect();
+    let mut evidence = vec![format!("the operations that were answered before it leave {}", values.join(" or "))];
+    evidence.extend(shown.into_iter().map(|one| words.operation(one)));
+    let sentence = format!("not linearizable: no order explains that {}", words.operation(operation));
+    Verdict { evidence, blamed: vec![operation.began.1], ..Verdict::new(Conclusion::Wrong, sentence) }
+}

@@ -1,0 +1,138 @@
+//! The checker of sets: the last read has each value that was acknowledged before it, and no read has a value that nobody added.
+
+use std::collections::BTreeMap;
+
+use foldhash::{HashMap, HashSet};
+
+use crate::entry::{Function, Kind};
+use crate::reading::{Operation, Symbol};
+use crate::verdict::{Conclusion, Verdict, Words, length};
+
+/// How many values a sentence names.
+const VALUES_SHOWN: usize = 5;
+/// How many clients get a sentence about their lost writes.
+const CLIENTS_SHOWN: usize = 8;
+
+pub(crate) fn judge(words: &Words<'_>) -> Verdict {
+    let operations = &words.history.operations;
+    let mut reads: Vec<_> =
+        operations.iter().filter(|one| one.function == Function::Read && one.outcome == Kind::Ok).collect();
+    reads.sort_by_key(|read| read.began);
+    let mut acknowledged: Vec<_> = operations.iter().filter(|one| one.is_acknowledged_write()).collect();
+    acknowledged.sort_by_key(|add| add.last());
+    let mut values = HashSet::default();
+    acknowledged.retain(|add| values.insert(add.values[0]));
+
+    let last = reads.last();
+    let present: HashSet<Symbol> = last.iter().flat_map(|read| read.values.iter().copied()).collect();
+    let (kept, missing): (Vec<&Operation>, Vec<_>) =
+        acknowledged.iter().partition(|add| present.contains(&add.values[0]));
+    let (lost, unread): (Vec<_>, Vec<_>) =
+        missing.into_iter().partition(|add| last.is_some_and(|read| add.last() < read.began));
+    let (strange, total) = (strange_values(words, &reads), acknowledged.len());
+    let mut verdict = match (lost.is_empty(), &strange) {
+        (false, _) => losses(words, &lost, total),
+        (true, Some((sentence, _))) => Verdict::new(Conclusion::Wrong, sentence.clone()),
+        _ if total == 0 => return words.undecided("no write was acknowledged"),
+        _ if !unread.is_empty() => {
+            return words.undecided(&format!("no read has followed {} of {total} acknowledged writes", unread.len()));
+        }
+        _ => Verdict::new(Conclusion::Right, format!("all {total} acknowledged writes are kept")),
+    };
+    if let Some((sentence, line)) = strange {
+        verdict.evidence.extend((!lost.is_empty()).then_some(sentence));
+        verdict.blamed.push(line);
+    }
+    let unknown = operations.iter().filter(|one| one.function == Function::Add && one.outcome == Kind::Info);
+    let (count, taken) = (unknown.clone().count(), unknown.filter(|add| present.contains(&add.values[0])).count());
+    verdict
+        .evidence
+        .extend((count != 0).then(|| format!("the last read has {taken} of {count} writes with an unknown outcome")));
+    verdict.evidence.extend(invisibility(words, kept, &reads));
+    verdict.blamed.sort_unstable();
+    verdict
+}
+
+/// `lost` is in the order of the acknowledgements.
+fn losses(words: &Words<'_>, lost: &[&Operation], total: usize) -> Verdict {
+    let history = words.history;
+    let period = |adds: &[&Operation]| {
+        let (first, last) = (words.moment(adds[0].last()), words.moment(adds[adds.len() - 1].last()));
+        if adds.len() == 1 { format!("at {first}") } else { format!("from {first} to {last}") }
+    };
+    let mut clients = BTreeMap::<_, Vec<&Operation>>::new();
+    lost.iter().for_each(|add| clients.entry(history.client(add)).or_default().push(add));
+    let of_client = |(client, adds): (&String, &Vec<&Operation>)| {
+        format!(
+            "{client} has lost {}, acknowledged {}: {}",
+            adds.len(),
+            period(adds),
+            some(words, adds.iter().map(|add| add.values[0]))
+        )
+    };
+    let (count, verb) = (lost.len(), if lost.len() == 1 { "is" } else { "are" });
+    let sentence = format!(
+        "{count} of {total} acknowledged writes {verb} lost, {}. The first is {}, by {}",
+        period(lost),
+        history.text(lost[0].values[0]),
+        history.client(lost[0])
+    );
+    Verdict {
+        evidence: clients.iter().take(CLIENTS_SHOWN).map(of_client).collect(),
+        blamed: lost.iter().map(|add| add.began.1).collect(),
+        ..Verdict::new(Conclusion::Wrong, sentence)
+    }
+}
+
+fn some(words: &Words<'_>, values: impl ExactSizeIterator<Item = Symbol>) -> String {
+    let more = values.len().saturating_sub(VALUES_SHOWN);
+    let shown = values.take(VALUES_SHOWN).map(|value| words.history.text(value)).collect::<Vec<_>>().join(", ");
+    if more == 0 { shown } else { format!("{shown} and {more} more") }
+}
+
+/// The first read that has a value more often than it can have been added by then, as a sentence, and its line.
+fn strange_values(words: &Words<'_>, reads: &[&Operation]) -> Option<(String, usize)> {
+    let mut adds = HashMap::<Symbol, Vec<&Operation>>::default();
+    for add in words.history.operations.iter().filter(|one| one.function == Function::Add) {
+        adds.entry(add.values[0]).or_default().push(add);
+    }
+    reads.iter().find_map(|read| {
+        let mut counts = HashMap::<Symbol, usize>::default();
+        let (value, why) = read.values.iter().find_map(|value| {
+            let count = *counts.entry(*value).and_modify(|count| *count += 1).or_insert(1);
+            let begun = || adds.get(value).into_iter().flatten().filter(|add| add.began < read.last());
+            match begun().filter(|add| add.outcome != Kind::Fail).take(count).count() {
+                possible if count <= possible => None,
+                0 if begun().next().is_some() => Some((value, ", whose write had failed")),
+                0 => Some((value, ", which nobody had written")),
+                _ => Some((value, " more often than it was written")),
+            }
+        })?;
+        let (client, value) = (words.history.client(read), words.history.text(*value));
+        Some((format!("at {}, {client} read {value}{why}", words.moment(read.last())), read.began.1))
+    })
+}
+
+/// Of the values that are kept, those that a read has missed after their acknowledgement. `kept` is in the order of those.
+fn invisibility(words: &Words<'_>, mut kept: Vec<&Operation>, reads: &[&Operation]) -> Option<String> {
+    // Going backwards, each value is looked at until the latest read that lacks it.
+    let mut missed = Vec::new();
+    for read in reads.iter().rev() {
+        kept.truncate(kept.partition_point(|add| add.last() < read.began));
+        let present: HashSet<Symbol> = read.values.iter().copied().collect();
+        missed.extend(kept.extract_if(.., |add| !present.contains(&add.values[0])).map(|add| (add, read)));
+    }
+    let (add, read) = missed.iter().max_by_key(|(add, read)| read.began.0 - add.last().0)?;
+    let (history, moment) = (words.history, words.moment(read.began));
+    let late = if history.has_times {
+        format!(", {} after its acknowledgement", length(read.began.0 - add.last().0))
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "writes that were invisible for a while: {}. At {moment}, {} did not see {}{late}",
+        missed.len(),
+        history.client(read),
+        history.text(add.values[0])
+    ))
+}

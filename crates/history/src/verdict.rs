@@ -1,0 +1,86 @@
+//! The result of a checker, and the words that all of them use.
+
+use serde::Serialize;
+
+use crate::entry::{Function, Kind};
+use crate::reading::{History, NULL, Operation};
+
+/// Whether a history is one that its model allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Conclusion {
+    Right,
+    Wrong,
+    /// It proves nothing, or the search has given up.
+    Undecided,
+}
+
+/// A conclusion with its reasons.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Verdict {
+    pub conclusion: Conclusion,
+    pub sentence: String,
+    /// Further sentences.
+    pub evidence: Vec<String>,
+    /// The first lines of the operations that the verdict blames, in order.
+    pub blamed: Vec<usize>,
+    /// Counts, outages and latencies: of all clients, and of each.
+    pub clients: Vec<String>,
+}
+
+impl Verdict {
+    #[must_use]
+    pub const fn new(conclusion: Conclusion, sentence: String) -> Self {
+        Self { conclusion, sentence, evidence: Vec::new(), blamed: Vec::new(), clients: Vec::new() }
+    }
+}
+
+/// A history, and the time from which its sentences count.
+pub(crate) struct Words<'a> {
+    pub(crate) history: &'a History,
+    pub(crate) origin_ns: u64,
+}
+
+impl Words<'_> {
+    /// `+2.105s`, or `line 7` in a history without times.
+    pub(crate) fn moment(&self, (at_ns, line): (u64, usize)) -> String {
+        if !self.history.has_times {
+            return format!("line {line}");
+        }
+        format!("{}{:.3}s", if at_ns < self.origin_ns { '-' } else { '+' }, at_ns.abs_diff(self.origin_ns) as f64 / 1e9)
+    }
+
+    /// What an operation on a register did, with its client and its time.
+    pub(crate) fn operation(&self, operation: &Operation) -> String {
+        let history = self.history;
+        let value = |index: usize| operation.values.get(index).map_or_else(String::new, |value| history.text(*value));
+        let what = match operation.function {
+            Function::Read => format!("read {}", value(0)),
+            Function::Add | Function::Write => format!("wrote {}", value(0)),
+            Function::Cas => format!("changed {} to {}", value(0), value(1)),
+        };
+        let key =
+            if operation.key == NULL { String::new() } else { format!(" at key {}", history.text(operation.key)) };
+        let time = match operation.outcome {
+            Kind::Ok => format!("from {} to {}", self.moment(operation.began), self.moment(operation.last())),
+            _ => format!("perhaps, at {} or later", self.moment(operation.began)),
+        };
+        let line = if history.has_times { format!(" (line {})", operation.began.1) } else { String::new() };
+        format!("{} {what}{key} {time}{line}", history.client(operation))
+    }
+
+    /// The verdict on a history that lacks what a proof needs.
+    pub(crate) fn undecided(&self, reason: &str) -> Verdict {
+        let error = self.history.first_error.as_ref().map(|error| format!("the first error was {error}"));
+        Verdict {
+            evidence: error.into_iter().collect(),
+            ..Verdict::new(Conclusion::Undecided, format!("undecided: {reason}"))
+        }
+    }
+}
+
+/// `12.5 ms` or `1.2s`.
+pub(crate) fn length(ns: u64) -> String {
+    if ns < 1_000_000_000 { format!("{:.1} ms", ns as f64 / 1e6) } else { format!("{:.1}s", ns as f64 / 1e9) }
+}
