@@ -1,6 +1,7 @@
 //! A command in a container whose streams are connected to a client. [`crate::exec`] explains how the command enters
 //! the container.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
@@ -85,6 +86,18 @@ pub async fn start(
     container: Identity,
     spec: &ExecSpec,
 ) -> Result<(ExecProcess, ExecStreams), RuntimeError> {
+    start_through(runtime, &[], dir, container, spec).await
+}
+
+/// The same for a process that cannot enter the container's network as its agent does. `verb` is a hidden verb with its arguments,
+/// which enters that network and becomes the command that follows it.
+pub async fn start_through(
+    runtime: &ContainerRuntime,
+    verb: &[OsString],
+    dir: &Path,
+    container: Identity,
+    spec: &ExecSpec,
+) -> Result<(ExecProcess, ExecStreams), RuntimeError> {
     let inspect = |source| RuntimeError::Inspect { dir: dir.to_owned(), source };
     let mut context = ExecContext::of(dir, runtime.exe()).map_err(inspect)?;
     if spec.has_terminal {
@@ -97,6 +110,9 @@ pub async fn start(
     // In a sandbox, the command takes the terminal there.
     let takes_terminal = spec.has_terminal && !context.has_sandbox();
     let mut command = Command::new(runtime.exe());
+    if !verb.is_empty() {
+        command.args(verb).arg(runtime.exe());
+    }
     command.args(exec_init::arguments(container.pid, takes_terminal)).arg(inner.get_program()).args(inner.get_args());
     command.env_clear().envs(environment::packed(&context.env)).current_dir(&context.cwd);
     let mut terminal = None;
@@ -111,8 +127,8 @@ pub async fn start(
         let stdin = if spec.has_stdin { Stdio::piped() } else { Stdio::null() };
         command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
     }
-    let mut process =
-        ExecProcess { child: runtime.spawn(command, network::of_container(dir).map_err(inspect)?).await? };
+    let network = if verb.is_empty() { network::of_container(dir).map_err(inspect)? } else { None };
+    let mut process = ExecProcess { child: runtime.spawn(command, network).await? };
     let streams = streams(&mut process.child, terminal, spec.has_stdin).map_err(inspect)?;
     Ok((process, streams))
 }

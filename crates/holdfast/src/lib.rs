@@ -46,6 +46,7 @@ pub fn main() -> ExitCode {
         Some("workload") => Some(run_workload),
         Some("network-daemon") => Some(cli::commands::network_daemon::run),
         Some(lab::scenario::beside::VERB) => Some(lab::scenario::beside::run),
+        Some(lab::scenario::enter::VERB) => Some(lab::scenario::enter::run),
         Some("bench-peer") => Some(bench::peer::run),
         Some(verb) => container_runtime::hidden_verb(verb),
         None => None,

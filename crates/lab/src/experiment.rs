@@ -32,7 +32,7 @@ pub enum Experiment {
     Page(Page),
     /// Show what has changed between two moments of the past.
     Changes(Changes),
-    /// Check a kept run, or the log of a local cluster, again.
+    /// Check a kept run, the log of a local cluster, or a history.
     Judge(Judge),
     /// Show when other schedulers would have started a second copy.
     Compare(Compare),
@@ -65,6 +65,11 @@ pub enum ScenarioVerb {
 
 /// Executes a verb for experiments.
 pub async fn run(experiment: &Experiment, globals: &Globals) -> Result<(), CliError> {
+    if let Experiment::Judge(args) = experiment
+        && let Some((path, model)) = args.history()
+    {
+        return judge::run_history(path, model);
+    }
     let address = match experiment {
         Experiment::Fault(_) => globals.find_cluster()?,
         _ => globals.find_cluster_unless_past()?,

@@ -1,5 +1,6 @@
 //! The network of a node, as its agent uses it: makes the networks of pods, and finds them again after a restart.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::net::Ipv4Addr;
@@ -48,6 +49,18 @@ impl PodNamespace {
     }
 }
 
+/// Joins the user namespace of a running cluster, from which the networks of its pods can be entered. The process must have one
+/// thread.
+pub fn join_user_namespace(dir: &Path) -> io::Result<()> {
+    let held = held_namespaces(&Directory::open(dir)?)?;
+    users::join(held.get(&USER_NAMESPACE).ok_or_else(|| io::Error::other("no running cluster has this network"))?)
+}
+
+fn held_namespaces(directory: &Directory) -> io::Result<BTreeMap<u8, File>> {
+    let held = directory.namespaces(Holder::Launcher)?;
+    if held.is_empty() { directory.namespaces(Holder::Daemon) } else { Ok(held) }
+}
+
 impl NodeNetwork {
     /// Joins the user namespace of the cluster, and opens the network of the node whose pods have the addresses from `pods` on.
     /// The process must have one thread.
@@ -56,10 +69,7 @@ impl NodeNetwork {
         let addresses = directory.plan()?.addresses;
         let missing = || io::Error::other(format!("no running cluster has a network for the pods of {pods}"));
         let number = addresses.node_of(pods).ok_or_else(missing)?;
-        let mut held = directory.namespaces(Holder::Launcher)?;
-        if held.is_empty() {
-            held = directory.namespaces(Holder::Daemon)?;
-        }
+        let mut held = held_namespaces(&directory)?;
         users::join(held.get(&USER_NAMESPACE).ok_or_else(missing)?)?;
         let namespace = Namespace::of(held.remove(&number).ok_or_else(missing)?)?;
         redirects::prepare_node(&namespace, addresses, number).map_err(|error| Step::Translation.failed(error))?;

@@ -23,7 +23,7 @@ use crate::commands::fault;
 use crate::commands::readiness::Waiting;
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
-use crate::kubeconfig::local::{IfRevoked, refresh_or_warn};
+use crate::kubeconfig::local::{IfRevoked, LocalCluster, refresh_or_warn};
 use crate::local::local_dir;
 use crate::manifests::{Manifest, STORAGE_CLASSES, Sources, read_classes};
 use crate::output::print;
@@ -84,6 +84,27 @@ pub struct Up {
 }
 
 impl Up {
+    /// The options of the cluster that it starts in this directory.
+    pub fn options(&self, data_dir: &Path) -> UpOptions {
+        let runtime = self.runtime.map(|runtime| runtime.agent_argument().into());
+        UpOptions {
+            data_dir: data_dir.to_owned(),
+            servers: self.servers,
+            agents: self.agents,
+            images: self.images.clone(),
+            network: self.network.map(Into::into),
+            executable: None,
+            server_arguments: self.server_arguments.clone(),
+            agent_arguments: runtime
+                .into_iter()
+                .chain(self.stand_in.then(|| "--stand-in".into()))
+                .chain(self.agent_arguments.iter().cloned())
+                .collect(),
+            new_cluster: self.new_cluster,
+            history_bytes: self.history,
+        }
+    }
+
     /// The given flags that only the start of a cluster can follow.
     fn flags_of_start(&self) -> Vec<&'static str> {
         let flags = [
@@ -138,23 +159,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     if !args.files.is_empty() && !args.new_cluster && local_cluster::is_running(data_dir)? {
         return apply_to_running(args, data_dir, &given).await;
     }
-    let runtime = args.runtime.map(|runtime| runtime.agent_argument().into());
-    let options = UpOptions {
-        data_dir: data_dir.to_owned(),
-        servers: args.servers,
-        agents: args.agents,
-        images: args.images.clone(),
-        network: args.network.map(Into::into),
-        executable: None,
-        server_arguments: args.server_arguments.clone(),
-        agent_arguments: runtime
-            .into_iter()
-            .chain(args.stand_in.then(|| "--stand-in".into()))
-            .chain(args.agent_arguments.iter().cloned())
-            .collect(),
-        new_cluster: args.new_cluster,
-        history_bytes: args.history,
-    };
+    let options = args.options(data_dir);
     if args.detach {
         let status = local_cluster::up_detached(options, print_progress, READY_MS_MAX).await?;
         warn_of_ended_processes(&status);
@@ -231,6 +236,13 @@ async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<
     let kubeconfig = refresh_or_warn(data_dir, IfRevoked::Replace).await;
     let sets = apply_manifests(client, data_dir, given).await?;
     next_steps::print(client, data_dir, &sets, &nodes, kubeconfig.as_deref()).await
+}
+
+/// Brings the kubeconfig of a local cluster up to date, and returns its path.
+pub async fn write_kubeconfig(data_dir: &Path) -> Result<PathBuf, CliError> {
+    let cluster = LocalCluster::open(data_dir)?;
+    Box::pin(cluster.refresh(IfRevoked::Refuse)).await?;
+    Ok(cluster.layout.kubeconfig())
 }
 
 /// Creates the built-in storage classes that are missing. Returns the nodes.

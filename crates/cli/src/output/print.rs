@@ -4,6 +4,7 @@
 //! line of this program. So every function that takes text writes each line with its control characters [visible]. Only
 //! [`data`] and [`error_data`] pass bytes on as they are: for programs that read them, and for the output of containers.
 
+use std::cell::RefCell;
 use std::io::{self, Write as _};
 use std::os::fd::AsFd;
 use std::sync::OnceLock;
@@ -27,6 +28,32 @@ static FAILURE: OnceLock<String> = OnceLock::new();
 
 tokio::task_local! {
     static IS_SILENT: ();
+    static RECORD: Record;
+}
+
+/// The end of what a command has written to both streams.
+struct Record {
+    bytes: RefCell<Vec<u8>>,
+    bytes_max: usize,
+    is_shown: bool,
+}
+
+/// Carries out a command, and also returns the last bytes that it has written.
+pub async fn recording<T>(command: impl Future<Output = T>, bytes_max: usize, is_shown: bool) -> (T, Vec<u8>) {
+    let recorded = async { (command.await, RECORD.with(|record| record.bytes.take())) };
+    RECORD.scope(Record { bytes: RefCell::default(), bytes_max, is_shown }, recorded).await
+}
+
+/// Adds bytes to the record, if there is one. Returns whether they are to be shown.
+fn record(bytes: &[u8]) -> bool {
+    let add = |record: &Record| {
+        let mut kept = record.bytes.borrow_mut();
+        kept.extend(bytes);
+        let surplus = kept.len().saturating_sub(record.bytes_max);
+        kept.drain(..surplus);
+        record.is_shown
+    };
+    RECORD.try_with(add).unwrap_or(true)
 }
 
 /// Carries out a command for its outcome alone, and drops what it writes to standard output.
@@ -36,7 +63,7 @@ pub async fn silently<T>(command: impl Future<Output = T>) -> T {
 
 /// Writes data, as it is.
 pub fn data(bytes: &[u8]) {
-    if IS_SILENT.try_with(|()| ()).is_ok() {
+    if IS_SILENT.try_with(|()| ()).is_ok() || !record(bytes) {
         return;
     }
     let mut stdout = io::stdout().lock();
@@ -163,8 +190,10 @@ pub fn note(text: impl AsRef<str>) {
 
 /// Writes to stderr, as it is.
 pub fn error_data(bytes: &[u8]) {
-    // If stderr cannot be written to, there is no way to report that.
-    let _ = io::stderr().lock().write_all(bytes);
+    if record(bytes) {
+        // If stderr cannot be written to, there is no way to report that.
+        let _ = io::stderr().lock().write_all(bytes);
+    }
 }
 
 /// Writes an error with its details and its hint.

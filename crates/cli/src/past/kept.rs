@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
-use std::io;
+use std::io::{self, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl Run {
         DirBuilder::new().mode(0o700).create(&data)?;
         for (server, log) in &self.logs {
             let mut state = Vec::new();
-            codec::encode_in_pieces(&log.start, |piece| io::Write::write_all(&mut state, piece))?;
+            codec::encode_in_pieces(&log.start, |piece| state.write_all(piece))?;
             fs::write(data.join(format!("s{server}.state")), state)?;
             let mut entry = EntryWriter::default();
             log.batches.iter().for_each(|batch| entry.push(batch));
@@ -69,6 +69,19 @@ impl Run {
             if entry.file_type()?.is_file() {
                 fs::copy(entry.path(), data.join(entry.file_name()))?;
             }
+        }
+        for history in &self.facts.histories {
+            let mut file = io::BufWriter::new(fs::File::create(dir.join(history.file()))?);
+            for entry in history.entries.iter() {
+                serde_json::to_writer(&mut file, entry)?;
+                file.write_all(b"\n")?;
+            }
+            file.flush()?;
+        }
+        for (index, log) in self.facts.container_logs.iter().enumerate() {
+            let path = dir.join(log.file(index));
+            path.parent().map(fs::create_dir_all).transpose()?;
+            fs::write(path, &log.text)?;
         }
         let file =
             RunFile { format: FORMAT, servers: self.logs.iter().map(|(server, _)| *server).collect(), run: self };
@@ -101,6 +114,12 @@ pub fn read(dir: &Path) -> anyhow::Result<Option<Run>> {
         let batches = if bytes.is_empty() { Ok(Vec::new()) } else { codec::decode_entry(&bytes, EventLevel::NEWEST) };
         let batches = batches.with_context(|| failed(&path))?.into_iter().map(Arc::new).collect();
         run.logs.push((server, Recording::of(Arc::new(start), batches)));
+    }
+    for history in &mut run.facts.histories {
+        let path = dir.join(history.file());
+        let file = io::BufReader::new(fs::File::open(&path).with_context(|| failed(&path))?);
+        let entries = serde_json::Deserializer::from_reader(file).into_iter();
+        history.entries = entries.collect::<Result<_, _>>().with_context(|| failed(&path))?;
     }
     let is_whole = longest(&run.logs).batches.len() == run.facts.commits.len();
     anyhow::ensure!(is_whole, "the logs in {} do not have the batches that {RUN_FILE} counts", data.display());

@@ -137,6 +137,28 @@ impl Trace {
         copies
     }
 
+    /// The periods in which a copy ran, and its node had last reported that it was not ready.
+    pub fn not_ready(&self) -> Vec<Copy> {
+        let mut reports = BTreeMap::<u64, Vec<(u64, bool)>>::new();
+        reports.extend(self.log.start.pods.values().map(|pod| (pod.meta.uid.0, vec![(0, pod.status.is_ready)])));
+        for (at_ms, event) in self.events() {
+            if let Event::PodReported { uid, status, .. } = event {
+                reports.entry(uid.0).or_insert_with(|| vec![(0, false)]).push((at_ms, status.is_ready));
+            }
+        }
+        reports.values_mut().for_each(|reports| reports.dedup_by_key(|(_, is_ready)| *is_ready));
+        let mut periods = Vec::new();
+        for copy in self.copies() {
+            let reports = reports.get(&copy.uid).map_or(&[][..], Vec::as_slice);
+            for (index, (since_ms, _)) in reports.iter().enumerate().filter(|(_, (_, is_ready))| !is_ready) {
+                let until_ms = reports.get(index + 1).map_or(u64::MAX, |next| next.0);
+                let span = copy.span.start.max(*since_ms)..copy.span.end.min(until_ms);
+                periods.extend((!span.is_empty()).then(|| Copy { span, ..copy.clone() }));
+            }
+        }
+        periods
+    }
+
     pub fn overlaps(&self) -> Vec<Overlap> {
         let (mut overlaps, mut running) = (Vec::new(), BTreeMap::<String, Vec<Copy>>::new());
         for copy in self.copies() {

@@ -35,6 +35,59 @@ pub struct Facts {
     pub processes: Vec<Process>,
     pub changes: Vec<Change>,
     pub steps: Vec<StepDone>,
+    /// The steps before the load.
+    #[serde(default)]
+    pub setup: Vec<StepDone>,
+    #[serde(default)]
+    pub histories: Vec<LoadHistory>,
+    #[serde(default)]
+    pub container_logs: Vec<ContainerLog>,
+}
+
+/// The operations of a load with a model.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoadHistory {
+    pub load: String,
+    pub model: history::Model,
+    /// The time from which those of its entries count.
+    pub began_ms: u64,
+    /// They have a file of their own.
+    #[serde(skip)]
+    pub entries: Arc<[history::Entry]>,
+}
+
+impl LoadHistory {
+    /// Its file in the directory of a run.
+    pub fn file(&self) -> String {
+        format!("data/history-{}.jsonl", self.load)
+    }
+}
+
+/// The output of one run of a container.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ContainerLog {
+    /// `NAMESPACE/NAME`.
+    pub pod: String,
+    pub container: String,
+    pub node: String,
+    pub since_ms: u64,
+    /// It has a file of its own, which is not read again.
+    #[serde(skip)]
+    pub text: Arc<[u8]>,
+}
+
+impl ContainerLog {
+    /// Its file in the directory of a run, if it has this index among the logs.
+    pub fn file(&self, index: usize) -> String {
+        format!(
+            "data/pods/{:03}-{}-{}.txt",
+            index + 1,
+            super::spans::short(&self.pod).replace('/', "-"),
+            self.container
+        )
+    }
 }
 
 /// A server has begun to lead.
@@ -73,7 +126,7 @@ pub struct Change {
 }
 
 /// A step that was carried out.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StepDone {
     /// Its index in the scenario.
@@ -83,6 +136,9 @@ pub struct StepDone {
     /// Its selectors, with their results.
     pub resolved: Vec<String>,
     pub error: Option<String>,
+    /// The end of what it has printed.
+    #[serde(default)]
+    pub output: String,
 }
 
 impl Trace {

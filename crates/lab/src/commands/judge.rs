@@ -1,13 +1,17 @@
-//! `judge`: checks a kept run or the log of a local cluster with the checkers of this version.
+//! `judge`: checks a kept run or the log of a local cluster with the checkers of this version, or a history from any source.
 
+use std::fmt::Display;
+use std::fs::File;
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use cli::error::CliError;
+use cli::error::{CliError, Failure};
 use cli::output::print;
 use cli::past::kept;
 use cli::past::logs::read_logs;
 use domain::id::Revision;
+use history::{Conclusion, History, Model};
 use sim::recording::judge_except;
 
 use crate::report::Outcome;
@@ -20,6 +24,39 @@ pub struct Judge {
     /// A kept run, or the data directory of a local cluster or a copy of it [default: that of the cluster].
     #[arg(value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
+    /// Judge this history instead, or standard input for `-`: one JSON object on each line.
+    ///
+    /// The exit code is 0 if it is right, 1 if it is wrong, 2 if it cannot be read, and 3 if it is undecided.
+    #[arg(long, value_name = "FILE", requires = "model", conflicts_with = "dir")]
+    history: Option<PathBuf>,
+    /// What the operations of the history work on: set or register.
+    #[arg(long, requires = "history")]
+    model: Option<Model>,
+}
+
+impl Judge {
+    /// The history that is to be judged, if there is one.
+    pub(crate) fn history(&self) -> Option<(&Path, Model)> {
+        self.history.as_deref().zip(self.model)
+    }
+}
+
+pub(crate) fn run_history(path: &Path, model: Model) -> Result<(), CliError> {
+    let unreadable = |reason: &dyn Display| CliError::usage(format!("{}: {reason}", path.display()));
+    let history = match path.to_str() {
+        Some("-") => History::read(model, std::io::stdin().lock()),
+        _ => History::read(model, BufReader::new(File::open(path).map_err(|error| unreadable(&error))?)),
+    };
+    let history = history.map_err(|error| unreadable(&error))?;
+    let verdict = history::judge(&history, history.first_ns());
+    let (mark, outcome) = match verdict.conclusion {
+        Conclusion::Right => ('✓', Ok(())),
+        Conclusion::Wrong => ('✗', Err(CliError::quiet())),
+        Conclusion::Undecided => ('?', Err(CliError { failure: Failure::Unreachable, ..CliError::quiet() })),
+    };
+    print::line(format!("{mark} {}", verdict.sentence));
+    verdict.evidence.iter().chain(&verdict.clients).for_each(|line| print::line(format!("    {line}")));
+    outcome
 }
 
 pub(crate) fn run(dir: &Path) -> Result<(), CliError> {

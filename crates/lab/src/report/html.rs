@@ -1,30 +1,26 @@
 //! The report as one page, without scripts and without anything from elsewhere. Every text passes [`escape`].
 
-use std::collections::BTreeMap;
-
 use cli::past::trace::seconds;
 
-use super::lanes::{Bar, Kind};
-use super::{Change, Outcome, Verdict, others};
+use super::{Outcome, Verdict, others, time_line};
+use crate::scenario::evaluation::Finding;
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
 const ROWS_MAX: usize = 300;
 /// The same for the comparisons with other schedulers.
 const COMPARISONS_MAX: usize = 6;
-/// The changes of one client are drawn on a grid with so many columns: those that fall on the same point are drawn once.
-const COLUMNS: f64 = 1_000.0;
 
 const GLOSSARY: &str = "<p class=aside>Holdfast runs programs that keep data. Such a program is a <b>pod</b>; it runs on a machine, its \
     <b>node</b> (n1, n2, …), and writes to a <b>volume</b>. The <b>servers</b> (s1, s2, …) decide where pods run, and one of them is their \
     <b>leader</b>. When a node falls silent, nobody knows whether its pods still write. Holdfast then <b>holds</b> them: it starts no second \
     copy until the node is back or has restarted, or a person declares the pod or the node dead. <b>Clients</b> are programs that \
-    ask the servers for changes meanwhile.</p>";
+    make changes meanwhile.</p>";
 
-fn escape(text: &str) -> String {
+pub(super) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
 }
 
-fn time(at_ms: i64) -> String {
+pub(super) fn time(at_ms: i64) -> String {
     format!("{:+.1}s", at_ms as f64 / 1_000.0)
 }
 
@@ -33,7 +29,7 @@ fn code(text: &str) -> String {
 }
 
 /// The first rows, and a note if there are more.
-fn limited(rows: impl IntoIterator<Item = String>) -> (String, String) {
+pub(super) fn limited(rows: impl IntoIterator<Item = String>) -> (String, String) {
     let mut rows = rows.into_iter();
     let shown = rows.by_ref().take(ROWS_MAX).collect();
     (
@@ -68,10 +64,11 @@ fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Strin
 
 pub(super) fn page(outcome: &Outcome) -> String {
     let sections = [
-        ("Expectations", expectations(outcome)),
-        ("Time line", Axis::of(outcome).time_line(outcome)),
+        ("Time line", time_line::draw(outcome) + GLOSSARY),
+        ("Other expectations", findings(outcome, |one| one.is_met && one.history.is_none())),
         ("What happened", story(outcome)),
         ("Steps", steps(outcome)),
+        ("Logs of containers", logs(outcome)),
         ("Holds", holds(outcome)),
         ("How would others have decided?", comparisons(outcome)),
         ("Before and after", state(outcome)),
@@ -79,14 +76,7 @@ pub(super) fn page(outcome: &Outcome) -> String {
     ];
     let sections: String =
         sections.iter().map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n")).collect();
-    let count = outcome.expectations.len() + 1;
-    let missed = outcome.expectations.iter().chain([&outcome.checkers]).filter(|one| !one.is_met).count();
-    let (class, verdict) = match (outcome.verdict, &outcome.failure) {
-        (Verdict::Passed, _) => ("good", "Passed: everything was as expected.".to_owned()),
-        (Verdict::None, _) => ("bad", "No verdict: the cluster was not steady before the first step.".to_owned()),
-        (Verdict::Failed, Some(failure)) => ("bad", format!("Failed: {}", escape(failure))),
-        (Verdict::Failed, None) => ("bad", format!("Failed: {missed} of {count} expectations are not met.")),
-    };
+    let verdict = verdict(outcome);
     let (name, about, style) = (escape(&outcome.name), escape(&outcome.about), include_str!("style.css"));
     let world = if outcome.simulated { "in the simulator" } else { "on a real cluster" };
     format!(
@@ -94,28 +84,51 @@ pub(super) fn page(outcome: &Outcome) -> String {
          <meta http-equiv=Content-Security-Policy content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
          <title>{name}: a Holdfast experiment</title><style>\n{style}</style></head>\n<body><main>\n\
          <p class=aside>A Holdfast experiment {world}</p><h1>{name}</h1><p class=about>{about}</p>\n\
-         <p class='verdict {class}'>{verdict}</p>\n{GLOSSARY}\n{sections}</main></body></html>\n"
+         {verdict}\n{sections}</main></body></html>\n"
     )
 }
 
-fn expectations(outcome: &Outcome) -> String {
-    let mut all: Vec<_> = outcome.expectations.iter().chain([&outcome.checkers]).collect();
+/// What the reader has come for: everything that was missed, and each verdict on a history.
+fn verdict(outcome: &Outcome) -> String {
+    let (count, missed) = (outcome.expectations.len(), outcome.expectations.iter().filter(|one| !one.is_met).count());
+    let (class, words) = match (outcome.verdict, &outcome.failure) {
+        (Verdict::Passed, _) => ("good", "Passed: everything was as expected.".to_owned()),
+        (Verdict::None, _) => ("bad", "No verdict: the cluster was not steady before the first step.".to_owned()),
+        (Verdict::Failed, Some(failure)) => ("bad", format!("Failed: {}", escape(failure))),
+        (Verdict::Failed, None) if missed == 0 => ("bad", "Failed: Holdfast has broken a promise.".to_owned()),
+        (Verdict::Failed, None) => ("bad", format!("Failed: {missed} of {count} expectations are not met.")),
+    };
+    format!("<p class='verdict {class}'>{words}</p>\n{}", findings(outcome, |one| !one.is_met || one.history.is_some()))
+}
+
+fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
+    let mut all: Vec<_> = outcome.expectations.iter().chain([&outcome.checkers]).filter(|one| is_shown(one)).collect();
     // The steady state is the least interesting part, unless it was missed.
     all.sort_by_key(|one| (one.is_met, one.place.starts_with("steady")));
     let (items, more) = limited(all.into_iter().map(|one| {
         let (class, mark) = if one.is_met { ("good", '✓') } else { ("bad", '✗') };
-        format!(
-            "<li><b class={class}>{mark}</b><div>{}<div class=aside>{}</div></div></li>",
-            escape(&one.text),
-            escape(&one.seen)
-        )
+        let details = one.history.as_ref().map(|judged| {
+            let list = |lines: &[String]| lines.iter().map(|line| format!("<div class=aside>{}</div>", escape(line))).collect::<String>();
+            let (evidence, clients, file) = (list(&judged.verdict.evidence), list(&judged.verdict.clients), escape(&judged.file));
+            format!("{evidence}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The history</a></details>")
+        });
+        format!("<li><b class={class}>{mark}</b><div>{}{}</div></li>", escape(&one.sentence), details.unwrap_or_default())
     }));
     format!("<ul class=findings>{items}</ul>{more}")
 }
 
+fn logs(outcome: &Outcome) -> String {
+    let row = |log: &super::Log| {
+        let link = format!("<a href='{}'>{}</a>", escape(&log.file), escape(&log.pod));
+        vec![link, escape(&log.container), escape(&log.node), time(log.since_ms)]
+    };
+    table(&["Pod", "Container", "Node", "Started"], outcome.logs.iter().map(row))
+}
+
 fn story(outcome: &Outcome) -> String {
     let (items, more) = limited(outcome.story.iter().map(|line| {
-        let text = if line.is_step { code(&format!("$ holdfast {}", line.text)) } else { escape(&line.text) };
+        let program = if line.is_tool { "" } else { "holdfast " };
+        let text = if line.is_step { code(&format!("$ {program}{}", line.text)) } else { escape(&line.text) };
         format!(
             "<li><time>{}</time><div{}>{text}</div></li>",
             time(line.at_ms),
@@ -126,14 +139,29 @@ fn story(outcome: &Outcome) -> String {
 }
 
 fn steps(outcome: &Outcome) -> String {
-    let row = |step: &super::Step| {
+    let row = |(number, step): (usize, &super::Step)| {
         let result = step.error.as_ref().map_or_else(
             || escape(&step.resolved.join("; ")),
             |error| format!("<span class=bad>{}</span>", escape(error)),
         );
-        vec![code(&step.command), escape(&step.planned), time(step.at_ms), format!("{} ms", step.took_ms), result]
+        let output = match step.output.trim_end() {
+            "" => String::new(),
+            text => format!(
+                "<details{}><summary>Output</summary><pre>{}</pre></details>",
+                if step.error.is_some() { " open" } else { "" },
+                escape(text)
+            ),
+        };
+        vec![
+            number.to_string(),
+            code(&step.command) + &output,
+            escape(&step.planned),
+            time(step.at_ms),
+            format!("{} ms", step.took_ms),
+            result,
+        ]
     };
-    table(&["Command", "Planned", "Began", "Took", "Note"], outcome.steps.iter().map(row))
+    table(&["Step", "Command", "Planned", "Began", "Took", "Note"], (1..).zip(&outcome.steps).map(row))
 }
 
 fn holds(outcome: &Outcome) -> String {
@@ -181,7 +209,7 @@ fn comparisons(outcome: &Outcome) -> String {
 }
 
 fn state(outcome: &Outcome) -> String {
-    let (same, changed): (Vec<_>, Vec<_>) = outcome.state.iter().partition(|one| one.is_same());
+    let (same, changed): (Vec<_>, Vec<_>) = outcome.state.iter().partition(|one| one.before == one.after);
     let text = |text: &Option<String>| {
         text.as_deref().map_or_else(|| "<span class=aside>did not exist</span>".to_owned(), escape)
     };
@@ -189,7 +217,7 @@ fn state(outcome: &Outcome) -> String {
     let (count, same) = (same.len(), same.into_iter().map(|one| vec![code(&one.object), text(&one.after)]));
     let (changed, same) =
         (table(&["Changed object", "Before", "After"], changed), table(&["Object", "Before and after"], same));
-    format!("{changed}<details><summary>{count} objects are as they were</summary>{same}</details>")
+    format!("{changed}<details><summary>{count} objects look as they did</summary>{same}</details>")
 }
 
 fn again(outcome: &Outcome) -> String {
@@ -199,102 +227,4 @@ fn again(outcome: &Outcome) -> String {
         outcome.version,
         escape(&outcome.machine)
     )
-}
-
-/// The time of the report, from the left edge of a lane to its right.
-struct Axis {
-    since_ms: i64,
-    length_ms: i64,
-}
-
-impl Axis {
-    const fn of(outcome: &Outcome) -> Self {
-        Self { since_ms: outcome.since_ms, length_ms: outcome.until_ms - outcome.since_ms }
-    }
-
-    fn percent(&self, at_ms: i64) -> f64 {
-        (100.0 * (at_ms - self.since_ms) as f64 / self.length_ms as f64).clamp(0.0, 100.0)
-    }
-
-    fn time_line(&self, outcome: &Outcome) -> String {
-        let steps = (0..7).flat_map(|power| [1, 2, 5].map(|digit| digit * 100 * 10_i64.pow(power)));
-        let step_ms = steps.into_iter().find(|step_ms| self.length_ms / step_ms < 8).unwrap_or(self.length_ms);
-        let ticks: Vec<i64> =
-            (0..).map(|number| number * step_ms).take_while(|at_ms| self.percent(*at_ms) < 96.0).collect();
-        let each = |write: &dyn Fn(f64, i64) -> String| {
-            ticks.iter().map(|at_ms| write(self.percent(*at_ms), *at_ms)).collect::<String>()
-        };
-        let labels = each(&|left, at_ms| format!("<span style='left:{left:.2}%'>{}s</span>", at_ms as f64 / 1_000.0));
-        let grid = each(&|left, _| format!("<i style='left:{left:.2}%'></i>"));
-        let lane = |name: &str, content: String| {
-            format!(
-                "<div class=lane><div class=name>{}</div><div class=track>{grid}{content}</div></div>\n",
-                escape(name)
-            )
-        };
-        let ruler = format!("<div class=lane><div></div><div class=ruler>{labels}</div></div>");
-        let mut text = ruler;
-        for group in outcome.lanes.chunk_by(|one, other| one.group == other.group) {
-            let (lanes, more) =
-                limited(group.iter().map(|one| lane(&one.name, one.bars.iter().map(|bar| self.bar(bar)).collect())));
-            text += &format!("<h3>{}</h3>{lanes}{more}", group[0].group);
-        }
-        let mut clients = BTreeMap::<_, Vec<&Change>>::new();
-        outcome
-            .changes
-            .iter()
-            .for_each(|change| clients.entry((&change.load, change.client)).or_default().push(change));
-        if !clients.is_empty() {
-            let (lanes, more) = limited(
-                clients
-                    .iter()
-                    .map(|((load, client), changes)| lane(&format!("{load}, client {client}"), self.changes(changes))),
-            );
-            text += &format!(
-                "<h3>Clients</h3>{lanes}{more}<p class=aside>One mark for each change, as wide as it lasted. The higher it is, the longer \
-                 it took: 1 ms at the bottom, 100 ms in the middle, 10 s at the top. Red ones have failed.</p>"
-            );
-        }
-        format!("<div class=timeline>{text}</div>")
-    }
-
-    fn bar(&self, bar: &Bar) -> String {
-        let class = match bar.kind {
-            Kind::Fault => "fault",
-            Kind::Leader => "leader",
-            Kind::Reachable => "reachable",
-            Kind::Unreachable => "unreachable",
-            Kind::Running => "running",
-            Kind::Held => "held",
-            Kind::TwoAtOnce => "twice",
-        };
-        let (left, text) = (self.percent(bar.since_ms), escape(&bar.text));
-        let (width, times) =
-            (self.percent(bar.until_ms) - left, format!("{} to {}", time(bar.since_ms), time(bar.until_ms)));
-        format!(
-            "<div class='bar {class}' style='left:{left:.2}%;width:{width:.2}%' title='{text} {times}'>{text}</div>"
-        )
-    }
-
-    fn changes(&self, changes: &[&Change]) -> String {
-        let mark = |change: &&Change| {
-            let column = |at_ms: i64| (self.percent(at_ms) * COLUMNS / 100.0) as u32;
-            let (from, to) = (column(change.at_ms), column(change.at_ms + change.took_ms.cast_signed()));
-            let height = ((change.took_ms.max(1) as f64).log10() * 10.0).min(40.0) as u32;
-            (change.is_done, from, to - from, 43 - height)
-        };
-        let marks: std::collections::BTreeSet<_> = changes.iter().map(mark).collect();
-        let path = |is_done: bool| {
-            marks
-                .iter()
-                .filter(|mark| mark.0 == is_done)
-                .map(|(_, x, width, y)| format!("M{x} {y}h{width}"))
-                .collect::<String>()
-        };
-        format!(
-            "<svg viewBox='0 0 {COLUMNS} 46' preserveAspectRatio=none><path d='{}'/><path class=failed d='{}'/></svg>",
-            path(true),
-            path(false)
-        )
-    }
 }

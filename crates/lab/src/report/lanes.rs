@@ -33,6 +33,7 @@ pub(super) enum Kind {
     Reachable,
     Unreachable,
     Running,
+    NotReady,
     Held,
     TwoAtOnce,
 }
@@ -91,6 +92,10 @@ pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
             format!("{pod} on {}: {}", process.node, process.container),
             bar(Kind::Running, "runs".to_owned(), span),
         ));
+    }
+    for copy in trace.not_ready().into_iter().filter(|copy| first_ms < relative(trace, copy.span.end)) {
+        let text = format!("not ready on {}", copy.node);
+        pods.push((copy.pod.clone(), format!("{} is not ready", copy.pod), bar(Kind::NotReady, text, copy.span)));
     }
     for hold in trace.holds() {
         let text = hold.exit.map_or_else(|| "held".to_owned(), |exit| format!("held until {exit}"));

@@ -1,22 +1,26 @@
 //! The report of a run: its outcome as data, which is written as JSON and as one page of HTML.
 
+mod changes;
 mod html;
 mod lanes;
 pub(crate) mod others;
 mod secrets;
 mod story;
+mod time_line;
 
 use std::path::Path;
 
 use cli::error::CliError;
 use cli::output::print;
 use cli::past::kept::{self, Run};
+use cli::past::spans::short;
 use cli::past::summary::{self, Compared};
-use cli::past::trace::Trace;
+use cli::past::trace::{ContainerLog, StepDone, Trace};
 use local_cluster::shell_word;
 use serde::Serialize;
 use sim::checker::Violation;
 
+use self::changes::Change;
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
@@ -43,6 +47,7 @@ pub(crate) struct Outcome {
     story: Vec<story::Line>,
     lanes: Vec<Lane>,
     changes: Vec<Change>,
+    logs: Vec<Log>,
     steps: Vec<Step>,
     holds: Vec<Hold>,
     others: Vec<Comparison>,
@@ -64,14 +69,15 @@ enum Verdict {
     None,
 }
 
+/// The log of a container, in a file beside the report.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Change {
-    load: String,
-    client: u32,
-    at_ms: i64,
-    took_ms: u64,
-    is_done: bool,
+struct Log {
+    pod: String,
+    container: String,
+    node: String,
+    since_ms: i64,
+    file: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -84,6 +90,10 @@ struct Step {
     took_ms: u64,
     resolved: Vec<String>,
     error: Option<String>,
+    output: String,
+    /// Whether the command line is that of another program.
+    #[serde(skip)]
+    is_tool: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -107,18 +117,18 @@ impl Outcome {
     pub(crate) fn of(run: &Run, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
         let trace = run.trace();
         let secrets = Secrets::of(&trace, scenario);
-        let hidden = |finding: Finding| Finding {
-            text: secrets.hide(&finding.text),
-            seen: secrets.hide(&finding.seen),
-            ..finding
-        };
+        let hidden = |finding| secrets.hide_in(finding);
         let expectations: Vec<Finding> =
             evaluate(&scenario.expectations, &trace, checked.as_ref().err()).into_iter().map(hidden).collect();
+        let (text, seen) =
+            ("Holdfast keeps its promises", checked.as_ref().map_or_else(ToString::to_string, Clone::clone));
         let checkers = hidden(Finding {
             place: String::new(),
-            text: "Holdfast keeps its promises".to_owned(),
+            text: text.to_owned(),
             is_met: checked.is_ok(),
-            seen: checked.as_ref().map_or_else(ToString::to_string, Clone::clone),
+            sentence: format!("{} ({seen})", if checked.is_ok() { text } else { "Holdfast has broken a promise" }),
+            seen,
+            history: None,
             is_premise: false,
         });
         let verdict = if expectations.iter().any(|one| one.is_premise && !one.is_met) && checkers.is_met {
@@ -130,12 +140,12 @@ impl Outcome {
         };
         let (facts, steps) = (&trace.facts, steps(&trace, scenario, &secrets));
         let time = |at_ms| relative(&trace, at_ms);
-        let change = |change: &cli::past::trace::Change| Change {
-            load: change.load.clone(),
-            client: change.client,
-            at_ms: time(change.at_ms),
-            took_ms: change.took_ms,
-            is_done: change.is_done,
+        let log = |(index, log): (usize, &ContainerLog)| Log {
+            pod: short(&log.pod).to_owned(),
+            container: log.container.clone(),
+            node: log.node.clone(),
+            since_ms: time(log.since_ms),
+            file: log.file(index),
         };
         let hold = |hold: cli::past::spans::Hold| Hold {
             pod: hold.pod,
@@ -154,13 +164,14 @@ impl Outcome {
             about: secrets.hide(&scenario.about),
             verdict,
             failure: run.failure.as_deref().map(|failure| secrets.hide(failure)),
+            changes: changes::of(&trace, &expectations),
             expectations,
             checkers,
             since_ms,
             until_ms,
             story: story::tell(&trace, &steps),
             lanes: lanes::of(&trace, since_ms),
-            changes: facts.changes.iter().map(change).collect(),
+            logs: facts.container_logs.iter().enumerate().map(log).collect(),
             steps,
             holds: trace.holds().into_iter().map(hold).collect(),
             others: others::compare(&trace, &others::built_in()),
@@ -175,8 +186,11 @@ impl Outcome {
 
     /// Prints one line for each expectation.
     pub(crate) fn print_findings(&self) {
-        for Finding { text, is_met, seen, .. } in &self.expectations {
-            print::line(format!("{} {text} ({seen})", if *is_met { '✓' } else { '✗' }));
+        for Finding { sentence, is_met, history, .. } in &self.expectations {
+            print::line(format!("{} {sentence}", if *is_met { '✓' } else { '✗' }));
+            let details =
+                history.iter().flat_map(|judged| judged.verdict.evidence.iter().chain(judged.verdict.clients.first()));
+            details.for_each(|detail| print::line(format!("    {detail}")));
         }
     }
 
@@ -211,8 +225,8 @@ fn machine() -> String {
 }
 
 fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
-    let step = |done: &cli::past::trace::StepDone| {
-        let step = scenario.steps.get(done.index)?;
+    let step = |(planned, done): (&Vec<crate::scenario::Step>, &StepDone)| {
+        let step = planned.get(done.index)?;
         let time = cli::past::trace::seconds;
         let mut planned: Vec<String> = step.at_ms.map(|at_ms| format!("at +{}", time(at_ms))).into_iter().collect();
         planned.extend((step.after_ms != 0).then(|| format!("{} after the step before", time(step.after_ms))));
@@ -225,9 +239,13 @@ fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
             took_ms: done.took_ms,
             resolved: done.resolved.clone(),
             error: done.error.as_deref().map(|error| secrets.hide(error)),
+            output: secrets.hide(&done.output),
+            is_tool: step.command.is_tool(),
         })
     };
-    let mut steps: Vec<Step> = trace.facts.steps.iter().filter_map(step).collect();
+    let setup = trace.facts.setup.iter().map(|done| (&scenario.setup, done));
+    let mut steps: Vec<Step> =
+        setup.chain(trace.facts.steps.iter().map(|done| (&scenario.steps, done))).filter_map(step).collect();
     steps.sort_by_key(|step| step.at_ms);
     steps
 }

@@ -1,5 +1,5 @@
-//! Keeps the values of secrets and config maps out of a report. They can get there only by the texts of the scenario and by
-//! messages that quote them, so only those are searched.
+//! Keeps the values of secrets and config maps out of a report. They can get there only by the texts of the scenario, by the
+//! output of its commands, and by messages that quote either, so only those are searched.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,13 +13,14 @@ use domain::Event;
 use domain::config::ConfigSpec;
 use local_cluster::shell_word;
 
+use crate::scenario::evaluation::Finding;
 use crate::scenario::{Scenario, Step};
 
 const HIDDEN: &str = "‹hidden›";
 const LITERAL: &str = "--from-literal";
 /// A shorter value is hidden only where it is assigned, because such letters are part of any text.
 const VALUE_BYTES_MIN: usize = 4;
-/// A longer value is searched line by line only.
+/// A longer value is searched line by line, and in base64.
 const VALUE_BYTES_MAX: usize = 4_096;
 
 #[derive(Debug)]
@@ -46,9 +47,8 @@ impl Secrets {
             for blob in spec.data.values().chain(spec.binary_data.values()) {
                 let text = String::from_utf8_lossy(&blob.0);
                 values.extend(text.lines().map(|line| line.trim().to_owned()));
-                if text.len() <= VALUE_BYTES_MAX {
-                    values.extend([base64::engine::general_purpose::STANDARD.encode(&blob.0), text.into_owned()]);
-                }
+                values.insert(base64::engine::general_purpose::STANDARD.encode(&blob.0));
+                values.extend((text.len() <= VALUE_BYTES_MAX).then(|| text.into_owned()));
             }
         }
         // A step that has failed has left nothing in the log.
@@ -56,9 +56,10 @@ impl Secrets {
             scenario
                 .steps
                 .iter()
+                .chain(&scenario.setup)
                 .flat_map(|step| (0..step.words.len()).filter_map(|index| Some(assigned(step, index)?.1.to_owned()))),
         );
-        values.retain(|value| (VALUE_BYTES_MIN..=VALUE_BYTES_MAX).contains(&value.len()));
+        values.retain(|value| VALUE_BYTES_MIN <= value.len());
         // Messages and command lines quote a value in these ways.
         let quoted = |value: &String| [value.replace('\'', r"'\''"), value.escape_debug().to_string(), value.clone()];
         let mut values = Vec::from_iter(values.iter().flat_map(quoted).collect::<BTreeSet<_>>());
@@ -70,6 +71,15 @@ impl Secrets {
         self.values
             .iter()
             .fold(text.to_owned(), |text, value| if text.contains(value) { text.replace(value, HIDDEN) } else { text })
+    }
+
+    pub(super) fn hide_in(&self, mut finding: Finding) -> Finding {
+        let of_history = finding.history.iter_mut().map(|judged| &mut judged.verdict);
+        let of_history = of_history.flat_map(|verdict| verdict.evidence.iter_mut().chain([&mut verdict.sentence]));
+        for text in of_history.chain([&mut finding.text, &mut finding.seen, &mut finding.sentence]) {
+            *text = self.hide(text);
+        }
+        finding
     }
 
     /// The command line of a step.
@@ -86,10 +96,10 @@ impl Secrets {
 fn assigned(step: &Step, index: usize) -> Option<(&str, &str)> {
     let word = &step.words[index];
     let former = index.checked_sub(1).map_or("", |index| &step.words[index]);
-    let start = match step.command.cluster_verb()? {
-        Verb::Create(_) if former == LITERAL => word.find('=').map_or(0, |at| at + 1),
-        Verb::Create(_) if word.starts_with(LITERAL) => word.match_indices('=').take(2).last()?.0 + 1,
-        Verb::Patch(args)
+    let start = match step.command.cluster_verb() {
+        _ if former == LITERAL => word.find('=').map_or(0, |at| at + 1),
+        _ if word.starts_with(LITERAL) => word.match_indices('=').take(2).last()?.0 + 1,
+        Some(Verb::Patch(args))
             if matches!(Targets::parse_one(&args.target), Ok((Resource::Secret | Resource::ConfigMap, _))) =>
         {
             if ["-p", "--patch"].contains(&former) {

@@ -10,6 +10,9 @@ use serde::Serialize;
 
 use super::{Step, relative};
 
+/// Each pod is not ready for a moment when it starts. That gets no sentence.
+const NOT_READY_MS_MIN: u64 = 1_000;
+
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Line {
@@ -18,14 +21,23 @@ pub(super) struct Line {
     /// Whether the text is the command line of a step.
     pub(super) is_step: bool,
     pub(super) is_alarming: bool,
+    /// Whether that command line is one of another program.
+    #[serde(skip)]
+    pub(super) is_tool: bool,
 }
 
 pub(super) fn tell(trace: &Trace, steps: &[Step]) -> Vec<Line> {
-    let step = |step: &Step| Line { at_ms: step.at_ms, text: step.command.clone(), is_step: true, is_alarming: false };
+    let step = |step: &Step| Line {
+        at_ms: step.at_ms,
+        text: step.command.clone(),
+        is_step: true,
+        is_alarming: false,
+        is_tool: step.is_tool,
+    };
     let mut lines: Vec<Line> = steps.iter().map(step).collect();
     let mut say = |at_ms, text: String, is_alarming| {
         if (trace.facts.began_ms..trace.facts.ended_ms).contains(&at_ms) {
-            lines.push(Line { at_ms: relative(trace, at_ms), text, is_step: false, is_alarming });
+            lines.push(Line { at_ms: relative(trace, at_ms), text, is_step: false, is_alarming, is_tool: false });
         }
     };
     for fault in &trace.facts.faults {
@@ -47,6 +59,12 @@ pub(super) fn tell(trace: &Trace, steps: &[Step]) -> Vec<Line> {
     let mut held = BTreeSet::new();
     for (at_ms, event) in trace.events() {
         sentence(event, &mut held).into_iter().for_each(|text| say(at_ms, text, false));
+    }
+    for copy in trace.not_ready().into_iter().filter(|copy| NOT_READY_MS_MIN <= copy.span.end - copy.span.start) {
+        let since_ms = copy.span.start.max(trace.facts.began_ms);
+        if let Some(lasted) = copy.span.end.checked_sub(since_ms).map(seconds) {
+            say(since_ms, format!("{} runs on {}, and is not ready for {lasted}.", copy.pod, copy.node), false);
+        }
     }
     let overlaps = trace.overlaps();
     for copy in trace.copies() {

@@ -45,6 +45,16 @@ pub(crate) const ALL: &[(&str, &str)] = scenarios![
     "node-shutdown",
 ];
 
+/// Those that judge a program in pods, and so cannot be simulated.
+const WITH_PROGRAMS: &[(&str, &str)] = scenarios![
+    "redis-sentinel",
+    "redis-power-loss",
+    "postgresql-power-loss",
+    "patroni",
+    "etcd-reads",
+    "tickets-sold-twice",
+];
+
 /// The flags of `fault scenarios`.
 #[derive(Debug, Args)]
 pub struct Scenarios {
@@ -53,7 +63,7 @@ pub struct Scenarios {
 }
 
 pub(super) fn find(name: &Path) -> Option<&'static str> {
-    ALL.iter().find(|(known, _)| name == Path::new(known)).map(|(_, text)| *text)
+    ALL.iter().chain(WITH_PROGRAMS).find(|(known, _)| name == Path::new(known)).map(|(_, text)| *text)
 }
 
 pub(crate) fn run(args: &Scenarios) -> Result<(), CliError> {
@@ -64,10 +74,15 @@ pub(crate) fn run(args: &Scenarios) -> Result<(), CliError> {
         return Ok(());
     }
     let mut table = Table::new(["NAME", "ABOUT"]);
-    for (name, text) in ALL {
+    for (name, text) in ALL.iter().chain(WITH_PROGRAMS) {
         let source = Source { text: (*text).to_owned(), ..Source::default() };
-        let about = Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::refused)?.about;
-        table.row(vec![(*name).to_owned(), about.split_inclusive('.').next().unwrap_or_default().to_owned()]);
+        let Scenario { about, needs, .. } =
+            Scenario::parse(&source, "", &BTreeMap::new()).map_err(CliError::refused)?;
+        let mut about = about.split_inclusive('.').next().unwrap_or_default().to_owned();
+        if !needs.is_empty() {
+            about += &format!(" Needs {}.", needs.into_values().collect::<Vec<_>>().join(", "));
+        }
+        table.row(vec![(*name).to_owned(), about]);
     }
     table.print();
     Ok(())

@@ -1,9 +1,10 @@
 //! The command line of a step or of a condition.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use clap::{Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::{FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 use cli::commands::agent::Agent;
 use cli::commands::backup::Backup;
@@ -12,10 +13,13 @@ use cli::commands::fault::Fault;
 use cli::commands::fault::injection::Injection;
 use cli::commands::launcher::Launcher;
 use cli::commands::server::Server;
+use cli::commands::up;
 use cli::error::CliError;
 use cli::globals::Globals;
+use cli::selectors;
 use cli::verb::{self, Verb};
 
+use super::tools;
 use crate::experiment::{self, Experiment, FaultVerb, ScenarioVerb};
 use crate::sim::Sim;
 
@@ -40,6 +44,8 @@ pub(crate) enum StepVerb {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    Kubectl,
+    Helm,
     Sim(Sim),
     Example(Example),
     Completion {
@@ -60,6 +66,23 @@ pub(crate) enum StepVerb {
 }
 
 impl StepCommand {
+    /// Parses the words of a step, for this value of `--cluster`. `parser` is [`Self::command`], which takes long to build.
+    pub(super) fn of(words: &[String], cluster: &str, parser: &mut clap::Command) -> Result<Self, String> {
+        let words = match words.first().filter(|first| tools::NAMES.contains(&first.as_str())) {
+            // Their flags are not ours.
+            Some(tool) => vec![tool.clone()],
+            None => selectors::join_words(words.to_vec()),
+        };
+        let all = ["holdfast", "--cluster", cluster].into_iter().chain(words.iter().map(String::as_str));
+        let command = parser.try_get_matches_from_mut(all).and_then(|mut found| Self::from_arg_matches_mut(&mut found));
+        command.map_err(|error| reason(&error))
+    }
+
+    /// Whether it is a command line of another program.
+    pub(crate) const fn is_tool(&self) -> bool {
+        matches!(self.verb, StepVerb::Kubectl | StepVerb::Helm)
+    }
+
     /// The verb, if it is one for objects and clusters.
     pub(crate) const fn cluster_verb(&self) -> Option<&Verb> {
         match &self.verb {
@@ -88,9 +111,12 @@ impl StepCommand {
                 Experiment::Page(_)
                     | Experiment::Fault(FaultVerb::Scenario(ScenarioVerb::Run(_) | ScenarioVerb::Random(_)))
             ),
-            StepVerb::Example(_) | StepVerb::Completion { .. } | StepVerb::Man { .. } | StepVerb::Complete { .. } => {
-                true
-            }
+            StepVerb::Kubectl
+            | StepVerb::Helm
+            | StepVerb::Example(_)
+            | StepVerb::Completion { .. }
+            | StepVerb::Man { .. }
+            | StepVerb::Complete { .. } => true,
             StepVerb::Bench { .. }
             | StepVerb::Sim(_)
             | StepVerb::Server(_)
@@ -100,12 +126,16 @@ impl StepCommand {
     }
 
     /// Executes the command, which was parsed from `words`. The exit code is 0, or that of the process that it ran.
-    pub(super) async fn run(self, words: &[String]) -> Result<u8, CliError> {
+    /// `dirs` are the directory of the cluster and that of the scenario.
+    pub(super) async fn run(self, words: &[String], dirs: (&Path, &Path)) -> Result<u8, CliError> {
         let globals = &self.globals;
         globals.use_token_file();
         match self.verb {
             StepVerb::Cluster(verb) => Box::pin(verb::run(verb, globals)).await,
             StepVerb::Experiment(verb) => Box::pin(experiment::run(&verb, globals)).await.map(|()| 0),
+            StepVerb::Kubectl | StepVerb::Helm => {
+                Ok(tools::run(words, dirs.1, &up::write_kubeconfig(dirs.0).await?).await?)
+            }
             StepVerb::Example(args) => {
                 globals.refuse_past()?;
                 example::run(&args);
@@ -126,4 +156,19 @@ async fn run_program(words: &[String]) -> anyhow::Result<u8> {
     let mut program = tokio::process::Command::new("/proc/self/exe");
     let status = program.args(words).kill_on_drop(true).status().await.context("starting this program")?;
     status.code().and_then(|code| u8::try_from(code).ok()).with_context(|| format!("the command ended with {status}"))
+}
+
+/// The message of an error about a command line, without the usage of the command.
+pub(super) fn reason(error: &clap::Error) -> String {
+    match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {
+            "expected a command".to_owned()
+        }
+        ErrorKind::DisplayVersion => "--version cannot be a step".to_owned(),
+        _ => {
+            let text = error.to_string();
+            let lines = text.trim_start_matches("error: ").lines();
+            lines.take_while(|line| !line.is_empty()).map(str::trim).collect::<Vec<_>>().join(" ")
+        }
+    }
 }

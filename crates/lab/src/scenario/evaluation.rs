@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cli::past::spans::Span;
 use cli::past::trace::{Trace, seconds};
 use domain::State;
+use history::{Conclusion, History, Verdict};
 use serde::Serialize;
 use sim::checker::Violation;
 
@@ -21,9 +22,23 @@ pub(crate) struct Finding {
     pub(crate) is_met: bool,
     /// What happened.
     pub(crate) seen: String,
+    /// Both in one sentence that is true.
+    pub(crate) sentence: String,
+    /// For a load with a model.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) history: Option<Judged>,
     /// Whether it is about the steady state before the first step.
     #[serde(skip)]
     pub(crate) is_premise: bool,
+}
+
+/// The verdict on the history of a load.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Judged {
+    pub(crate) load: String,
+    pub(crate) file: String,
+    #[serde(flatten)]
+    pub(crate) verdict: Verdict,
 }
 
 /// Decides all expectations. `violation` is the one that the checkers have found.
@@ -31,16 +46,34 @@ pub(crate) fn evaluate(expectations: &[Expectation], trace: &Trace, violation: O
     let has_states = expectations.iter().any(|one| matches!(one.claim, Claim::State(_)));
     let run = Evaluator { trace, states: if has_states { trace.states() } else { Vec::new() }, violation };
     let finding = |one: &Expectation| {
-        let (is_met, seen) = run.decide(one);
+        let history = if let Claim::History(load) = &one.claim { run.judge(load) } else { None };
+        let (is_met, seen) = match &history {
+            Some(Judged { verdict, .. }) => (verdict.conclusion == Conclusion::Right, verdict.sentence.clone()),
+            None => run.decide(one),
+        };
         Finding {
             place: one.place.clone(),
             text: one.text.clone(),
+            sentence: sentence(one, is_met, &seen),
             is_met,
             seen,
+            history,
             is_premise: one.mode == Mode::SteadyBefore,
         }
     };
     expectations.iter().map(finding).collect()
+}
+
+/// An expectation that was missed is not true, so what has happened comes first.
+fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
+    match (&expectation.claim, is_met) {
+        (Claim::History(load), _) => format!("{load}: {seen}"),
+        (_, true) => format!("{} ({seen})", expectation.text),
+        (Claim::State(_), false) if ["true", "false", "still"].iter().any(|word| seen.starts_with(word)) => {
+            format!("the condition was {seen} (expected: {})", expectation.text)
+        }
+        (_, false) => format!("{seen} (expected: {})", expectation.text),
+    }
 }
 
 struct Evaluator<'a> {
@@ -54,9 +87,21 @@ struct Phase {
     since_ms: u64,
     is_true: bool,
     reason: String,
+    /// Whether the reason says by itself what was true.
+    is_sentence: bool,
 }
 
 impl Evaluator<'_> {
+    fn judge(&self, load: &str) -> Option<Judged> {
+        let recorded = self.trace.facts.histories.iter().find(|history| history.load == load)?;
+        let origin_ns = self.trace.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
+        let verdict = match History::of(recorded.model, &recorded.entries) {
+            Ok(history) => history::judge(&history, origin_ns),
+            Err(error) => Verdict::new(Conclusion::Undecided, format!("undecided: {}: {error}", recorded.file())),
+        };
+        Some(Judged { load: load.to_owned(), file: recorded.file(), verdict })
+    }
+
     fn decide(&self, expectation: &Expectation) -> (bool, String) {
         let facts = &self.trace.facts;
         let origin =
@@ -73,6 +118,14 @@ impl Evaluator<'_> {
                 self.over_time(mode, &windows, origin_ms, &self.phases_of(&asked.awaited.condition, origin_ms))
             }
             Claim::TwoAtOnce => self.over_time(mode, &windows, origin_ms, &self.phases_of_overlaps()),
+            Claim::History(_) => (false, "undecided: the load did not begin".to_owned()),
+            Claim::Succeeded(index) => match facts.steps.iter().find(|step| step.index == *index) {
+                Some(step) => (
+                    step.error.is_none(),
+                    step.error.clone().unwrap_or_else(|| format!("at {}", self.trace.time(step.at_ms))),
+                ),
+                None => (false, "the step was not carried out".to_owned()),
+            },
             Claim::Measure { measure, comparison, bound } => match self.measure(measure, &windows) {
                 Some((value, seen)) => (comparison.holds(value, *bound) != (mode == Mode::Never), seen),
                 None => (false, "the load made no change in that time".to_owned()),
@@ -128,7 +181,12 @@ impl Evaluator<'_> {
             let obstacle = Waiting::begin(condition, first)
                 .map(|mut waiting| (!waiting.is_over(state)).then(|| waiting.obstacle(state)));
             let obstacle = obstacle.unwrap_or_else(Some);
-            Phase { since_ms: *since_ms, is_true: obstacle.is_none(), reason: obstacle.unwrap_or_default() }
+            Phase {
+                since_ms: *since_ms,
+                is_true: obstacle.is_none(),
+                reason: obstacle.unwrap_or_default(),
+                is_sentence: false,
+            }
         };
         self.states.iter().map(phase).collect()
     }
@@ -141,9 +199,13 @@ impl Evaluator<'_> {
             let found = overlaps.iter().find(|overlap| overlap.span.contains(&since_ms));
             let reason = found.map_or("no pod ran twice".to_owned(), |overlap| {
                 let (nodes, lasted) = (overlap.nodes.join(" and "), seconds(overlap.span.end - overlap.span.start));
-                format!("{} ran on {nodes} for {lasted}", overlap.pod)
+                format!(
+                    "two copies of {} ran for {lasted} from {}, on {nodes}",
+                    overlap.pod,
+                    self.trace.time(overlap.span.start)
+                )
             });
-            Phase { since_ms, is_true: found.is_some(), reason }
+            Phase { since_ms, is_true: found.is_some(), reason, is_sentence: true }
         };
         edges.into_iter().map(phase).collect()
     }
@@ -156,27 +218,33 @@ impl Evaluator<'_> {
             let inside = phases[first..].iter().take_while(|phase| phase.since_ms < window.end);
             within.extend(inside.map(|phase| (phase.since_ms.max(window.start), phase)));
         }
-        let said = |words: String, phase: &Phase| {
-            if phase.reason.is_empty() { words } else { format!("{words}: {}", phase.reason) }
+        let said = |words: &str, when: String, phase: &Phase| match (phase.is_sentence, phase.is_true) {
+            (true, true) => phase.reason.clone(),
+            (true, false) => format!("{}{when}", phase.reason),
+            (false, _) if phase.reason.is_empty() => format!("{words}{when}"),
+            (false, _) => format!("{words}{when}: {}", phase.reason),
         };
+        let at = |at_ms: u64| format!(" at {}", self.trace.time(at_ms));
         let first = |is_true: bool| within.iter().find(|(_, phase)| phase.is_true == is_true);
         let Some((_, last)) = within.last() else { return (false, "nothing is known of that time".to_owned()) };
         match mode {
-            Mode::SteadyBefore | Mode::SteadyAfter | Mode::End => (last.is_true, said(last.is_true.to_string(), last)),
+            Mode::SteadyBefore | Mode::SteadyAfter | Mode::End => {
+                (last.is_true, said(&last.is_true.to_string(), String::new(), last))
+            }
             Mode::By(_) | Mode::Ever => match first(true) {
-                Some((at_ms, phase)) => (true, said(format!("true after {}", seconds(at_ms - origin_ms)), phase)),
+                Some((at_ms, phase)) => (true, said("true", format!(" after {}", seconds(at_ms - origin_ms)), phase)),
                 None => {
                     let end_ms = windows.last().map_or(origin_ms, |window| window.end - 1);
                     let run = if self.trace.facts.ended_ms <= end_ms { ", when the run ended" } else { "" };
-                    (false, said(format!("still false at {}{run}", self.trace.time(end_ms)), last))
+                    (false, said("still false", at(end_ms) + run, last))
                 }
             },
             Mode::Never => match first(true) {
-                Some((at_ms, phase)) => (false, said(format!("true at {}", self.trace.time(*at_ms)), phase)),
+                Some((at_ms, phase)) => (false, said("true", at(*at_ms), phase)),
                 None => (true, "it never happened".to_owned()),
             },
             Mode::Always | Mode::During(..) | Mode::FromFirstFault(_) | Mode::DuringFaults => match first(false) {
-                Some((at_ms, phase)) => (false, said(format!("false at {}", self.trace.time(*at_ms)), phase)),
+                Some((at_ms, phase)) => (false, said("false", at(*at_ms), phase)),
                 None => (true, "true all the time".to_owned()),
             },
         }
@@ -252,7 +320,7 @@ mod tests {
             leads: [500, 4_000].map(|at_ms| Lead { at_ms, server: 1, term: at_ms }).into(),
             processes: vec![process(1, "n1", 0, Some(7_000)), process(2, "n2", 5_000, None)],
             changes: [(500, 900, true), (2_000, 10, true), (4_000, 300, false), (8_000, 20, true)].map(change).into(),
-            steps: vec![StepDone { index: 0, at_ms: 3_000, took_ms: 0, resolved: Vec::new(), error: None }],
+            steps: vec![StepDone { at_ms: 3_000, ..StepDone::default() }],
             ..Facts::default()
         };
         Trace { facts, ..Trace::default() }
@@ -261,14 +329,14 @@ mod tests {
     #[test]
     fn each_kind_of_expectation_can_be_met_and_missed() {
         for (expectation, is_met, seen) in [
-            ("never: two-at-once", false, "true at +4.0s: web-0 ran on n1 and n2 for 2.0s"),
-            ("always: two-at-once, is: never", false, "true at +4.0s"),
-            ("by: 3s, that: two-at-once", false, "still false at +3.0s"),
-            ("after: cut, by: 3s, that: two-at-once", true, "true after 2.0s"),
+            ("never: two-at-once", false, "two copies of web-0 ran for 2.0s from +4.0s, on n1 and n2"),
+            ("always: two-at-once, is: never", false, "two copies of web-0"),
+            ("by: 3s, that: two-at-once", false, "no pod ran twice at +3.0s"),
+            ("after: cut, by: 3s, that: two-at-once", true, "from +4.0s"),
             ("during: 4s..6s, that: two-at-once", true, "true all the time"),
-            ("during: 4s..7s, that: two-at-once", false, "false at +6.0s"),
+            ("during: 4s..7s, that: two-at-once", false, "no pod ran twice at +6.0s"),
             ("during: 20s..30s, that: two-at-once", false, "no such time"),
-            ("end: two-at-once", false, "false: no pod ran twice"),
+            ("end: two-at-once", false, "no pod ran twice"),
             ("end: two-at-once <= 2s", true, "two at once for 2.0s"),
             ("during: faults, that: two-at-once = 1s", true, "1.0s"),
             ("always: w max < 300ms", false, "300 ms, at +3.0s"),
@@ -281,6 +349,8 @@ mod tests {
             ("always: w, is: acknowledged-kept", false, "0 of 3"),
             ("ever: wait --for=condition=Ready pod/web-0", false, "when the run ended: pod \"web-0\" not found"),
             ("after: late, never: two-at-once", false, "its step was not carried out"),
+            ("succeeds: cut", true, "at +2.0s"),
+            ("succeeds: late", false, "the step was not carried out"),
             ("always: holds, is: kept", true, "no violation"),
         ] {
             let text = format!(

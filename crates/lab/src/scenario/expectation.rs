@@ -2,11 +2,12 @@
 
 use cli::output::duration;
 use cli::past::trace::seconds;
+use history::Model;
 use serde::Deserialize;
 
 use super::condition::Asked;
-use super::file::{Reader, Step};
-use super::load::Load;
+use super::file::Reader;
+use super::{Load, Step};
 
 const TWO_AT_ONCE: &str = "two-at-once";
 /// The names that a load cannot have.
@@ -38,6 +39,10 @@ pub(crate) enum Claim {
     },
     /// Every change that this load got an answer for is in the log.
     Kept(String),
+    /// The history of this load is one that its model allows.
+    History(String),
+    /// The step with this index has not failed.
+    Succeeded(usize),
     /// A checker finds no violation, or is not asked.
     Checker {
         name: String,
@@ -116,6 +121,7 @@ pub(super) struct FileExpectation {
     never: Option<String>,
     ever: Option<String>,
     end: Option<String>,
+    succeeds: Option<String>,
     is: Option<String>,
 }
 
@@ -132,6 +138,16 @@ impl Expectation {
             Ok(Self { place: place.to_owned(), text, claim, mode, after: None })
         };
         [(Mode::SteadyBefore, "before"), (Mode::SteadyAfter, "afterwards")].into_iter().map(&mut read).collect()
+    }
+
+    /// A load with a model is judged, whether the file says so or not.
+    pub(super) fn add_for_models(all: &mut Vec<Self>, loads: &[Load]) {
+        for (load, model) in loads.iter().filter_map(|load| Some((load, load.model.as_ref()?.model))) {
+            if !all.iter().any(|one| matches!(&one.claim, Claim::History(name) if *name == load.name)) {
+                let (text, claim) = (text_of_history(&load.name, model), Claim::History(load.name.clone()));
+                all.push(Self { place: load.place.clone(), text, claim, mode: Mode::Always, after: None });
+            }
+        }
     }
 
     /// The condition that a run waits for in this mode.
@@ -152,6 +168,13 @@ impl Expectation {
     }
 }
 
+fn text_of_history(load: &str, model: Model) -> String {
+    match model {
+        Model::Set => format!("every acknowledged write of {load:?} is kept"),
+        Model::Register => format!("the operations of {load:?} are linearizable"),
+    }
+}
+
 impl FileExpectation {
     pub(super) fn read(
         self,
@@ -162,29 +185,50 @@ impl FileExpectation {
     ) -> Result<Expectation, String> {
         let (mut mode, when, line) = self.mode(reader)?;
         let (line, mut text) = (line.clone(), format!("{when}: {}", reader.fill(line)));
+        let model =
+            loads.iter().find(|load| load.name == reader.fill(&line)).and_then(|load| Some(load.model.as_ref()?.model));
+        let find = |name: &String| steps.iter().position(|step| step.name.as_ref() == Some(name));
         let claim = match (self.is.as_deref(), reader.fill(&line)) {
             (Some(_), _) if mode != Mode::Always => return Err("`is` needs `always`".to_owned()),
+            (None, name) if self.succeeds.is_some() => {
+                text = format!("the step {name:?} succeeds");
+                Claim::Succeeded(find(&name).ok_or_else(|| format!("succeeds: no step is called {name:?}"))?)
+            }
+            (Some(is), name)
+                if matches!(
+                    (is, model),
+                    ("acknowledged-kept", Some(Model::Set)) | ("linearizable", Some(Model::Register))
+                ) =>
+            {
+                if self.after.is_some() {
+                    return Err("after: a history is judged as a whole".to_owned());
+                }
+                text = model.map(|model| text_of_history(&name, model)).unwrap_or_default();
+                Claim::History(name)
+            }
+            (Some("linearizable"), name) => return Err(format!("{name:?} is no load with `model: register`")),
             (Some("never"), line_filled) => {
                 (mode, text) = (Mode::Never, format!("never: {line_filled}"));
                 Claim::read(&line, reader, loads)?
             }
-            (Some("acknowledged-kept"), name)
-                if loads.iter().any(|load| load.name == name && load.program.is_none()) =>
-            {
+            (Some("acknowledged-kept"), name) if loads.iter().any(|load| load.name == name && load.is_built_in()) => {
                 text = format!("every acknowledged change of {name:?} is in the log");
                 Claim::Kept(name)
             }
-            (Some("acknowledged-kept"), name) => return Err(format!("{name:?} is no built-in load")),
+            (Some("acknowledged-kept"), name) => {
+                return Err(format!("{name:?} is no built-in load, and none with `model: set`"));
+            }
             (Some(is @ ("kept" | "excused")), name) => Claim::checker(name, is == "excused")?,
             (Some(other), _) => {
-                return Err(format!("is: expected never, kept, excused or acknowledged-kept, not {other:?}"));
+                return Err(format!(
+                    "is: expected never, kept, excused, acknowledged-kept or linearizable, not {other:?}"
+                ));
             }
             (None, name) if mode == Mode::Always && !name.contains(' ') && name != TWO_AT_ONCE => {
                 Claim::checker(name, false)?
             }
             (None, _) => Claim::read(&line, reader, loads)?,
         };
-        let find = |name: &String| steps.iter().position(|step| step.name.as_ref() == Some(name));
         let after = self
             .after
             .as_ref()
@@ -227,12 +271,14 @@ impl FileExpectation {
             (Mode::Never, "never", &self.never),
             (Mode::Ever, "at some time", &self.ever),
             (Mode::End, "in the end", &self.end),
+            (Mode::Ever, "", &self.succeeds),
         ] {
             found.extend(line.as_ref().map(|line| (mode, when.to_owned(), line)));
         }
         match found.pop() {
             Some(one) if found.is_empty() && !has_unused_that => Ok(one),
-            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever` or `end`".to_owned()),
+            _ => Err("expected one of `by` or `during` with `that`, `always`, `never`, `ever`, `end` or `succeeds`"
+                .to_owned()),
         }
     }
 }

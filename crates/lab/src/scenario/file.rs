@@ -2,31 +2,28 @@
 //! --scenario` in the simulator.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::RangeInclusive;
-use std::path::Path;
 
-use clap::error::ErrorKind;
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::CommandFactory as _;
 use cli::output::duration;
 use cli::past::source::Source;
-use cli::selectors::{self, Selector, Sight, Sort};
-use local_cluster::shell_word;
 use serde::Deserialize;
+use serde_json::Value;
 use serde_saphyr::Spanned;
 
 use super::command::StepCommand;
 use super::condition::Asked;
 use super::expectation::{Expectation, FileExpectation};
 use super::load::{FileLoad, LOADS_MAX, Load};
+use super::own_cluster::OwnOptions;
+use super::picks::{FilePick, Picks};
 use super::source::{FILE_BYTES_MAX, Values};
+use super::step::{FileStep, SETUP, Step, read_steps};
 
 const SERVERS_DEFAULT: u64 = 3;
 const NODES_DEFAULT: u64 = 3;
 /// The pause after the last step, if the file has none.
 const REST_MS_DEFAULT: u64 = 10_000;
-/// How long a step waits for its `when`, unless it says otherwise.
-const WITHIN_MS_DEFAULT: u64 = 30_000;
 /// A longer error is cut off.
 const ERROR_CHARS_MAX: usize = 1_000;
 /// A file with more steps is refused.
@@ -43,14 +40,17 @@ pub(crate) struct Scenario {
     /// How many servers and nodes there are at the beginning, at least.
     pub(crate) servers: u64,
     pub(crate) nodes: u64,
-    /// Whether a cluster is made for the run, unless the user names one.
-    pub(crate) has_own_cluster: bool,
+    /// The cluster that is made for the run, unless the user names one.
+    pub(crate) own_cluster: Option<OwnOptions>,
+    /// Programs that the machine must have, each with its package.
+    pub(crate) needs: BTreeMap<String, String>,
     /// The sets that are there at the beginning, and how many pods each has in the simulator.
     pub(crate) sets: BTreeMap<String, u32>,
     /// The manifests that are applied first: files, examples and objects.
-    pub(crate) apply: Vec<serde_json::Value>,
-    /// The parameters that are resolved once, before the first step.
-    pub(crate) picks: Vec<(String, Selector)>,
+    pub(crate) apply: Vec<Value>,
+    /// The steps between the manifests and the picks.
+    pub(crate) setup: Vec<Step>,
+    pub(crate) picks: Picks,
     pub(crate) loads: Vec<Load>,
     /// In the order in which they are executed.
     pub(crate) steps: Vec<Step>,
@@ -63,64 +63,6 @@ pub(crate) struct Scenario {
     pub(crate) times: u32,
 }
 
-/// A command line, and when it begins: after the step before it has ended, and all of its own conditions are true.
-#[derive(Debug)]
-pub(crate) struct Step {
-    /// Where the file has it.
-    pub(crate) place: Place,
-    /// By which expectations refer to it.
-    pub(crate) name: Option<String>,
-    /// The time since the start of the scenario.
-    pub(crate) at_ms: Option<u64>,
-    /// The time since the end of the step before.
-    pub(crate) after_ms: u64,
-    /// Conditions that are waited for one after another, all within `within_ms`.
-    pub(crate) when: Vec<Asked>,
-    pub(crate) within_ms: u64,
-    /// The words of the command line, without the name of the program.
-    pub(crate) words: Vec<String>,
-    pub(crate) command: StepCommand,
-    /// Whether the scenario continues if the command fails.
-    pub(crate) may_fail: bool,
-}
-
-impl Scenario {
-    /// Resolves `pick`. Several names have commas between them.
-    pub(crate) fn pick(&self, sight: &mut Sight) -> Result<BTreeMap<String, String>, String> {
-        let resolve = |(name, selector): &(String, Selector)| {
-            let found = sight.resolve(selector).map_err(|error| format!("pick: {name}: {error}"))?;
-            Ok((name.clone(), found.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
-        };
-        self.picks.iter().map(resolve).collect()
-    }
-}
-
-impl Step {
-    /// The command line as it would be typed into a shell.
-    pub(crate) fn text(&self) -> String {
-        self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
-    }
-
-    /// The seed for its selectors in one of its repetitions.
-    pub(crate) const fn seed(index: usize, round: u32, seed: u64) -> u64 {
-        seed.wrapping_mul(1_000_003).wrapping_add(index as u64 * 100_003 + round as u64 * 11)
-    }
-}
-
-/// The position of a step in its file, for errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub(crate) index: usize,
-    /// Counts from 1.
-    pub(crate) line: u64,
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: steps[{}]", self.line, self.index)
-    }
-}
-
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -129,15 +71,19 @@ struct File {
     seed: Option<u64>,
     servers: Option<u64>,
     nodes: Option<u64>,
-    cluster: Option<FileCluster>,
+    cluster: Option<BTreeMap<String, Value>>,
+    #[serde(default)]
+    needs: BTreeMap<String, String>,
     #[serde(default)]
     sets: BTreeMap<String, u32>,
     #[serde(default)]
-    apply: Vec<serde_json::Value>,
+    apply: Vec<Value>,
     #[serde(default)]
     with: BTreeMap<String, String>,
     #[serde(default)]
-    pick: BTreeMap<String, String>,
+    setup: Vec<Spanned<FileStep>>,
+    #[serde(default)]
+    pick: BTreeMap<String, FilePick>,
     #[serde(default)]
     load: Vec<Spanned<FileLoad>>,
     #[serde(default)]
@@ -150,41 +96,11 @@ struct File {
     repeat: FileRepeat,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct FileCluster {
-    servers: Option<u64>,
-    nodes: Option<u64>,
-}
-
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FileRepeat {
     seeds: Option<String>,
     times: Option<std::num::NonZeroU32>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct FileStep {
-    name: Option<String>,
-    at: Option<String>,
-    after: Option<String>,
-    /// One condition, or a list of them.
-    when: Option<Words>,
-    within: Option<String>,
-    /// A command line without the binary's name.
-    #[serde(rename = "do")]
-    words: Words,
-    #[serde(default)]
-    may_fail: bool,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(untagged)]
-enum Words {
-    Text(String),
-    List(Vec<String>),
 }
 
 /// Reads the texts in the fields of a scenario.
@@ -210,14 +126,18 @@ impl Reader<'_> {
         shlex::split(&self.fill(text)).ok_or_else(|| format!("a quote or a backslash is left open in {text:?}"))
     }
 
-    fn command_line(&mut self, words: &[String]) -> Result<StepCommand, String> {
-        let words = selectors::join_words(words.to_vec());
-        let all = ["holdfast", "--cluster", self.cluster].into_iter().chain(words.iter().map(String::as_str));
-        let command = self
-            .command
-            .try_get_matches_from_mut(all)
-            .and_then(|mut matches| StepCommand::from_arg_matches_mut(&mut matches));
-        command.map_err(|error| reason(&error))
+    pub(super) fn command_line(&mut self, words: &[String]) -> Result<StepCommand, String> {
+        StepCommand::of(words, self.cluster, &mut self.command)
+    }
+
+    /// Fills in the parameters in each text of a value.
+    fn fill_all(&self, value: Value) -> Value {
+        match value {
+            Value::String(text) => self.fill(&text).into(),
+            Value::Array(items) => items.into_iter().map(|item| self.fill_all(item)).collect(),
+            Value::Object(fields) => fields.into_iter().map(|(name, field)| (name, self.fill_all(field))).collect(),
+            other => other,
+        }
     }
 
     pub(super) fn condition(&mut self, text: &str) -> Result<Asked, String> {
@@ -242,16 +162,22 @@ impl Scenario {
         }
         let file: File = api::manifest::settings::parse_as(&source.text)?;
         file.check_counts()?;
-        let mut values = Values::new(file.with, &source.with)?;
-        let picks = read_picks(file.pick, picked, &mut values)?;
-        let mut reader = Reader { values, cluster, command: StepCommand::command() };
+        let mut reader =
+            Reader { values: Values::new(file.with, &source.with)?, cluster, command: StepCommand::command() };
+        // These come before the picks, and so cannot use them.
+        let own_cluster =
+            file.cluster.map(|given| OwnOptions::read(given, |value| reader.fill_all(value), source.dir()));
+        let own_cluster = own_cluster.transpose().map_err(|error| format!("cluster: {error}"))?;
+        let apply = file.apply.into_iter().map(|entry| reader.fill_all(entry)).collect();
+        let setup = read_steps(SETUP, file.setup, &mut reader)?;
+        let picks = Picks::read(file.pick, picked, &mut reader.values)?;
         let placed = |field: &str, index: usize, line: u64| format!("line {line}: {field}[{index}]");
         let mut loads: Vec<Load> = Vec::new();
         for (index, load) in file.load.into_iter().enumerate() {
             let place = placed("load", index, load.referenced.line());
             loads.push(load.value.read(&place, &reader, &loads).map_err(|error| format!("{place}: {error}"))?);
         }
-        let steps = read_steps(file.steps, &mut reader)?;
+        let steps = read_steps("steps", file.steps, &mut reader)?;
         let mut expectations = Vec::new();
         for (index, line) in file.steady.into_iter().enumerate() {
             let place = placed("steady", index, line.referenced.line());
@@ -266,19 +192,18 @@ impl Scenario {
                 given.value.read(&place, &mut reader, &loads, &steps).map_err(|error| format!("{place}: {error}"))?,
             );
         }
-        let size = file.cluster.as_ref().map_or((file.servers, file.nodes), |cluster| (cluster.servers, cluster.nodes));
+        Expectation::add_for_models(&mut expectations, &loads);
+        let size = own_cluster.as_ref().map_or((file.servers, file.nodes), OwnOptions::size);
         Ok(Self {
             about: reader.fill(file.about.trim()),
             seed: file.seed,
             servers: size.0.unwrap_or(SERVERS_DEFAULT),
             nodes: size.1.unwrap_or(NODES_DEFAULT),
-            has_own_cluster: file.cluster.is_some(),
+            own_cluster,
+            needs: file.needs,
             sets: file.sets,
-            apply: file
-                .apply
-                .into_iter()
-                .map(|entry| entry.as_str().map(|text| reader.fill(text).into()).unwrap_or(entry))
-                .collect(),
+            apply,
+            setup,
             picks,
             loads,
             steps,
@@ -294,6 +219,7 @@ impl File {
     fn check_counts(&self) -> Result<(), String> {
         for (field, what, count, most) in [
             ("steps", "steps", self.steps.len(), STEPS_MAX),
+            ("setup", "steps", self.setup.len(), STEPS_MAX),
             ("expect", "expectations", self.expect.len() + self.steady.len(), EXPECTATIONS_MAX),
             ("load", "loads", self.load.len(), LOADS_MAX),
         ] {
@@ -308,94 +234,12 @@ impl File {
     }
 }
 
-fn read_picks(
-    given: BTreeMap<String, String>,
-    picked: &BTreeMap<String, String>,
-    values: &mut Values,
-) -> Result<Vec<(String, Selector)>, String> {
-    let mut picks = Vec::new();
-    for (name, text) in given {
-        let selector =
-            Selector::parse(&values.fill(&text), "default").map_err(|error| format!("pick: {name}: {error}"))?;
-        let example = match &selector {
-            Selector::Named(name) => name.to_string(),
-            Selector::NodeOf(_) | Selector::Every(Some(Sort::Node)) | Selector::Any { sort: Sort::Node, .. } => {
-                "n1".to_owned()
-            }
-            _ => "s1".to_owned(),
-        };
-        values.add(name.clone(), picked.get(&name).cloned().unwrap_or(example))?;
-        picks.push((name, selector));
-    }
-    Ok(picks)
-}
-
 fn read_seeds(text: &str) -> Result<RangeInclusive<u64>, String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let range = first.parse().ok().zip(last.parse().ok()).map(|(first, last)| first..=last);
     range
         .filter(|range| !range.is_empty())
         .ok_or_else(|| format!("repeat: seeds: expected FIRST-LAST, such as 1-20, not {text:?}"))
-}
-
-fn read_steps(steps: Vec<Spanned<FileStep>>, reader: &mut Reader<'_>) -> Result<Vec<Step>, String> {
-    let (mut read, mut latest_ms) = (Vec::<Step>::new(), 0);
-    for (index, step) in steps.into_iter().enumerate() {
-        let place = Place { index, line: step.referenced.line() };
-        let at = step.value.at.clone().unwrap_or_default();
-        let next = step.value.read(place, reader).map_err(|error| format!("{place}: {error}"))?;
-        if next.at_ms.is_some_and(|at_ms| at_ms < std::mem::replace(&mut latest_ms, at_ms)) {
-            return Err(format!("{place}: at: {at} is earlier than the previous step"));
-        }
-        if let Some(name) = next.name.as_ref().filter(|_| read.iter().any(|former| former.name == next.name)) {
-            return Err(format!("{place}: name: another step is called {name:?}"));
-        }
-        read.push(next);
-    }
-    Ok(read)
-}
-
-impl FileStep {
-    fn read(self, place: Place, reader: &mut Reader<'_>) -> Result<Step, String> {
-        let at_ms = reader.time("at", self.at.as_ref())?;
-        let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
-        let within_ms = reader.time("within", self.within.as_ref())?.unwrap_or(WITHIN_MS_DEFAULT);
-        let when = match self.when {
-            None if self.within.is_some() => return Err("`within` needs `when`".to_owned()),
-            None => Vec::new(),
-            Some(Words::Text(line)) => vec![line],
-            Some(Words::List(lines)) => lines,
-        };
-        let when = when.iter().map(|line| reader.condition(line)).collect::<Result<_, _>>();
-        let when = when.map_err(|error| format!("when: {error}"))?;
-        let words = match self.words {
-            Words::Text(text) => reader.words(&text).map_err(|error| format!("do: {error}"))?,
-            Words::List(words) => words.iter().map(|word| reader.fill(word)).collect(),
-        };
-        let command = reader.command_line(&words).map_err(|error| format!("do: {error}"))?;
-        if !command.can_be_step() {
-            return Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")));
-        }
-        if command.injection().is_some_and(|fault| fault.timing().every.is_some() && fault.timing().times.is_none()) {
-            return Err("do: in a scenario, --every needs --times".to_owned());
-        }
-        Ok(Step { place, name: self.name, at_ms, after_ms, when, within_ms, words, command, may_fail: self.may_fail })
-    }
-}
-
-/// The message of an error about a command line, without the usage of the command.
-fn reason(error: &clap::Error) -> String {
-    match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {
-            "expected a command".to_owned()
-        }
-        ErrorKind::DisplayVersion => "--version cannot be a step".to_owned(),
-        _ => {
-            let text = error.to_string();
-            let lines = text.trim_start_matches("error: ").lines();
-            lines.take_while(|line| !line.is_empty()).map(str::trim).collect::<Vec<_>>().join(" ")
-        }
-    }
 }
 
 #[cfg(test)]
@@ -454,6 +298,14 @@ rest: 3s
             ("steps: [{do: fault kill s1 --every 1s}]", "--every needs --times"),
             ("steps: [{name: a, do: fault clear}, {name: a, do: fault clear}]", "steps[1]: name: another step"),
             ("{steps: [], cluster: {}, nodes: 2}", "belong into it"),
+            ("{steps: [], cluster: {stand-ins: true}}", "cluster: unexpected argument '--stand-ins'"),
+            ("{steps: [], cluster: {network: wide}}", "cluster: invalid value 'wide'"),
+            ("{steps: [], cluster: {data-dir: here}}", "cluster: data-dir: the run decides"),
+            ("{steps: [], setup: [{do: fault clear}]}", "setup[0]: faults and `at` belong into `steps`"),
+            ("steps: [{do: fault clear, retry: 1s}]", "not for faults"),
+            ("{steps: [], pick: {a: {pod: {label: a}}}}", "pick: a: unknown field `label`"),
+            ("{steps: [], expect: [{succeeds: a}]}", "succeeds: no step is called \"a\""),
+            ("{steps: [], load: [{name: a}], expect: [{always: a, is: linearizable}]}", "with `model: register`"),
             ("{steps: [], pick: {a: nobody}}", "pick: a: invalid name"),
             ("{steps: [], pick: {a: leader}, with: {a: b}}", "both in `with` and in `pick`"),
             ("{steps: [], repeat: {seeds: 9-1}}", "expected FIRST-LAST"),

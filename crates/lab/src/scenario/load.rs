@@ -12,7 +12,7 @@ use cli::commands::fault::sight;
 use cli::error::CliError;
 use cli::output::duration;
 use cli::past::source::Source;
-use cli::past::trace::Change;
+use cli::past::trace::{Change, LoadHistory};
 use cli::selectors::{Selector, Sort};
 use client::objects::{self, ApplyOptions, DeleteOptions};
 use client::{Client, ClusterAddress, Resource, change, new_request_id};
@@ -25,8 +25,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::beside;
+use super::containers::Containers;
 use super::expectation::RESERVED;
 use super::file::Reader;
+use super::model_load::{ModelClients, ModelLoad, remove_client_pods};
 
 pub(super) const LOADS_MAX: usize = 16;
 const CLIENTS_MAX: u32 = 64;
@@ -51,20 +53,39 @@ pub(crate) struct Load {
     pub(crate) every_ms: u64,
     /// The server or node on whose side of a cut the clients are.
     pub(crate) at: Option<Selector>,
-    /// `None`: each client counts up in a config map of its own.
-    pub(crate) program: Option<Vec<String>>,
-    timeout_ms: u64,
+    /// It runs for each change, unless the load has a model.
+    program: Option<Vec<String>>,
+    pub(crate) model: Option<ModelLoad>,
+    pub(super) timeout_ms: u64,
+}
+
+impl Load {
+    /// Whether each client counts up in a config map of its own.
+    pub(crate) const fn is_built_in(&self) -> bool {
+        self.program.is_none() && self.model.is_none()
+    }
 }
 
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct FileLoad {
-    name: String,
+    pub(super) name: String,
     clients: Option<String>,
     every: Option<String>,
-    at: Option<String>,
+    pub(super) at: Option<String>,
     run: Option<String>,
     timeout: Option<String>,
+    pub(super) model: Option<String>,
+    #[serde(rename = "in")]
+    pub(super) within: Option<String>,
+    pub(super) image: Option<String>,
+    pub(super) keys: Option<String>,
+    pub(super) add: Option<String>,
+    pub(super) read: Option<String>,
+    pub(super) write: Option<String>,
+    pub(super) cas: Option<String>,
+    pub(super) fails_with: Option<Vec<u8>>,
+    pub(super) operations: Option<Vec<history::Function>>,
 }
 
 impl FileLoad {
@@ -73,7 +94,7 @@ impl FileLoad {
         if RESERVED.contains(&self.name.as_str()) || former.iter().any(|load| load.name == self.name) {
             return Err(format!("name: {:?} is taken", self.name));
         }
-        let clients = self.clients.map_or(Some(1), |text| reader.fill(&text).parse().ok());
+        let clients = self.clients.as_ref().map_or(Some(1), |text| reader.fill(text).parse().ok());
         let clients = clients
             .filter(|count| (1..=CLIENTS_MAX).contains(count))
             .ok_or(format!("clients: expected 1 to {CLIENTS_MAX}"))?;
@@ -81,10 +102,12 @@ impl FileLoad {
         if !EVERY_MS.contains(&every_ms) {
             return Err("every: expected 10ms to 1h".to_owned());
         }
-        let program = self.run.map(|text| reader.words(&text)).transpose().map_err(|error| format!("run: {error}"))?;
+        let program =
+            self.run.as_ref().map(|text| reader.words(text)).transpose().map_err(|error| format!("run: {error}"))?;
         if program.as_ref().is_some_and(Vec::is_empty) {
             return Err("run: expected a program".to_owned());
         }
+        let model = ModelLoad::read(&self, program.as_ref(), reader)?;
         let at = self
             .at
             .map(|text| Selector::parse(&reader.fill(&text), "default"))
@@ -104,7 +127,7 @@ impl FileLoad {
             _ => {}
         }
         let timeout_ms = reader.time("timeout", self.timeout.as_ref())?.unwrap_or(TIMEOUT_MS_DEFAULT);
-        Ok(Load { place: place.to_owned(), name: self.name, clients, every_ms, at, program, timeout_ms })
+        Ok(Load { place: place.to_owned(), name: self.name, clients, every_ms, at, program, model, timeout_ms })
     }
 }
 
@@ -115,6 +138,9 @@ pub(super) struct Clients {
     must_stop: watch::Sender<bool>,
     changes: Arc<Mutex<Vec<Change>>>,
     config_maps: Vec<String>,
+    with_models: Vec<ModelClients>,
+    /// The loads that have pods of their own.
+    with_pods: Vec<String>,
     /// The name and the text of the token for programs beside a node.
     token: Option<(String, String)>,
 }
@@ -137,8 +163,20 @@ struct Program {
 
 impl Clients {
     /// Starts the clients of one load.
-    pub(super) async fn start(&mut self, load: &Load, dir: &Path, source: &Source, seed: u64) -> Result<(), CliError> {
+    pub(super) async fn start(
+        &mut self,
+        load: &Load,
+        dir: &Path,
+        containers: &Arc<Containers>,
+        source: &Source,
+        seed: u64,
+    ) -> Result<(), CliError> {
         let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
+        if let Some(model) = &load.model {
+            self.with_pods.extend(model.image.as_ref().map(|_| load.name.clone()));
+            self.with_models.push(ModelClients::start((load, model), client, Arc::clone(containers), seed).await?);
+            return Ok(());
+        }
         let status = Control::connect(dir).await?.status().await?;
         let mut place = None;
         if let Some(at) = &load.at {
@@ -200,19 +238,36 @@ impl Clients {
         Ok(token)
     }
 
-    /// Lets each client finish its present change. Returns all changes, and the error of a program that could not be started.
-    pub(super) async fn stop(&mut self) -> (Vec<Change>, Option<CliError>) {
+    /// Ends all loads with a model, and reads their data for the last time.
+    pub(super) async fn read_last(&mut self) -> Result<(), CliError> {
         self.must_stop.send_replace(true);
+        self.with_models.iter().for_each(ModelClients::stop);
+        let mut outcome = Ok(());
+        for clients in &mut self.with_models {
+            outcome = outcome.and(clients.finish().await);
+        }
+        outcome
+    }
+
+    /// Lets each client finish its present change. Returns all changes and histories, and the error of a program that could not
+    /// be started.
+    pub(super) async fn stop(&mut self) -> (Vec<Change>, Vec<LoadHistory>, Option<CliError>) {
+        self.must_stop.send_replace(true);
+        let (histories, operations): (_, Vec<_>) = self.with_models.drain(..).map(ModelClients::into_history).unzip();
         let failure = std::mem::take(&mut self.tasks).join_all().await.into_iter().find_map(Result::err);
         let mut changes = std::mem::take(&mut *self.changes.lock().unwrap_or_else(PoisonError::into_inner));
+        changes.extend(operations.into_iter().flatten());
         changes.sort_by_key(|change| change.at_ms);
-        (changes, failure)
+        (changes, histories, failure)
     }
 
     /// Removes what the load has left in the cluster.
     pub(super) async fn clean_up(self, client: &Client) -> Result<(), CliError> {
         if let Some((name, _)) = self.token {
             change!(client, TokensClient.revoke(v1::RevokeTokenRequest { name, request_id: new_request_id()? }))?;
+        }
+        for load in &self.with_pods {
+            remove_client_pods(client, load).await?;
         }
         for name in self.config_maps {
             match objects::delete(client, Resource::ConfigMap, "default", &name, &DeleteOptions::default()).await {

@@ -20,6 +20,7 @@ use local_cluster::{Endpoint, ProcessName};
 use crate::scenario::Scenario;
 use crate::scenario::command::StepCommand;
 use crate::scenario::expectation::Claim;
+use crate::scenario::pods::UNKNOWN_POD;
 
 /// The namespace and the name of an object.
 pub(crate) type ObjectName = (String, String);
@@ -47,7 +48,7 @@ impl Inventory {
     /// # Errors
     /// The first step with a name that does not exist.
     pub(crate) fn check(mut self, scenario: &Scenario) -> Result<(), String> {
-        for step in &scenario.steps {
+        for step in scenario.setup.iter().chain(&scenario.steps) {
             if !step.may_fail {
                 self.check_step(&step.command).map_err(|reason| format!("{}: do: {reason}", step.place))?;
             }
@@ -107,7 +108,7 @@ impl Inventory {
     fn has_pod(&self, pod: &ObjectName) -> bool {
         let of_set =
             |(set, ordinal): (ObjectName, u32)| self.sets.get(&set).is_some_and(|range| range.contains(&ordinal));
-        self.pods.contains(pod) || set_of(pod).is_some_and(of_set)
+        pod.1 == UNKNOWN_POD || self.pods.contains(pod) || set_of(pod).is_some_and(of_set)
     }
 
     fn no_process(&self, name: &str, is_server: bool) -> String {
@@ -126,6 +127,7 @@ impl Inventory {
 
     /// Notes the servers and objects that a step may create.
     fn note_changes(&mut self, command: &StepCommand) {
+        self.is_open |= command.is_tool();
         let Some(verb) = command.cluster_verb() else { return };
         match verb {
             Verb::Member(Member::Add { .. }) => self.has_new_servers = true,

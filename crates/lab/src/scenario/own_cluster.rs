@@ -1,14 +1,67 @@
 //! The cluster that is made for one run, and removed afterwards.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cli::commands::up;
+use clap::Parser;
+use cli::commands::up::{self, Up};
 use cli::error::CliError;
 use cli::output::print;
 use client::{Client, ClusterAddress};
 use local_cluster::UpOptions;
+use serde_json::Value;
 
 use super::Scenario;
+use super::command::reason;
+
+/// Options of `up` that a run sets itself, or has another field for.
+const RESERVED: [&str; 5] = ["agents", "data-dir", "detach", "filename", "new-cluster"];
+
+/// The field `cluster` of a scenario.
+#[derive(Debug, Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+pub(crate) struct OwnOptions {
+    #[arg(long)]
+    nodes: Option<u64>,
+    #[command(flatten)]
+    up: Up,
+    /// The fields that are not about its size.
+    #[arg(skip)]
+    pub(crate) others: Vec<String>,
+}
+
+impl OwnOptions {
+    /// The fields are the flags of `up`. A file is relative to `dir`.
+    pub(super) fn read(
+        given: BTreeMap<String, Value>,
+        fill: impl Fn(Value) -> Value,
+        dir: &Path,
+    ) -> Result<Self, String> {
+        let mut words = Vec::new();
+        for (name, value) in &given {
+            if RESERVED.contains(&name.as_str()) {
+                return Err(format!("{name}: the run decides this; `nodes` and `apply` name its agents and manifests"));
+            }
+            let value = fill(value.clone());
+            for value in value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice) {
+                words.extend(match value {
+                    Value::Null | Value::Bool(false) => None,
+                    Value::Bool(true) => Some(format!("--{name}")),
+                    Value::String(file) if name == "images" => Some(format!("--{name}={}", dir.join(file).display())),
+                    Value::String(text) => Some(format!("--{name}={text}")),
+                    other => Some(format!("--{name}={other}")),
+                });
+            }
+        }
+        let others = given.into_keys().filter(|name| !["servers", "nodes"].contains(&name.as_str())).collect();
+        Ok(Self { others, ..Self::try_parse_from(words).map_err(|error| reason(&error))? })
+    }
+
+    /// Its servers and nodes.
+    pub(super) fn size(&self) -> (Option<u64>, Option<u64>) {
+        (self.up.options(Path::new("")).servers, self.nodes)
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct OwnCluster {
@@ -31,12 +84,8 @@ impl OwnCluster {
     pub(super) async fn start(&self, scenario: &Scenario) -> Result<(), CliError> {
         let (servers, agents) = (scenario.servers, scenario.nodes);
         print::note(format!("starting a cluster for this run, with {servers} servers and {agents} nodes"));
-        let options = UpOptions {
-            data_dir: self.dir.clone(),
-            servers: Some(servers),
-            agents: Some(agents),
-            ..UpOptions::default()
-        };
+        let given = scenario.own_cluster.as_ref().expect("invariant: only such a scenario gets a cluster");
+        let options = UpOptions { servers: Some(servers), agents: Some(agents), ..given.up.options(&self.dir) };
         let status = local_cluster::up_detached(options, |_| (), up::READY_MS_MAX).await?;
         status.network_note.iter().for_each(print::note);
         up::create_classes(&Client::new(&ClusterAddress::Directory(self.dir.clone()))).await.map(drop)

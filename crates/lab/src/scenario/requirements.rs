@@ -43,7 +43,7 @@ async fn take_inventory(client: &Client, status: &Status, scenario: &Scenario) -
     let processes = status.processes.iter().map(|process| process.name).collect();
     let mut inventory = Inventory { processes, ..Inventory::default() };
     let mut wanted = BTreeSet::new();
-    let steps = scenario.steps.iter().filter(|step| !step.may_fail);
+    let steps = scenario.setup.iter().chain(&scenario.steps).filter(|step| !step.may_fail);
     let steps = steps.flat_map(|step| step.when.iter().map(|asked| &asked.command).chain([&step.command]));
     let expected =
         scenario.expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).map(|asked| &asked.command);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -18,7 +18,7 @@ use cli::output::{duration, print};
 use cli::past::kept;
 use cli::past::logs::{newest_state, read_logs};
 use cli::past::source::Source;
-use cli::past::trace::Trace;
+use cli::past::trace::{Facts, Trace};
 use cli::terminal;
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
@@ -28,12 +28,14 @@ use local_cluster::{Control, Layout};
 use sim::recording::{Judged, judge_except};
 use tokio::time::Instant;
 
+use super::container_logs::Collector;
+use super::containers::Containers;
 use super::expectation::{Expectation, Mode};
 use super::load::Clients;
 use super::own_cluster::OwnCluster;
 use super::requirements::check_requirements;
 use super::steps::{Before, Steps};
-use super::{Parameters, Scenario, WARM_UP_MS, manifests, open_source};
+use super::{Parameters, Scenario, WARM_UP_MS, manifests, needs, open_source};
 use crate::report::{self, Checked};
 
 /// How long a condition of the steady state or of the end is waited for, unless it has a timeout.
@@ -84,7 +86,15 @@ pub(super) async fn run_source(
     options: Options<'_>,
 ) -> Result<(), CliError> {
     let scenario = Scenario::parse(source, "", &BTreeMap::new()).map_err(|error| source.refusal(error))?;
-    let (is_own, times) = (scenario.has_own_cluster && !options.is_named, options.times.unwrap_or(scenario.times));
+    let (is_own, times) =
+        (scenario.own_cluster.is_some() && !options.is_named, options.times.unwrap_or(scenario.times));
+    needs::check(&scenario).map_err(|error| source.refusal(error))?;
+    if let Some(own) = scenario.own_cluster.as_ref().filter(|own| !is_own && !own.others.is_empty()) {
+        print::note(format!(
+            "warning: cluster: {} has no effect on a cluster that runs already",
+            own.others.join(", ")
+        ));
+    }
     let mut applied = if is_own { manifests::of_sets(source, &scenario)? } else { Vec::new() };
     applied.extend(manifests::read(source, &scenario)?);
     let first_seed = options.seed.or(scenario.seed).map_or_else(draw_seed, Ok)?;
@@ -147,28 +157,26 @@ impl Experiment<'_> {
             own.start(plan).await?;
         }
         let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
-        let (before, picked) = unless_interrupted(interrupt, self.prepare(&client, plan)).await?;
-        let parse = || {
-            Scenario::parse(self.source, &self.dir.display().to_string(), &picked)
-                .map_err(|error| self.source.refusal(error))
-        };
-        let scenario = parse()?;
-        let known = tokio::task::block_in_place(|| newest_state(&self.dir))?;
-        let (prepared_ms, mut clients) = (duration::now_ms(), Clients::default());
+        let containers = Arc::new(Containers::of(&self.dir)?);
+        let collector = Collector::start(Arc::clone(&containers), duration::now_ms());
         let mut steps = Steps {
             client: client.clone(),
             dir: self.dir.clone(),
-            name: self.source.name(),
+            source: self.source.clone(),
             seed: self.seed,
             began: Instant::now(),
             done: Arc::default(),
         };
+        let (before, picked) = unless_interrupted(interrupt, self.prepare(&steps, &containers, plan)).await?;
+        let (scenario, setup) = (self.parse(&picked)?, steps.take_done());
+        let known = tokio::task::block_in_place(|| newest_state(&self.dir))?;
+        let (prepared_ms, mut clients) = (duration::now_ms(), Clients::default());
         let mut began_ms = prepared_ms;
         let outcome = unless_interrupted(interrupt, async {
-            let steady = self.begin(&client, &scenario, &mut clients).await?;
+            let steady = self.begin(&client, &containers, &scenario, &mut clients).await?;
             (steps.began, began_ms) = (Instant::now(), duration::now_ms());
             local_cluster::record::note(&self.layout()?, &Observation::RunBegan { at_ms: began_ms });
-            let done = if steady.is_ok() { steps.run(parse()?.steps).await } else { steady };
+            let done = if steady.is_ok() { steps.run(self.parse(&picked)?.steps).await } else { steady };
             if done.is_ok() {
                 before.wait_for_ends(&self.dir).await?;
             }
@@ -180,8 +188,12 @@ impl Experiment<'_> {
             Ok(Ok(())) => unless_interrupted(interrupt, rest(&client, &scenario)).await.map(Ok),
             outcome => outcome,
         };
-        let (changes, load_failure) = clients.stop().await;
-        let ended_ms = duration::now_ms();
+        let outcome = match outcome {
+            Ok(done) => unless_interrupted(interrupt, async { Ok(done.and(clients.read_last().await)) }).await,
+            Err(error) => Err(error),
+        };
+        let (changes, histories, load_failure) = clients.stop().await;
+        let (ended_ms, container_logs) = (duration::now_ms(), collector.finish().await?);
         let logs = tokio::task::block_in_place(|| read_logs(&self.dir, Some(&known)));
         if self.own.is_none() {
             clients
@@ -192,7 +204,7 @@ impl Experiment<'_> {
         let (failure, logs) = (outcome?.err().or(load_failure), logs?);
         let mut trace = Trace::of_cluster(&self.dir, &logs)?.since(prepared_ms);
         (trace.facts.began_ms, trace.facts.ended_ms, trace.facts.changes) = (began_ms, ended_ms, changes);
-        trace.facts.steps = std::mem::take(&mut *steps.done.lock().unwrap_or_else(PoisonError::into_inner));
+        trace.facts = Facts { steps: steps.take_done(), setup, histories, container_logs, ..trace.facts };
         let checked = judge_except(&logs, &Expectation::excused(&scenario.expectations))
             .map(|judged| verdict(&judged, known.revision));
         let run = kept::Run {
@@ -211,13 +223,23 @@ impl Experiment<'_> {
         Ok(self.conclude(&run, &scenario, &checked, failure))
     }
 
+    fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
+        Scenario::parse(self.source, &self.dir.display().to_string(), picked)
+            .map_err(|error| self.source.refusal(error))
+    }
+
     fn layout(&self) -> Result<Layout, CliError> {
         Ok(Layout::open(&self.dir).map_err(anyhow::Error::from)?)
     }
 
-    /// Checks the names in the scenario, applies its manifests, and resolves its `pick`.
-    async fn prepare(&self, client: &Client, plan: &Scenario) -> Result<(Before, BTreeMap<String, String>), CliError> {
-        let status = Control::connect(&self.dir).await?.status().await?;
+    /// Checks the names in the scenario, applies its manifests, carries out its `setup`, and resolves its `pick`.
+    async fn prepare(
+        &self,
+        steps: &Steps,
+        containers: &Containers,
+        plan: &Scenario,
+    ) -> Result<(Before, BTreeMap<String, String>), CliError> {
+        let (client, status) = (&steps.client, Control::connect(&self.dir).await?.status().await?);
         check_requirements(client, &status, plan, self.applied).await.map_err(|error| self.in_file(error))?;
         for fault in &status.faults {
             print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
@@ -226,9 +248,14 @@ impl Experiment<'_> {
             wait_ready(client, &namespace, &name, SETS_READY_MS_MAX).await?;
         }
         wait_for_deployments(client, self.applied, SETS_READY_MS_MAX).await?;
-        let selectors: Vec<_> = plan.picks.iter().map(|(_, selector)| selector.clone()).collect();
-        let mut sight = sight::look(client, &status, &selectors, self.seed).await?;
-        let picked = plan.pick(&mut sight).map_err(|error| self.source.refusal(error))?;
+        steps.run(self.parse(&BTreeMap::new())?.setup).await.map_err(|error| self.in_file(error))?;
+        let mut sight = sight::look(client, &status, &plan.picks.selectors(), self.seed).await?;
+        let mut picked = plan.picks.resolve(&mut sight).map_err(|error| self.source.refusal(error))?;
+        for (name, pick) in &plan.picks.pods {
+            let refusal = |error: CliError| CliError { message: format!("pick: {name}: {}", error.message), ..error };
+            let pod = pick.resolve(client, containers, self.seed).await;
+            picked.insert(name.clone(), pod.map_err(|error| self.in_file(refusal(error)))?);
+        }
         picked.iter().for_each(|(name, value)| print::note(format!("{name} is {value}")));
         Ok((Before { faults: status.faults.iter().map(|fault| fault.id).collect() }, picked))
     }
@@ -237,6 +264,7 @@ impl Experiment<'_> {
     async fn begin(
         &self,
         client: &Client,
+        containers: &Arc<Containers>,
         scenario: &Scenario,
         clients: &mut Clients,
     ) -> Result<Result<(), CliError>, CliError> {
@@ -246,7 +274,7 @@ impl Experiment<'_> {
             ))));
         }
         for load in &scenario.loads {
-            let started = clients.start(load, &self.dir, self.source, self.seed).await;
+            let started = clients.start(load, &self.dir, containers, self.source, self.seed).await;
             started.map_err(|error| self.source.refusal(format!("{}: {error}", load.place)))?;
         }
         // Otherwise the time of the last change could be that of the first step.

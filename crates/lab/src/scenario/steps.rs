@@ -5,21 +5,29 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use clap::CommandFactory as _;
 use cli::commands::fault::injection::Injection;
 use cli::commands::fault::{Injector, end_request};
 use cli::error::CliError;
 use cli::output::{duration, print};
+use cli::past::source::Source;
 use cli::past::trace::StepDone;
 use client::Client;
 use local_cluster::{Control, Fault};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::command::StepCommand;
 use super::explanation::Explained;
+use super::step::SETUP;
 use super::{Place, Step};
 
 /// A step that begins so much later than planned says when it was planned.
 const LATE_MS: u64 = 1_000;
+/// Of the output of a step, so many of the last bytes are kept.
+const OUTPUT_BYTES_MAX: usize = 32 * 1024;
+/// The pause before a step is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The shortest pause between two looks at the faults that end by themselves.
 const FAULTS_PAUSE_MS: u64 = 20;
 
@@ -28,14 +36,18 @@ const FAULTS_PAUSE_MS: u64 = 20;
 pub(super) struct Steps {
     pub(super) client: Client,
     pub(super) dir: PathBuf,
-    /// The name of the scenario, for the list of faults.
-    pub(super) name: String,
+    pub(super) source: Source,
     pub(super) seed: u64,
     pub(super) began: Instant,
     pub(super) done: Arc<Mutex<Vec<StepDone>>>,
 }
 
 impl Steps {
+    /// The steps that have been carried out since the last call.
+    pub(super) fn take_done(&self) -> Vec<StepDone> {
+        std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Runs each step when it is due. Ends with the first that fails, unless it may fail.
     pub(super) async fn run(&self, steps: Vec<Step>) -> Result<(), CliError> {
         let mut repetitions = JoinSet::new();
@@ -59,7 +71,7 @@ impl Steps {
     async fn wait_for_conditions(&self, step: &Step, until: Instant) -> Result<bool, CliError> {
         for asked in &step.when {
             if let Err(error) = asked.wait(&self.client, until).await {
-                self.note(step.place, duration::now_ms(), Vec::new(), Some(&error));
+                self.note(step.place, duration::now_ms(), Vec::new(), String::new(), Some(&error));
                 return self
                     .fail(step.place, step.may_fail, error, Some(Explained::of(&asked.command)))
                     .await
@@ -73,9 +85,11 @@ impl Steps {
         let (place, may_fail, text) = (step.place, step.may_fail, step.text());
         let late =
             step.at_ms.filter(|at_ms| step.when.is_empty() && at_ms.saturating_add(LATE_MS) <= self.elapsed_ms());
-        self.announce(
-            &late.map_or(text.clone(), |at_ms| format!("{text} (planned for +{})", duration::format_ms(at_ms))),
-        );
+        match late {
+            _ if place.field == SETUP => print::note(format!("setup: {text}")),
+            Some(at_ms) => self.announce(&format!("{text} (planned for +{})", duration::format_ms(at_ms))),
+            None => self.announce(&text),
+        }
         let explained = Explained::of(&step.command);
         let outcome = if let Some(injection) = step.command.injection() {
             let namespace = step.command.globals.namespace().to_owned();
@@ -94,13 +108,7 @@ impl Steps {
             });
             outcome
         } else {
-            let at_ms = duration::now_ms();
-            let outcome = Box::pin(step.command.run(&step.words)).await.and_then(|code| match code {
-                0 => Ok(()),
-                code => Err(CliError::refused(format!("the command ended with exit code {code}"))),
-            });
-            self.note(place, at_ms, Vec::new(), outcome.as_ref().err());
-            outcome
+            self.run_command(step).await
         };
         match outcome {
             Ok(()) => Ok(()),
@@ -108,12 +116,37 @@ impl Steps {
         }
     }
 
+    /// Carries out a step that is no fault, as often as it may be tried. Only the output of the last try is shown.
+    async fn run_command(&self, step: Step) -> Result<(), CliError> {
+        let (at_ms, began, mut command) = (duration::now_ms(), Instant::now(), step.command);
+        loop {
+            let running = Box::pin(command.run(&step.words, (&self.dir, self.source.dir())));
+            let (code, output) = print::recording(running, OUTPUT_BYTES_MAX, step.retry_ms.is_none()).await;
+            let output = String::from_utf8_lossy(&output).into_owned();
+            let outcome = code.and_then(|code| match (code, &step.prints) {
+                (1.., _) => Err(CliError::refused(format!("the command ended with exit code {code}"))),
+                (0, Some(text)) if !output.contains(text) => {
+                    Err(CliError::refused(format!("the command did not print {text:?}")))
+                }
+                (0, _) => Ok(()),
+            });
+            if outcome.is_ok() || Duration::from_millis(step.retry_ms.unwrap_or(0)) <= began.elapsed() {
+                step.retry_ms.iter().for_each(|_| print::data(output.as_bytes()));
+                self.note(step.place, at_ms, Vec::new(), output, outcome.as_ref().err());
+                return outcome;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+            let again = StepCommand::of(&step.words, &self.dir.display().to_string(), &mut StepCommand::command());
+            command = again.map_err(CliError::refused)?;
+        }
+    }
+
     async fn inject(&self, injection: &Injection, namespace: &str, place: Place, round: u32) -> Result<(), CliError> {
-        let (by, at_ms) = (format!("{}, line {}", self.name, place.line), duration::now_ms());
+        let (by, at_ms) = (format!("{}, line {}", self.source.name(), place.line), duration::now_ms());
         let injector = Injector { dir: &self.dir, namespace, by: &by };
         let outcome = injector.inject(injection, Step::seed(place.index, round, self.seed)).await;
         let resolved = outcome.as_ref().map(|injected| injected.resolved.clone()).unwrap_or_default();
-        self.note(place, at_ms, resolved, outcome.as_ref().err());
+        self.note(place, at_ms, resolved, String::new(), outcome.as_ref().err());
         outcome.map(|injected| injected.print())
     }
 
@@ -142,9 +175,9 @@ impl Steps {
         print::note(format!("+{} {text}", duration::format_ms(self.elapsed_ms())));
     }
 
-    fn note(&self, place: Place, at_ms: u64, resolved: Vec<String>, error: Option<&CliError>) {
+    fn note(&self, place: Place, at_ms: u64, resolved: Vec<String>, output: String, error: Option<&CliError>) {
         let (took_ms, error) = (duration::now_ms().saturating_sub(at_ms), error.map(ToString::to_string));
-        let done = StepDone { index: place.index, at_ms, took_ms, resolved, error };
+        let done = StepDone { index: place.index, at_ms, took_ms, resolved, error, output };
         self.done.lock().unwrap_or_else(PoisonError::into_inner).push(done);
     }
 

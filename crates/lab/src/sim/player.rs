@@ -103,10 +103,10 @@ struct Player {
 
 impl Player {
     fn play(&mut self, script: &Script) -> Result<(), Failed> {
-        let selectors: Vec<Selector> = self.plan.scenario.picks.iter().map(|(_, selector)| selector.clone()).collect();
+        let selectors = self.plan.scenario.picks.selectors();
         if !selectors.is_empty() {
             let mut sight = self.look(&selectors, self.stage.scenario.setup.seed)?;
-            self.picked = self.plan.scenario.pick(&mut sight).map_err(Failed::Step)?;
+            self.picked = self.plan.scenario.picks.resolve(&mut sight).map_err(Failed::Step)?;
             self.plan = Arc::new(Plan::new(&script.source, &self.picked).map_err(Failed::Step)?);
         }
         let plan = Arc::clone(&self.plan);
@@ -200,6 +200,7 @@ impl Player {
             took_ms: now_ms - at_ms,
             resolved,
             error: error.clone(),
+            output: String::new(),
         });
         error
             .filter(|_| !step.may_fail)

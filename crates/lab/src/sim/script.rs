@@ -77,6 +77,9 @@ impl Script {
                 ));
             }
         }
+        for option in file.own_cluster.iter().flat_map(|own| &own.others) {
+            print::note(format!("warning: cluster: {option} has no effect in the simulator"));
+        }
         let manifests = scenario::manifests::read(&source, file)?;
         let objects = objects(file, &manifests).map_err(|reason| source.refusal(reason))?;
         let servers = (1..=file.servers).map(ProcessName::Server);
@@ -100,8 +103,18 @@ impl Script {
 impl Plan {
     pub(super) fn new(source: &Source, picked: &BTreeMap<String, String>) -> Result<Self, String> {
         let scenario = Scenario::parse(source, "simulated", picked)?;
-        if let Some(load) = scenario.loads.iter().find(|load| load.program.is_some()) {
-            return Err(format!("{}: run: the simulator has no programs", load.place));
+        if let Some(load) = scenario.loads.iter().find(|load| !load.is_built_in()) {
+            let field = if load.model.is_some() { "model" } else { "run" };
+            return Err(format!("{}: {field}: the simulator has no programs", load.place));
+        }
+        if let Some((name, _)) = scenario.picks.pods.first() {
+            return Err(format!("pick: {name}: the simulator cannot pick pods"));
+        }
+        if let Some(step) = scenario.setup.first() {
+            return Err(format!("{}: the simulator has no setup", step.place));
+        }
+        if let Some(step) = scenario.steps.iter().find(|step| step.prints.is_some() || step.retry_ms.is_some()) {
+            return Err(format!("{}: the simulator has no `prints` and no `retry`", step.place));
         }
         if TIME_MS_MAX < scenario.rest_ms {
             return Err("rest: the simulator runs for 24 hours at most".to_owned());

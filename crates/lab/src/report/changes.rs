@@ -1,0 +1,79 @@
+//! The changes and operations of all clients, each with its outcome.
+
+use cli::past::trace::{self, LoadHistory, Trace};
+use history::{History, Kind, Operation};
+use serde::Serialize;
+
+use super::relative;
+use crate::scenario::evaluation::Finding;
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Change {
+    pub(super) load: String,
+    client: u32,
+    /// The client, for people.
+    pub(super) name: String,
+    pub(super) at_ms: i64,
+    pub(super) took_ms: u64,
+    is_done: bool,
+    pub(super) outcome: Outcome,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Outcome {
+    Ok,
+    Failed,
+    Unknown,
+    /// It was acknowledged, and the verdict names it: a lost write, or an operation that no order explains.
+    Wrong,
+}
+
+/// In the order of their beginnings.
+pub(super) fn of(trace: &Trace, findings: &[Finding]) -> Vec<Change> {
+    let facts = &trace.facts;
+    let change = |change: &trace::Change| Change {
+        load: change.load.clone(),
+        client: change.client,
+        name: format!("client {}", change.client),
+        at_ms: relative(trace, change.at_ms),
+        took_ms: change.took_ms,
+        is_done: change.is_done,
+        outcome: if change.is_done { Outcome::Ok } else { Outcome::Failed },
+    };
+    let has_history = |load: &str| facts.histories.iter().any(|history| history.load == load);
+    let mut changes: Vec<Change> = facts.changes.iter().filter(|one| !has_history(&one.load)).map(change).collect();
+    for recorded in &facts.histories {
+        let judged = findings.iter().filter_map(|one| one.history.as_ref()).find(|one| one.load == recorded.load);
+        // The verdict says so if it cannot be read.
+        if let (Some(judged), Ok(history)) = (judged, History::of(recorded.model, &recorded.entries)) {
+            changes.extend(operations(trace, recorded, &history, &judged.verdict.blamed));
+        }
+    }
+    changes.sort_by_key(|change| change.at_ms);
+    changes
+}
+
+fn operations(trace: &Trace, recorded: &LoadHistory, history: &History, blamed: &[usize]) -> Vec<Change> {
+    const NS_PER_MS: u64 = 1_000_000;
+    let mut numbers = std::collections::BTreeMap::new();
+    let change = |operation: &Operation| {
+        let (name, (began_ns, line), next) = (history.client(operation), operation.began, numbers.len() as u32);
+        Change {
+            load: recorded.load.clone(),
+            client: *numbers.entry(name.clone()).or_insert(next),
+            name,
+            at_ms: relative(trace, recorded.began_ms + began_ns / NS_PER_MS),
+            took_ms: operation.ended.map_or(0, |(ended_ns, _)| (ended_ns - began_ns) / NS_PER_MS),
+            is_done: operation.outcome == Kind::Ok,
+            outcome: match operation.outcome {
+                Kind::Ok if blamed.binary_search(&line).is_ok() => Outcome::Wrong,
+                Kind::Ok => Outcome::Ok,
+                Kind::Fail => Outcome::Failed,
+                Kind::Info | Kind::Invoke => Outcome::Unknown,
+            },
+        }
+    };
+    history.operations.iter().map(change).collect()
+}

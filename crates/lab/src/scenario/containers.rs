@@ -1,0 +1,174 @@
+//! The containers of a local cluster, and commands in them. Neither needs a server or an agent, so no fault is in the way.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anyhow::Context as _;
+use container_runtime::container_dir::ShimFile;
+use container_runtime::exec_session::{self, ExecProcess, ExecSpec, ExecStreams};
+use container_runtime::runtime::ContainerRuntime;
+use container_runtime::streams::Source;
+use instruments::{FACTS, Observation};
+use local_cluster::{ClusterFile, Layout};
+
+use super::enter;
+
+/// A command that prints more has failed.
+pub(super) const OUTPUT_BYTES_MAX: usize = 16 << 20;
+/// Of the errors that a command prints, so many of the last bytes are kept.
+const ERRORS_BYTES_MAX: usize = 500;
+
+/// Finds the containers that the agents have started.
+#[derive(Debug)]
+pub(super) struct Containers {
+    records: PathBuf,
+    way_in: Arc<WayIn>,
+    /// The directories that have been looked at, and the containers in them.
+    known: Mutex<(BTreeSet<(PathBuf, u64)>, Vec<Container>)>,
+}
+
+#[derive(Debug)]
+struct WayIn {
+    runtime: ContainerRuntime,
+    /// Empty if pods have no networks of their own.
+    network: PathBuf,
+}
+
+/// One run of a container.
+#[derive(Clone, Debug)]
+pub(super) struct Container {
+    /// `NAMESPACE/NAME`.
+    pub(super) pod: String,
+    pub(super) uid: u64,
+    pub(super) name: String,
+    pub(super) node: String,
+    pub(super) since_ms: u64,
+    pub(super) dir: PathBuf,
+    processes: ShimFile,
+    way_in: Arc<WayIn>,
+}
+
+/// A command in a container. It is killed when this is dropped.
+#[derive(Debug)]
+pub(super) struct Running(Option<ExecProcess>);
+
+/// What a command has left.
+#[derive(Debug)]
+pub(super) struct Output {
+    pub(super) code: i32,
+    pub(super) printed: String,
+    pub(super) errors: String,
+}
+
+impl Containers {
+    pub(super) fn of(dir: &Path) -> anyhow::Result<Self> {
+        let layout = Layout::open(dir)?;
+        let has_networks = ClusterFile::read(&layout)?.is_some_and(|file| file.pod_networks.is_some());
+        let network = if has_networks { layout.network() } else { PathBuf::new() };
+        let way_in = WayIn { runtime: ContainerRuntime::new(std::env::current_exe()?)?, network };
+        Ok(Self { records: layout.records(), way_in: Arc::new(way_in), known: Mutex::default() })
+    }
+
+    /// All whose files were there at one of these calls, in the order in which they were found.
+    pub(super) fn all(&self) -> anyhow::Result<Vec<Container>> {
+        let observations = instruments::read_all(&self.records, FACTS);
+        let (seen, all) = &mut *self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        for observation in observations.with_context(|| format!("reading {}", self.records.display()))? {
+            if let Observation::Started { at_ms, node, pod, uid, container, dir } = observation
+                && seen.insert((dir.clone(), at_ms))
+                && let Some(processes) = ShimFile::read(&dir).with_context(|| format!("reading {}", dir.display()))?
+            {
+                let way_in = Arc::clone(&self.way_in);
+                all.push(Container { pod, uid, name: container, node, since_ms: at_ms, dir, processes, way_in });
+            }
+        }
+        Ok(all.clone())
+    }
+}
+
+impl Container {
+    pub(super) fn is_alive(&self) -> bool {
+        self.processes.container.is_alive()
+    }
+
+    /// Whether its log is complete.
+    pub(super) fn is_over(&self) -> bool {
+        !self.processes.shim.is_alive()
+    }
+
+    /// After an error, the command has certainly not run.
+    pub(super) async fn start(&self, argv: Vec<String>, has_stdin: bool) -> anyhow::Result<(Running, ExecStreams)> {
+        anyhow::ensure!(self.is_alive(), "the container has ended");
+        let spec = ExecSpec { argv, has_stdin, has_terminal: false, terminal_size: None };
+        let network = format!("/proc/{}/ns/net", self.processes.shim.pid);
+        let verb: [OsString; 3] = [enter::VERB.into(), self.way_in.network.clone().into(), network.into()];
+        let started =
+            exec_session::start_through(&self.way_in.runtime, &verb, &self.dir, self.processes.container, &spec).await;
+        Ok(started.map(|(process, streams)| (Running(Some(process)), streams))?)
+    }
+
+    /// Starts a command line of the container's shell.
+    pub(super) async fn start_shell(&self, line: String) -> anyhow::Result<(Running, ExecStreams)> {
+        self.start(vec!["sh".to_owned(), "-c".to_owned(), line], false).await
+    }
+}
+
+impl Running {
+    pub(super) async fn wait(&mut self) -> io::Result<i32> {
+        self.0.as_mut().expect("invariant: only `drop` takes it").wait().await
+    }
+
+    /// Waits for its end, and for that of its output.
+    pub(super) async fn output(mut self, streams: ExecStreams) -> io::Result<Output> {
+        let (mut printed, mut errors) = (Vec::new(), Vec::new());
+        let printing = async {
+            while read_more(&streams.stdout, &mut printed).await? {}
+            Ok(())
+        };
+        let (code, (), ()) =
+            tokio::try_join!(self.wait(), printing, read_errors(streams.stderr.as_ref(), &mut errors))?;
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+        Ok(Output { code, printed: text(&printed), errors: text(&errors) })
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // Its end is waited for, and a process that waits for a disk ends only when the disk answers.
+        let process = self.0.take();
+        tokio::task::spawn_blocking(move || drop(process));
+    }
+}
+
+/// Appends what arrives next. Returns false at the end of the stream.
+pub(super) async fn read_more(source: &Source, bytes: &mut Vec<u8>) -> io::Result<bool> {
+    let mut buffer = vec![0; 8 * 1024];
+    let count = source.read(&mut buffer).await?;
+    bytes.extend(&buffer[..count]);
+    if OUTPUT_BYTES_MAX < bytes.len() {
+        return Err(io::Error::other(format!("the output has more than {} MiB", OUTPUT_BYTES_MAX >> 20)));
+    }
+    Ok(count != 0)
+}
+
+/// Reads a stream to its end, and keeps its last bytes.
+pub(super) async fn read_errors(source: Option<&Source>, last: &mut Vec<u8>) -> io::Result<()> {
+    while let Some(source) = source
+        && read_more(source, last).await?
+    {
+        last.drain(..last.len().saturating_sub(ERRORS_BYTES_MAX));
+    }
+    Ok(())
+}
+
+impl Output {
+    /// The exit code, with the command's own words.
+    pub(super) fn reason(&self) -> String {
+        let said = if self.errors.is_empty() { &self.printed } else { &self.errors };
+        let said: String = said.chars().take(ERRORS_BYTES_MAX).collect();
+        if said.is_empty() { format!("exit code {}", self.code) } else { format!("exit code {}: {said}", self.code) }
+    }
+}

@@ -1,0 +1,214 @@
+//! Carries out an operation in a container: by a command, or by a lasting program.
+
+use std::io;
+use std::time::Duration;
+
+use container_runtime::exec_session::ExecStreams;
+use history::{Function, Kind, Model};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::recorder::{Answer, Request};
+use super::{ModelLoad, Way};
+use crate::scenario::containers::{Container, Output, Running, read_errors, read_more};
+
+/// How much of an answer that cannot be understood is quoted.
+const QUOTED_CHARS_MAX: usize = 200;
+
+/// The way of one client into its container.
+#[derive(Debug)]
+pub(super) struct Adapter<'a> {
+    load: &'a ModelLoad,
+    container: &'a Container,
+    timeout: Duration,
+    /// It is kept only while it answers: a late answer would be taken for that of the next operation.
+    program: Option<Program>,
+}
+
+#[derive(Debug)]
+struct Program {
+    process: Running,
+    streams: ExecStreams,
+    /// What it has printed after its last answer.
+    printed: Vec<u8>,
+    errors: Vec<u8>,
+}
+
+/// A line of a lasting program.
+#[derive(Debug, Deserialize)]
+struct Reply {
+    #[serde(rename = "type")]
+    kind: Kind,
+    #[serde(default)]
+    value: Value,
+    #[serde(default)]
+    error: Value,
+}
+
+impl<'a> Adapter<'a> {
+    pub(super) const fn new(load: &'a ModelLoad, container: &'a Container, timeout: Duration) -> Self {
+        Self { load, container, timeout, program: None }
+    }
+
+    pub(super) async fn perform(&mut self, request: &Request) -> Answer {
+        let (load, timeout) = (self.load, self.timeout);
+        let performing = async {
+            match &load.way {
+                Way::Commands { lines, fails_with } => self.run(&lines[&request.function], fails_with, request).await,
+                Way::Program(words) => self.ask(words, request).await,
+            }
+        };
+        match tokio::time::timeout(timeout, performing).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(error)) => Answer::Unknown(error.to_string()),
+            Err(_) => Answer::Unknown(format!("no answer within {} ms", timeout.as_millis())),
+        }
+    }
+
+    async fn run(&self, line: &str, fails_with: &[u8], request: &Request) -> io::Result<Answer> {
+        let (old, value) = request.value.as_array().map_or((&Value::Null, &request.value), |pair| (&pair[0], &pair[1]));
+        // All of them are numbers, so they need no quotes.
+        let variables = [("KEY", &request.key), ("OLD", old), ("VALUE", value)].into_iter();
+        let exports = variables.filter_map(|(name, value)| Some(format!("export {name}={}; ", value.as_u64()?)));
+        Ok(match self.container.start_shell(exports.chain([line.to_owned()]).collect()).await {
+            Ok((process, streams)) => of_output(self.load.model, &process.output(streams).await?, fails_with),
+            Err(error) => Answer::Failed(format!("{error:#}")),
+        })
+    }
+
+    async fn ask(&mut self, words: &[String], request: &Request) -> io::Result<Answer> {
+        let mut program = match self.program.take() {
+            Some(program) => program,
+            None => match self.container.start(words.to_vec(), true).await {
+                Ok((process, streams)) => Program { process, streams, printed: Vec::new(), errors: Vec::new() },
+                Err(error) => return Ok(Answer::Failed(format!("{error:#}"))),
+            },
+        };
+        let line = program.exchange(format!("{}\n", serde_json::to_string(request)?)).await?;
+        let answer = of_reply(self.load.model, request.function, &line).map_err(io::Error::other)?;
+        self.program = Some(program);
+        Ok(answer)
+    }
+}
+
+impl Program {
+    /// Writes a line, and returns the next line of the program.
+    async fn exchange(&mut self, line: String) -> io::Result<String> {
+        let Self { process, streams: ExecStreams { stdin, stdout, stderr, .. }, printed, errors } = self;
+        let talking = async {
+            stdin.as_mut().expect("invariant: it was started with one").write_all(line.as_bytes()).await?;
+            let mut searched = 0;
+            loop {
+                if let Some(at) = printed[searched..].iter().position(|byte| *byte == b'\n') {
+                    return Ok(printed.drain(..=searched + at).collect::<Vec<u8>>());
+                }
+                searched = printed.len();
+                if !read_more(stdout, printed).await? {
+                    return Err(io::Error::from(io::ErrorKind::BrokenPipe));
+                }
+            }
+        };
+        let listening = async {
+            read_errors(stderr.as_ref(), errors).await?;
+            std::future::pending().await
+        };
+        match tokio::select! { line = talking => line, failed = listening => failed } {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                let (code, ()) = tokio::try_join!(process.wait(), read_errors(stderr.as_ref(), errors))?;
+                let errors = String::from_utf8_lossy(errors).trim().to_owned();
+                let output = Output { code, printed: String::new(), errors };
+                Err(io::Error::other(format!("the program has ended with {}", output.reason())))
+            }
+            line => Ok(String::from_utf8_lossy(&line?).into_owned()),
+        }
+    }
+}
+
+/// A value that was read. Holdfast writes numbers, and many databases return them as text.
+fn of_text(text: &str) -> Value {
+    text.parse::<u64>().ok().filter(|number| number.to_string() == text).map_or_else(|| text.into(), Into::into)
+}
+
+fn of_output(model: Model, output: &Output, fails_with: &[u8]) -> Answer {
+    match (output.code, model) {
+        (0, Model::Set) => Answer::Done(output.printed.split_whitespace().map(of_text).collect()),
+        (0, Model::Register) if output.printed.is_empty() => Answer::Done(Value::Null),
+        (0, Model::Register) => Answer::Done(of_text(&output.printed)),
+        (code, _) if fails_with.iter().any(|certain| i32::from(*certain) == code) => Answer::Failed(output.reason()),
+        _ => Answer::Unknown(output.reason()),
+    }
+}
+
+fn of_reply(model: Model, function: Function, line: &str) -> Result<Answer, String> {
+    let wrong = |expected: &str| {
+        let quoted: String = line.trim().chars().take(QUOTED_CHARS_MAX).collect();
+        format!("the program has printed `{quoted}`: expected {expected}")
+    };
+    let reply = serde_json::from_str::<Reply>(line).ok().filter(|reply| reply.kind != Kind::Invoke);
+    let reply = reply.ok_or_else(|| wrong("a JSON object whose `type` is ok, fail or info"))?;
+    let reason = || match &reply.error {
+        Value::Null => "the program has given no reason".to_owned(),
+        error => {
+            error.as_str().map_or_else(|| error.to_string(), str::to_owned).chars().take(QUOTED_CHARS_MAX).collect()
+        }
+    };
+    let scalar = |value: &Value| match value {
+        Value::Array(_) | Value::Object(_) => Err(wrong("a number, a string or null as a value")),
+        Value::String(text) => Ok(of_text(text)),
+        other => Ok(other.clone()),
+    };
+    Ok(match (reply.kind, function, model) {
+        (Kind::Ok, Function::Read, Model::Set) => {
+            let values = reply.value.as_array().ok_or_else(|| wrong("a list as `value`"))?;
+            Answer::Done(values.iter().map(scalar).collect::<Result<_, _>>()?)
+        }
+        (Kind::Ok, Function::Read, Model::Register) => Answer::Done(scalar(&reply.value)?),
+        (Kind::Ok, ..) => Answer::Done(Value::Null),
+        (Kind::Fail, ..) => Answer::Failed(reason()),
+        (Kind::Info | Kind::Invoke, ..) => Answer::Unknown(reason()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_named_exit_code_is_a_certain_failure() {
+        for (model, code, printed, expected) in [
+            (Model::Set, 0, "1\n2 007 ERR", Answer::Done(json!([1, 2, "007", "ERR"]))),
+            (Model::Set, 0, "", Answer::Done(json!([]))),
+            (Model::Register, 0, "", Answer::Done(Value::Null)),
+            (Model::Register, 0, "7", Answer::Done(json!(7))),
+            (Model::Register, 3, "", Answer::Failed("exit code 3".into())),
+            (Model::Register, 1, "no leader", Answer::Unknown("exit code 1: no leader".into())),
+            (Model::Set, 137, "1", Answer::Unknown("exit code 137: 1".into())),
+        ] {
+            assert_eq!(
+                of_output(model, &Output { code, printed: printed.into(), errors: String::new() }, &[3]),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn a_line_that_is_not_understood_is_no_answer() {
+        for (model, line, expected) in [
+            (Model::Set, r#"{"type": "ok", "value": ["1", 2]}"#, Ok(Answer::Done(json!([1, 2])))),
+            (Model::Register, r#"{"type": "ok"}"#, Ok(Answer::Done(Value::Null))),
+            (Model::Register, r#"{"type": "fail", "error": "full"}"#, Ok(Answer::Failed("full".into()))),
+            (Model::Register, r#"{"type": "info", "error": 7}"#, Ok(Answer::Unknown("7".into()))),
+            (Model::Set, r#"{"type": "ok"}"#, Err("a list as `value`")),
+            (Model::Register, r#"{"type": "ok", "value": [1]}"#, Err("a number, a string or null as a value")),
+            (Model::Register, r#"{"type": "invoke"}"#, Err("ok, fail or info")),
+            (Model::Register, "connected", Err("ok, fail or info")),
+        ] {
+            match (of_reply(model, Function::Read, line), expected) {
+                (Err(error), Err(end)) => assert!(error.ends_with(end), "{error}"),
+                (found, expected) => assert_eq!(found.ok(), expected.ok(), "{line}"),
+            }
+        }
+    }
+}

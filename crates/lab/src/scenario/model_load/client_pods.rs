@@ -1,0 +1,46 @@
+//! The pods of a load that names an image: a DaemonSet whose containers wait for the commands of the clients.
+
+use cli::commands::apply::{Report, apply_all};
+use cli::error::CliError;
+use cli::manifests::Manifests;
+use client::Client;
+use client::dynamic::{self, ApiResource, DeleteOptions};
+use client::objects::ApplyOptions;
+use serde_json::json;
+
+use crate::scenario::pods::Pods;
+
+const LABEL: &str = "holdfast.dev/load";
+const NAMESPACE: &str = "default";
+
+pub(super) fn pods(load: &str) -> Pods {
+    Pods { namespace: NAMESPACE.to_owned(), selector: format!("{LABEL}={load}"), container: None }
+}
+
+fn name(load: &str) -> String {
+    format!("load-{load}")
+}
+
+pub(super) async fn create(client: &Client, load: &str, image: &str) -> Result<(), CliError> {
+    let (labels, idle) = (json!({LABEL: load}), "trap exit TERM; while :; do sleep 3600 & wait; done");
+    let pod = json!({
+        "terminationGracePeriodSeconds": 1,
+        "containers": [{"name": "client", "image": image, "command": ["sh", "-c", idle]}],
+    });
+    let set = json!({
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "metadata": {"name": name(load), "namespace": NAMESPACE},
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}},
+    });
+    let manifests = Manifests::of(std::iter::once(Ok(("image".to_owned(), set.to_string()))), None)?;
+    apply_all(client, &manifests.objects, &ApplyOptions::default(), Report::Nothing).await.map(drop)
+}
+
+pub(in crate::scenario) async fn remove(client: &Client, load: &str) -> Result<(), CliError> {
+    let kind = ApiResource::find(client, "daemonsets.apps").await?;
+    match dynamic::delete(client, &kind, NAMESPACE, &name(load), &DeleteOptions::default()).await {
+        Err(error) if !error.is_not_found() => Err(error.into()),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,185 @@
+//! Loads with a model: Holdfast chooses operations, a user's commands carry them out in pods, and their history is recorded.
+//!
+//! This file reads their fields. `clients.rs` keeps clients in the right containers, `recorder.rs` chooses and records their
+//! operations, and `adapter.rs` carries one out. `client_pods.rs` makes pods for a load that names an image.
+
+mod adapter;
+mod client_pods;
+mod clients;
+mod recorder;
+
+use std::collections::BTreeMap;
+
+use clap::Parser;
+use history::{Function, Model};
+
+pub(super) use self::client_pods::remove as remove_client_pods;
+pub(super) use self::clients::ModelClients;
+use super::file::Reader;
+use super::load::FileLoad;
+use super::pods::Pods;
+
+const KEYS_DEFAULT: u32 = 3;
+const KEYS_MAX: u32 = 100;
+
+/// What a load with a model has beside the fields of all loads.
+#[derive(Clone, Debug)]
+pub(crate) struct ModelLoad {
+    pub(crate) model: Model,
+    pods: Pods,
+    /// The image of pods that are made for the clients.
+    pub(super) image: Option<String>,
+    way: Way,
+    functions: Vec<Function>,
+    keys: u32,
+}
+
+/// How an operation is carried out.
+#[derive(Clone, Debug)]
+enum Way {
+    /// By a command line of the shell for each function. These exit codes mean that it has certainly not happened.
+    Commands { lines: BTreeMap<Function, String>, fails_with: Vec<u8> },
+    /// By a lasting program that answers lines of JSON.
+    Program(Vec<String>),
+}
+
+/// The value of `in`.
+#[derive(Debug, Parser)]
+#[command(disable_help_flag = true)]
+struct In {
+    #[arg(short = 'l', long, default_value = "")]
+    selector: String,
+    #[arg(short, long, default_value = "default")]
+    namespace: String,
+    #[arg(short, long)]
+    container: Option<String>,
+}
+
+impl ModelLoad {
+    /// `program` has the words of `run`.
+    pub(super) fn read(
+        given: &FileLoad,
+        program: Option<&Vec<String>>,
+        reader: &Reader<'_>,
+    ) -> Result<Option<Self>, String> {
+        let lines = [
+            (Function::Add, &given.add),
+            (Function::Read, &given.read),
+            (Function::Write, &given.write),
+            (Function::Cas, &given.cas),
+        ];
+        let lines: BTreeMap<_, _> =
+            lines.into_iter().filter_map(|(function, line)| Some((function, reader.fill(line.as_ref()?)))).collect();
+        let Some(model) = &given.model else {
+            let has_place = given.within.is_some() || given.image.is_some();
+            let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
+            if has_place || has_others || !lines.is_empty() {
+                return Err("`in`, `image`, `keys` and the fields for operations need `model`".to_owned());
+            }
+            return Ok(None);
+        };
+        let model: Model = reader.fill(model).parse().map_err(|error| format!("model: {error}"))?;
+        if given.at.is_some() {
+            return Err("at: a load with a model runs in pods, which `in` or `image` names".to_owned());
+        }
+        let (way, functions) = read_way(model, given, program, lines)?;
+        let keys = match (&given.keys, model) {
+            (Some(_), Model::Set) => return Err("keys: a set has none".to_owned()),
+            (Some(text), Model::Register) => reader.fill(text).parse().ok(),
+            (None, _) => Some(KEYS_DEFAULT),
+        };
+        let keys =
+            keys.filter(|keys| (1..=KEYS_MAX).contains(keys)).ok_or(format!("keys: expected 1 to {KEYS_MAX}"))?;
+        let pods = match (&given.within, &given.image) {
+            (Some(text), None) => read_pods(reader.words(text).map_err(|error| format!("in: {error}"))?)?,
+            (None, Some(_)) => client_pods::pods(&given.name),
+            _ => return Err("a load with a model needs one of `in` and `image`".to_owned()),
+        };
+        Ok(Some(Self {
+            model,
+            pods,
+            image: given.image.as_ref().map(|image| reader.fill(image)),
+            way,
+            functions,
+            keys,
+        }))
+    }
+}
+
+fn read_way(
+    model: Model,
+    given: &FileLoad,
+    program: Option<&Vec<String>>,
+    lines: BTreeMap<Function, String>,
+) -> Result<(Way, Vec<Function>), String> {
+    let (all, expected) = match model {
+        Model::Set => (&[Function::Add, Function::Read][..], "a set needs `add` and `read`"),
+        Model::Register => (
+            &[Function::Read, Function::Write, Function::Cas][..],
+            "a register needs `read` and `write`, and may have `cas`",
+        ),
+    };
+    let (way, functions): (_, Vec<Function>) = match (program, &given.operations) {
+        (Some(_), _) if !lines.is_empty() || given.fails_with.is_some() => {
+            return Err(
+                "run: the program carries out all operations, so it takes no commands and no `failsWith`".to_owned()
+            );
+        }
+        (Some(words), named) => (Way::Program(words.clone()), named.clone().unwrap_or_else(|| all.to_vec())),
+        (None, Some(_)) => return Err("`operations` needs `run`".to_owned()),
+        (None, None) => {
+            let fails_with = given.fails_with.clone().unwrap_or_default();
+            // Shells use the higher codes for signals, and for commands that they could not start.
+            if fails_with.iter().any(|code| !(1..126).contains(code)) {
+                return Err("failsWith: expected exit codes from 1 to 125".to_owned());
+            }
+            if lines.contains_key(&Function::Cas) && fails_with.is_empty() {
+                return Err("cas: it needs `failsWith`, with the exit code for a value that differs".to_owned());
+            }
+            let functions = lines.keys().copied().collect();
+            (Way::Commands { lines, fails_with }, functions)
+        }
+    };
+    if all[..2].iter().any(|one| !functions.contains(one)) || functions.iter().any(|one| !all.contains(one)) {
+        return Err(expected.to_owned());
+    }
+    Ok((way, functions))
+}
+
+fn read_pods(words: Vec<String>) -> Result<Pods, String> {
+    let is_of_pods = words.first().is_some_and(|kind| ["pods", "pod", "po"].contains(&kind.as_str()));
+    match In::try_parse_from(words) {
+        Ok(In { selector, namespace, container }) if is_of_pods => Ok(Pods { namespace, selector, container }),
+        _ => Err("in: expected `pods -l LABELS`, which may have `-n NAMESPACE` and `-c CONTAINER`".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::parse;
+
+    #[test]
+    fn a_load_that_cannot_be_judged_is_refused() {
+        for (fields, reason) in [
+            ("add: a", "need `model`"),
+            ("model: queue", "model: expected set or register"),
+            ("model: set, in: pods, add: a", "a set needs `add` and `read`"),
+            ("model: set, in: pods, add: a, read: r, write: w", "a set needs `add` and `read`"),
+            ("model: set, add: a, read: r", "one of `in` and `image`"),
+            ("model: set, in: pods, image: i, add: a, read: r", "one of `in` and `image`"),
+            ("model: set, in: nodes, add: a, read: r", "in: expected `pods -l"),
+            ("model: set, in: pods web-0, add: a, read: r", "in: expected `pods -l"),
+            ("model: set, in: pods, add: a, read: r, keys: 2", "a set has none"),
+            ("model: set, in: pods, add: a, read: r, at: n1", "at: a load with a model"),
+            ("model: set, in: pods, add: a, read: r, failsWith: [137]", "from 1 to 125"),
+            ("model: set, in: pods, run: p, read: r", "takes no commands"),
+            ("model: register, in: pods, read: r, write: w, cas: c", "it needs `failsWith`"),
+            ("model: register, in: pods, read: r, write: w, keys: 0", "keys: expected 1 to 100"),
+            ("model: register, in: pods, run: p, operations: [write]", "needs `read` and `write`"),
+            ("model: register, in: pods, read: r, write: w, operations: [read]", "`operations` needs `run`"),
+        ] {
+            let error = parse(&format!("{{steps: [], load: [{{name: a, {fields}}}]}}"), "data").unwrap_err();
+            assert!(error.starts_with("line 1: load[0]: ") && error.contains(reason), "{fields}: {error}");
+        }
+    }
+}

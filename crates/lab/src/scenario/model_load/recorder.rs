@@ -1,0 +1,194 @@
+//! Chooses the operations of a load, and writes them down with the times of one monotonic clock.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use cli::output::duration;
+use cli::past::trace::{Change, LoadHistory};
+use history::{Entry, Function, Kind, Model};
+use serde::Serialize;
+use serde_json::{Value, json};
+use sim::chance::{Chance, Stream};
+
+use super::ModelLoad;
+
+/// When a load has so many operations, its clients stop.
+pub(super) const OPERATIONS_MAX: usize = 1_000_000;
+/// How often each client reads the whole set.
+const SET_READ_EVERY: Duration = Duration::from_secs(1);
+/// When the reads of a set have brought so many values, only the last reads follow.
+const READ_VALUES_MAX: usize = 2_000_000;
+
+/// An operation as a lasting program gets it.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Request {
+    #[serde(rename = "f")]
+    pub(super) function: Function,
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(super) key: Value,
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(super) value: Value,
+}
+
+/// The outcome of an operation.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Answer {
+    /// With the value of a read.
+    Done(Value),
+    Failed(String),
+    Unknown(String),
+}
+
+/// One client, as the history knows it.
+#[derive(Debug)]
+pub(super) struct Caller {
+    name: String,
+    number: u32,
+    /// It changes after an unknown outcome, because that operation may never end.
+    process: u64,
+    read_at: Instant,
+}
+
+#[derive(Debug)]
+pub(super) struct Recorder {
+    load: String,
+    model: Model,
+    functions: Vec<Function>,
+    keys: u32,
+    began: Instant,
+    began_ms: u64,
+    chance: Chance,
+    entries: Vec<Entry>,
+    changes: Vec<Change>,
+    /// How many clients, processes and written values there have been.
+    callers: u32,
+    processes: u64,
+    values: u64,
+    read_values: usize,
+    /// The value that was last acknowledged for each key of a register.
+    latest: BTreeMap<String, u64>,
+}
+
+impl Recorder {
+    pub(super) fn new(load: &str, model: &ModelLoad, seed: u64) -> Self {
+        Self {
+            load: load.to_owned(),
+            model: model.model,
+            functions: model.functions.clone(),
+            keys: model.keys,
+            began: Instant::now(),
+            began_ms: duration::now_ms(),
+            chance: Chance::new(seed, Stream::Clients),
+            entries: Vec::new(),
+            changes: Vec::new(),
+            callers: 0,
+            processes: 0,
+            values: 0,
+            read_values: 0,
+            latest: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn add_caller(&mut self, name: String) -> Caller {
+        self.callers += 1;
+        Caller { name, number: self.callers - 1, process: self.next_process(), read_at: Instant::now() }
+    }
+
+    const fn next_process(&mut self) -> u64 {
+        self.processes += 1;
+        self.processes - 1
+    }
+
+    /// `None` if the history is full. Each value is written once, so that a read shows which write it has seen.
+    pub(super) fn choose(&mut self, caller: &mut Caller) -> Option<Request> {
+        if OPERATIONS_MAX <= self.changes.len() {
+            return None;
+        }
+        let (function, key) = match self.model {
+            Model::Set if SET_READ_EVERY <= caller.read_at.elapsed() && self.read_values < READ_VALUES_MAX => {
+                (Function::Read, Value::Null)
+            }
+            Model::Set => (Function::Add, Value::Null),
+            Model::Register => (*self.chance.pick(&self.functions)?, self.chance.between(1..=self.keys.into()).into()),
+        };
+        self.values += u64::from(function != Function::Read);
+        let (function, value) = match (function, self.latest.get(&key.to_string())) {
+            (Function::Read, _) => (function, Value::Null),
+            (Function::Cas, Some(old)) => (function, json!([old, self.values])),
+            (Function::Cas, None) => (Function::Write, json!(self.values)),
+            (Function::Add | Function::Write, _) => (function, json!(self.values)),
+        };
+        Some(Request { function, key, value })
+    }
+
+    /// The reads that see all the data.
+    pub(super) fn last_reads(&self) -> Vec<Request> {
+        let read = |key| Request { function: Function::Read, key, value: Value::Null };
+        match self.model {
+            Model::Set => vec![read(Value::Null)],
+            Model::Register => (1..=self.keys).map(|key| read(key.into())).collect(),
+        }
+    }
+
+    /// Returns the time of the beginning, for [`Self::end`].
+    pub(super) fn begin(&mut self, caller: &Caller, request: &Request) -> Duration {
+        self.push(caller, Kind::Invoke, request.clone(), Value::Null)
+    }
+
+    pub(super) fn end(&mut self, caller: &mut Caller, mut request: Request, began: Duration, answer: Answer) {
+        let is_read = request.function == Function::Read;
+        let (kind, error) = match answer {
+            Answer::Done(value) => {
+                self.read_values += value.as_array().map_or(0, Vec::len);
+                request.value = if is_read { value } else { request.value };
+                let left = request.value.as_u64().or_else(|| request.value[1].as_u64());
+                self.latest.extend(left.map(|value| (request.key.to_string(), value)));
+                (Kind::Ok, Value::Null)
+            }
+            Answer::Unknown(reason) if !is_read => (Kind::Info, reason.into()),
+            Answer::Failed(reason) | Answer::Unknown(reason) => (Kind::Fail, reason.into()),
+        };
+        let ended = self.push(caller, kind, request, error);
+        if kind == Kind::Info {
+            caller.process = self.next_process();
+        }
+        if is_read {
+            caller.read_at = Instant::now();
+        }
+        self.changes.push(Change {
+            load: self.load.clone(),
+            client: caller.number,
+            at_ms: self.began_ms + began.as_millis() as u64,
+            took_ms: ended.saturating_sub(began).as_millis() as u64,
+            is_done: kind == Kind::Ok,
+            request: String::new(),
+        });
+    }
+
+    fn push(
+        &mut self,
+        caller: &Caller,
+        kind: Kind,
+        Request { function, key, value }: Request,
+        error: Value,
+    ) -> Duration {
+        let (now, process, client) = (self.began.elapsed(), caller.process.into(), caller.name.clone().into());
+        self.entries.push(Entry {
+            process,
+            kind,
+            function,
+            key,
+            value,
+            time: Some(now.as_nanos() as u64),
+            client,
+            error,
+        });
+        now
+    }
+
+    pub(super) fn take(&mut self) -> (LoadHistory, Vec<Change>) {
+        let entries = std::mem::take(&mut self.entries).into();
+        let history = LoadHistory { load: self.load.clone(), model: self.model, began_ms: self.began_ms, entries };
+        (history, std::mem::take(&mut self.changes))
+    }
+}

@@ -1,0 +1,75 @@
+//! The parameters of a scenario that are resolved once, before the first step.
+
+use std::collections::BTreeMap;
+
+use cli::selectors::{Selector, Sight, Sort};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::pods::{PodPick, UNKNOWN_POD};
+use super::source::Values;
+
+#[derive(Debug, Default)]
+pub(crate) struct Picks {
+    selectors: Vec<(String, Selector)>,
+    pub(crate) pods: Vec<(String, PodPick)>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(untagged, expecting = "expected a selector, or {pod: {selector: LABELS, where: COMMAND}}")]
+pub(super) enum FilePick {
+    Selector(String),
+    Pod { pod: Value },
+}
+
+impl Picks {
+    /// Adds each to the values: as it is `picked`, or else as an example of its sort.
+    pub(super) fn read(
+        given: BTreeMap<String, FilePick>,
+        picked: &BTreeMap<String, String>,
+        values: &mut Values,
+    ) -> Result<Self, String> {
+        let (mut picks, parameters) = (Self::default(), values.clone());
+        for (name, pick) in given {
+            let example = match pick {
+                FilePick::Selector(text) => {
+                    let selector = Selector::parse(&values.fill(&text), "default");
+                    let selector = selector.map_err(|error| format!("pick: {name}: {error}"))?;
+                    let example = example_of(&selector);
+                    picks.selectors.push((name.clone(), selector));
+                    example
+                }
+                FilePick::Pod { pod } => {
+                    let pod = PodPick::deserialize(pod).map_err(|error| format!("pick: {name}: {error}"))?;
+                    picks.pods.push((name.clone(), pod.filled(|text| parameters.fill(text))));
+                    UNKNOWN_POD.to_owned()
+                }
+            };
+            values.add(name.clone(), picked.get(&name).cloned().unwrap_or(example))?;
+        }
+        Ok(picks)
+    }
+
+    pub(crate) fn selectors(&self) -> Vec<Selector> {
+        self.selectors.iter().map(|(_, selector)| selector.clone()).collect()
+    }
+
+    /// Resolves those that are selectors. Several names have commas between them.
+    pub(crate) fn resolve(&self, sight: &mut Sight) -> Result<BTreeMap<String, String>, String> {
+        let resolve = |(name, selector): &(String, Selector)| {
+            let found = sight.resolve(selector).map_err(|error| format!("pick: {name}: {error}"))?;
+            Ok((name.clone(), found.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")))
+        };
+        self.selectors.iter().map(resolve).collect()
+    }
+}
+
+fn example_of(selector: &Selector) -> String {
+    match selector {
+        Selector::Named(name) => name.to_string(),
+        Selector::NodeOf(_) | Selector::Every(Some(Sort::Node)) | Selector::Any { sort: Sort::Node, .. } => {
+            "n1".to_owned()
+        }
+        _ => "s1".to_owned(),
+    }
+}

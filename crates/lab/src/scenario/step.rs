@@ -1,0 +1,164 @@
+//! A step of a scenario, and its fields in a file. `steps.rs` carries steps out.
+
+use std::fmt;
+use std::path::Path;
+
+use local_cluster::shell_word;
+use serde::Deserialize;
+use serde_saphyr::Spanned;
+
+use super::command::StepCommand;
+use super::condition::Asked;
+use super::file::Reader;
+
+/// The field with the steps that come before the load.
+pub(super) const SETUP: &str = "setup";
+/// How long a step waits for its `when`, unless it says otherwise.
+const WITHIN_MS_DEFAULT: u64 = 30_000;
+
+/// A command line, and when it begins: after the step before it has ended, and all of its own conditions are true.
+#[derive(Debug)]
+pub(crate) struct Step {
+    /// Where the file has it.
+    pub(crate) place: Place,
+    /// By which expectations refer to it.
+    pub(crate) name: Option<String>,
+    /// The time since the start of the scenario.
+    pub(crate) at_ms: Option<u64>,
+    /// The time since the end of the step before.
+    pub(crate) after_ms: u64,
+    /// Conditions that are waited for one after another, all within `within_ms`.
+    pub(crate) when: Vec<Asked>,
+    pub(crate) within_ms: u64,
+    /// The words of the command line, without the name of the program.
+    pub(crate) words: Vec<String>,
+    pub(crate) command: StepCommand,
+    /// A text without which its output means that it has failed.
+    pub(crate) prints: Option<String>,
+    /// For so long it is tried again while it fails.
+    pub(crate) retry_ms: Option<u64>,
+    /// Whether the scenario continues if the command fails.
+    pub(crate) may_fail: bool,
+}
+
+impl Step {
+    /// The command line as it would be typed into a shell.
+    pub(crate) fn text(&self) -> String {
+        self.words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ")
+    }
+
+    /// The seed for its selectors in one of its repetitions.
+    pub(crate) const fn seed(index: usize, round: u32, seed: u64) -> u64 {
+        seed.wrapping_mul(1_000_003).wrapping_add(index as u64 * 100_003 + round as u64 * 11)
+    }
+}
+
+/// The position of a step in its file, for errors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Place {
+    /// `steps` or `setup`.
+    pub(crate) field: &'static str,
+    pub(crate) index: usize,
+    /// Counts from 1.
+    pub(crate) line: u64,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}: {}[{}]", self.line, self.field, self.index)
+    }
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub(super) struct FileStep {
+    name: Option<String>,
+    at: Option<String>,
+    after: Option<String>,
+    /// One condition, or a list of them.
+    when: Option<Words>,
+    within: Option<String>,
+    /// A command line without the binary's name.
+    #[serde(rename = "do")]
+    words: Words,
+    prints: Option<String>,
+    retry: Option<String>,
+    #[serde(default)]
+    may_fail: bool,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+enum Words {
+    Text(String),
+    List(Vec<String>),
+}
+
+pub(super) fn read_steps(
+    field: &'static str,
+    steps: Vec<Spanned<FileStep>>,
+    reader: &mut Reader<'_>,
+) -> Result<Vec<Step>, String> {
+    let (mut read, mut latest_ms) = (Vec::<Step>::new(), 0);
+    for (index, step) in steps.into_iter().enumerate() {
+        let place = Place { field, index, line: step.referenced.line() };
+        let at = step.value.at.clone().unwrap_or_default();
+        let next = step.value.read(place, reader).map_err(|error| format!("{place}: {error}"))?;
+        if next.at_ms.is_some_and(|at_ms| at_ms < std::mem::replace(&mut latest_ms, at_ms)) {
+            return Err(format!("{place}: at: {at} is earlier than the previous step"));
+        }
+        if let Some(name) = next.name.as_ref().filter(|_| read.iter().any(|former| former.name == next.name)) {
+            return Err(format!("{place}: name: another step is called {name:?}"));
+        }
+        read.push(next);
+    }
+    Ok(read)
+}
+
+impl FileStep {
+    fn read(self, place: Place, reader: &mut Reader<'_>) -> Result<Step, String> {
+        let at_ms = reader.time("at", self.at.as_ref())?;
+        let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
+        let within_ms = reader.time("within", self.within.as_ref())?.unwrap_or(WITHIN_MS_DEFAULT);
+        let when = match self.when {
+            None if self.within.is_some() => return Err("`within` needs `when`".to_owned()),
+            None => Vec::new(),
+            Some(Words::Text(line)) => vec![line],
+            Some(Words::List(lines)) => lines,
+        };
+        let when = when.iter().map(|line| reader.condition(line)).collect::<Result<_, _>>();
+        let when = when.map_err(|error| format!("when: {error}"))?;
+        let words = match self.words {
+            Words::Text(text) => reader.words(&text).map_err(|error| format!("do: {error}"))?,
+            Words::List(words) => words.iter().map(|word| reader.fill(word)).collect(),
+        };
+        let command = reader.command_line(&words).map_err(|error| format!("do: {error}"))?;
+        if !command.can_be_step() {
+            return Err(format!("do: {:?} cannot be a step: it does not work on a running cluster", words.join(" ")));
+        }
+        if command.injection().is_some_and(|fault| fault.timing().every.is_some() && fault.timing().times.is_none()) {
+            return Err("do: in a scenario, --every needs --times".to_owned());
+        }
+        let (prints, retry_ms) =
+            (self.prints.map(|text| reader.fill(&text)), reader.time("retry", self.retry.as_ref())?);
+        if command.injection().is_some() && (prints.is_some() || retry_ms.is_some()) {
+            return Err("`prints` and `retry` are not for faults".to_owned());
+        }
+        if place.field == SETUP && (command.injection().is_some() || at_ms.is_some()) {
+            return Err("faults and `at` belong into `steps`".to_owned());
+        }
+        Ok(Step {
+            prints,
+            retry_ms,
+            place,
+            name: self.name,
+            at_ms,
+            after_ms,
+            when,
+            within_ms,
+            words,
+            command,
+            may_fail: self.may_fail,
+        })
+    }
+}
