@@ -99,6 +99,13 @@ pub enum Request {
         /// It ends by itself after this time.
         for_ms: Option<u64>,
     },
+    /// Lets nodes lose power, all at the same moment.
+    PowerLoss {
+        /// The nodes.
+        targets: Vec<ProcessName>,
+        /// They are started again after this time; without one, at once.
+        for_ms: Option<u64>,
+    },
     /// Ends the faults that do not stop a process: those of the target, or all.
     Heal {
         /// The process, or all.

@@ -187,6 +187,11 @@ pub enum FaultKind {
         /// The node.
         target: ProcessName,
     },
+    /// The node has lost power, and with it the unsynced data of its volumes. It is not restarted yet.
+    PowerLoss {
+        /// The node.
+        target: ProcessName,
+    },
 }
 
 impl FaultKind {
@@ -207,7 +212,8 @@ impl FaultKind {
             | Self::Restart { target, .. }
             | Self::Pause { target }
             | Self::Kill { target }
-            | Self::Shutdown { target } => vec![(*target).into()],
+            | Self::Shutdown { target }
+            | Self::PowerLoss { target } => vec![(*target).into()],
         }
     }
 
@@ -290,7 +296,9 @@ impl FaultKind {
     /// The process that does not run as long as the fault lasts. `heal` ends only other faults.
     pub const fn stopped(&self) -> Option<ProcessName> {
         match self {
-            Self::Pause { target } | Self::Kill { target } | Self::Shutdown { target } => Some(*target),
+            Self::Pause { target } | Self::Kill { target } | Self::Shutdown { target } | Self::PowerLoss { target } => {
+                Some(*target)
+            }
             _ => None,
         }
     }
@@ -302,7 +310,7 @@ impl FaultKind {
 
     /// Whether the fault ends only when its process is started.
     pub const fn needs_restart(&self) -> bool {
-        matches!(self, Self::Kill { .. } | Self::Shutdown { .. })
+        matches!(self, Self::Kill { .. } | Self::Shutdown { .. } | Self::PowerLoss { .. })
     }
 }
 
@@ -325,6 +333,7 @@ impl fmt::Display for FaultKind {
             Self::Pause { target } => return write!(f, "{target} is paused"),
             Self::Kill { target } => return write!(f, "{target} is killed"),
             Self::Shutdown { target } => return write!(f, "{target} is shut down"),
+            Self::PowerLoss { target } => return write!(f, "{target} is without power"),
             Self::Split { side, others } => {
                 return write!(f, "the cluster is split: {} | {}", joined(side), joined(others));
             }

@@ -4,6 +4,7 @@
 mod faults;
 mod link_faults;
 mod pod_faults;
+mod power_loss;
 mod process_faults;
 mod undo;
 
@@ -337,6 +338,7 @@ impl Launcher {
                 let (kind, for_ms) = request.fault().expect("invariant: these requests begin a fault");
                 self.on_begin(kind, for_ms).await?
             }
+            Request::PowerLoss { targets, for_ms } => self.on_power_loss(&targets, for_ms).await?,
             Request::Heal { target } => self.on_heal(target.as_ref())?,
             Request::End { id } => self.on_end(id)?,
             Request::Resume { target } => self.on_resume(target)?,

@@ -226,13 +226,24 @@ pub(crate) fn networks(layout: &Layout, file: &ClusterFile) -> anyhow::Result<BT
 ///
 /// Returns only when none is left, so that the caller may give the node a new boot id.
 pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
-    let recorded = recorded(&layout.process_dir(name));
-    procfs::kill_families(|process| {
-        recorded.contains(&process) || runs_as(layout, name, process) || is_marked(layout, file, name, process)
-    })
-    .with_context(|| format!("processes of {name} are still running"))?;
+    procfs::kill_families(of_node(layout, file, name))
+        .with_context(|| format!("processes of {name} are still running"))?;
     crate::record::note(layout, &Observation::NodeDied { at_ms: instruments::true_ms(), node: name.to_string() });
     Ok(())
+}
+
+/// Pauses every process of these nodes, and returns when none of them runs.
+pub(crate) fn pause_nodes(layout: &Layout, file: &ClusterFile, names: &[ProcessName]) -> anyhow::Result<()> {
+    let tests: Vec<_> = names.iter().map(|&name| of_node(layout, file, name)).collect();
+    procfs::pause_families(|process| tests.iter().any(|is_of_node| is_of_node(process)))
+}
+
+/// The test for the agent of a node, and for the processes of its pods.
+fn of_node(layout: &Layout, file: &ClusterFile, name: ProcessName) -> impl Fn(Identity) -> bool {
+    let recorded = recorded(&layout.process_dir(name));
+    move |process| {
+        recorded.contains(&process) || runs_as(layout, name, process) || is_marked(layout, file, name, process)
+    }
 }
 
 /// Whether a process belongs to a pod of the node, by its environment. The mark is valid even if the data directory was

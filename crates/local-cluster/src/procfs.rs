@@ -98,6 +98,11 @@ pub(crate) fn kill_families(fits: impl Fn(Identity) -> bool) -> anyhow::Result<b
     }
 }
 
+/// Pauses the processes that `fits` selects and all their descendants.
+pub(crate) fn pause_families(fits: impl Fn(Identity) -> bool) -> anyhow::Result<()> {
+    freeze(fits, Instant::now() + Duration::from_millis(KILL_MS_MAX)).map(drop)
+}
+
 fn freeze(fits: impl Fn(Identity) -> bool, deadline: Instant) -> anyhow::Result<BTreeSet<Identity>> {
     let mut frozen = BTreeSet::new();
     loop {

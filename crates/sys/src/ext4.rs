@@ -14,6 +14,8 @@ pub enum Stop {
     Orderly,
     /// Refuses everything at once. Only data that was synced is saved.
     AtOnce,
+    /// The same, but not even the journal is saved, as in a power loss.
+    WithoutJournal,
 }
 
 /// Stops the file system of an open file or directory, until its last mount is gone. It may have stopped already.
@@ -24,6 +26,7 @@ pub fn shut_down(file: impl AsFd, stop: Stop) -> io::Result<()> {
     let flags: u32 = match stop {
         Stop::Orderly => 0,
         Stop::AtOnce => 1,
+        Stop::WithoutJournal => 2,
     };
     // SAFETY: the kernel reads one `u32` from the given address during the call, and writes nothing. File systems that
     // do not know the number refuse it, and for all others it is the same call.

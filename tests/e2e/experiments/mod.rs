@@ -4,11 +4,13 @@ mod built_in;
 mod faults;
 mod page;
 mod past;
+mod power_loss;
 mod runs;
 
 use serde_json::Value;
 
 use crate::harness::{Cluster, Said};
+use crate::sets::writers;
 
 /// Runs a command line whose words have no spaces.
 #[track_caller]
@@ -36,4 +38,32 @@ fn result(place: &Cluster, run: &str) -> Value {
 fn apply_ledger(cluster: &Cluster) {
     cluster.apply(&cluster.file("ledger.yaml", &ok(cluster, "example ledger")));
     cluster.wait_ready(&["ledger-0", "ledger-1", "ledger-2"]);
+}
+
+/// Applies the set `web`, whose pods do nothing and have a volume of this class, and waits until they are ready.
+fn apply_idle_web(cluster: &Cluster, replicas: u32, class: &str) {
+    let set = writers(replicas)
+        .replace("while true; do echo $POD_UID >> $HOLDFAST_MOUNT_DATA/log; sleep 0.1; done", "exec sleep 100000")
+        .replace("storage: 16Mi", &format!("storage: 16Mi\n      storageClassName: {class}"));
+    cluster.apply(&cluster.file("web.yaml", &set));
+    (0..replicas).for_each(|ordinal| cluster.wait_ready(&[&format!("web-{ordinal}")]));
+}
+
+/// Runs a line of the shell in the volume of such a pod.
+fn in_volume(cluster: &Cluster, pod: &str, line: &str) -> Said {
+    cluster.run(&["exec", pod, "--", "sh", "-c", &format!("cd $HOLDFAST_MOUNT_DATA && {line}")])
+}
+
+/// The same for a line that must succeed. Returns its output.
+#[track_caller]
+fn ok_in_volume(cluster: &Cluster, pod: &str, line: &str) -> String {
+    let said = in_volume(cluster, pod, line);
+    assert_eq!(said.code, Some(0), "{line}: {said:#?}");
+    said.stdout
+}
+
+/// The texts of the active faults.
+fn active_faults(cluster: &Cluster) -> Vec<String> {
+    let faults: Vec<Value> = serde_json::from_str(&ok(cluster, "fault list -o json")).expect("it is a list");
+    faults.iter().map(|fault| fault["text"].as_str().expect("a fault has a text").to_owned()).collect()
 }

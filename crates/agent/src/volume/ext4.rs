@@ -79,6 +79,12 @@ impl FileSystem {
         }
     }
 
+    /// Stops the file system in this way, and tests that it refuses a write. Nothing is written before.
+    pub(super) fn abort(&self, stop: Stop) -> io::Result<()> {
+        shut_down(&self.root, stop)?;
+        if self.takes_writes()? { Err(io::Error::other("the file system still takes writes")) } else { Ok(()) }
+    }
+
     /// Writes a new block by direct I/O: that changes the data and the journal.
     fn write_test_file(&self) -> rustix::io::Result<File> {
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::DIRECT | OFlags::NOFOLLOW | OFlags::CLOEXEC;

@@ -7,6 +7,7 @@
 
 mod dir;
 mod ext4;
+mod faults;
 mod loop_device;
 mod loop_image;
 pub(crate) mod memory;
@@ -31,6 +32,7 @@ use thiserror::Error;
 
 pub use dir::DirDriver;
 pub(crate) use dir::usage_bytes;
+pub use faults::UsedVolume;
 pub use loop_image::LoopDriver;
 pub use node_volumes::{Attached, NodeVolumes, Use, release_volumes};
 pub(crate) use node_volumes::{RUN_ROOT, Support, drivers};

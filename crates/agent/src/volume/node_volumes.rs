@@ -106,7 +106,7 @@ fn remove_empty_tree(dir: &Path) -> io::Result<()> {
 
 /// The staging directory of the node with this `data_dir`. The path contains the data directory, so that several nodes
 /// can share a machine.
-fn staging_of(data_dir: &Path) -> PathBuf {
+pub(super) fn staging_of(data_dir: &Path) -> PathBuf {
     Path::new(STAGING_ROOT).join(data_dir.strip_prefix("/").unwrap_or(data_dir))
 }
 

@@ -249,6 +249,9 @@ fn check_fault(fault: &Injection) -> Result<(), String> {
     if let Injection::Bandwidth { .. } | Injection::Cpu { .. } | Injection::Memory { .. } = fault {
         return Err("the simulator has no sizes of messages, no processors and no memory".to_owned());
     }
+    if let Injection::PowerLoss { .. } = fault {
+        return Err("simulated volumes have no data to lose; `fault restart NODE --new-boot` reboots a node".to_owned());
+    }
     // A selector stands for a node here, which can have every fault.
     let example = |selector: &Selector| match selector {
         Selector::Named(_) | Selector::Every(None) => selector.names(),
@@ -343,6 +346,7 @@ pub(super) mod tests {
             ("fault shutdown s1", "only nodes"),
             ("fault bandwidth leader 1Ki", "no sizes of messages"),
             ("fault cpu s1 5%", "no processors"),
+            ("fault power-loss nodes", "no data to lose"),
             ("fault kill node of pod/web-7", "there is no pod"),
         ];
         for (step, expected) in table {

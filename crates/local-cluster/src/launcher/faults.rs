@@ -26,8 +26,14 @@ impl Launcher {
             }
             FaultKind::Shutdown { target } => self.shut_down(*target)?,
             FaultKind::Restart { target, new_boot } => self.restart(*target, *new_boot).await?,
+            FaultKind::PowerLoss { target } => return self.on_power_loss(&[*target], for_ms).await,
         }
-        let Begun { fault, replaced } = self.faults.add(kind, self.clock.now_ms(), for_ms);
+        self.add_fault(kind, self.clock.now_ms(), for_ms)
+    }
+
+    /// Lists, records and imposes a fault. Returns the message for the user.
+    pub(super) fn add_fault(&mut self, kind: FaultKind, since_ms: u64, for_ms: Option<u64>) -> anyhow::Result<String> {
+        let Begun { fault, replaced } = self.faults.add(kind, since_ms, for_ms);
         if let Err(error) = self.record.begin(&fault) {
             self.notify(Notice::Failed { message: format!("recording a fault: {error}") });
         }
@@ -74,6 +80,7 @@ impl Launcher {
     pub(super) fn on_clear(&mut self) -> anyhow::Result<String> {
         let ended = self.faults.end(|fault| !fault.kind.needs_restart());
         self.execute_ends(&ended)?;
+        self.restore_power()?;
         let killed: Vec<String> =
             self.faults.list().iter().filter_map(|fault| Some(fault.kind.stopped()?.to_string())).collect();
         Ok(match killed.as_slice() {

@@ -43,13 +43,17 @@ impl Launcher {
         if new_boot {
             let (layout, file) = (self.parts.layout.clone(), self.parts.file.clone());
             tokio::task::spawn_blocking(move || process::kill_node(&layout, &file, target)).await??;
-            // Written before the agent starts, so that no later start uses the boot id whose processes are gone.
-            if let Some(node) = self.parts.file.nodes.get_mut(&target) {
-                node.boot_id = random_hex()?;
-            }
-            self.parts.file.write(&self.parts.layout)?;
+            self.renew_boot_id(target)?;
         }
         self.start(target)
+    }
+
+    /// The new id is written before the agent starts, so that no later start uses the boot id whose processes are gone.
+    pub(super) fn renew_boot_id(&mut self, target: ProcessName) -> anyhow::Result<()> {
+        if let Some(node) = self.parts.file.nodes.get_mut(&target) {
+            node.boot_id = random_hex()?;
+        }
+        self.parts.file.write(&self.parts.layout)
     }
 
     pub(super) fn pause(&mut self, target: ProcessName) -> anyhow::Result<()> {

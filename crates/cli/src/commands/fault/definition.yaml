@@ -30,7 +30,7 @@ spec:
                 action:
                   description: A verb of `holdfast fault`.
                   type: string
-                  enum: [partition, split, delay, loss, bandwidth, reset, disk, clock, cpu, memory, crash, kill, shutdown, restart, pause]
+                  enum: [partition, split, delay, loss, bandwidth, reset, disk, clock, cpu, memory, crash, kill, shutdown, restart, pause, power-loss]
                 target:
                   description: Names and selectors with commas between them, such as n1, pod/web-0, node of pod/web-0 or leader.
                   type: string

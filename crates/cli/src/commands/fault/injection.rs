@@ -123,6 +123,17 @@ pub enum Injection {
     /// The pods have the grace period of the agent to stop. Then the agent ends. `fault restart NODE --new-boot` starts the
     /// node again.
     Shutdown(Process),
+    /// Cut the power of nodes: their processes die, and their volumes lose unsynced data.
+    ///
+    /// All of them lose power at the same moment. They start again with a new boot id: at once, or after the time of --for.
+    /// This needs a cluster that runs as root, and volumes of the class `loop`.
+    PowerLoss {
+        /// Nodes, such as n1, nodes or node of pod/db-0.
+        #[arg(value_name = "NODE", required = true)]
+        targets: Vec<String>,
+        #[command(flatten)]
+        timing: Timing,
+    },
     /// Restart a server or the agent of a node.
     Restart {
         /// A server (s1) or a node (n1).
@@ -276,6 +287,7 @@ impl Injection {
             | Self::Loss { links: Links { timing, .. }, .. }
             | Self::Bandwidth { links: Links { timing, .. }, .. }
             | Self::Split { timing, .. }
+            | Self::PowerLoss { timing, .. }
             | Self::Cpu { timing, .. }
             | Self::Memory { timing, .. }
             | Self::Disk { process: Process { timing, .. }, .. }
@@ -324,6 +336,9 @@ impl Injection {
                 names.processes(target)?.into_iter().map(|target| Request::Resume { target }).collect()
             }
             Self::Clear { .. } => vec![Request::Clear],
+            Self::PowerLoss { targets, timing } => {
+                vec![Request::PowerLoss { targets: names.processes(&targets.join(","))?, for_ms: timing.for_ms }]
+            }
             _ => self
                 .faults(&mut names)?
                 .into_iter()
@@ -391,7 +406,7 @@ impl Injection {
             Self::Restart { ref target, new_boot, .. } => {
                 names.each(target, |target| FaultKind::Restart { target, new_boot })
             }
-            Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } => Ok(Vec::new()),
+            Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } | Self::PowerLoss { .. } => Ok(Vec::new()),
         }
     }
 }

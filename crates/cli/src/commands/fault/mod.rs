@@ -103,7 +103,7 @@ impl Injector<'_> {
             let done = send(&client, &mut control, request).await;
             let done = done
                 .map_err(|error| CliError { details: [error.details, injected.messages.clone()].concat(), ..error });
-            injected.messages.push(done?);
+            injected.messages.extend(done?.lines().map(str::to_owned));
         }
         Ok(injected)
     }
@@ -147,16 +147,16 @@ async fn check_pods(client: &Client, request: &Request) -> Result<(), Error> {
     Ok(())
 }
 
-/// The requests that end the kills and shutdowns among these faults.
+/// The requests that end the kills, shutdowns and power losses among these faults.
 pub fn restarts(faults: &[local_cluster::Fault]) -> Vec<Request> {
     faults.iter().filter(|fault| fault.kind.needs_restart()).map(end_request).collect()
 }
 
-/// The request that ends a fault. A process that does not run is started; a node that was shut down boots.
+/// The request that ends a fault. A process that does not run is started; a node that was off boots.
 pub fn end_request(fault: &local_cluster::Fault) -> Request {
     match fault.kind {
         FaultKind::Kill { target } => Request::Restart { target, new_boot: false },
-        FaultKind::Shutdown { target } => Request::Restart { target, new_boot: true },
+        FaultKind::Shutdown { target } | FaultKind::PowerLoss { target } => Request::Restart { target, new_boot: true },
         _ => Request::End { id: fault.id },
     }
 }
