@@ -148,6 +148,11 @@ pub enum Request {
         /// The process.
         target: ProcessName,
     },
+    /// Resumes a paused pod.
+    ResumePod {
+        /// The pod.
+        target: Endpoint,
+    },
     /// Ends all faults, except that killed processes are not restarted.
     Clear,
     /// Starts a new server, which asks the others to add it.

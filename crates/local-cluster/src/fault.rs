@@ -1,6 +1,7 @@
 //! The kinds of faults, and their texts.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use api::quantity::format_bytes;
 use instruments::DiskFault;
@@ -67,6 +68,26 @@ pub enum Direction {
     In,
     /// Data that the target sends.
     Out,
+}
+
+/// A fault of the volumes of a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum VolumeFault {
+    /// Writes that need more room fail.
+    Full,
+    /// Reads, writes and syncs fail with an I/O error.
+    Failing,
+}
+
+/// The damage to a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Damage {
+    /// One bit is flipped.
+    Bit,
+    /// Its last bytes are lost.
+    End,
 }
 
 /// The kinds of faults.
@@ -192,6 +213,40 @@ pub enum FaultKind {
         /// The node.
         target: ProcessName,
     },
+    /// All processes of a pod are paused.
+    PodPause {
+        /// The pod.
+        target: Endpoint,
+    },
+    /// The wall clock of a pod is wrong.
+    PodClock {
+        /// The pod.
+        target: Endpoint,
+        /// Negative if it is behind.
+        ahead_ms: i64,
+    },
+    /// The volumes of a pod's claims have a fault.
+    Volume {
+        /// The pod.
+        target: Endpoint,
+        /// Only the volume that has this name in the pod.
+        volume: Option<String>,
+        /// The fault.
+        fault: VolumeFault,
+    },
+    /// A file in a volume of a pod is damaged. This takes no time.
+    Damage {
+        /// The pod.
+        target: Endpoint,
+        /// The name of the volume in the pod. It is needed only if the pod has several.
+        volume: Option<String>,
+        /// The file, or a directory above it, from the root of the volume.
+        path: PathBuf,
+        /// The damage.
+        damage: Damage,
+        /// It chooses the place, and the file in a directory.
+        seed: u64,
+    },
 }
 
 impl FaultKind {
@@ -204,6 +259,10 @@ impl FaultKind {
             | Self::Bandwidth { target, .. }
             | Self::Cpu { target, .. }
             | Self::Memory { target, .. }
+            | Self::PodPause { target }
+            | Self::PodClock { target, .. }
+            | Self::Volume { target, .. }
+            | Self::Damage { target, .. }
             | Self::Crash { target, .. } => vec![target.clone()],
             Self::Split { side, .. } => side.iter().map(|&name| name.into()).collect(),
             Self::Disk { target, .. }
@@ -285,15 +344,19 @@ impl FaultKind {
                 target == old_target && has_direction && includes(from, old_from)
             }
             (Self::Split { .. }, _) => self == older,
+            (Self::Volume { target, volume, .. }, Self::Volume { target: old_target, volume: old_volume, .. }) => {
+                target == old_target && (volume.is_none() || volume == old_volume)
+            }
             (Self::Disk { .. }, Self::Disk { .. })
             | (Self::Clock { .. }, Self::Clock { .. })
+            | (Self::PodClock { .. }, Self::PodClock { .. })
             | (Self::Cpu { .. }, Self::Cpu { .. })
             | (Self::Memory { .. }, Self::Memory { .. }) => self.targets() == older.targets(),
             _ => false,
         }
     }
 
-    /// The process that does not run as long as the fault lasts. `heal` ends only other faults.
+    /// The process that does not run as long as the fault lasts.
     pub const fn stopped(&self) -> Option<ProcessName> {
         match self {
             Self::Pause { target } | Self::Kill { target } | Self::Shutdown { target } | Self::PowerLoss { target } => {
@@ -303,9 +366,14 @@ impl FaultKind {
         }
     }
 
+    /// Whether `heal` ends the fault. It ends none that stops a process or a pod.
+    pub(crate) const fn is_healed(&self) -> bool {
+        self.stopped().is_none() && !matches!(self, Self::PodPause { .. })
+    }
+
     /// Whether the fault is over as soon as it has happened.
     pub const fn is_momentary(&self) -> bool {
-        matches!(self, Self::Reset { .. } | Self::Crash { .. } | Self::Restart { .. })
+        matches!(self, Self::Reset { .. } | Self::Crash { .. } | Self::Restart { .. } | Self::Damage { .. })
     }
 
     /// Whether the fault ends only when its process is started.
@@ -327,6 +395,10 @@ fn time_text(ms: u64) -> String {
     format!("{} {unit}", ms / unit_ms)
 }
 
+fn offset_text(ahead_ms: i64) -> String {
+    format!("{} {}", time_text(ahead_ms.unsigned_abs()), if ahead_ms < 0 { "behind" } else { "ahead" })
+}
+
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (target, from, direction) = match self {
@@ -339,8 +411,20 @@ impl fmt::Display for FaultKind {
             }
             Self::Disk { target, fault } => return write!(f, "the disk of {target} is {fault}"),
             Self::Clock { target, ahead_ms } => {
-                let side = if *ahead_ms < 0 { "behind" } else { "ahead" };
-                return write!(f, "the clock of {target} is {} {side}", time_text(ahead_ms.unsigned_abs()));
+                return write!(f, "the clock of {target} is {}", offset_text(*ahead_ms));
+            }
+            Self::PodClock { target, ahead_ms } => {
+                return write!(f, "the clock of {target} is {}", offset_text(*ahead_ms));
+            }
+            Self::PodPause { target } => return write!(f, "{target} is paused"),
+            Self::Volume { target, volume, fault } => {
+                let volume = volume.as_ref().map_or_else(|| "the storage".to_owned(), |name| format!("volume {name}"));
+                let state = if *fault == VolumeFault::Full { "full" } else { "failing" };
+                return write!(f, "{volume} of {target} is {state}");
+            }
+            Self::Damage { target, path, damage, seed, .. } => {
+                let damage = if *damage == Damage::Bit { "a flipped bit" } else { "a lost end" };
+                return write!(f, "file {} of {target} is damaged by {damage} (seed {seed})", path.display());
             }
             Self::Cpu { target, percent } => return write!(f, "{target} is running {percent}% of the time"),
             Self::Memory { target, bytes } => {

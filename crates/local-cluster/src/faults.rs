@@ -63,7 +63,7 @@ impl Faults {
     /// The process has none.
     pub fn heal(&mut self, target: Option<&Endpoint>) -> Result<Vec<Fault>, Refused> {
         let is_meant = |kind: &FaultKind| target.is_none_or(|name| kind.targets().contains(name));
-        let ended = self.end(|fault| fault.kind.stopped().is_none() && is_meant(&fault.kind));
+        let ended = self.end(|fault| fault.kind.is_healed() && is_meant(&fault.kind));
         match target {
             Some(name) if ended.is_empty() => {
                 Err(Refused::new(format!("{name} has no partition or delay, and no other fault that can be healed"))

@@ -3,10 +3,14 @@
 
 mod faults;
 mod link_faults;
+mod pod_changes;
+mod pod_clocks;
 mod pod_faults;
+mod pods;
 mod power_loss;
 mod process_faults;
 mod undo;
+mod volume_faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -24,6 +28,7 @@ use rustix::process::Signal;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
+use self::pod_changes::PodChanges;
 use self::pod_faults::Scarcity;
 use crate::access::Access;
 use crate::control::{Asked, ControlSocket, ProcessState, ProcessStatus, Request, Response, Status};
@@ -88,6 +93,7 @@ pub(crate) struct Launcher {
     /// The faults that each process was last told of.
     injected: BTreeMap<ProcessName, InjectedFaults>,
     scarcity: Scarcity,
+    pod_changes: PodChanges,
     clock: Clock,
     exits: mpsc::Receiver<Exit>,
     exit_sender: mpsc::Sender<Exit>,
@@ -159,6 +165,7 @@ impl Launcher {
             record,
             injected: BTreeMap::new(),
             scarcity: Scarcity::default(),
+            pod_changes: PodChanges::default(),
             parts,
             own,
             links,
@@ -285,6 +292,7 @@ impl Launcher {
                 () = needs_daemon(self.parts.pod_networks.as_mut()) => self.restart_daemon().await,
                 () = sleep_ms(until_next_end), if until_next_end.is_some() => self.end_due_faults().await,
                 () = self.scarcity.next_turn() => self.impose_scarcity(),
+                () = self.pod_changes.next_turn() => self.follow_pods(),
                 Some(Asked { request, by, answer }) = asked.recv() => {
                     self.faults.by = by;
                     let result = self.on_request(request).await;
@@ -342,6 +350,7 @@ impl Launcher {
             Request::Heal { target } => self.on_heal(target.as_ref())?,
             Request::End { id } => self.on_end(id)?,
             Request::Resume { target } => self.on_resume(target)?,
+            Request::ResumePod { target } => self.on_resume_pod(&target)?,
             Request::Clear => self.on_clear()?,
             Request::AddServer => return self.on_add_server().await,
             Request::RemoveServer { target } => self.on_remove_server(target).await?,
@@ -458,7 +467,7 @@ impl Launcher {
     async fn on_down(&mut self, purge: bool) -> anyhow::Result<String> {
         self.notify(Notice::Stopping);
         // Processes that stand still would not end.
-        self.faults.end(|fault| matches!(fault.kind, FaultKind::Cpu { .. }));
+        self.faults.end(|fault| matches!(fault.kind, FaultKind::Cpu { .. } | FaultKind::PodPause { .. }));
         self.impose_scarcity();
         self.parts.pod_networks = None;
         for slot in self.slots.values_mut() {

@@ -14,7 +14,9 @@
 
 mod access;
 pub mod control;
+mod damage;
 mod data_loss;
+mod elf;
 pub mod fault;
 mod faults;
 mod held_port;
@@ -42,7 +44,7 @@ use std::path::Path;
 pub use container_runtime::processes::Identity;
 
 pub use control::{Control, ProcessState, ProcessStatus, Request, Response, Status};
-pub use fault::{Direction, Endpoint, Fault, FaultKind};
+pub use fault::{Damage, Direction, Endpoint, Fault, FaultKind, VolumeFault};
 pub use faults::{Begun, Faults};
 pub use held_port::HeldPort;
 pub use layout::{ClusterFile, Layout, NodeRecord, ProcessName};

@@ -81,7 +81,7 @@ fn a_narrow_link_passes_no_more_than_it_should() {
     assert!(Duration::from_millis(600) <= began.elapsed());
 }
 
-fn is_stopped(pid: i32) -> bool {
+pub(super) fn is_stopped(pid: i32) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process is there").contains(") T ")
 }
 

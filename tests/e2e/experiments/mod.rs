@@ -4,8 +4,10 @@ mod built_in;
 mod faults;
 mod page;
 mod past;
+mod pod_faults;
 mod power_loss;
 mod runs;
+mod volume_faults;
 
 use serde_json::Value;
 

@@ -30,7 +30,7 @@ use crate::pods::image::{self, Resolved};
 use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
 use crate::pods::user_dirs::UserDirs;
-use crate::pods::{containers, service_links, used_images};
+use crate::pods::{containers, fake_clock, service_links, used_images};
 use crate::privacy;
 use crate::volume::RUN_ROOT;
 
@@ -217,11 +217,11 @@ pub(crate) fn run_spec(
     let name = container.name.as_str();
     let root = if context.sandbox.is_some() { PathBuf::from("/") } else { layout::root_dir(pod_dir) };
     let image = loaded_image(context, container)?;
-    let Program { resolved, env, privileges, home } =
+    let Program { resolved, mut env, privileges, home } =
         program(context, (pod_dir, &root), (pod, container), image.as_ref(), env)?;
     let container = &*with_sub_paths(container, &env)?;
     let io = |error: io::Error| failure("StartFailed", format!("preparing container {name}: {error}"));
-    let (cwd, sandbox) = match context.sandbox {
+    let (cwd, mut sandbox) = match context.sandbox {
         Some(kind) => {
             let wanted = if container.working_dir.is_empty() { &resolved.working_dir } else { &container.working_dir };
             let cwd = Path::new("/").join(wanted);
@@ -245,6 +245,7 @@ pub(crate) fn run_spec(
             (working_dir(&root, &container.working_dir, &resolved.working_dir).map_err(io)?, None)
         }
     };
+    fake_clock::add(pod_dir, pod, name, sandbox.as_mut(), &mut env)?;
     let stdio = StdioOptions {
         is_open: container.has_stdin,
         is_once: container.is_stdin_once,

@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 
 use rustix::fd::OwnedFd;
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::{Mode, OFlags, StatVfs};
 use rustix::io::Errno;
 use rustix::mount::{
     FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsconfig_set_flag, fsconfig_set_string, fsmount, fsopen,
@@ -59,6 +59,11 @@ impl FileSystem {
             Err(errno) if is_stopped(errno) => Ok(false),
             Err(errno) => Err(errno.into()),
         }
+    }
+
+    /// The numbers of its blocks.
+    pub(super) fn usage(&self) -> io::Result<StatVfs> {
+        Ok(rustix::fs::fstatvfs(&self.root)?)
     }
 
     /// Saves all data, stops the file system, and tests that it refuses a write. Returns whether it took writes before.

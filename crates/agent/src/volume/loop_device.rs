@@ -115,6 +115,11 @@ impl LoopDevice {
         FileSystem::open(&self.path(), makedev(LOOP_MAJOR, self.0))
     }
 
+    /// The kernel's setting with the number of blocks that the file system gives to no file. It ends with the last mount.
+    pub(super) fn reserve_setting(self) -> PathBuf {
+        self.file_system_facts().join("reserved_clusters")
+    }
+
     /// Stops the file system for all its mounts. When this returns, all data is in the file, and no process can write
     /// any more. Returns whether one could before.
     pub(super) fn revoke(self) -> Result<bool, String> {

@@ -47,8 +47,8 @@ pub struct Use {
 
 /// The record of a use. The name of its file is the UID of the pod.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct UseFile {
-    name: String,
+pub(super) struct UseFile {
+    pub(super) name: String,
     fence: u64,
 }
 
@@ -369,6 +369,6 @@ fn has_grown(grown: Result<(), VolumeError>, is_used: bool) -> Result<bool, Volu
     }
 }
 
-fn pods_in(uses: &Path) -> Vec<Uid> {
+pub(super) fn pods_in(uses: &Path) -> Vec<Uid> {
     layout::names(uses).iter().filter_map(|name| name.parse().ok()).map(Uid).collect()
 }

@@ -246,6 +246,7 @@ fn rollout(verb: &Rollout) -> Result<(Action, Option<Awaited>), String> {
 
 /// Refuses a fault that the simulator does not have, or whose times are longer than it runs.
 fn check_fault(fault: &Injection) -> Result<(), String> {
+    const NO_PROGRAMS: &str = "simulated pods run no programs that could be paused or read a clock";
     if let Injection::Bandwidth { .. } | Injection::Cpu { .. } | Injection::Memory { .. } = fault {
         return Err("the simulator has no sizes of messages, no processors and no memory".to_owned());
     }
@@ -259,11 +260,18 @@ fn check_fault(fault: &Injection) -> Result<(), String> {
     };
     let requests =
         fault.requests(NAMESPACE, &mut |selector| Ok(example(selector))).map_err(|error| error.to_string())?;
+    if requests.iter().any(|request| matches!(request, local_cluster::Request::ResumePod { .. })) {
+        return Err(NO_PROGRAMS.to_owned());
+    }
     for (kind, for_ms) in requests.iter().filter_map(local_cluster::Request::fault) {
         let time_ms = match kind {
             FaultKind::Delay { delay_ms: ms, .. }
             | FaultKind::Disk { fault: instruments::DiskFault::Slow { sync_ms: ms }, .. } => ms,
             FaultKind::Crash { container: Some(_), .. } => return Err("simulated pods have one container".to_owned()),
+            FaultKind::PodPause { .. } | FaultKind::PodClock { .. } => return Err(NO_PROGRAMS.to_owned()),
+            FaultKind::Volume { .. } | FaultKind::Damage { .. } => {
+                return Err("simulated volumes have no files".to_owned());
+            }
             kind => check_sort(&kind).map(|()| 0)?,
         };
         if TIME_MS_MAX < time_ms.max(for_ms.unwrap_or(0)) {
@@ -347,6 +355,11 @@ pub(super) mod tests {
             ("fault bandwidth leader 1Ki", "no sizes of messages"),
             ("fault cpu s1 5%", "no processors"),
             ("fault power-loss nodes", "no data to lose"),
+            ("fault pause pod/web-0", "no programs"),
+            ("fault resume pod/web-0", "no programs"),
+            ("fault clock pod/web-0 +1h", "no programs"),
+            ("fault volume pod/web-0 full", "no files"),
+            ("fault damage pod/web-0 log bit", "no files"),
             ("fault kill node of pod/web-7", "there is no pod"),
         ];
         for (step, expected) in table {

@@ -1,6 +1,7 @@
 //! Begins and ends faults of all kinds, and records them.
 
 use super::Launcher;
+use crate::damage::Damaged;
 use crate::faults::Begun;
 use crate::{Endpoint, Fault, FaultKind, Notice, Refused};
 
@@ -26,6 +27,16 @@ impl Launcher {
             }
             FaultKind::Shutdown { target } => self.shut_down(*target)?,
             FaultKind::Restart { target, new_boot } => self.restart(*target, *new_boot).await?,
+            FaultKind::PodPause { target } => self.check_pauses(target)?,
+            FaultKind::PodClock { target, .. } => self.check_has_clock(target).await?,
+            FaultKind::Volume { target, volume, .. } => self.check_volumes(target, volume.as_deref())?,
+            FaultKind::Damage { target, volume, path, damage, seed } => {
+                let Damaged { path, place } = self.damage(target, volume.as_deref(), path, *damage, *seed)?;
+                // The record names the file that the seed has chosen.
+                let (target, volume) = (target.clone(), volume.clone());
+                let kind = FaultKind::Damage { target, volume, path, damage: *damage, seed: *seed };
+                return Ok(format!("{}: {place}", self.add_fault(kind, self.clock.now_ms(), None)?));
+            }
             FaultKind::PowerLoss { target } => return self.on_power_loss(&[*target], for_ms).await,
         }
         self.add_fault(kind, self.clock.now_ms(), for_ms)
@@ -42,7 +53,14 @@ impl Launcher {
             let replaced: Vec<String> = replaced.iter().map(|old| format!("{} ({})", old.id, old.kind)).collect();
             message = format!("{message}; this replaces fault {}", replaced.join(" and fault "));
         }
-        self.execute_ends(&replaced)?;
+        if let Err(error) = self.execute_ends(&replaced) {
+            // The list must not show a change of a pod that could not be made.
+            if matches!(fault.kind, FaultKind::Volume { .. } | FaultKind::PodClock { .. }) {
+                self.faults.end(|other| other.id == fault.id);
+                self.follow_pods();
+            }
+            return Err(error);
+        }
         // A start has a notice of its own.
         if !matches!(fault.kind, FaultKind::Restart { .. }) {
             self.notify(Notice::FaultBegan { fault });
@@ -115,7 +133,8 @@ impl Launcher {
     pub(super) fn impose_faults(&mut self) -> anyhow::Result<()> {
         self.impose_on_processes()?;
         self.impose_scarcity();
-        self.impose_on_links()
+        self.impose_on_links()?;
+        self.impose_on_pods()
     }
 
     pub(super) fn record_ends(&mut self) {

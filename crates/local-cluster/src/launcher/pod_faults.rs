@@ -1,6 +1,7 @@
-//! Kills the containers of pods, and makes memory and processor time scarce.
+//! Kills and pauses the containers of pods, and makes memory and processor time scarce.
 //!
 //! A process gets less processor time by being stopped for a part of each [`PERIOD`], which needs neither root nor control groups.
+//! A paused pod is stopped for all of each period.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,22 +9,22 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use container_runtime::cgroups::FormerLimit;
-use container_runtime::container_dir::{RunFile, ShimFile};
+use container_runtime::container_dir::RunFile;
 use container_runtime::marks;
 use container_runtime::processes::Identity;
-use instruments::{FACTS, Observation};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
 use super::Launcher;
+use super::pods::Container;
 use super::undo::Undo;
-use crate::{Endpoint, FaultKind, Notice, Refused};
+use crate::{Endpoint, Fault, FaultKind, Notice, Refused};
 
 const PERIOD: Duration = Duration::from_millis(100);
 /// How often the containers of pods are looked for, because a fault also applies to later ones.
-const SEARCH_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const SEARCH_PAUSE: Duration = Duration::from_millis(500);
 
-/// The state of the faults of memory and processors.
+/// The state of the faults of memory and processors, and of the pauses of pods.
 #[derive(Debug, Default)]
 pub(super) struct Scarcity {
     /// The active faults of these kinds.
@@ -40,16 +41,6 @@ pub(super) struct Scarcity {
     squeezed: BTreeMap<(PathBuf, u64), FormerLimit>,
 }
 
-/// A running container.
-#[derive(Clone, Debug)]
-struct Container {
-    pod: Endpoint,
-    name: String,
-    dir: PathBuf,
-    process: Identity,
-    shim: Identity,
-}
-
 impl Scarcity {
     pub(super) async fn next_turn(&self) {
         match self.turn_at {
@@ -60,37 +51,29 @@ impl Scarcity {
 }
 
 impl Launcher {
-    /// The running containers of these pods.
-    fn containers_of(&self, pods: &[Endpoint]) -> anyhow::Result<Vec<Container>> {
-        let running = |fact| {
-            let Observation::Started { pod, container, dir, .. } = fact else { return None };
-            let (namespace, name) = pod.split_once('/')?;
-            let pod = Some(Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() });
-            let pod = pod.filter(|pod| pods.contains(pod))?;
-            let file = ShimFile::read(&dir).ok()??;
-            let is_alive = file.boot_id == self.parts.file.host_boot_id && file.container.is_alive();
-            is_alive.then_some(Container { pod, name: container, dir, process: file.container, shim: file.shim })
-        };
-        let facts =
-            instruments::read_all(&self.parts.layout.records(), FACTS).context("reading the records of the agents")?;
-        Ok(facts.into_iter().filter_map(running).collect())
-    }
-
-    fn running_containers(&self, pod: &Endpoint, name: Option<&str>) -> anyhow::Result<Vec<Container>> {
-        let mut containers = self.containers_of(std::slice::from_ref(pod))?;
-        containers.retain(|container| name.is_none_or(|name| container.name == name));
-        if containers.is_empty() {
-            let name = name.map(|name| format!(" {name:?}")).unwrap_or_default();
-            return Err(Refused::new(format!("{pod} has no running container{name}")).hint("holdfast get pods").into());
-        }
-        Ok(containers)
-    }
-
     pub(super) fn crash(&self, pod: &Endpoint, name: Option<&str>) -> anyhow::Result<()> {
         for container in self.running_containers(pod, name)? {
             container.process.signal(Signal::KILL).with_context(|| format!("killing container {}", container.name))?;
         }
         Ok(())
+    }
+
+    /// Refuses a pod that is paused already, or has nothing to pause.
+    pub(super) fn check_pauses(&self, pod: &Endpoint) -> anyhow::Result<()> {
+        if self.faults.list().iter().any(|fault| is_pause_of(fault, pod)) {
+            let refused = Refused::new(format!("{pod} is already paused"));
+            return Err(refused.hint(format!("holdfast fault resume {pod}")).into());
+        }
+        self.running_containers(pod, None).map(drop)
+    }
+
+    pub(super) fn on_resume_pod(&mut self, pod: &Endpoint) -> anyhow::Result<String> {
+        let ended = self.faults.end(|fault| is_pause_of(fault, pod));
+        if ended.is_empty() {
+            return Err(Refused::new(format!("{pod} is not paused")).hint("holdfast fault list").into());
+        }
+        self.execute_ends(&ended)?;
+        Ok(format!("{pod} is resumed"))
     }
 
     /// Refuses a pod whose memory cannot be limited.
@@ -107,7 +90,9 @@ impl Launcher {
 
     pub(super) fn impose_scarcity(&mut self) {
         let mut faults: Vec<FaultKind> = self.faults.list().into_iter().map(|fault| fault.kind).collect();
-        faults.retain(|kind| matches!(kind, FaultKind::Cpu { .. } | FaultKind::Memory { .. }));
+        faults.retain(|kind| {
+            matches!(kind, FaultKind::Cpu { .. } | FaultKind::Memory { .. } | FaultKind::PodPause { .. })
+        });
         let now = Instant::now();
         self.scarcity.turn_at = (!faults.is_empty()).then_some(now + SEARCH_PAUSE);
         let is_search_due = self.scarcity.searched_at.is_none_or(|at| at + SEARCH_PAUSE <= now) && !faults.is_empty();
@@ -146,9 +131,7 @@ impl Launcher {
                 new.push((key, run.groups, former));
             }
         }
-        containers.retain(|one| {
-            faults.iter().any(|fault| matches!(fault, FaultKind::Cpu { target, .. } if *target == one.pod))
-        });
+        containers.retain(|one| faults.iter().filter_map(share_of).any(|(target, _)| *target == one.pod));
         let undo = Undo {
             throttled: containers.iter().map(|container| container.dir.clone()).collect(),
             limits: squeezed.values().chain(new.iter().map(|(.., former)| former)).cloned().collect(),
@@ -167,9 +150,7 @@ impl Launcher {
         let began_at = *self.scarcity.began_at.get_or_insert(now);
         let phase = Duration::from_nanos(((now - began_at).as_nanos() % PERIOD.as_nanos()) as u64);
         let mut stopped = Vec::new();
-        for fault in &self.scarcity.faults {
-            let FaultKind::Cpu { target, percent } = fault else { continue };
-            let share = PERIOD * *percent / 100;
+        for (target, share) in self.scarcity.faults.iter().filter_map(share_of) {
             let turn_at = now + if phase < share { share } else { PERIOD } - phase;
             self.scarcity.turn_at = self.scarcity.turn_at.min(Some(turn_at));
             if phase < share {
@@ -193,4 +174,17 @@ impl Launcher {
         }
         self.scarcity.stopped = stopped;
     }
+}
+
+/// The target of a fault that stops processes, and the part of each period in which they run.
+fn share_of(fault: &FaultKind) -> Option<(&Endpoint, Duration)> {
+    match fault {
+        FaultKind::Cpu { target, percent } => Some((target, PERIOD * *percent / 100)),
+        FaultKind::PodPause { target } => Some((target, Duration::ZERO)),
+        _ => None,
+    }
+}
+
+fn is_pause_of(fault: &Fault, pod: &Endpoint) -> bool {
+    matches!(&fault.kind, FaultKind::PodPause { target } if target == pod)
 }

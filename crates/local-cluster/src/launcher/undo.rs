@@ -1,4 +1,4 @@
-//! How to undo the faults of memory and processors. It is saved before they are imposed, because containers outlive their launcher.
+//! How to undo the pauses of pods, and the faults of memory and processors. It is saved before they are imposed, because containers outlive their launcher.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,6 +9,7 @@ use container_runtime::{files, marks, processes};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
+use super::pod_changes;
 use crate::layout::Layout;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -32,6 +33,7 @@ impl Undo {
 
     /// Ends the faults that an earlier launcher has left.
     pub(super) fn carry_out(layout: &Layout) -> io::Result<()> {
+        pod_changes::undo_saved(layout)?;
         let Some(undo) = files::read_json_if_whole::<Self>(&Self::path(layout))? else { return Ok(()) };
         let boot_id = processes::boot_id()?;
         for dir in &undo.throttled {

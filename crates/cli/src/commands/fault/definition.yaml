@@ -30,16 +30,17 @@ spec:
                 action:
                   description: A verb of `holdfast fault`.
                   type: string
-                  enum: [partition, split, delay, loss, bandwidth, reset, disk, clock, cpu, memory, crash, kill, shutdown, restart, pause, power-loss]
+                  enum: [partition, split, delay, loss, bandwidth, reset, disk, clock, cpu, memory, crash, kill, shutdown, restart, pause, power-loss,
+                         volume, damage]
                 target:
                   description: Names and selectors with commas between them, such as n1, pod/web-0, node of pod/web-0 or leader.
                   type: string
                   minLength: 1
                   maxLength: 4096
                 value:
-                  description: What the verb takes after its target, such as 200ms, 10%, 64Ki or `slow 50ms`.
+                  description: What the verb takes after its target, such as 200ms, 10%, 64Ki, `slow 50ms` or `wal/1.log bit`.
                   type: string
-                  maxLength: 64
+                  maxLength: 4096
                 namespace:
                   description: The namespace of the pods that are named without one.
                   type: string
@@ -60,6 +61,10 @@ spec:
                   maxLength: 64
                 container:
                   description: The only container that a crash kills.
+                  type: string
+                  maxLength: 63
+                volume:
+                  description: The only volume of the pod that is full, fails, or has the damaged file.
                   type: string
                   maxLength: 63
                 newBoot:

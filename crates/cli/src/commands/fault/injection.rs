@@ -1,8 +1,10 @@
 //! The verbs of `fault` that begin and end faults, and the requests to the launcher that they stand for.
 
+use std::path::{Component, Path, PathBuf};
+
 use clap::{Args, Subcommand, ValueEnum};
 use instruments::DiskFault;
-use local_cluster::{Direction, Endpoint, FaultKind, ProcessName, Request};
+use local_cluster::{Damage, Direction, Endpoint, FaultKind, ProcessName, Request, VolumeFault};
 
 use crate::error::CliError;
 use crate::output::{duration, parse_size};
@@ -73,10 +75,47 @@ pub enum Injection {
         #[arg(value_name = "TIME", value_parser = duration::parse_short_ms, required_if_eq("state", "slow"))]
         sync_ms: Option<u64>,
     },
-    /// Set the wall clock of a server or an agent wrong: fault clock s2 +1h.
+    /// Make the volumes of a pod full or failing: fault volume pod/db-0 full.
+    ///
+    /// They must be of the class `loop`. When a failure ends, the containers are killed and start with the volume mounted again.
+    Volume {
+        /// A pod, such as pod/db-0.
+        target: String,
+        /// The fault.
+        #[arg(value_enum)]
+        state: VolumeState,
+        /// Only the volume that has this name in the pod [default: those of all its claims].
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+        #[command(flatten)]
+        timing: Timing,
+    },
+    /// Flip a bit of a file in the volume of a pod, or cut off its end: fault damage pod/db-0 wal/1.log bit.
+    Damage {
+        /// A pod, such as pod/db-0.
+        target: String,
+        /// The file, from the root of the volume. For a directory, such as `.`, the seed chooses a file below it.
+        #[arg(value_parser = parse_path_in_volume)]
+        path: PathBuf,
+        /// The damage.
+        #[arg(value_enum)]
+        damage: DamageKind,
+        /// The name of the volume in the pod, if it has several claims.
+        #[arg(long, value_name = "NAME")]
+        volume: Option<String>,
+        /// The seed that chooses the place [default: one from the seed of the scenario, or a random one].
+        #[arg(long, value_name = "NUMBER")]
+        seed: Option<u64>,
+        #[command(flatten)]
+        repetition: Repetition,
+    },
+    /// Set the wall clock of a server, an agent or a pod wrong: fault clock s2 +1h.
+    ///
+    /// A pod needs the annotation holdfast.dev/fake-clock: "true", with which its programs load libfaketime. Static programs
+    /// and those in Go are refused.
     Clock {
         #[command(flatten)]
-        process: Process,
+        process: ProcessOrPod,
         /// Time by which it is ahead (+1h) or behind (-30s).
         #[arg(value_name = "OFFSET", allow_hyphen_values = true, value_parser = parse_offset)]
         ahead_ms: i64,
@@ -111,7 +150,7 @@ pub enum Injection {
         #[command(flatten)]
         repetition: Repetition,
     },
-    /// End all faults except for kills, shutdowns and pauses, or any single fault.
+    /// End all faults except for kills, shutdowns, power losses and pauses, or any single fault.
     Heal {
         /// A server (s1), a node (n1), a pod (pod/web-0), or the ID of a fault in `fault list` [default: all].
         target: Option<String>,
@@ -144,11 +183,11 @@ pub enum Injection {
         #[command(flatten)]
         repetition: Repetition,
     },
-    /// Pause a server or the agent of a node.
-    Pause(Process),
-    /// Resume a paused server or agent.
+    /// Pause a server, the agent of a node, or all processes of a pod.
+    Pause(ProcessOrPod),
+    /// Resume a paused server, agent or pod.
     Resume {
-        /// A server (s1) or a node (n1).
+        /// A server (s1), a node (n1) or a pod (pod/web-0).
         target: String,
     },
     /// End all faults except for kills and shutdowns.
@@ -177,6 +216,14 @@ pub struct Links {
 #[derive(Clone, Debug, Args)]
 pub struct Process {
     /// A server (s1) or a node (n1).
+    target: String,
+    #[command(flatten)]
+    timing: Timing,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct ProcessOrPod {
+    /// A server (s1), the agent of a node (n1), or a pod (pod/web-0).
     target: String,
     #[command(flatten)]
     timing: Timing,
@@ -212,6 +259,22 @@ pub enum DiskState {
     Full,
     Slow,
     Fail,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum VolumeState {
+    /// Writes that need more room fail.
+    Full,
+    /// Reads, writes and syncs fail with an I/O error.
+    Fail,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum DamageKind {
+    /// One bit is flipped.
+    Bit,
+    /// Up to 4 KiB at the end are lost.
+    End,
 }
 
 /// Finds what a selector stands for.
@@ -274,6 +337,20 @@ impl Names<'_, '_> {
         Ok(targets.iter().map(|target| kind(target.clone(), others(target), direction)).collect())
     }
 
+    fn each_pod(&mut self, text: &str, kind: impl Fn(Endpoint) -> FaultKind) -> Result<Vec<FaultKind>, CliError> {
+        Ok(self.pods(text)?.into_iter().map(kind).collect())
+    }
+
+    /// One value for each process and each pod in a text.
+    fn either<T>(
+        &mut self,
+        text: &str,
+        of_process: impl Fn(ProcessName) -> T,
+        of_pod: impl Fn(Endpoint) -> T,
+    ) -> Result<Vec<T>, CliError> {
+        Ok(self.any(text)?.into_iter().map(|name| name.process().map_or_else(|| of_pod(name), &of_process)).collect())
+    }
+
     fn each(&mut self, text: &str, kind: impl Fn(ProcessName) -> FaultKind) -> Result<Vec<FaultKind>, CliError> {
         Ok(self.processes(text)?.into_iter().map(kind).collect())
     }
@@ -291,13 +368,15 @@ impl Injection {
             | Self::Cpu { timing, .. }
             | Self::Memory { timing, .. }
             | Self::Disk { process: Process { timing, .. }, .. }
-            | Self::Clock { process: Process { timing, .. }, .. }
+            | Self::Volume { timing, .. }
+            | Self::Clock { process: ProcessOrPod { timing, .. }, .. }
             | Self::Kill(Process { timing, .. })
             | Self::Shutdown(Process { timing, .. })
-            | Self::Pause(Process { timing, .. }) => (timing.for_ms, timing.repetition),
-            Self::Reset { repetition, .. } | Self::Crash { repetition, .. } | Self::Restart { repetition, .. } => {
-                (None, *repetition)
-            }
+            | Self::Pause(ProcessOrPod { timing, .. }) => (timing.for_ms, timing.repetition),
+            Self::Damage { repetition, .. }
+            | Self::Reset { repetition, .. }
+            | Self::Crash { repetition, .. }
+            | Self::Restart { repetition, .. } => (None, *repetition),
             Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } => (None, Repetition::default()),
         }
     }
@@ -310,6 +389,16 @@ impl Injection {
     /// Whether the command ends all kills and shutdowns before its requests.
     pub const fn restarts_all(&self) -> bool {
         matches!(self, Self::Clear { all: true })
+    }
+
+    /// The command with this seed, if it takes one and has none.
+    #[must_use]
+    pub fn with_seed(&self, drawn: u64) -> Self {
+        let mut injection = self.clone();
+        if let Self::Damage { seed, .. } = &mut injection {
+            seed.get_or_insert(drawn);
+        }
+        injection
     }
 
     /// All selectors of the command.
@@ -333,7 +422,7 @@ impl Injection {
                 Err(_) => names.any(target)?.into_iter().map(|name| Request::Heal { target: Some(name) }).collect(),
             },
             Self::Resume { target } => {
-                names.processes(target)?.into_iter().map(|target| Request::Resume { target }).collect()
+                names.either(target, |target| Request::Resume { target }, |target| Request::ResumePod { target })?
             }
             Self::Clear { .. } => vec![Request::Clear],
             Self::PowerLoss { targets, timing } => {
@@ -385,28 +474,63 @@ impl Injection {
                 };
                 names.each(&process.target, |target| FaultKind::Disk { target, fault })
             }
-            Self::Clock { ref process, ahead_ms } => {
-                names.each(&process.target, |target| FaultKind::Clock { target, ahead_ms })
-            }
+            Self::Clock { ref process, ahead_ms } => names.either(
+                &process.target,
+                |target| FaultKind::Clock { target, ahead_ms },
+                |target| FaultKind::PodClock { target, ahead_ms },
+            ),
             Self::Cpu { ref target, percent, .. } => {
                 Ok(names.any(target)?.into_iter().map(|target| FaultKind::Cpu { target, percent }).collect())
             }
-            Self::Memory { ref target, bytes, .. } => {
-                Ok(names.pods(target)?.into_iter().map(|target| FaultKind::Memory { target, bytes }).collect())
+            Self::Volume { .. } | Self::Damage { .. } | Self::Memory { .. } | Self::Crash { .. } => {
+                self.faults_of_pods(names)
             }
-            Self::Crash { ref target, ref container, .. } => Ok(names
-                .pods(target)?
-                .into_iter()
-                .map(|target| FaultKind::Crash { target, container: container.clone() })
-                .collect()),
             Self::Reset { ref target, .. } => names.each(target, |target| FaultKind::Reset { target }),
             Self::Kill(ref process) => names.each(&process.target, |target| FaultKind::Kill { target }),
             Self::Shutdown(ref process) => names.each(&process.target, |target| FaultKind::Shutdown { target }),
-            Self::Pause(ref process) => names.each(&process.target, |target| FaultKind::Pause { target }),
+            Self::Pause(ref process) => names.either(
+                &process.target,
+                |target| FaultKind::Pause { target },
+                |target| FaultKind::PodPause { target },
+            ),
             Self::Restart { ref target, new_boot, .. } => {
                 names.each(target, |target| FaultKind::Restart { target, new_boot })
             }
             Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } | Self::PowerLoss { .. } => Ok(Vec::new()),
+        }
+    }
+
+    /// The faults of the verbs that take only pods.
+    fn faults_of_pods(&self, names: &mut Names<'_, '_>) -> Result<Vec<FaultKind>, CliError> {
+        match *self {
+            Self::Volume { ref target, state, ref volume, .. } => {
+                let fault = match state {
+                    VolumeState::Full => VolumeFault::Full,
+                    VolumeState::Fail => VolumeFault::Failing,
+                };
+                names.each_pod(target, |target| FaultKind::Volume { target, volume: volume.clone(), fault })
+            }
+            Self::Damage { ref target, ref path, damage, ref volume, seed, .. } => {
+                let damage = match damage {
+                    DamageKind::Bit => Damage::Bit,
+                    DamageKind::End => Damage::End,
+                };
+                let seed = seed.unwrap_or_default();
+                names.each_pod(target, |target| FaultKind::Damage {
+                    target,
+                    volume: volume.clone(),
+                    path: path.clone(),
+                    damage,
+                    seed,
+                })
+            }
+            Self::Memory { ref target, bytes, .. } => {
+                names.each_pod(target, |target| FaultKind::Memory { target, bytes })
+            }
+            Self::Crash { ref target, ref container, .. } => {
+                names.each_pod(target, |target| FaultKind::Crash { target, container: container.clone() })
+            }
+            _ => Ok(Vec::new()),
         }
     }
 }
@@ -426,6 +550,14 @@ fn parse_percent(text: &str) -> Result<u32, String> {
 
 fn parse_positive_size(text: &str) -> Result<u64, String> {
     parse_size(text).and_then(|bytes| if bytes == 0 { Err("expected more than 0".to_owned()) } else { Ok(bytes) })
+}
+
+fn parse_path_in_volume(text: &str) -> Result<PathBuf, String> {
+    let path = Path::new(text);
+    if text.is_empty() || path.components().any(|part| matches!(part, Component::RootDir | Component::ParentDir)) {
+        return Err("expected a path from the root of the volume, without the mount path, such as wal/1.log".to_owned());
+    }
+    Ok(path.to_owned())
 }
 
 fn parse_every(text: &str) -> Result<u64, String> {

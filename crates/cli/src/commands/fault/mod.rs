@@ -84,6 +84,7 @@ impl Injected {
 impl Injector<'_> {
     /// Executes a command once.
     pub async fn inject(self, injection: &Injection, seed: u64) -> Result<Injected, CliError> {
+        let injection = &injection.with_seed(seed);
         let selectors = injection.selectors(self.namespace)?;
         let client = Client::new(&ClusterAddress::Directory(self.dir.to_owned()));
         let mut control = Control::connect(self.dir).await?.by(self.by);

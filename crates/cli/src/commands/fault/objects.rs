@@ -186,7 +186,13 @@ fn status(phase: &str, message: &str) -> Value {
 /// The words after `holdfast fault` that a spec stands for.
 fn words(spec: &Value) -> Vec<String> {
     let from: Vec<&str> = spec["from"].as_array().into_iter().flatten().map(text).collect();
-    let flags = [("for", "duration"), ("one-way", "oneWay"), ("jitter", "jitter"), ("container", "container")];
+    let flags = [
+        ("for", "duration"),
+        ("one-way", "oneWay"),
+        ("jitter", "jitter"),
+        ("container", "container"),
+        ("volume", "volume"),
+    ];
     let flags =
         flags.map(|(flag, field)| (flag, text(&spec[field]).to_owned())).into_iter().chain([("from", from.join(","))]);
     let flags = flags.filter(|(_, value)| !value.is_empty()).map(|(flag, value)| format!("--{flag}={value}"));
@@ -242,6 +248,9 @@ mod tests {
             ("{action: disk, target: leader, value: slow 50ms, duration: 5s}", "Disk"),
             ("{action: clock, target: n1, value: -30s}", "Clock"),
             ("{action: restart, target: s1}", "Restart"),
+            ("{action: power-loss, target: nodes}", "PowerLoss"),
+            ("{action: volume, target: pod/db-0, value: full, volume: wal}", "volume: Some(\"wal\")"),
+            ("{action: damage, target: pod/db-0, value: wal/1.log bit}", "Damage"),
             ("{action: restart, target: node of pod/web-0, newBoot: true}", "new_boot: true"),
             ("{action: kill, target: 'n1,leader'}", "needs a duration"),
             ("{action: pause, target: s2}", "needs a duration"),

@@ -1,0 +1,147 @@
+//! The changes to the volumes and clocks of pods that faults need. They are made again and again, because a fault also applies
+//! to later pods and later mounts. They are saved before they are made, because pods outlive their launcher.
+
+use std::io;
+use std::path::PathBuf;
+
+use agent::fake_clock;
+use agent::volume::UsedVolume;
+use anyhow::Context as _;
+use container_runtime::files;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::pod_faults::SEARCH_PAUSE;
+use super::{Launcher, volume_faults};
+use crate::layout::Layout;
+use crate::{FaultKind, Notice, VolumeFault};
+
+/// The changes that are in effect.
+#[derive(Debug, Default)]
+pub(super) struct PodChanges {
+    made: Vec<Change>,
+    /// When the pods are looked for again.
+    turn_at: Option<Instant>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Change {
+    Full { volume: UsedVolume, former_reserve: u64 },
+    Failed { volume: UsedVolume },
+    Clock { pod_dir: PathBuf, ahead_ms: i64 },
+}
+
+impl Change {
+    fn make(&self) -> anyhow::Result<()> {
+        match self {
+            Self::Full { volume, .. } => volume.fill().with_context(|| format!("filling volume {}", volume.handle)),
+            Self::Failed { volume } => volume.fail().with_context(|| format!("stopping volume {}", volume.handle)),
+            Self::Clock { pod_dir, ahead_ms } => {
+                fake_clock::set(pod_dir, *ahead_ms).context("setting the clock of a pod")
+            }
+        }
+    }
+
+    fn undo(&self) -> io::Result<()> {
+        match self {
+            Self::Full { volume, former_reserve } => volume.set_reserve(*former_reserve),
+            Self::Failed { volume } => volume_faults::mend(volume),
+            Self::Clock { pod_dir, .. } => fake_clock::set(pod_dir, 0),
+        }
+    }
+
+    /// Whether this change overwrites an older one, which then needs no undoing.
+    fn overwrites(&self, older: &Self) -> bool {
+        match (self, older) {
+            (Self::Clock { pod_dir, .. }, Self::Clock { pod_dir: older_dir, .. }) => pod_dir == older_dir,
+            _ => self == older,
+        }
+    }
+}
+
+impl PodChanges {
+    pub(super) async fn next_turn(&self) {
+        match self.turn_at {
+            Some(at) => tokio::time::sleep_until(at).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// The change that makes a volume full; `None` while the volume is not mounted.
+    fn full(&self, volume: UsedVolume) -> io::Result<Option<Change>> {
+        let is_same = |change: &&Change| matches!(change, Change::Full { volume: full, .. } if *full == volume);
+        if let Some(made) = self.made.iter().find(is_same) {
+            return Ok(Some(made.clone()));
+        }
+        Ok(volume.reserve()?.map(|former_reserve| Change::Full { volume, former_reserve }))
+    }
+}
+
+impl Launcher {
+    pub(super) fn follow_pods(&mut self) {
+        if let Err(error) = self.impose_on_pods() {
+            self.notify(Notice::Failed { message: format!("imposing a fault on a pod: {error:#}") });
+        }
+    }
+
+    /// Makes the changes of the active faults, and undoes all others.
+    pub(super) fn impose_on_pods(&mut self) -> anyhow::Result<()> {
+        let mut faults: Vec<FaultKind> = self.faults.list().into_iter().map(|fault| fault.kind).collect();
+        faults.retain(|kind| matches!(kind, FaultKind::Volume { .. } | FaultKind::PodClock { .. }));
+        let has_work = !faults.is_empty() || !self.pod_changes.made.is_empty();
+        self.pod_changes.turn_at = has_work.then(|| Instant::now() + SEARCH_PAUSE);
+        let mut wanted = Vec::new();
+        for fault in &faults {
+            wanted.extend(self.changes_of(fault)?);
+        }
+        let made = &mut self.pod_changes.made;
+        if *made != wanted {
+            let mut ended = made.iter().filter(|older| !wanted.iter().any(|change| change.overwrites(older)));
+            ended.try_for_each(Change::undo).context("ending the fault of a pod")?;
+            save(&self.parts.layout, &wanted).context("saving how to undo a fault")?;
+            *made = wanted;
+        }
+        made.iter().try_for_each(Change::make)
+    }
+
+    fn changes_of(&self, fault: &FaultKind) -> anyhow::Result<Vec<Change>> {
+        let mut changes = Vec::new();
+        match fault {
+            FaultKind::PodClock { target, ahead_ms } => {
+                let pod = self.find_started(target)?;
+                changes.extend(pod.map(|pod| Change::Clock { pod_dir: pod.dir(), ahead_ms: *ahead_ms }));
+            }
+            FaultKind::Volume { target, volume: name, fault } => {
+                let Some(pod) = self.find_started(target)? else { return Ok(changes) };
+                for (_, volume) in volume_faults::volumes_of(&pod, name.as_deref())? {
+                    changes.extend(match fault {
+                        VolumeFault::Full => self.pod_changes.full(volume)?,
+                        VolumeFault::Failing => Some(Change::Failed { volume }),
+                    });
+                }
+            }
+            _ => {}
+        }
+        Ok(changes)
+    }
+}
+
+fn path(layout: &Layout) -> PathBuf {
+    layout.logs().join("undo-pod-changes.json")
+}
+
+fn save(layout: &Layout, changes: &[Change]) -> io::Result<()> {
+    if changes.is_empty() {
+        files::remove_entry(&path(layout))
+    } else {
+        files::write_json_of_boot(&path(layout), &changes)
+    }
+}
+
+/// Undoes the changes that an earlier launcher has left.
+pub(super) fn undo_saved(layout: &Layout) -> io::Result<()> {
+    let Some(changes) = files::read_json_if_whole::<Vec<Change>>(&path(layout))? else { return Ok(()) };
+    changes.iter().try_for_each(Change::undo)?;
+    save(layout, &[])
+}

@@ -1,0 +1,85 @@
+//! Finds the containers and the directories of pods, by the facts that the agents have recorded.
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use container_runtime::container_dir::ShimFile;
+use container_runtime::processes::Identity;
+use domain::id::Uid;
+use instruments::{FACTS, Observation};
+
+use super::Launcher;
+use crate::{Endpoint, Refused};
+
+/// A running container.
+#[derive(Clone, Debug)]
+pub(super) struct Container {
+    pub(super) pod: Endpoint,
+    pub(super) name: String,
+    pub(super) dir: PathBuf,
+    pub(super) process: Identity,
+    pub(super) shim: Identity,
+}
+
+/// A pod that has started on a node, and is still there. Its containers may have ended.
+#[derive(Clone, Debug)]
+pub(super) struct StartedPod {
+    pub(super) uid: Uid,
+    pub(super) node_dir: PathBuf,
+}
+
+impl StartedPod {
+    pub(super) fn dir(&self) -> PathBuf {
+        agent::layout::pod_dir(&self.node_dir, self.uid)
+    }
+}
+
+impl Launcher {
+    /// The running containers of these pods.
+    pub(super) fn containers_of(&self, pods: &[Endpoint]) -> anyhow::Result<Vec<Container>> {
+        let running = |fact| {
+            let Observation::Started { pod, container, dir, .. } = fact else { return None };
+            let (namespace, name) = pod.split_once('/')?;
+            let pod = Some(Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() });
+            let pod = pod.filter(|pod| pods.contains(pod))?;
+            let file = ShimFile::read(&dir).ok()??;
+            let is_alive = file.boot_id == self.parts.file.host_boot_id && file.container.is_alive();
+            is_alive.then_some(Container { pod, name: container, dir, process: file.container, shim: file.shim })
+        };
+        Ok(self.facts()?.into_iter().filter_map(running).collect())
+    }
+
+    pub(super) fn running_containers(&self, pod: &Endpoint, name: Option<&str>) -> anyhow::Result<Vec<Container>> {
+        let mut containers = self.containers_of(std::slice::from_ref(pod))?;
+        containers.retain(|container| name.is_none_or(|name| container.name == name));
+        if containers.is_empty() {
+            let name = name.map(|name| format!(" {name:?}")).unwrap_or_default();
+            return Err(Refused::new(format!("{pod} has no running container{name}")).hint("holdfast get pods").into());
+        }
+        Ok(containers)
+    }
+
+    /// The newest pod of this name that has started, if its node still has it.
+    pub(super) fn find_started(&self, wanted: &Endpoint) -> anyhow::Result<Option<StartedPod>> {
+        let Endpoint::Pod { namespace, name } = wanted else { return Ok(None) };
+        let key = format!("{namespace}/{name}");
+        let started = |fact| match fact {
+            Observation::Started { pod, uid, node, .. } if pod == key => {
+                Some(StartedPod { uid: Uid(uid), node_dir: self.parts.layout.process_dir(node.parse().ok()?) })
+            }
+            _ => None,
+        };
+        let newest = self.facts()?.into_iter().filter_map(started).max_by_key(|pod| pod.uid);
+        Ok(newest.filter(|pod| pod.dir().is_dir()))
+    }
+
+    /// The same for a pod that must be there.
+    pub(super) fn started(&self, pod: &Endpoint) -> anyhow::Result<StartedPod> {
+        let absent = || Refused::new(format!("{pod} has not started on a node")).hint("holdfast get pods");
+        Ok(self.find_started(pod)?.ok_or_else(absent)?)
+    }
+
+    fn facts(&self) -> anyhow::Result<Vec<Observation>> {
+        instruments::read_all(&self.parts.layout.records(), FACTS).context("reading the records of the agents")
+    }
+}

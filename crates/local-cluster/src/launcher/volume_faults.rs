@@ -1,0 +1,103 @@
+//! The faults of the volumes of a pod: finds the volumes, refuses those that cannot have the fault, and damages files.
+
+use std::io;
+use std::path::Path;
+
+use agent::layout::{attempt_dirs, pod_dir, volume_link};
+use agent::volume::UsedVolume;
+use anyhow::Context as _;
+use container_runtime::container_dir::ShimFile;
+use container_runtime::processes;
+use rustix::process::Signal;
+
+use super::Launcher;
+use super::pods::StartedPod;
+use crate::damage::{self, Damaged};
+use crate::{Damage, Endpoint, Refused};
+
+impl Launcher {
+    /// Refuses a pod whose volumes cannot be made full or failing.
+    pub(super) fn check_volumes(&self, target: &Endpoint, name: Option<&str>) -> anyhow::Result<()> {
+        for (name, volume) in some_volumes_of(&self.started(target)?, target, name)? {
+            if !volume.is_image() {
+                let text = format!(
+                    "volume {name} of {target} is not a file system of its own, because its driver is {}",
+                    volume.driver
+                );
+                let hint = "give its claim `storageClassName: loop`, in a cluster that runs as root";
+                return Err(Refused::new(text).hint(hint).into());
+            }
+            if volume.reserve()?.is_none() {
+                let refused = Refused::new(format!("volume {name} of {target} is not mounted"));
+                return Err(refused.hint("holdfast get pods").into());
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn damage(
+        &self,
+        target: &Endpoint,
+        name: Option<&str>,
+        path: &Path,
+        kind: Damage,
+        seed: u64,
+    ) -> anyhow::Result<Damaged> {
+        let pod = self.started(target)?;
+        let volumes = some_volumes_of(&pod, target, name)?;
+        let [(name, _)] = &volumes[..] else {
+            let refused = Refused::new(format!("{target} has several volumes: {}", names(&volumes)));
+            return Err(refused.hint("name one with --volume").into());
+        };
+        damage::damage(&volume_link(&pod.dir(), name), path, kind, seed)
+            .with_context(|| format!("damaging {} in volume {name} of {target}", path.display()))
+    }
+}
+
+/// The volumes of the claims of a pod, each with its name in the pod: all of them, or the one with this name.
+pub(super) fn volumes_of(pod: &StartedPod, wanted: Option<&str>) -> anyhow::Result<Vec<(String, UsedVolume)>> {
+    let mut found = Vec::new();
+    for volume in UsedVolume::of_node(&pod.node_dir) {
+        let name = volume.name_in(pod.uid).with_context(|| format!("reading the uses of volume {}", volume.handle))?;
+        found.extend(name.filter(|name| wanted.is_none_or(|wanted| name == wanted)).map(|name| (name, volume)));
+    }
+    Ok(found)
+}
+
+/// The same, but one at least.
+fn some_volumes_of(
+    pod: &StartedPod,
+    target: &Endpoint,
+    wanted: Option<&str>,
+) -> anyhow::Result<Vec<(String, UsedVolume)>> {
+    let found = volumes_of(pod, wanted)?;
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let all = volumes_of(pod, None)?;
+    let text = match wanted {
+        Some(name) if !all.is_empty() => {
+            format!("{target} has no volume {name:?} from a claim: it has {}", names(&all))
+        }
+        _ => format!("{target} has no volume from a claim"),
+    };
+    Err(Refused::new(text).into())
+}
+
+fn names(volumes: &[(String, UsedVolume)]) -> String {
+    volumes.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+/// Ends the failure of a volume. A stopped file system never works again, so the containers that have it are killed.
+pub(super) fn mend(volume: &UsedVolume) -> io::Result<()> {
+    if !volume.unmount_if_failed()? {
+        return Ok(());
+    }
+    let boot_id = processes::boot_id()?;
+    for dir in volume.pods().into_iter().flat_map(|pod| attempt_dirs(&pod_dir(&volume.node_dir, pod))) {
+        if let Some(file) = ShimFile::read(&dir)?.filter(|file| file.boot_id == boot_id) {
+            file.container.signal(Signal::KILL)?;
+        }
+    }
+    Ok(())
+}
