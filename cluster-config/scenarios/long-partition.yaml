@@ -3,7 +3,7 @@ about: >
   Holdfast does not.
 cluster: {servers: 3, nodes: 3}
 apply: ['example:ledger']
-with: {cut: 21s}
+with: {cut: 31s}
 pick: {victim: node of pod/ledger-1}
 steady: [rollout status sts/ledger]
 steps:

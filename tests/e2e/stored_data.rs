@@ -248,9 +248,19 @@ fn a_kept_run_of_74d3860_is_read() {
     let place = Cluster::prepared(&[]);
     unpack(&release.join("run.tar.gz"), &place.working_dir().join("run"), &[]);
     let ok = |line: &str| place.ok(&line.split(' ').collect::<Vec<_>>());
-    for record in recorded(&release, "run.json") {
+    for mut record in recorded(&release, "run.json") {
+        let mut expected = record["output"].take();
+        // The timeouts of other schedulers are no part of a run, and that release had three of them too short.
+        for decision in expected.pointer_mut("/0/0/decisions").and_then(Value::as_array_mut).into_iter().flatten() {
+            decision["replacesAfterMs"] = match decision["replacesAfterMs"].as_u64() {
+                Some(340_000) => 350_000.into(),
+                Some(20_000) => 25_000.into(),
+                Some(15_000) => 20_000.into(),
+                other => other.into(),
+            };
+        }
         let line = record["line"].as_str().expect("a command line");
-        assert_eq!(differences_of(line, &record["output"], &values(&ok(line)).into()), [""; 0]);
+        assert_eq!(differences_of(line, &expected, &values(&ok(line)).into()), [""; 0]);
     }
     assert!(ok("--past run why pod/ledger-1 --at +6s").contains("held"));
     assert!(ok("--past run describe pod ledger-1 --at +6s").contains("Held"));

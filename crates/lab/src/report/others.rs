@@ -185,10 +185,11 @@ mod tests {
         let rules = built_in();
         let rule = |name: &str| rules.iter().find(|rule| rule.name.starts_with(name)).unwrap();
         for (name, silent_ms, ran_ms, expected) in [
-            ("Nomad, no disconnect", 26_400, 26_400, (Some(23_600), 6_400, 20_000)),
-            ("Nomad, no disconnect", 26_400, 9_000, (Some(23_600), 0, 20_000)),
-            ("Nomad, no disconnect", 20_000, 20_000, (None, 0, 20_000)),
-            ("Swarm", 26_400, 26_400, (Some(18_600), 11_400, 15_000)),
+            ("Nomad, no disconnect", 26_400, 26_400, (Some(28_600), 1_400, 25_000)),
+            ("Nomad, no disconnect", 26_400, 9_000, (Some(28_600), 0, 25_000)),
+            ("Nomad, no disconnect", 25_000, 25_000, (None, 0, 25_000)),
+            ("Swarm", 26_400, 26_400, (Some(23_600), 6_400, 20_000)),
+            ("Kubernetes, Deployment", 400_000, 400_000, (Some(353_600), 50_000, 350_000)),
             ("Kubernetes, StatefulSet", 9_000_000, 9_000_000, (None, 0, 9_000_000)),
         ] {
             let decision = rule(name).decide(3_600, silent_ms, ran_ms);
