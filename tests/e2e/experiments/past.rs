@@ -58,3 +58,22 @@ fn the_past_outlasts_snapshots_and_restarts_and_can_be_read_from_a_copy() {
     );
     ok(&cluster, "down --purge");
 }
+
+#[test]
+fn without_a_cluster_the_error_names_the_kept_run() {
+    let place = Cluster::prepared(&[]);
+    let refusal = |line: &str| {
+        let said = alone(&place, line);
+        assert!(said.code == Some(1) && said.stderr.contains("there is no cluster"), "{line}: {said:#?}");
+        said.stderr
+    };
+    assert!(refusal("get nodes --at +0s").contains("--past DIR"));
+    place.file("short.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: get nodes}], rest: 0s}");
+    let said = alone(&place, "fault run short.yaml");
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    for line in ["get nodes --at +0s", "changes +0s..", "events --between +0s..", "judge", "compare"] {
+        assert!(refusal(line).contains("--past holdfast-runs/short-1"), "{line}");
+        let said = alone(&place, &format!("{line} --past holdfast-runs/short-1"));
+        assert_eq!(said.code, Some(0), "{line}: {said:#?}");
+    }
+}

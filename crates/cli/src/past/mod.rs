@@ -2,6 +2,7 @@
 
 pub mod kept;
 pub mod logs;
+mod missing;
 pub(crate) mod moment;
 pub mod source;
 pub mod spans;
