@@ -25,6 +25,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} pods are held, and are not replaced until their node returns or a person acts. Run holdfast why."
+      - alert: HoldfastPodsMayRunTwice
+        expr: max without (instance) (holdfast_former_pods and holdfast_raft_has_leader == 1) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} force-deleted pods may still run beside their successors, and write to the same volumes. Run holdfast why."
       - alert: HoldfastNodesUnreachable
         expr: max without (instance) (holdfast_unreachable_nodes and holdfast_raft_has_leader == 1) > 0
         for: 5m

@@ -129,6 +129,9 @@ fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     ["is the new leader", "NodeUnreachable", "pod zebra-0 is held"].into_iter().for_each(wait_for_line);
     cluster.wait("the check finds the hold", || cluster.run(&["status", "--check", "-o", "json"]).code == Some(5));
     assert!(0.0 < total("holdfast_missed_heartbeats_total"));
+    assert_eq!(metric(&server, "holdfast_former_pods"), Some(0.0));
+    cluster.ok(&["delete", "pod", "zebra-0", "--force"]);
+    cluster.wait("the former copy is counted", || metric(&server, "holdfast_former_pods") == Some(1.0));
 
     cluster.ok(&["fault", "kill", "s2"]);
     cluster.ok(&["fault", "kill", "s3"]);

@@ -18,6 +18,8 @@ pub enum Failure {
     NoLeader = 4,
     /// `status --check`: pods are held.
     HeldPods = 5,
+    /// `status --check --fail-on-two-copies`: pods may run twice.
+    TwoCopies = 6,
     /// A server cannot continue with the data on its disk. To start it again would not help.
     Disk = server::EXIT_DISK as isize,
 }

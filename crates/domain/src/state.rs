@@ -372,6 +372,12 @@ impl State {
             .filter(|(_, pod)| pod.hold.is_some())
     }
 
+    /// The former copies of all pods that may still run, in key order.
+    pub fn former_pods(&self) -> impl Iterator<Item = (&Key, &LeftBehind)> {
+        let copies = self.left_behind.iter().filter(|((_, uid), left)| self.may_still_run(*uid, &left.node));
+        copies.map(|((key, _), left)| (key, left))
+    }
+
     /// The former copies of a pod that may still run.
     pub fn former_copies<'a>(&'a self, pod: &'a Key) -> impl Iterator<Item = (Uid, &'a LeftBehind)> {
         let copies = self.left_behind.range((pod.clone(), Uid::default())..);

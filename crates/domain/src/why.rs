@@ -141,8 +141,8 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::Job => Some(job::explain_job(state, key, state.jobs.get(key)?)),
         ObjectKind::CronJob => Some(job::explain_cron_job(state, key, state.cron_jobs.get(key)?)),
         ObjectKind::Pod => match state.pods.get(key) {
-            Some(pod) => Some(pod::with_former_copies(state, key, pod, pod::explain(state, key, pod))),
-            None => set::explain_owed_pod(state, key),
+            Some(pod) => Some(pod::explain(state, key, pod)),
+            None => set::explain_owed_pod(state, key).or_else(|| pod::explain_gone(state, key)),
         },
         ObjectKind::StatefulSet => Some(set::explain(state, key, state.sets.get(key)?)),
         ObjectKind::PersistentVolumeClaim => claim::explain(state, key),
@@ -160,7 +160,8 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         }),
         ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => None,
     };
-    found.map(|found| revoked::with_revoked_tokens(state, found))
+    let found = if kind == ObjectKind::Pod { pod::with_former_copies(state, key, found?) } else { found? };
+    Some(revoked::with_revoked_tokens(state, found))
 }
 
 fn listed(names: &[Name]) -> String {

@@ -516,6 +516,7 @@ const METRICS: [&str; 20] = [
     "pods ",
     "ready_pods ",
     "held_pods ",
+    "former_pods ",
     "volumes ",
     "nodes ",
     "unreachable_nodes ",

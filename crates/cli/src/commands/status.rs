@@ -27,6 +27,9 @@ pub struct Status {
     /// End with exit code 4 if there is no leader, and with 5 if pods are held. If no server answers, the code is always 3.
     #[arg(long)]
     check: bool,
+    /// With --check: end with exit code 6 if a force-deleted pod may still run, even if pods are held, too.
+    #[arg(long, requires = "check")]
+    fail_on_two_copies: bool,
 }
 
 /// Prints members, leader, revision, nodes, holds and faults.
@@ -45,7 +48,29 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Status) -> Result<(), C
             show_local(address, args.output == Some(Output::Wide)).await;
         }
     }
+    if args.fail_on_two_copies && !is_stale {
+        check_copies(&client).await?;
+    }
     if args.check { check(&reply, is_stale) } else { Ok(()) }
+}
+
+async fn check_copies(client: &Client) -> Result<(), CliError> {
+    let (_, nodes) = objects::list(client, Resource::Node, "", "").await?;
+    let message = match former_pods(&nodes).count() {
+        0 => return Ok(()),
+        1 => "1 pod may run twice".to_owned(),
+        count => format!("{count} pods may run twice"),
+    };
+    Err(CliError { failure: Failure::TwoCopies, ..CliError::refused(message) }.hint("holdfast why"))
+}
+
+/// The force-deleted pods that may still run on these nodes.
+fn former_pods(nodes: &[Object]) -> impl Iterator<Item = &v1::FormerPod> {
+    let statuses = nodes.iter().filter_map(|object| match object {
+        Object::Node(node) => node.status.as_ref(),
+        _ => None,
+    });
+    statuses.flat_map(|status| &status.former_pods)
 }
 
 /// Without a leader, the number of held pods may be out of date, so the missing leader goes first.
@@ -142,13 +167,10 @@ async fn show_nodes_and_holds(client: &Client) -> Result<(), CliError> {
             lines.push(format!("held: pod/{name} on {} for {ago}; {why}", hold.node));
         }
     }
-    for object in &nodes {
-        let Object::Node(node) = object else { continue };
-        for former in node.status.iter().flat_map(|status| &status.former_pods) {
-            let (pod, ago) = (format!("pod/{}", former.name), duration::age(&former.since));
-            let why = why::command(&former.namespace, &pod);
-            lines.push(format!("may run twice: {pod}, still on {} {ago} after its force-deletion; {why}", former.node));
-        }
+    for former in former_pods(&nodes) {
+        let (pod, ago) = (format!("pod/{}", former.name), duration::age(&former.since));
+        let why = why::command(&former.namespace, &pod);
+        lines.push(format!("may run twice: {pod}, still on {} {ago} after its force-deletion; {why}", former.node));
     }
     if !lines.is_empty() {
         print::line("");

@@ -226,8 +226,19 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
     }
 }
 
+/// Explains a pod that does not exist any more, as long as a former copy of it may still run.
+pub(super) fn explain_gone(state: &State, key: &Key) -> Option<Explanation> {
+    let (_, left) = state.former_copies(key).next()?;
+    Some(Explanation {
+        reason: Reason::FormerCopyMayRun,
+        sentence: format!("pod {} does not exist any more", display_name(key)),
+        since_ms: Some(left.at_ms),
+        ..Explanation::default()
+    })
+}
+
 /// Adds the former copies of a pod that may still run, since only a user has called them dead.
-pub(super) fn with_former_copies(state: &State, key: &Key, pod: &Pod, mut found: Explanation) -> Explanation {
+pub(super) fn with_former_copies(state: &State, key: &Key, mut found: Explanation) -> Explanation {
     let name = display_name(key);
     for (uid, left) in state.former_copies(key) {
         let node = &left.node;
@@ -238,7 +249,9 @@ pub(super) fn with_former_copies(state: &State, key: &Key, pod: &Pod, mut found:
         ));
         found.exits.extend([Exit::EndFormerCopies(node.clone()), Exit::RestartNode(node.clone())]);
     }
-    if state.former_copies(key).next().is_some() {
+    if let Some(pod) = state.pods.get(key)
+        && state.former_copies(key).next().is_some()
+    {
         for (volume, record) in state.volumes_of(pod) {
             let driver = &record.spec.driver;
             let word = DriverInfo::of(driver).stale_writer;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Explanation, Reason, explain, pod, storage_refusal};
-use crate::id::Key;
+use crate::id::{Key, NodeName};
 use crate::job::Verdict;
-use crate::object::Claim;
+use crate::object::{Claim, LeftBehind};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
 
@@ -35,6 +35,7 @@ pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
     let is_fine = |key: &Key, claim: &Claim| is_bound(claim) && storage_refusal(state, key).is_none();
     let claims = state.claims.iter().filter(|(key, claim)| !is_fine(key, claim)).map(|(key, _)| key);
     let mut problems = join(state, ObjectKind::Node, state.nodes.keys().map(|name| Key::cluster_wide(name.as_str())));
+    problems.extend(former_copies(state.former_pods().filter(|(key, _)| is_there(key))));
     problems.extend(join(state, ObjectKind::Pod, pods.filter(is_there).cloned()));
     problems.extend(join(state, ObjectKind::StatefulSet, state.sets.keys().filter(is_there).cloned()));
     let failed =
@@ -45,6 +46,22 @@ pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
         state.keys(ObjectKind::Namespace, None).filter(|key| namespace.is_none_or(|name| key.name.as_str() == name));
     problems.extend(join(state, ObjectKind::Namespace, ending));
     problems
+}
+
+/// One problem for each node on which force-deleted pods may still run. Their successors may be as wanted, or have problems of
+/// their own.
+fn former_copies<'a>(copies: impl Iterator<Item = (&'a Key, &'a LeftBehind)>) -> impl Iterator<Item = Problem> {
+    let mut by_node: BTreeMap<&NodeName, (&Key, usize)> = BTreeMap::new();
+    for (key, left) in copies {
+        by_node.entry(&left.node).or_insert((key, 0)).1 += 1;
+    }
+    by_node.into_iter().map(|(node, (first, count))| Problem {
+        reason: Reason::FormerCopyMayRun,
+        summary: format!("may run twice: a force-deleted copy may still run on node {node}"),
+        kind: ObjectKind::Pod,
+        first: first.clone(),
+        count,
+    })
 }
 
 /// The problems of these objects, which are all of one kind.
@@ -72,6 +89,8 @@ fn summary(state: &State, key: &Key, explanation: &Explanation) -> Option<String
         | Reason::RolloutByHand => return None,
         Reason::Held => format!("held: node {} is unreachable", blocking?.name),
         Reason::RollCall => "waits for the roll call: the cluster continues from older data".to_owned(),
+        // `former_copies` lists it.
+        Reason::FormerCopyMayRun => return None,
         Reason::Stopping => "stopping".to_owned(),
         Reason::NoNodeFits => format!("pending: {}", pod::placement_obstacle(state.pods.get(key)?)),
         Reason::NotReady => pod::readiness_obstacle(state.pods.get(key)?),

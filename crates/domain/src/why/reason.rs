@@ -43,6 +43,8 @@ reasons! {
     PodFinalizing,
     /// The cluster continues from older data, and asks its nodes which pods run. Nodes that have not answered have it, too.
     RollCall,
+    /// A user has force-deleted a copy of it, which may still run.
+    FormerCopyMayRun,
 
     // Sets.
     /// One of the pods that it wants is not available.

@@ -21,6 +21,17 @@ fn running(spec: SetSpec) -> Story {
     story
 }
 
+/// The node of the pod is cut off, and the successor of the pod is ready.
+fn force_deleted(pod: &str) -> Story {
+    let mut story = running(set(3));
+    story.ask(Command::RaiseEventLevel { level: EventLevel::NEWEST });
+    let node = story.node_of(pod);
+    story.partition(&node);
+    story.force_delete(pod);
+    story.settle();
+    story
+}
+
 fn applied(spec: SetSpec) -> Story {
     let mut story = Story::with_nodes(3);
     story.apply("web", spec);
@@ -74,6 +85,12 @@ fn case(reason: Reason) -> Case {
     match reason {
         Reason::AsWanted => (running(set(3)), ObjectKind::StatefulSet, "web"),
         Reason::RollCall => (crate::roll_call::restored(&running(set(3))), ObjectKind::Node, "n1"),
+        Reason::FormerCopyMayRun => {
+            let mut story = force_deleted("web-2");
+            story.scale("web", 2);
+            story.settle();
+            (story, ObjectKind::Pod, "web-2")
+        }
         Reason::Held
         | Reason::Stopping
         | Reason::NoNodeFits
@@ -467,6 +484,18 @@ fn objects_with_the_same_cause_are_one_problem() {
     assert_eq!(found, [("n1", 1, "unreachable"), ("web-0", 3, "held: node n1 is unreachable")]);
     let elsewhere = problems(story.draft.state(), Some("blue"));
     assert_eq!(elsewhere.len(), 1, "the node concerns every namespace: {elsewhere:?}");
+}
+
+#[test]
+fn a_ready_pod_whose_former_copy_may_still_run_is_a_problem_of_its_namespace() {
+    let story = force_deleted("web-1");
+    assert!(story.pod("web-1").is_some_and(|pod| pod.is_ready()));
+    let listed = |namespace| {
+        let found = problems(story.draft.state(), namespace).into_iter();
+        found.filter(|problem| problem.kind == ObjectKind::Pod).map(|p| (p.reason, p.first)).collect::<Vec<_>>()
+    };
+    assert_eq!(listed(None), [(Reason::FormerCopyMayRun, key("web-1"))]);
+    assert_eq!(listed(Some("blue")), []);
 }
 
 #[test]

@@ -68,6 +68,7 @@ fn write_state(page: &mut Page, state: &State) {
     page.gauge("holdfast_pods", "Pods", state.pods.len());
     page.gauge("holdfast_ready_pods", "Pods that are Ready", state.pods.values().filter(|pod| pod.is_ready()).count());
     page.gauge("holdfast_held_pods", "Pods held on unreachable nodes", state.held().count());
+    page.gauge("holdfast_former_pods", "Force-deleted pods that may still run", state.former_pods().count());
     page.gauge("holdfast_volumes", "Volumes", state.volumes.len());
     page.gauge("holdfast_nodes", "Nodes", state.nodes.len());
     page.gauge("holdfast_unreachable_nodes", "Nodes whose lease has expired", unreachable);
