@@ -28,7 +28,8 @@ pub enum Experiment {
     Fault(FaultVerb),
     /// Serve a live page of the cluster, with buttons for faults.
     ///
-    /// It listens on a free port of 127.0.0.1 until Ctrl-C. Whoever has its address, which has a key, can inject faults.
+    /// It listens on a free port of 127.0.0.1 until Ctrl-C. Anyone with its address, which has a key, can inject faults,
+    /// force-delete pods and remove nodes of a local cluster.
     Page(Page),
     /// Show what has changed between two moments of the past.
     Changes(Changes),

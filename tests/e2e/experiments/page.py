@@ -1,7 +1,8 @@
-"""Uses the live page at an address in headless Chromium, by WebDriver: cuts a node off, goes back in time, and heals it."""
+"""Uses the live page in headless Chromium, by WebDriver. Arguments: its address, a story, the node of ledger-1."""
 import json, os, re, signal, subprocess, sys, time, urllib.error, urllib.request
 
-ADDRESS, NODE = sys.argv[1:]
+ADDRESS, STORY, NODE = sys.argv[1:]
+CARD = f'[data-name="{NODE}"]'
 PATIENCE = 120
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--no-proxy-server",
@@ -41,6 +42,80 @@ def click(selector):
     wait(f"a click on {selector}", lambda: call(find(selector) + "/click", {}) is None)
 
 
+def is_absent(selector):
+    return call("/elements", {"using": "css selector", "value": selector}) == []
+
+
+def press(command):
+    click(f'button[data-command="{command}"]')
+
+
+def pod(name):
+    return f'[data-name="pod/{name}"]'
+
+
+def hold(node):
+    card = f'[data-name="{node}"]'
+    press(f"partition {node}")
+    shows(f"{card} .link.cut", "cut")
+    shows(f"{card} .pod.held", f"is held: node {node} is unreachable")
+
+
+def take_exit(word, answer="accept"):
+    click(f'{pod("ledger-1")} button[data-exit*="{word}"]')
+    wait("a question", lambda: "You assert" in call("/alert/text"))
+    call(f"/alert/{answer}", {})
+
+
+def go_back_to(what, selector):
+    """Each press of the left arrow goes one frame back."""
+    wait(what, lambda: call(find("#slider") + "/value", {"text": "\ue012"}) or find(selector))
+
+
+def heal():
+    """Cuts a node off, goes back in time, and heals it."""
+    hold(NODE)
+    shows("#events", "PodHeld")
+    shows("#faults", "by the page")
+    go_back_to("the time before the cut", f"{CARD} .pod.ready")
+    assert is_absent(f"{CARD} button"), "the past has no buttons"
+    click("#now")
+    press(f"heal {NODE}")
+    shows(f"{CARD} .pod.ready", "ledger-1")
+
+
+def exits():
+    """Goes from a cut to two copies by both exits that rest on a person's word, and ends each former copy by the third."""
+    node = NODE
+    for word, fact in [("forceDelete", "It was force-deleted"), ("removeNode", "Its node was removed")]:
+        card = f'[data-name="{node}"]'
+        hold(node)
+        take_exit(word, "dismiss")
+        take_exit(word)
+        shows(f"{card} .pod.former", fact)
+        shows(f"{pod('ledger-1')}.ready.twice", f"May run twice: a former copy is on {node}.")
+        shows("#problem", "may run twice")
+        click(f"{card} .pod.former button")
+        wait("the end of the former copy", lambda: is_absent(".pod.former, .pod.twice"))
+        click("#faults button")
+        shows("#faults", "none")
+        node = call(find(f'section:has({pod("ledger-1")})') + "/attribute/data-name")
+
+
+def pods():
+    """Cuts one pod off from another. The pod `unready` never passes its probe."""
+    shows(f"{pod('unready')}.unready", "Running, not ready")
+    click(f"{pod('ledger-0')} button[data-cut-from]")
+    press("partition pod/ledger-0 --from pod/ledger-1")
+    shows(pod("ledger-0"), "cut from pod/ledger-1")
+    shows(pod("ledger-1"), "cut from pod/ledger-0")
+    shows("#faults .drawing:has(.wire.in.out) .side:last-child", "pod/ledger-1")
+    press("heal pod/ledger-0")
+    wait("the end of the cut", lambda: is_absent(".drawing"))
+    call(find("#command") + "/value", {"text": "<b>bold</b>\ue007"})
+    shows("#answer.bad", "<b>bold</b>")
+
+
 def start_driver():
     """The driver ends if the port that it chose is in use at one of its two addresses, which happens beside other tests."""
     for _ in range(5):
@@ -58,20 +133,8 @@ try:
     base += "/" + call("", {"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": FLAGS}}}})["sessionId"]
     call("/url", {"url": ADDRESS})
     shows("#servers", "leader, term")
-    shows(f"#{NODE} .pod.ready", "ledger-1")
-    shows(f"#{NODE} button", "cut")
-    click(f"#{NODE} button")
-    shows(f"#{NODE} .link.cut", "cut")
-    shows(f"#{NODE} .pod.held", f"pod ledger-1 is held: node {NODE} is unreachable")
-    shows("#events", "PodHeld")
-    shows("#faults", "by the page")
-    # Each press of the left arrow goes one frame back.
-    wait("the time before the cut", lambda: call(find("#slider") + "/value", {"text": "\ue012"}) or find(f"#{NODE} .pod.ready"))
-    assert call("/elements", {"using": "css selector", "value": f"#{NODE} button"}) == [], "the past has no buttons"
-    click("#now")
-    shows(f"#{NODE} button", "heal")
-    click(f"#{NODE} button")
-    shows(f"#{NODE} .pod.ready", "ledger-1")
+    shows(f"{CARD} .pod.ready", "ledger-1")
+    {"heal": heal, "exits": exits, "pods": pods}[STORY]()
     call("", method="DELETE")
 finally:
     os.killpg(driver.pid, signal.SIGKILL)

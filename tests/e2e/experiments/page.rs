@@ -1,53 +1,161 @@
-//! The live page, in a real browser.
+//! The live page: its routes, and its use in a real browser.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
 
+use serde_json::json;
+
 use super::*;
 use crate::harness::{Follower, SHORT_LEASE, SMALL};
 use crate::needs::{self, PYTHON};
 
-#[test]
-#[ignore = "needs python3, chromium and chromedriver"]
-fn a_click_on_cut_holds_a_pod_and_the_slider_goes_back() {
+const UNREADY: &str = "
+apiVersion: v1
+kind: Pod
+metadata: {name: unready}
+spec:
+  terminationGracePeriodSeconds: 1
+  containers: [{name: main, image: busybox, command: [sleep, '1000'], readinessProbe: {exec: {command: ['false']}}}]
+";
+
+/// Applies the example `ledger`, and plays a story of `page.py`.
+#[track_caller]
+fn browse(cluster: &Cluster, story: &str) {
     needs::python();
     needs::program("chromedriver");
-    let cluster = Cluster::up_with(&SHORT_LEASE);
-    apply_ledger(&cluster);
-    let page = Follower::start(&cluster, &["page"]);
+    apply_ledger(cluster);
+    let page = Follower::start(cluster, &["page"]);
     let (address, node) = (page.next_line("http://127.0.0.1:"), cluster.node_of("ledger-1"));
     let mut browser = Command::new(PYTHON);
     browser
-        .args(["-c", include_str!("page.py"), &address, &node])
+        .args(["-c", include_str!("page.py"), &address, story, &node])
         .env("HOME", cluster.working_dir())
         .env("TMPDIR", cluster.working_dir());
     let said = Said::from(browser.output().unwrap());
     assert_eq!(said.code, Some(0), "{said:#?}");
+}
+
+/// A running `holdfast page`.
+struct Page {
+    socket: String,
+    /// With its slash.
+    key: String,
+    _process: Follower,
+}
+
+impl Page {
+    fn start(cluster: &Cluster, arguments: &[&str]) -> Self {
+        let process = Follower::start(cluster, arguments);
+        let address = process.next_line("http://127.0.0.1:");
+        let (socket, key) = address["http://".len()..].split_once('/').unwrap();
+        Self { socket: socket.to_owned(), key: key.to_owned(), _process: process }
+    }
+
+    /// The status and the content of an answer.
+    fn ask(&self, method: &str, host: &str, path: &str, body: &str) -> (String, String) {
+        let mut stream = TcpStream::connect(&self.socket).unwrap();
+        let request =
+            format!("{method} /{path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        let (head, content) = answer.split_once("\r\n\r\n").unwrap();
+        (head[9..12].to_owned(), content.to_owned())
+    }
+
+    /// The status of the answer to an exit.
+    fn exit(&self, exit: &Value) -> String {
+        self.ask("POST", &self.socket, &format!("{}exit", self.key), &exit.to_string()).0
+    }
+
+    /// The former copies of the newest frame.
+    fn former_copies(&self) -> Value {
+        let (_, text) = self.ask("GET", &self.socket, &format!("{}frame", self.key), "");
+        serde_json::from_str::<Value>(&text).unwrap()["frame"]["formerCopies"].take()
+    }
+}
+
+#[test]
+#[ignore = "needs python3, chromium and chromedriver"]
+fn a_click_on_cut_holds_a_pod_and_the_slider_goes_back() {
+    let cluster = Cluster::up_with(&SHORT_LEASE);
+    browse(&cluster, "heal");
     assert!(cluster.events().iter().any(|event| event.what() == ("PodHeld", "ledger-1")));
+}
+
+#[test]
+#[ignore = "needs python3, chromium and chromedriver"]
+fn clicks_lead_from_a_cut_to_two_copies_and_back_to_one() {
+    browse(&Cluster::up_with(&SHORT_LEASE), "exits");
+}
+
+#[test]
+#[ignore = "needs python3, chromium, chromedriver, and root or user namespaces"]
+fn the_page_draws_a_cut_between_pods_and_marks_a_pod_that_is_not_ready() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=2", "--network=pods"]);
+    cluster.apply(&cluster.file("unready.yaml", UNREADY));
+    browse(&cluster, "pods");
+}
+
+#[test]
+fn two_copies_are_shown_by_the_page_by_why_and_by_status() {
+    let cluster = Cluster::up_with(&[&SHORT_LEASE[..], &["--servers=1", "--agents=3"]].concat());
+    apply_ledger(&cluster);
+    let page = Page::start(&cluster, &["page"]);
+    let (node, uid) = (cluster.node_of("ledger-1"), cluster.uid("ledger-1"));
+    let check = || cluster.run(&["status", "--check", "--fail-on-two-copies"]).code;
+    assert_eq!(check(), Some(0));
+    ok(&cluster, &format!("fault partition {node}"));
+    cluster.wait("the pod is held", || check() == Some(5));
+
+    let force_delete = json!({"exit": "forceDelete", "namespace": "default", "name": "ledger-1", "uid": uid});
+    assert_eq!(page.exit(&force_delete), "200");
+    cluster.wait("the successor is ready", || cluster.is_replaced("ledger-1", &uid));
+    assert_eq!(page.exit(&force_delete), "400", "a second click spares the successor");
+    let copy = |cause| json!([{"namespace": "default", "name": "ledger-1", "node": node, "cause": cause}]);
+    cluster.wait("the page shows the former copy", || page.former_copies() == copy("forceDeleted"));
+    let problems = cluster.run(&["why"]).stdout;
+    let is_listed = |line: &str| line.contains("holdfast why pod/ledger-1") && line.contains("may run twice");
+    assert!(problems.lines().any(is_listed), "{problems}");
+    assert_eq!(check(), Some(6));
+    assert_eq!(cluster.run(&["status", "--check"]).code, Some(0));
+
+    assert_eq!(page.exit(&json!({"exit": "removeNode", "name": node})), "200");
+    cluster.wait("the page shows the copy on the removed node", || page.former_copies() == copy("nodeRemoved"));
+    let past = Page::start(&cluster, &["page", "--past", &cluster.data_dir()]);
+    assert_eq!(past.former_copies(), copy("nodeRemoved"));
+    assert_eq!(past.exit(&force_delete), "400");
+    ok(&cluster, "fault heal");
+    cluster.wait("the former copy has ended", || page.former_copies() == json!([]));
 }
 
 #[test]
 fn the_page_takes_no_request_without_its_key_or_for_another_host() {
     let cluster = Cluster::up_with(&SMALL);
-    let page = Follower::start(&cluster, &["page"]);
-    let address = page.next_line("http://127.0.0.1:");
-    let (socket, key) = address["http://".len()..].split_once('/').unwrap();
-    let post = |host: &str, key: &str, line: &str| {
-        let mut stream = TcpStream::connect(socket).unwrap();
-        let request =
-            format!("POST /{key}fault HTTP/1.1\r\nHost: {host}\r\nContent-Length: {}\r\n\r\n{line}", line.len());
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut status = [0; 12];
-        stream.read_exact(&mut status).unwrap();
-        String::from_utf8_lossy(&status[9..]).into_owned()
-    };
+    let page = Page::start(&cluster, &["page"]);
+    let (socket, key) = (page.socket.as_str(), page.key.as_str());
+    let post = |host: &str, key: &str, line: &str| page.ask("POST", host, &format!("{key}fault"), line).0;
     let other_key = format!("{}/", "0".repeat(key.len() - 1));
-    for (host, key) in [(socket, ""), (socket, "/"), (socket, &other_key), ("example.org:80", key)] {
-        assert_eq!(post(host, key, "fault kill n1"), "403", "{host} {key}");
+    for (host, key) in
+        [(socket, ""), (socket, "/"), (socket, &other_key), ("example.org:80", key), ("example.org", key)]
+    {
+        for path in ["fault", "exit"] {
+            assert_eq!(page.ask("POST", host, &format!("{key}{path}"), "").0, "403", "{host} {key}{path}");
+        }
     }
     assert_eq!(post(socket, key, "fault run two-writers"), "400");
+    assert_eq!(page.exit(&json!({"exit": "removeNode"})), "400");
     assert_eq!(ok(&cluster, "fault list"), "");
     assert_eq!(post(socket, key, "fault delay any node 1ms"), "200");
     assert!(ok(&cluster, "fault list").contains("the page"));
+}
+
+#[test]
+fn the_page_takes_a_host_without_a_port_as_browsers_send_it_for_port_80() {
+    let cluster = Cluster::up_with(&SMALL);
+    let page = Page::start(&cluster, &["page"]);
+    for host in ["127.0.0.1", "localhost"] {
+        assert_eq!(page.ask("GET", host, &page.key, "").0, "200", "{host}");
+    }
 }

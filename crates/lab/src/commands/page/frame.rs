@@ -1,6 +1,6 @@
 //! One moment of a cluster, as the page shows it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use api::convert::{events_to_wire, node_to_wire, pod_to_wire, why_to_wire};
 use api::v1;
@@ -10,12 +10,15 @@ use cli::past::spans::short;
 use cli::past::trace::{Trace, is_of_config};
 use domain::{ObjectKind, State};
 use local_cluster::{Fault, ProcessName};
+use pod_network::faults::Harm;
 use serde::Serialize;
 
-/// A frame has at most so many pods, those that are held first.
+use super::former::{self, FormerCopy};
+
+/// A frame has at most so many pods, first those that are held or may run twice. It has as many former copies at most.
 pub(super) const PODS_MAX: usize = 500;
 /// The same for explanations of pods, and for events.
-pub(super) const EXPLAINED_MAX: usize = 20;
+const EXPLAINED_MAX: usize = 20;
 pub(super) const EVENTS_MAX: usize = 30;
 /// So many of the last moments of the past get a frame.
 const PAST_FRAMES_MAX: usize = super::film::FRAMES_MAX / 4;
@@ -38,6 +41,7 @@ pub(super) struct Shown {
     pub(super) nodes: Vec<(String, String)>,
     pub(super) pods: Vec<Pod>,
     pub(super) pod_count: usize,
+    pub(super) former_copies: Vec<FormerCopy>,
     pub(super) faults: Vec<ShownFault>,
     /// The newest last.
     pub(super) events: VecDeque<Event>,
@@ -50,12 +54,26 @@ pub(super) struct Shown {
 pub(super) struct Pod {
     pub(super) namespace: String,
     pub(super) name: String,
+    uid: String,
     node: String,
     status: String,
-    pub(super) is_ready: bool,
+    state: PodState,
+    is_ready: bool,
     is_held: bool,
     reason: String,
     exits: Vec<String>,
+}
+
+/// The most urgent state comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum PodState {
+    Held,
+    /// It runs, and is not ready.
+    Unready,
+    /// It has not started yet, or has ended.
+    Idle,
+    Ready,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -66,6 +84,12 @@ pub(super) struct ShownFault {
     by: String,
     targets: Vec<String>,
     is_cut: bool,
+    /// The other ends of the links of the targets; empty means all.
+    others: Vec<String>,
+    /// Whether it applies to traffic that the targets receive.
+    is_in: bool,
+    /// Whether it applies to traffic that the targets send.
+    is_out: bool,
     /// `pause`, `kill` and so on.
     kind: serde_json::Value,
 }
@@ -80,6 +104,24 @@ pub(super) struct Event {
 }
 
 impl Pod {
+    fn of(pod: v1::Pod) -> Self {
+        let is_ready = pod.status.as_ref().is_some_and(|status| columns::is_true(&status.conditions, "Ready"));
+        let is_held = columns::is_held(&pod);
+        let state = if is_held {
+            PodState::Held
+        } else if is_ready {
+            PodState::Ready
+        } else if pod.status.as_ref().is_some_and(|status| status.phase == "Running") {
+            PodState::Unready
+        } else {
+            PodState::Idle
+        };
+        let status = columns::pod_status(&pod);
+        let v1::ObjectMeta { namespace, name, uid, .. } = pod.metadata.unwrap_or_default();
+        let node = pod.spec.unwrap_or_default().node_name;
+        Self { namespace, name, uid, node, status, state, is_ready, is_held, reason: String::new(), exits: Vec::new() }
+    }
+
     pub(super) fn explain(&mut self, why: &v1::WhyReply) {
         (self.reason, self.exits) = (why.sentence.clone(), why.exits.iter().map(exit_line).collect());
     }
@@ -91,30 +133,44 @@ impl Shown {
             metadata.as_ref().map(|metadata| metadata.name.clone()).unwrap_or_default()
         };
         self.nodes = nodes.iter().map(|node| (name(&node.metadata), columns::node_status(node))).collect();
-        let pod = |pod: v1::Pod| Pod {
-            name: name(&pod.metadata),
-            status: columns::pod_status(&pod),
-            is_ready: pod.status.as_ref().is_some_and(|status| columns::is_true(&status.conditions, "Ready")),
-            is_held: columns::is_held(&pod),
-            namespace: pod.metadata.unwrap_or_default().namespace,
-            node: pod.spec.unwrap_or_default().node_name,
-            reason: String::new(),
-            exits: Vec::new(),
-        };
-        self.pods = pods.map(pod).collect();
-        self.pods.sort_by_key(|pod| (!pod.is_held, pod.is_ready));
+        self.former_copies = former::force_deleted(nodes).take(PODS_MAX).collect();
+        let twice: BTreeSet<_> = self.former_copies.iter().map(|copy| (&copy.namespace, &copy.name)).collect();
+        self.pods = pods.map(Pod::of).collect();
+        self.pods.sort_by_key(|pod| (!pod.is_held, !twice.contains(&(&pod.namespace, &pod.name)), pod.state));
         self.pod_count = self.pods.len();
         self.pods.truncate(PODS_MAX);
     }
 
+    /// The pods that get an explanation.
+    pub(super) fn pods_to_explain(&mut self) -> impl Iterator<Item = &mut Pod> {
+        self.pods.iter_mut().filter(|pod| !pod.is_ready).take(EXPLAINED_MAX)
+    }
+
+    pub(super) fn has_node(&self, name: &str) -> bool {
+        self.nodes.iter().any(|(node, _)| node == name)
+    }
+
+    /// Adds the pods that still run on removed nodes. `running` has the pod and the node of each container.
+    pub(super) fn add_copies_on_removed_nodes<'a>(&mut self, running: impl Iterator<Item = (&'a String, &'a String)>) {
+        let copies = former::on_removed_nodes(running, |node| !self.has_node(node));
+        self.former_copies.extend(copies);
+        self.former_copies.truncate(PODS_MAX);
+    }
+
     pub(super) fn set_faults<'a>(&mut self, faults: impl Iterator<Item = &'a Fault>) {
-        let shown = |fault: &Fault| ShownFault {
-            id: fault.id,
-            text: fault.kind.to_string(),
-            by: fault.by.clone(),
-            targets: fault.kind.targets().iter().map(ToString::to_string).collect(),
-            is_cut: fault.kind.on_links().iter().any(|links| links.harm == pod_network::faults::Harm::Cut),
-            kind: serde_json::to_value(&fault.kind).map(|mut value| value["kind"].take()).unwrap_or_default(),
+        let shown = |fault: &Fault| {
+            let links = fault.kind.on_links().into_iter().next();
+            ShownFault {
+                id: fault.id,
+                text: fault.kind.to_string(),
+                by: fault.by.clone(),
+                targets: fault.kind.targets().iter().map(ToString::to_string).collect(),
+                is_cut: links.as_ref().is_some_and(|links| links.harm == Harm::Cut),
+                others: links.iter().flat_map(|links| &links.others).map(ToString::to_string).collect(),
+                is_in: links.as_ref().is_some_and(|links| links.is_in),
+                is_out: links.as_ref().is_some_and(|links| links.is_out),
+                kind: serde_json::to_value(&fault.kind).map(|mut value| value["kind"].take()).unwrap_or_default(),
+            }
         };
         self.faults = faults.map(shown).collect();
     }
@@ -144,6 +200,7 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
     let faults = facts.faults.iter().flat_map(|fault| [Some(fault.since_ms), fault.until_ms]).flatten();
     let mut times: Vec<u64> = changes
         .chain(faults)
+        .chain(trace.overlaps().into_iter().map(|overlap| overlap.span.end))
         .chain(facts.leads.iter().map(|lead| lead.at_ms))
         .chain([facts.began_ms.saturating_sub(1)])
         .collect();
@@ -160,11 +217,16 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
         }
         let nodes: Vec<_> = state.nodes.iter().map(|(name, node)| node_to_wire(&state, name, node)).collect();
         shown.set_objects(&nodes, state.pods.iter().map(|(key, pod)| pod_to_wire(&state, key, pod)));
-        for pod in shown.pods.iter_mut().filter(|pod| !pod.is_ready).take(EXPLAINED_MAX) {
+        for pod in shown.pods_to_explain() {
             let explanation =
                 domain::explain(&state, ObjectKind::Pod, &domain::id::Key::new(&pod.namespace, &pod.name));
             explanation.iter().for_each(|explanation| pod.explain(&why_to_wire(explanation, state.revision)));
         }
+        let running = facts
+            .processes
+            .iter()
+            .filter(|process| process.since_ms <= at_ms && process.until_ms.is_none_or(|until_ms| at_ms < until_ms));
+        shown.add_copies_on_removed_nodes(running.map(|process| (&process.pod, &process.node)));
         let active = || {
             facts
                 .faults

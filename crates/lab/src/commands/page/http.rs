@@ -13,6 +13,7 @@ use cli::commands::fault::injection::Injection;
 use cli::commands::fault::{Injector, draw_seed};
 use cli::error::CliError;
 use cli::selectors::join_words;
+use client::{Client, ClusterAddress};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
@@ -23,6 +24,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+use super::exit::Exit;
 use super::film::Film;
 
 /// Further connections wait until another one is closed.
@@ -92,8 +94,9 @@ impl Site {
 
     /// The rest of the path, if the request has the key, and was meant for this machine.
     fn admit(&self, request: &Request<Incoming>) -> Option<String> {
-        // The port may be that of a tunnel.
-        let (host, _) = request.headers().get(header::HOST)?.to_str().ok()?.rsplit_once(':')?;
+        // The port may be that of a tunnel, and a browser leaves out port 80.
+        let host = request.headers().get(header::HOST)?.to_str().ok()?;
+        let host = host.rsplit_once(':').map_or(host, |(name, _)| name);
         let (key, rest) = request.uri().path().strip_prefix('/')?.split_once('/')?;
         // The time of the comparison says nothing about the key.
         let difference = key.bytes().zip(self.key.bytes()).fold(0, |all, (one, other)| all | (one ^ other));
@@ -125,6 +128,10 @@ impl Site {
                 Ok(text) => (TEXT, text),
                 Err(error) => return (StatusCode::BAD_REQUEST, TEXT, error.message),
             },
+            (&Method::POST, "exit") => match self.take_exit(request.into_body()).await {
+                Ok(text) => (TEXT, text),
+                Err(error) => return (StatusCode::BAD_REQUEST, TEXT, error.message),
+            },
             _ => return (StatusCode::NOT_FOUND, TEXT, "not found\n".to_owned()),
         };
         (StatusCode::OK, kind, body)
@@ -133,11 +140,7 @@ impl Site {
     /// The body is a command line that begins with `fault`.
     async fn inject(&self, body: Incoming) -> Result<String, CliError> {
         let dir = self.dir.as_deref().ok_or_else(|| CliError::refused("faults need a local cluster that runs"))?;
-        let body = Limited::new(body, COMMAND_BYTES_MAX)
-            .collect()
-            .await
-            .map_err(|error| CliError::refused(error.to_string()))?;
-        let words = String::from_utf8_lossy(&body.to_bytes()).split_whitespace().map(str::to_owned).collect();
+        let words = String::from_utf8_lossy(&read_body(body).await?).split_whitespace().map(str::to_owned).collect();
         let line = Line::try_parse_from(join_words(words)).map_err(|error| CliError::usage(error.to_string()))?;
         if line.injection.timing().every.is_some() {
             return Err(CliError::usage("--every works only in a terminal and in a scenario"));
@@ -146,4 +149,18 @@ impl Site {
             Injector { dir, namespace: "default", by: "the page" }.inject(&line.injection, draw_seed()?).await?;
         Ok([injected.resolved, injected.messages].concat().join("; "))
     }
+
+    /// The body is an [`Exit`] as JSON. The page of any other cluster than a local one only reads.
+    async fn take_exit(&self, body: Incoming) -> Result<String, CliError> {
+        let dir =
+            self.dir.clone().ok_or_else(|| CliError::refused("the page changes only a local cluster that runs"))?;
+        let exit: Exit = serde_json::from_slice(&read_body(body).await?)
+            .map_err(|error| CliError::usage(format!("invalid exit: {error}")))?;
+        exit.take(&Client::new(&ClusterAddress::Directory(dir))).await
+    }
+}
+
+async fn read_body(body: Incoming) -> Result<Bytes, CliError> {
+    let body = Limited::new(body, COMMAND_BYTES_MAX).collect().await;
+    Ok(body.map_err(|error| CliError::refused(error.to_string()))?.to_bytes())
 }

@@ -1,6 +1,8 @@
 //! `page`: serves a live page of a cluster on this machine. It calls the servers and the launcher as any other command does.
 
+mod exit;
 mod film;
+mod former;
 mod frame;
 mod http;
 mod sampling;

@@ -2,12 +2,17 @@
 'use strict';
 
 const PAUSE_MS = 300;
+const ANSWER_MS = 6000;
+const EVERYTHING = 'everything else';
 const byId = (id) => document.getElementById(id);
 
 // The number of the frame that the slider is at; null follows the present.
 let chosen = null;
 let requests = 0;
 let canInject = false;
+// The first pod of a cut between two, while the reader chooses the second.
+let cutFrom = '';
+let answerTimer;
 
 function element(tag, classes, ...children) {
   const made = document.createElement(tag);
@@ -38,67 +43,166 @@ function fill(parent, children) {
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
-function button(label, command) {
+// `data` says what a click does.
+function action(label, title, data) {
   const made = element('button', '', label);
-  made.dataset.command = command;
-  made.title = `holdfast fault ${command}`;
+  made.title = title;
+  Object.assign(made.dataset, data);
   return canInject && made;
 }
 
+const button = (label, command) => action(label, `holdfast fault ${command}`, { command });
+const buttons = (...children) => element('div', 'buttons', ...children);
+const shortName = ({ namespace, name }) => (namespace === 'default' ? name : `${namespace}/${name}`);
+const targetOf = (pod) => `pod/${shortName(pod)}`;
+const faultsOf = (frame, target) => frame.faults.filter((fault) => fault.targets.includes(target));
+const isSamePod = (one, other) => one.namespace === other.namespace && one.name === other.name;
+const byName = (one, other) => one.name.localeCompare(other.name, 'en', { numeric: true });
+
+// Whether a fault cuts a server or a node off from a server. Other cuts affect only pods.
+function cutsFromServers(frame, fault, name) {
+  const isServer = (end) => frame.servers.includes(end);
+  return fault.isCut && (isServer(name) || fault.others.length === 0 || fault.others.some(isServer));
+}
+
+// A server, or a node with the elements of its pods.
 function card(frame, name, status, isWell, pods) {
-  const faults = frame.faults.filter((fault) => fault.targets.includes(name));
+  const faults = faultsOf(frame, name);
   const has = (kind) => faults.some((fault) => fault.kind === kind);
-  const isCut = faults.some((fault) => fault.isCut);
-  const isDown = has('kill') || has('shutdown');
-  const buttons = [
-    isCut ? button('heal', `heal ${name}`) : button('cut', `partition ${name}`),
-    isDown ? button('start', `restart ${name}${has('shutdown') ? ' --new-boot' : ''}`) : button('kill', `kill ${name}`),
-    !isDown && (has('pause') ? button('resume', `resume ${name}`) : button('pause', `pause ${name}`)),
-    pods && button('reboot', `restart ${name} --new-boot`),
-  ];
+  const isCut = faults.some((fault) => cutsFromServers(frame, fault, name));
+  const needsBoot = has('shutdown') || has('power_loss');
+  const isDown = has('kill') || needsBoot;
   const made = element('section', 'column',
     element('div', isCut ? 'link cut' : 'link', isCut && '✂ cut'),
     element('div', isDown || has('pause') ? 'card down' : 'card',
       element('h3', '', name, element('span', isWell ? 'good' : 'faint', status)),
-      element('div', 'buttons', ...buttons),
+      buttons(
+        faults.some((fault) => fault.isCut) ? button('heal', `heal ${name}`) : button('cut', `partition ${name}`),
+        isDown ? button('start', `restart ${name}${needsBoot ? ' --new-boot' : ''}`) : button('kill', `kill ${name}`),
+        !isDown && (has('pause') ? button('resume', `resume ${name}`) : button('pause', `pause ${name}`)),
+        pods && button('restart', `restart ${name} --new-boot`),
+        pods && !isDown && button('power loss', `power-loss ${name}`)),
       element('div', '', ...faults.map((fault) => element('p', 'bad', fault.text))),
-      element('div', '', ...(pods ?? []).map(pod))));
-  made.id = name;
+      element('div', '', ...(pods ?? []))));
+  made.dataset.name = name;
   return made;
 }
 
-function pod({ namespace, name, status, isReady, isHeld, reason, exits }) {
-  return element('div', `pod ${isHeld ? 'held' : isReady ? 'ready' : ''}`,
-    element('h4', '', namespace === 'default' ? name : `${namespace}/${name}`, element('span', '', status)),
-    reason && element('p', '', reason),
+function exitButtons(pod) {
+  const { namespace, name, uid, node } = pod;
+  const danger = 'If one still runs, two copies may write to the same volume.';
+  return buttons(
+    action('force-delete', `holdfast delete pod ${name} -n ${namespace} --force --grace-period=0`, {
+      exit: JSON.stringify({ exit: 'forceDelete', namespace, name, uid }),
+      question: `You assert that every process of ${targetOf(pod)} is dead. ${danger}`,
+    }),
+    action(`remove ${node}`, `holdfast delete node ${node}`, {
+      exit: JSON.stringify({ exit: 'removeNode', name: node }),
+      question: `You assert that node ${node} is gone for good, and with it every process of its pods. ${danger}`,
+    }),
+    button(`restart ${node}`, `restart ${node} --new-boot`));
+}
+
+function faultButtons(frame, target, isPaused) {
+  if (cutFrom === target) return buttons(action('cancel', 'cut nothing', { cutFrom: '' }));
+  if (cutFrom) return buttons(button(`cut from ${cutFrom.slice('pod/'.length)}`, `partition ${cutFrom} --from ${target}`));
+  return buttons(
+    faultsOf(frame, target).some((fault) => fault.isCut) ? button('heal', `heal ${target}`) : button('cut', `partition ${target}`),
+    frame.pods.length > 1 && action('cut from…', 'then choose the other pod', { cutFrom: target }),
+    isPaused ? button('resume', `resume ${target}`) : button('pause', `pause ${target}`),
+    button('crash', `crash ${target}`));
+}
+
+// The other ends of the cuts that name a pod.
+function cutEnds(frame, target) {
+  const ends = frame.faults.filter((fault) => fault.isCut).flatMap(({ targets, others }) => {
+    if (targets.includes(target)) return others.length > 0 ? others : [EVERYTHING];
+    return others.includes(target) ? targets : [];
+  });
+  return [...new Set(ends)];
+}
+
+function podBox(frame, pod) {
+  const { state, status, node, reason, exits } = pod;
+  const target = targetOf(pod);
+  const faults = faultsOf(frame, target).filter((fault) => !fault.isCut);
+  const formerNodes = frame.formerCopies.filter((copy) => isSamePod(copy, pod)).map((copy) => copy.node);
+  const ends = cutEnds(frame, target);
+  const made = element('div', `pod ${state}${formerNodes.length > 0 ? ' twice' : ''}`,
+    element('h4', '', shortName(pod), element('span', '', state === 'unready' ? `${status}, not ready` : status)),
+    element('div', '',
+      formerNodes.length > 0 && element('p', 'bad', `May run twice: a former copy is on ${formerNodes.join(', ')}.`),
+      ends.length > 0 && element('p', 'bad', `✂ cut from ${ends.join(', ')}`),
+      ...faults.map((fault) => element('p', 'bad', fault.text)),
+      reason && element('p', '', reason)),
+    node && faultButtons(frame, target, faults.some((fault) => fault.kind === 'pod_pause')),
+    state === 'held' && canInject && element('div', 'exits', element('p', 'faint', 'End the hold:'), exitButtons(pod)),
     exits.length > 0 && element('details', '',
       element('summary', '', 'ways to end it'), ...exits.map((exit) => element('p', 'exit', exit))));
+  made.dataset.name = target;
+  return made;
+}
+
+function formerBox(frame, copy) {
+  const { node, cause } = copy;
+  const successor = frame.pods.find((pod) => isSamePod(pod, copy) && pod.node);
+  const fact = cause === 'nodeRemoved' ? 'Its node was removed, but it still runs' : 'It was force-deleted, but may still run';
+  return element('div', 'pod former',
+    element('h4', '', shortName(copy), element('span', '', 'former copy')),
+    element('p', 'bad', successor ? `${fact} beside its successor on ${successor.node}.` : `${fact}.`),
+    buttons(button(`restart ${node}`, `restart ${node} --new-boot`)));
+}
+
+function nodeCards(frame) {
+  const boxesOn = (node) => [
+    ...frame.formerCopies.filter((copy) => copy.node === node).sort(byName).map((copy) => formerBox(frame, copy)),
+    ...frame.pods.filter((pod) => pod.node === node).sort(byName).map((pod) => podBox(frame, pod)),
+  ];
+  const statuses = new Map([...frame.formerCopies.map(({ node }) => [node, 'removed']), ...frame.nodes]);
+  const cards = [...statuses].map(([name, status]) => ({ name, status })).sort(byName)
+    .map(({ name, status }) => card(frame, name, status, status === 'Ready', boxesOn(name)));
+  const unplaced = boxesOn('');
+  if (unplaced.length > 0) {
+    cards.push(element('section', 'column', element('div', 'link none'),
+      element('div', 'card', element('h3', '', 'without a node'), ...unplaced)));
+  }
+  return cards;
+}
+
+// Both sides of a cut, and the broken line between them. An arrow points in each direction that is cut.
+function cutDrawing({ targets, others, isIn, isOut }) {
+  const side = (names) => element('span', 'side', ...names.map((name) => element('span', 'end', name)));
+  const made = element('span', 'drawing', side(targets),
+    element('span', `wire${isIn ? ' in' : ''}${isOut ? ' out' : ''}`, element('span', '', '✂')),
+    side(others.length > 0 ? others : [EVERYTHING]));
+  made.ariaHidden = 'true';
+  return made;
+}
+
+function faultRow(fault) {
+  const { id, text, by, isCut } = fault;
+  return element('li', '', isCut && cutDrawing(fault), element('span', '', text),
+    by && element('span', 'faint', `by ${by}`), button('end', `heal ${id}`));
 }
 
 function draw(frame) {
+  if (!canInject || !frame.pods.some((pod) => pod.node && targetOf(pod) === cutFrom)) cutFrom = '';
   const [leader, term] = frame.leader ?? [];
   fill(byId('servers'), frame.servers.map((name) =>
     card(frame, name, name === leader ? `leader, term ${term}` : '', name === leader)));
-  const podsOf = (node) => frame.pods.filter((one) => one.node === node)
-    .sort((one, other) => one.name.localeCompare(other.name, 'en', { numeric: true }));
-  const nodes = frame.nodes.map(([name, status]) => card(frame, name, status, status === 'Ready', podsOf(name)));
-  if (podsOf('').length > 0) {
-    nodes.push(element('section', 'column', element('div', 'link none'),
-      element('div', 'card', element('h3', '', 'without a node'), ...podsOf('').map(pod))));
-  }
-  fill(byId('nodes'), nodes);
-  const faults = frame.faults.map(({ id, text, by }) =>
-    element('li', '', text, by && element('span', 'faint', `by ${by}`), button('end', `heal ${id}`)));
-  fill(byId('faults'), faults.length > 0 ? faults : [element('li', 'faint', 'none')]);
+  fill(byId('nodes'), nodeCards(frame));
+  fill(byId('faults'), frame.faults.length > 0 ? frame.faults.map(faultRow) : [element('li', 'faint', 'none')]);
   fill(byId('events'), frame.events.reverse().map(({ revision, type, object, message }) =>
     element('li', '', element('span', 'faint', String(revision)), element('b', '', type), element('span', '', object),
       element('span', 'message', message))));
+  const twice = [...new Set(frame.formerCopies.map(shortName))];
   const notes = [
     frame.problem,
     !leader && 'No server leads.',
+    twice.length > 0 && `${twice.length === 1 ? twice[0] : `${twice.length} pods`} may run twice.`,
     frame.pods.length < frame.podCount && `${frame.pods.length} of ${frame.podCount} pods are shown.`,
   ];
-  byId('problem').textContent = notes.filter(Boolean).join(' ');
+  fill(byId('problem'), [document.createTextNode(notes.filter(Boolean).join(' '))]);
 }
 
 async function refresh() {
@@ -114,20 +218,36 @@ async function refresh() {
     byId('now').disabled = isPresent;
     byId('form').hidden = !canInject;
     draw(frame);
-  } catch {
-    byId('problem').textContent = '`holdfast page` does not answer.';
+  } catch (error) {
+    byId('problem').textContent = `The page is out of date; does "holdfast page" still run? (${error.message})`;
   }
 }
 
-async function inject(command) {
-  const answer = byId('answer');
+function showAnswer(classes, text) {
+  clearTimeout(answerTimer);
+  byId('answer').className = classes;
+  byId('answer').textContent = text;
+}
+
+async function post(path, body) {
+  showAnswer('faint', 'waiting for the answer…');
   try {
-    const response = await fetch('fault', { method: 'POST', body: `fault ${command}` });
-    answer.className = response.ok ? 'faint' : 'bad';
-    answer.textContent = await response.text();
-  } catch {
-    answer.textContent = '`holdfast page` does not answer.';
+    const response = await fetch(path, { method: 'POST', body });
+    showAnswer(response.ok ? '' : 'bad', await response.text());
+    // An error stays until the reader clicks on it.
+    if (response.ok) answerTimer = setTimeout(showAnswer, ANSWER_MS, '', '');
+  } catch (error) {
+    showAnswer('bad', `No answer; does "holdfast page" still run? (${error.message})`);
   }
+}
+
+const inject = (command) => post('fault', `fault ${command}`);
+
+function press({ command, exit, question, cutFrom: first }) {
+  cutFrom = first ?? '';
+  if (command) inject(command);
+  if (exit && confirm(question)) post('exit', exit);
+  refresh();
 }
 
 function choose(number) {
@@ -135,7 +255,8 @@ function choose(number) {
   refresh();
 }
 
-document.addEventListener('click', ({ target }) => target.dataset.command && inject(target.dataset.command));
+document.addEventListener('click', ({ target }) => target.matches('button') && press(target.dataset));
+byId('answer').addEventListener('click', () => getSelection().isCollapsed && showAnswer('', ''));
 byId('slider').addEventListener('input', ({ target }) => choose(target.valueAsNumber));
 byId('now').addEventListener('click', () => choose(null));
 byId('form').addEventListener('submit', (event) => {

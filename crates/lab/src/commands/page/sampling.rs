@@ -16,7 +16,8 @@ use domain::ObjectKind;
 use local_cluster::{Control, ProcessName};
 
 use super::film::Film;
-use super::frame::{EXPLAINED_MAX, Frame, Shown};
+use super::former;
+use super::frame::{Frame, Shown};
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// After this time, the page says that its objects may be outdated.
@@ -79,6 +80,13 @@ async fn read_servers(client: &Client, dir: Option<&Path>, shown: &mut Shown) ->
     shown.servers = servers.map(|name| name.to_string()).collect();
     shown.leader = sight::leader(&status).await.map(|(name, term)| (name.to_string(), term));
     shown.set_faults(status.faults.iter());
+    let is_removed = |name: ProcessName| matches!(name, ProcessName::Node(_)) && !shown.has_node(&name.to_string());
+    // Without a list of nodes, all of them would seem to be removed.
+    let knows_nodes = shown.problem.is_none() || !shown.nodes.is_empty();
+    if knows_nodes && status.processes.iter().any(|process| is_removed(process.name)) {
+        let facts = tokio::task::block_in_place(|| former::read_facts(dir))?;
+        shown.add_copies_on_removed_nodes(former::running(&facts));
+    }
     Ok(())
 }
 
@@ -95,7 +103,7 @@ async fn read_objects(client: &Client, shown: &mut Shown, revision: &mut Option<
         nodes.filter_map(|object| if let Object::Node(node) = object { Some(*node) } else { None }).collect();
     let pods = objects::list(client, Resource::Pod, "", "").await?.1.into_iter();
     shown.set_objects(&nodes, pods.filter_map(|object| if let Object::Pod(pod) = object { Some(*pod) } else { None }));
-    for pod in shown.pods.iter_mut().filter(|pod| !pod.is_ready).take(EXPLAINED_MAX) {
+    for pod in shown.pods_to_explain() {
         let request = v1::WhyRequest {
             kind: "Pod".to_owned(),
             namespace: pod.namespace.clone(),
