@@ -36,7 +36,7 @@ apply:
           volumeMounts: [{name: data, mountPath: /data}]
     volumeClaimTemplates:
     - metadata: {name: data}
-      spec: {storageClassName: csi-fs-sc, accessModes: [ReadWriteOncePod], resources: {requests: {storage: 256Mi}}}
+      spec: {storageClassName: loop, accessModes: [ReadWriteOncePod], resources: {requests: {storage: 256Mi}}}
 setup:
 - do: exec pg-0 -- psql --command='create table numbers (number int)' --command=checkpoint
 load:

@@ -23,7 +23,7 @@ apply:
           volumeMounts: [{name: data, mountPath: /data}]
     volumeClaimTemplates:
     - metadata: {name: data}
-      spec: {storageClassName: csi-fs-sc, accessModes: [ReadWriteOncePod], resources: {requests: {storage: 64Mi}}}
+      spec: {storageClassName: loop, accessModes: [ReadWriteOncePod], resources: {requests: {storage: 64Mi}}}
 load:
 - name: writes
   model: set

@@ -1,6 +1,6 @@
 about: >
   A ticket seller is force-deleted while it is cut off, on a volume of the class `{class}`. On a plain directory, two sellers
-  give the same tickets to different buyers. With `--with class=csi-fs-sc`, which needs root, the volume refuses the old one.
+  give the same tickets to different buyers. With `--with class=loop`, which needs root, the volume refuses the old one.
 cluster: {servers: 1, nodes: 2}
 with: {class: standard}
 apply:

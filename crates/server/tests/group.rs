@@ -498,7 +498,7 @@ async fn monitoring_reads_each_server_over_plain_http() {
 }
 
 /// The metrics of the released program (docs/reference/compatibility.md).
-const METRICS: [&str; 20] = [
+const METRICS: [&str; 21] = [
     "commit_seconds_bucket{",
     "commit_seconds_count ",
     "commit_seconds_sum ",

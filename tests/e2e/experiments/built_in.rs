@@ -25,7 +25,8 @@ macro_rules! passing {
             let listed = crate::harness::without_cluster(&["fault", "scenarios"]).stdout;
             let names = listed.lines().skip(1).filter_map(|line| line.split(' ').next());
             let others: Vec<_> = names.filter(|name| ![$(stringify!($name)),*].contains(&name.replace('-', "_").as_str())).collect();
-            assert_eq!(others, ["two-writers", "careless-force"]);
+            let has_test = |name: &&str| include_str!("programs.rs").contains(&format!("has_verdict(\"{name}\""));
+            assert_eq!(others.into_iter().filter(|name| !has_test(name)).collect::<Vec<_>>(), ["two-writers", "careless-force"]);
         }
     };
 }

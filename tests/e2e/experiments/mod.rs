@@ -2,10 +2,12 @@
 
 mod built_in;
 mod faults;
+mod histories;
 mod page;
 mod past;
 mod pod_faults;
 mod power_loss;
+mod programs;
 mod runs;
 mod volume_faults;
 

@@ -72,7 +72,9 @@ fn take_turn(
 ) -> anyhow::Result<()> {
     let new = containers.all()?.split_off(*count);
     *count += new.len();
-    for container in new.into_iter().filter(|one| since_ms <= one.since_ms || one.is_alive()) {
+    // The names of Holdfast's own processes in a pod begin with an underscore.
+    let of_users = new.into_iter().filter(|one| !one.name.starts_with('_'));
+    for container in of_users.filter(|one| since_ms <= one.since_ms || one.is_alive()) {
         if logs.len() < CONTAINERS_MAX {
             let follower = Some(LogFollower::open(&log_path(&container.dir), LogQuery::default())?);
             logs.push(Followed { container, follower, last: VecDeque::new(), is_cut: false });

@@ -1,0 +1,167 @@
+//! Loads with a model, on programs that are a few lines of the shell, and histories from elsewhere.
+
+use super::*;
+
+/// A set with two pods and a volume each, which its steps and loads use as a database.
+const STORE: &str = "
+cluster: {servers: 1, nodes: 2}
+apply:
+- apiVersion: apps/v1
+  kind: StatefulSet
+  metadata: {name: store}
+  spec:
+    serviceName: store
+    replicas: 2
+    selector: {matchLabels: {app: store}}
+    template:
+      metadata: {labels: {app: store}}
+      spec:
+        terminationGracePeriodSeconds: 1
+        containers:
+        - name: main
+          image: busybox
+          command: [sh, -c, 'echo $POD_NAME says $((6 * 7)); exec sleep 1000']
+          readinessProbe: {exec: {command: [sh, -c, 'test ! -e $HOLDFAST_MOUNT_DATA/ill']}, periodSeconds: 1, failureThreshold: 1}
+          volumeMounts: [{name: data, mountPath: /data}]
+    volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 16Mi}}}
+rest: 0s
+";
+const FIRST_POD: &str = "in: pods -l statefulset.kubernetes.io/pod-name=store-0";
+
+fn run(rest: &str) -> (Cluster, Said) {
+    let place = Cluster::prepared(&[]);
+    place.file("mine.yaml", &format!("{STORE}{rest}"));
+    let said = alone(&place, "fault run mine.yaml");
+    (place, said)
+}
+
+#[test]
+fn each_load_gets_its_own_verdict() {
+    let (place, said) = run(&format!(
+        r#"
+load:
+- name: honest
+  model: set
+  {FIRST_POD}
+  add: cd $HOLDFAST_MOUNT_DATA; echo $VALUE >> honest
+  read: cat $HOLDFAST_MOUNT_DATA/honest
+- name: forgetful
+  model: set
+  {FIRST_POD}
+  add: cd $HOLDFAST_MOUNT_DATA; [ $VALUE = 2 ] || echo $VALUE >> forgetful
+  read: cat $HOLDFAST_MOUNT_DATA/forgetful
+- {{name: broken, model: set, image: busybox, add: 'echo no table >&2; exit 1', read: 'true'}}
+- name: stale
+  model: register
+  {FIRST_POD}
+  keys: 1
+  write: cd $HOLDFAST_MOUNT_DATA; echo $VALUE >> stale
+  read: cd $HOLDFAST_MOUNT_DATA; touch stale; [ $(wc -l < stale) -lt 2 ] || touch was-read; head -n 1 stale
+- name: lasting
+  model: register
+  {FIRST_POD}
+  keys: 1
+  operations: [read, write]
+  run: |
+    sh -c 'value=null; file=$HOLDFAST_MOUNT_DATA/lasting; [ ! -e $file ] || read value < $file
+    while read -r line; do
+      case $line in *write*) value=${{line##*:}}; value=${{value%?}}; echo $value > $file; esac
+      echo "{{\"type\": \"ok\", \"value\": $value}}"
+    done'
+steps:
+- {{do: "exec store-0 -- sh -c 'cd $HOLDFAST_MOUNT_DATA; grep -qx 3 forgetful && ls was-read honest lasting'", retry: 60s}}
+"#
+    ));
+    assert_eq!(said.code, Some(1), "{said:#?}");
+    for words in [
+        "✓ honest: all ",
+        "✗ forgetful: 1 of ",
+        "The first is 2, by store-0",
+        "✗ broken: undecided: no write was acknowledged",
+        "exit code 1: no table",
+        "✗ stale: not linearizable",
+        "✓ lasting: all ",
+    ] {
+        assert!(said.stdout.contains(words), "{words}: {said:#?}");
+    }
+    assert!(read(&place, "holdfast-runs/mine-1/data/history-broken.jsonl").contains("client on n2"));
+    let again = alone(&place, "judge holdfast-runs/mine-1");
+    assert!(again.code == Some(1) && again.stdout.contains("The first is 2, by store-0"), "{again:#?}");
+}
+
+#[test]
+fn a_run_keeps_what_its_steps_and_pods_said_and_when_a_pod_was_not_ready() {
+    let (place, said) = run(r#"
+setup:
+- do: exec store-1 -- sh -c 'touch $HOLDFAST_MOUNT_DATA/leads'
+pick:
+  leader: {pod: {selector: app=store, where: test -e $HOLDFAST_MOUNT_DATA/leads}}
+steps:
+- {do: "exec {leader} -- sh -c 'touch $HOLDFAST_MOUNT_DATA/ill'"}
+- {when: wait --for=condition=Ready=False pod/store-1, do: "exec {leader} -- sh -c 'rm $HOLDFAST_MOUNT_DATA/ill'"}
+- {when: wait --for=condition=Ready pod/store-1, name: right, do: "exec store-0 -- expr 1000 + 234", prints: '1234'}
+- {name: wrong, do: "exec store-0 -- expr 4000 + 321", prints: '1234', mayFail: true}
+expect: [{succeeds: right}, {succeeds: wrong}]
+"#);
+    assert!(said.code == Some(1) && said.stderr.contains("1 of 2 expectations"), "{said:#?}");
+    let (page, result) = (read(&place, "holdfast-runs/mine-1/report.html"), result(&place, "mine-1"));
+    for words in ["4321", "1 of 2 expectations", "store-1 is not ready"] {
+        assert!(page.contains(words), "{words}");
+    }
+    assert_eq!([0, 1].map(|index| result["expectations"][index]["isMet"] == true), [true, false]);
+    let logs = result["logs"].as_array().unwrap();
+    assert_eq!(logs.len(), 2, "{logs:?}");
+    for log in logs {
+        let (pod, file) = (log["pod"].as_str().unwrap(), log["file"].as_str().unwrap());
+        assert!(page.contains(file));
+        assert!(read(&place, &format!("holdfast-runs/mine-1/{file}")).ends_with(&format!("{pod} says 42\n")));
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl and helm-4"]
+fn kubectl_and_helm_are_steps_on_a_cluster_with_options() {
+    let place = Cluster::prepared(&[]);
+    let path = std::env::var_os("PATH").unwrap();
+    let helm = std::env::split_paths(&path).map(|dir| dir.join("helm-4")).find(|file| file.exists()).unwrap();
+    std::os::unix::fs::symlink(helm, place.working_dir().join("helm")).unwrap();
+    std::fs::create_dir_all(place.working_dir().join("chart/templates")).unwrap();
+    place.file("chart/Chart.yaml", "{apiVersion: v2, name: chart, version: 1.0.0}");
+    let pod = "kind: Pod\napiVersion: v1\nmetadata: {name: one}\nspec: {containers: [{name: main, image: unknown}]}";
+    place.file("chart/templates/pod.yaml", pod);
+    place.file(
+        "mine.yaml",
+        "cluster: {servers: 1, nodes: 1, stand-in: true}
+setup: [{do: helm install mine ./chart --wait}]
+steps: [{do: kubectl get pod one, prints: Running}]
+rest: 0s",
+    );
+    let dirs = [place.working_dir().to_owned()].into_iter().chain(std::env::split_paths(&path));
+    let mut command = place.command(&["fault", "run", "mine.yaml"]);
+    command.env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir()).env("HOME", place.working_dir());
+    let said = Said::from(command.env("PATH", std::env::join_paths(dirs).unwrap()).output().unwrap());
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert!(read(&place, "holdfast-runs/mine-1/report.html").contains("STATUS: deployed"));
+}
+
+#[test]
+fn the_exit_code_of_judge_is_the_verdict() {
+    let place = Cluster::prepared(&[]);
+    let operation = |f: &str, value: u32| {
+        ["invoke", "ok"]
+            .map(|kind| format!(r#"{{"process": 1, "type": "{kind}", "f": "{f}", "value": {value}}}"#))
+            .join("\n")
+    };
+    for (text, code, words) in [
+        ([operation("write", 1), operation("read", 1)].join("\n"), 0, "✓"),
+        ([operation("write", 1), operation("read", 2)].join("\n"), 1, "✗"),
+        ([operation("write", 1), operation("add", 2)].join("\n"), 2, "line 3"),
+        (operation("write", 1), 3, "undecided"),
+    ] {
+        place.file("history.jsonl", &text);
+        let said = alone(&place, "judge --history history.jsonl --model register");
+        assert!(said.code == Some(code) && (said.stdout.clone() + &said.stderr).contains(words), "{said:#?}");
+    }
+}

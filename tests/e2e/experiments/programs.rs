@@ -1,0 +1,79 @@
+//! The built-in scenarios with real programs: each goes wrong in one setting, and is right in the other.
+
+use super::*;
+
+const LOST: &str = "acknowledged writes are lost";
+const KEPT: &str = "acknowledged writes are kept";
+
+/// Runs a scenario, and checks the exit code and the verdict on its load. Returns the place of the run.
+#[track_caller]
+fn has_verdict(line: &str, code: i32, words: &str) -> Cluster {
+    let place = Cluster::prepared(&[]);
+    let said = alone(&place, &format!("fault run {line}"));
+    assert!(said.code == Some(code) && said.stdout.replace("writes is", "writes are").contains(words), "{said:#?}");
+    let result = result(&place, &format!("{}-1", line.split(' ').next().expect("it has a name")));
+    assert!(result["failure"].is_null() && result["checkers"]["isMet"] == true, "{said:#?}");
+    place
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn sentinel_loses_what_the_old_primary_has_acknowledged() {
+    let place = has_verdict("redis-sentinel", 1, LOST);
+    let result = result(&place, "redis-sentinel-1");
+    let evidence = result["expectations"][0]["history"]["evidence"][0].as_str().unwrap();
+    assert!(evidence.starts_with("redis-0 has lost "), "{evidence}");
+    let file = "holdfast-runs/redis-sentinel-1/data/history-writes.jsonl";
+    assert_eq!(alone(&place, &format!("judge --history {file} --model set")).code, Some(1));
+}
+
+#[test]
+#[ignore = "needs redis-server, root and loop devices"]
+fn redis_outlasts_a_power_loss_only_if_it_syncs_each_write() {
+    has_verdict("redis-power-loss", 1, LOST);
+    has_verdict("redis-power-loss --with appendfsync=always", 0, KEPT);
+}
+
+#[test]
+#[ignore = "needs postgresql, root and loop devices"]
+fn postgresql_outlasts_a_power_loss_only_with_synchronous_commits() {
+    has_verdict("postgresql-power-loss", 1, LOST);
+    has_verdict("postgresql-power-loss --with synchronous_commit=on", 0, KEPT);
+}
+
+#[test]
+#[ignore = "needs patroni, postgresql and user namespaces"]
+fn patroni_keeps_all_rows_only_in_its_strict_synchronous_mode() {
+    has_verdict("patroni", 1, LOST);
+    has_verdict("patroni --with synchronous=true", 0, KEPT);
+}
+
+#[test]
+#[ignore = "needs etcd and user namespaces"]
+fn serializable_reads_of_etcd_are_stale_and_the_others_are_not() {
+    has_verdict("etcd-reads", 1, "not linearizable");
+    has_verdict("etcd-reads --with consistency=l", 0, "operations are linearizable");
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn tickets_are_sold_twice_unless_the_volume_refuses_the_old_seller() {
+    has_verdict("tickets-sold-twice", 1, LOST);
+    has_verdict("tickets-sold-twice --with class=loop", 0, KEPT);
+}
+
+#[test]
+#[ignore = "needs redis-server and user namespaces"]
+fn the_scenario_of_the_guide_passes_without_and_with_its_fault() {
+    let guide = include_str!("../../../docs/guide/own-program.md");
+    let blocks: Vec<_> = guide.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    let place = Cluster::prepared(&[]);
+    place.file("redis.yaml", &alone(&place, "example redis").stdout);
+    let with_fault = blocks[0].replace("steps:\n- {at: 3s, do: get pods}\n", blocks[1]);
+    assert!(with_fault.contains("fault partition"));
+    for text in [blocks[0], &with_fault] {
+        place.file("mine.yaml", text);
+        let said = alone(&place, "fault run mine.yaml");
+        assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
+    }
+}
