@@ -75,7 +75,11 @@ fn what_runs_on_a_node_that_forgot_it_ends_before_it_is_started_again() {
     std::fs::remove_dir_all(cluster.path(&format!("{node}/pods"))).expect("the directory can be removed");
     assert!(procs::is_running(process));
     cluster.ok(&["fault", "restart", &node]);
-    cluster.wait("it runs anew", || cluster.is_ready("web-1") && cluster.process_of("web-1") != process);
+    // The pod has no process for a moment, which may come between two looks.
+    let id = || cluster.field("pod", "web-1", "/status/containerStatuses/0/containerID");
+    cluster.wait("it runs anew", || {
+        id().is_some_and(|id| id != format!("process://{process}")) && cluster.is_ready("web-1")
+    });
     assert!(!procs::is_running(process), "two of them write to one volume");
     assert_eq!(cluster.uid("web-1"), uid);
     assert!(cluster.log(&node).contains("cannot go on with"), "{}", cluster.log(&node));

@@ -22,7 +22,7 @@ mod kustomize;
 pub mod local;
 pub mod manifests;
 mod merge;
-mod missing_images;
+pub mod missing_images;
 mod object_events;
 pub mod options;
 pub mod output;

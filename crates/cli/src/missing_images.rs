@@ -13,7 +13,7 @@ use crate::manifests::Manifest;
 use crate::output::print;
 
 /// Prints a note for each missing image. The images of another cluster, or of another user, are not known here.
-pub(crate) async fn warn(address: &ClusterAddress, given: &[Manifest]) {
+pub async fn warn(address: &ClusterAddress, given: &[Manifest]) {
     let (Some(catalogue), store) = (catalogue_of(address), Store::of_user()) else { return };
     let has_run = |image: &str| local_dir(address).is_ok_and(|dir| agent::used_images::mark(dir, image).exists());
     let missing =

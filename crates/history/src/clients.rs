@@ -47,5 +47,7 @@ fn longest_outage(words: &Words<'_>, operations: &[&Operation]) -> Option<String
     moments.extend(writes().filter(|one| one.outcome == Kind::Ok).map(|one| one.last()));
     moments.sort_unstable();
     let gap = moments.windows(2).max_by_key(|pair| pair[1].0 - pair[0].0)?;
-    Some(format!("longest time without a write {}, from {}", length(gap[1].0 - gap[0].0), words.moment(gap[0])))
+    let has_ended = writes().any(|one| one.outcome == Kind::Ok && gap[1] <= one.last());
+    let (lasted, until) = (length(gap[1].0 - gap[0].0), if has_ended { "" } else { " to the end" });
+    Some(format!("longest time without a write {lasted}, from {}{until}", words.moment(gap[0])))
 }

@@ -66,6 +66,9 @@ pub struct Entry {
     /// In nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
+    /// On the first line of a read: it is one of those that look at all the data in the end.
+    #[serde(rename = "final", alias = "final?", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_final: bool,
     /// A name for people, which several processes may share.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub client: Value,

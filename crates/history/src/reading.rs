@@ -18,6 +18,9 @@ pub(crate) type Symbol = u32;
 /// That of `null`.
 pub(crate) const NULL: Symbol = 0;
 
+/// A time and the number of a line.
+pub(crate) type Moment = (u64, usize);
+
 /// The operations of a history, in the order of their first lines.
 #[derive(Debug)]
 pub struct History {
@@ -27,6 +30,8 @@ pub struct History {
     pub(crate) has_times: bool,
     /// The first reason for which an operation was not acknowledged.
     pub(crate) first_error: Option<String>,
+    /// The last one for which a read was not.
+    pub(crate) last_read_error: Option<String>,
     texts: Vec<String>,
 }
 
@@ -37,9 +42,10 @@ pub struct Operation {
     /// [`Kind::Info`] if it has no last line.
     pub outcome: Kind,
     /// The time and the number of its first line, which order it among the others.
-    pub began: (u64, usize),
+    pub began: Moment,
     /// The same of its last line.
-    pub ended: Option<(u64, usize)>,
+    pub ended: Option<Moment>,
+    pub(crate) is_final: bool,
     pub(crate) client: Symbol,
     pub(crate) key: Symbol,
     /// One value; for a compare-and-set the old and the new one; for a read of a set, all.
@@ -52,7 +58,7 @@ impl Operation {
     }
 
     /// Its end, or its beginning if it has none.
-    pub(crate) fn last(&self) -> (u64, usize) {
+    pub(crate) fn last(&self) -> Moment {
         self.ended.unwrap_or(self.began)
     }
 }
@@ -147,7 +153,14 @@ struct Reader {
 
 impl Reader {
     fn new(model: Model) -> Self {
-        let history = History { model, operations: Vec::new(), has_times: false, first_error: None, texts: Vec::new() };
+        let history = History {
+            model,
+            operations: Vec::new(),
+            has_times: false,
+            first_error: None,
+            last_read_error: None,
+            texts: Vec::new(),
+        };
         let symbols = [(Value::Null.to_string(), NULL)].into_iter().collect();
         Self { history, symbols, open: HashMap::default() }
     }
@@ -186,7 +199,7 @@ impl Reader {
         }
     }
 
-    fn begin(&mut self, process: Symbol, began: (u64, usize), entry: &Entry) -> Result<(), String> {
+    fn begin(&mut self, process: Symbol, began: Moment, entry: &Entry) -> Result<(), String> {
         if OPERATIONS_MAX <= self.history.operations.len() {
             return Err(format!("a history has at most {OPERATIONS_MAX} operations"));
         }
@@ -202,6 +215,7 @@ impl Reader {
             outcome: Kind::Info,
             began,
             ended: None,
+            is_final: entry.is_final && function == Function::Read,
             client,
             key,
             values,
@@ -209,7 +223,7 @@ impl Reader {
         Ok(())
     }
 
-    fn end(&mut self, index: usize, ended: (u64, usize), entry: &Entry) -> Result<(), String> {
+    fn end(&mut self, index: usize, ended: Moment, entry: &Entry) -> Result<(), String> {
         let Operation { function, began, .. } = self.history.operations[index];
         if function != entry.function {
             return Err(format!("f: the process has invoked another one in line {}", began.1));
@@ -226,7 +240,11 @@ impl Reader {
             (operation.key, operation.values) = (operation.key.max(key), values);
         }
         if entry.kind != Kind::Ok && !entry.error.is_null() {
-            self.history.first_error.get_or_insert_with(|| shorten(&entry.error.to_string(), 200));
+            let error = shorten(&entry.error.to_string(), 200);
+            self.history.first_error.get_or_insert_with(|| error.clone());
+            if function == Function::Read {
+                self.history.last_read_error = Some(error);
+            }
         }
         let operation = &mut self.history.operations[index];
         (operation.outcome, operation.ended) = (entry.kind, Some(ended));

@@ -6,7 +6,7 @@ use foldhash::HashSet;
 
 use crate::entry::{Function, Kind};
 use crate::order::{self, Call, Found, Goal};
-use crate::reading::{NULL, Operation, Symbol};
+use crate::reading::{Moment, NULL, Operation, Symbol};
 use crate::verdict::{Conclusion, Verdict, Words};
 
 /// The search for one key gives up after so many states. They take about 300 MB.
@@ -67,28 +67,41 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
             Found::GaveUp => undecided.push(*key),
         }
     }
-    let acknowledged = operations.iter().filter(|one| one.outcome == Kind::Ok);
     match (first, undecided.first()) {
         (Some((operation, values)), _) => unexplained(words, operation, &values, &keys[&operation.key]),
         (None, Some(key)) => {
-            let sentence =
-                format!("undecided: too many operations on key {} overlap to try all orders", words.history.text(*key));
+            let sentence = format!("undecided: too many operations{} overlap to try all orders", words.at_key(*key));
             Verdict::new(Conclusion::Undecided, sentence)
         }
-        _ if !operations.iter().any(Operation::is_acknowledged_write) => words.undecided("no write was acknowledged"),
-        _ if acknowledged.clone().all(|one| one.function == Function::Write) => words.undecided("no value was read"),
-        _ => Verdict::new(
-            Conclusion::Right,
-            format!("all {} acknowledged operations are linearizable", acknowledged.count()),
-        ),
+        (None, None) => lack_of_proof(words, &keys).unwrap_or_else(|| {
+            let count = operations.iter().filter(|one| one.outcome == Kind::Ok).count();
+            Verdict::new(Conclusion::Right, format!("all {count} acknowledged operations are linearizable"))
+        }),
     }
 }
 
+/// The verdict on a history that is linearizable, if that says nothing about its writes.
+fn lack_of_proof(words: &Words<'_>, keys: &BTreeMap<Symbol, Vec<&Operation>>) -> Option<Verdict> {
+    let operations = &words.history.operations;
+    let Some(write) = operations.iter().find(|one| one.is_acknowledged_write()) else {
+        return Some(words.undecided("no write was acknowledged"));
+    };
+    let sees_it = |one: &Operation| {
+        one.outcome == Kind::Ok
+            && one.function != Function::Write
+            && write.began < one.last()
+            && one.began != write.began
+    };
+    if !operations.iter().any(sees_it) {
+        return Some(words.undecided("no value was read after a write"));
+    }
+    let has_final_reads = operations.iter().any(|one| one.is_final);
+    let (key, _) = keys.iter().find(|(_, own)| has_final_reads && !own.iter().any(|one| one.is_final))?;
+    Some(words.unread(&format!("the value{}", words.at_key(*key))))
+}
+
 /// The operations that matter to the search, and their calls. What is answered after `until` is not known yet.
-fn calls<'a>(
-    operations: &[&'a Operation],
-    until: Option<(u64, usize)>,
-) -> (Vec<&'a Operation>, Vec<Call<Action, (u64, usize)>>) {
+fn calls<'a>(operations: &[&'a Operation], until: Option<Moment>) -> (Vec<&'a Operation>, Vec<Call<Action, Moment>>) {
     let seen = operations.iter().filter_map(|one| match action(one) {
         Action::Read(value) | Action::Cas(value, _) => Some(value),
         Action::Write(_) => None,

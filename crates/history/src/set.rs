@@ -23,34 +23,68 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
     let mut values = HashSet::default();
     acknowledged.retain(|add| values.insert(add.values[0]));
 
-    let last = reads.last();
+    let (last, is_read_in_the_end) = last_reads(operations, &reads);
     let present: HashSet<Symbol> = last.iter().flat_map(|read| read.values.iter().copied()).collect();
     let (kept, missing): (Vec<&Operation>, Vec<_>) =
         acknowledged.iter().partition(|add| present.contains(&add.values[0]));
     let (lost, unread): (Vec<_>, Vec<_>) =
-        missing.into_iter().partition(|add| last.is_some_and(|read| add.last() < read.began));
+        missing.into_iter().partition(|add| last.iter().any(|read| add.last() < read.began));
     let (strange, total) = (strange_values(words, &reads), acknowledged.len());
+    let behind: Vec<_> = last.iter().filter_map(|read| lag(words, read, &kept)).take(CLIENTS_SHOWN).collect();
     let mut verdict = match (lost.is_empty(), &strange) {
         (false, _) => losses(words, &lost, total),
         (true, Some((sentence, _))) => Verdict::new(Conclusion::Wrong, sentence.clone()),
         _ if total == 0 => return words.undecided("no write was acknowledged"),
+        _ if !is_read_in_the_end => return words.unread("the set"),
         _ if !unread.is_empty() => {
             return words.undecided(&format!("no read has followed {} of {total} acknowledged writes", unread.len()));
         }
+        _ if !behind.is_empty() => return Verdict { evidence: behind, ..words.undecided("the last reads disagree") },
         _ => Verdict::new(Conclusion::Right, format!("all {total} acknowledged writes are kept")),
     };
+    verdict.evidence.extend(behind);
     if let Some((sentence, line)) = strange {
         verdict.evidence.extend((!lost.is_empty()).then_some(sentence));
         verdict.blamed.push(line);
     }
     let unknown = operations.iter().filter(|one| one.function == Function::Add && one.outcome == Kind::Info);
-    let (count, taken) = (unknown.clone().count(), unknown.filter(|add| present.contains(&add.values[0])).count());
+    let (count, taken) =
+        (unknown.clone().count(), unknown.clone().filter(|add| present.contains(&add.values[0])).count());
     verdict
         .evidence
         .extend((count != 0).then(|| format!("the last read has {taken} of {count} writes with an unknown outcome")));
+    let seen: HashSet<Symbol> = reads.iter().flat_map(|read| read.values.iter().copied()).collect();
+    let gone = unknown.map(|add| add.values[0]).filter(|value| seen.contains(value) && !present.contains(value));
+    let gone: Vec<_> = gone.collect();
+    verdict.evidence.extend((!gone.is_empty()).then(|| {
+        format!("writes with an unknown outcome that were read, and are gone: {}", some(words, gone.into_iter()))
+    }));
     verdict.evidence.extend(invisibility(words, kept, &reads));
     verdict.blamed.sort_unstable();
     verdict
+}
+
+/// The successful reads that show the data in the end, and whether they really were the last to be tried. If reads are marked
+/// as final, those are the last one of each client.
+fn last_reads<'a>(operations: &'a [Operation], reads: &[&'a Operation]) -> (Vec<&'a Operation>, bool) {
+    let marked: BTreeMap<_, _> = operations.iter().filter(|one| one.is_final).map(|one| (one.client, one)).collect();
+    let answered: Vec<_> = marked.values().copied().filter(|read| read.outcome == Kind::Ok).collect();
+    if !answered.is_empty() {
+        return (answered, true);
+    }
+    let Some(last) = reads.last() else { return (Vec::new(), marked.is_empty()) };
+    let was_tried_again = operations.iter().any(|one| one.function == Function::Read && last.last() < one.began);
+    (vec![last], marked.is_empty() && !was_tried_again)
+}
+
+/// A sentence about the values that one of the last reads lacks, and another one has.
+fn lag(words: &Words<'_>, read: &Operation, kept: &[&Operation]) -> Option<String> {
+    let own: HashSet<Symbol> = read.values.iter().copied().collect();
+    let earlier = kept.iter().filter(|add| add.last() < read.began).map(|add| add.values[0]);
+    let lacking: Vec<_> = earlier.filter(|value| !own.contains(value)).collect();
+    let (client, count) = (words.history.client(read), lacking.len());
+    (count != 0)
+        .then(|| format!("{client} does not see {count} writes that others see: {}", some(words, lacking.into_iter())))
 }
 
 /// `lost` is in the order of the acknowledgements.
@@ -64,7 +98,7 @@ fn losses(words: &Words<'_>, lost: &[&Operation], total: usize) -> Verdict {
     lost.iter().for_each(|add| clients.entry(history.client(add)).or_default().push(add));
     let of_client = |(client, adds): (&String, &Vec<&Operation>)| {
         format!(
-            "{client} has lost {}, acknowledged {}: {}",
+            "the client {client} got {} of them acknowledged, {}: {}",
             adds.len(),
             period(adds),
             some(words, adds.iter().map(|add| add.values[0]))
@@ -104,7 +138,7 @@ fn strange_values(words: &Words<'_>, reads: &[&Operation]) -> Option<(String, us
             match begun().filter(|add| add.outcome != Kind::Fail).take(count).count() {
                 possible if count <= possible => None,
                 0 if begun().next().is_some() => Some((value, ", whose write had failed")),
-                0 => Some((value, ", which nobody had written")),
+                0 => Some((value, ", which nobody had written since the history began")),
                 _ => Some((value, " more often than it was written")),
             }
         })?;

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::entry::{Function, Kind};
-use crate::reading::{History, NULL, Operation};
+use crate::reading::{History, NULL, Operation, Symbol};
 
 /// Whether a history is one that its model allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -60,8 +60,7 @@ impl Words<'_> {
             Function::Add | Function::Write => format!("wrote {}", value(0)),
             Function::Cas => format!("changed {} to {}", value(0), value(1)),
         };
-        let key =
-            if operation.key == NULL { String::new() } else { format!(" at key {}", history.text(operation.key)) };
+        let key = self.at_key(operation.key);
         let time = match operation.outcome {
             Kind::Ok => format!("from {} to {}", self.moment(operation.began), self.moment(operation.last())),
             _ => format!("perhaps, at {} or later", self.moment(operation.began)),
@@ -77,6 +76,20 @@ impl Words<'_> {
             evidence: error.into_iter().collect(),
             ..Verdict::new(Conclusion::Undecided, format!("undecided: {reason}"))
         }
+    }
+
+    /// The verdict on a history in which nothing is wrong, but whose data could not be read in the end.
+    pub(crate) fn unread(&self, what: &str) -> Verdict {
+        let error = self.history.last_read_error.as_ref().map(|error| format!("the last error of a read was {error}"));
+        Verdict {
+            evidence: error.into_iter().collect(),
+            ..self.undecided(&format!("{what} could not be read in the end"))
+        }
+    }
+
+    /// ` at key 7`, or nothing in a history without keys.
+    pub(crate) fn at_key(&self, key: Symbol) -> String {
+        if key == NULL { String::new() } else { format!(" at key {}", self.history.text(key)) }
     }
 }
 

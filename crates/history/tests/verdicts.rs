@@ -7,7 +7,7 @@ use history::{Conclusion, Entry, Function, History, Kind, Model, Verdict, judge}
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-/// Each step is `PROCESS TYPE F VALUE`, a second after the one before.
+/// Each step is `PROCESS TYPE F VALUE`, a second after the one before. The type `final` begins a final read.
 fn lines(steps: &str) -> String {
     let line = |(at, step): (u64, &str)| {
         let words: Vec<_> = step.split_whitespace().collect();
@@ -15,7 +15,7 @@ fn lines(steps: &str) -> String {
         let process: u64 = words[0].parse().unwrap();
         format!(
             "{}\n",
-            json!({"process": process, "type": words[1], "f": words[2], "value": value, "time": at * 1_000_000_000})
+            json!({"process": process, "type": words[1].replace("final", "invoke"), "final": words[1] == "final", "f": words[2], "value": value, "time": at * 1_000_000_000})
         )
     };
     (0..).zip(steps.split(';')).map(line).collect()
@@ -56,6 +56,16 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
         ),
         ("0 invoke add 2; 1 invoke read; 1 ok read [1]", Right, "2 ok, 0 failed, 1 unknown"),
         ("1 invoke read; 0 invoke add 2; 0 ok add 2; 1 ok read [1]", Undecided, "no read has followed 1 of 2"),
+        ("1 invoke read; 1 ok read [1]; 1 invoke read; 1 fail read", Undecided, "the set could not be read in the end"),
+        ("1 invoke read; 1 ok read []; 1 invoke read; 1 fail read", Wrong, "is lost"),
+        ("1 invoke read; 1 ok read [1]; 1 final read; 1 fail read", Undecided, "could not be read in the end"),
+        ("1 final read; 1 ok read [1]; 2 final read; 2 fail read", Right, ""),
+        ("1 final read; 1 ok read [1]; 2 final read; 2 ok read []", Undecided, "process 2 does not see 1 writes"),
+        ("2 final read; 2 ok read []; 1 final read; 1 ok read [1]", Undecided, "process 2 does not see 1 writes"),
+        ("2 final read; 2 ok read []; 1 final read; 1 ok read [1]; 2 final read; 2 ok read [1]", Right, ""),
+        ("2 final read; 2 ok read []; 1 final read; 1 ok read []", Wrong, "is lost"),
+        ("0 invoke add 2; 1 invoke read; 1 ok read [1,2]; 1 invoke read; 1 ok read [1]", Right, "are gone: 2"),
+        ("0 invoke add 2; 0 fail add 2", Undecided, "from +1.000s to the end"),
         ("1 invoke read; 1 fail read", Undecided, "no read has followed 1 of 1"),
         ("0 invoke add 2; 0 fail add 2; 0 invoke add 3; 0 ok add 3", Undecided, "without a write 4.0s, from +1.000s"),
     ];
@@ -80,11 +90,17 @@ fn a_register_has_one_order() {
         ("1 invoke cas [7,[null,5]]; 1 ok cas [7,[null,5]]; 1 invoke read [7,null]; 1 ok read [7,5]", Right, ""),
         ("1 invoke read [8,null]; 2 invoke read [7,null]; 2 ok read [7,1]; 1 ok read [8,1]", Wrong, "at key 7"),
         ("1 invoke read; 1 info read", Undecided, "no value was read"),
+        ("1 invoke read; 1 ok read 1; 1 final read; 1 fail read", Undecided, "the value could not be read in the end"),
+        ("1 final read; 1 ok read 1; 2 final read; 2 fail read", Right, ""),
     ];
     for (steps, conclusion, words) in table {
         assert_verdicts(Model::Register, &[(&format!("0 invoke write 1; 0 ok write 1; {steps}"), conclusion, words)]);
     }
     assert_verdicts(Model::Register, &[("0 invoke write 1; 1 invoke read; 1 ok read 1", Undecided, "no write")]);
+    assert_verdicts(
+        Model::Register,
+        &[("1 invoke read; 1 ok read; 0 invoke write 1; 0 ok write 1", Undecided, "no value")],
+    );
     let crowd: Vec<_> =
         ["invoke", "ok"].iter().flat_map(|kind| (0..200).map(move |at| format!("{at} {kind} write {at}"))).collect();
     assert_verdicts(Model::Register, &[(&crowd.join(";"), Undecided, "too many operations")]);
@@ -147,8 +163,17 @@ fn generate(shape: &Shape, seed: u64) -> Vec<Entry> {
                 ];
                 let (function, value) = random.choice(choices).unwrap();
                 let (process, key, kind) = (json!(client), json!(key), Kind::Invoke);
-                let entry =
-                    Entry { process, kind, function, key, value, time, client: Value::Null, error: Value::Null };
+                let entry = Entry {
+                    process,
+                    kind,
+                    function,
+                    key,
+                    value,
+                    time,
+                    is_final: false,
+                    client: Value::Null,
+                    error: Value::Null,
+                };
                 entries.push(entry.clone());
                 Some((entry, false))
             }

@@ -103,6 +103,8 @@ mod tests {
         let verbs = |command: clap::Command| -> Vec<String> {
             command.get_subcommands().map(|verb| verb.get_name().to_owned()).collect()
         };
-        assert_eq!(verbs(StepCommand::command()), verbs(Cli::command()));
+        let mut of_steps = verbs(StepCommand::command());
+        of_steps.retain(|verb| !["kubectl", "helm"].contains(&verb.as_str()));
+        assert_eq!(of_steps, verbs(Cli::command()));
     }
 }

@@ -6,6 +6,7 @@ use super::*;
 const STORE: &str = "
 cluster: {servers: 1, nodes: 2}
 apply:
+- {apiVersion: v1, kind: ConfigMap, metadata: {name: words}, data: {of-verdicts: acknowledged}}
 - apiVersion: apps/v1
   kind: StatefulSet
   metadata: {name: store}
@@ -52,7 +53,12 @@ load:
   {FIRST_POD}
   add: cd $HOLDFAST_MOUNT_DATA; [ $VALUE = 2 ] || echo $VALUE >> forgetful
   read: cat $HOLDFAST_MOUNT_DATA/forgetful
-- {{name: broken, model: set, image: busybox, add: 'echo no table >&2; exit 1', read: 'true'}}
+- {{name: broken, model: set, image: unknown, add: 'echo no table >&2; exit 1', read: 'true'}}
+- name: destroyed
+  model: set
+  {FIRST_POD}
+  add: cd $HOLDFAST_MOUNT_DATA; [ ! -e was-listed ] && echo $VALUE >> destroyed
+  read: cd $HOLDFAST_MOUNT_DATA; [ ! -e was-listed ] && cat destroyed && touch was-listed
 - name: stale
   model: register
   {FIRST_POD}
@@ -68,10 +74,11 @@ load:
     sh -c 'value=null; file=$HOLDFAST_MOUNT_DATA/lasting; [ ! -e $file ] || read value < $file
     while read -r line; do
       case $line in *write*) value=${{line##*:}}; value=${{value%?}}; echo $value > $file; esac
+      [ $value != 2 ] || [ -e $file.late ] || {{ touch $file.late; echo "{{\"type\": \"info\"}}"; }}
       echo "{{\"type\": \"ok\", \"value\": $value}}"
     done'
 steps:
-- {{do: "exec store-0 -- sh -c 'cd $HOLDFAST_MOUNT_DATA; grep -qx 3 forgetful && ls was-read honest lasting'", retry: 60s}}
+- {{do: "exec store-0 -- sh -c 'cd $HOLDFAST_MOUNT_DATA; grep -qx 3 forgetful && ls was-read was-listed honest && grep -qE \"[4-9]|..\" lasting'", retry: 60s}}
 "#
     ));
     assert_eq!(said.code, Some(1), "{said:#?}");
@@ -79,13 +86,15 @@ steps:
         "✓ honest: all ",
         "✗ forgetful: 1 of ",
         "The first is 2, by store-0",
-        "✗ broken: undecided: no write was acknowledged",
+        "? broken: undecided: no write was acknowledged",
         "exit code 1: no table",
+        "? destroyed: undecided: the set could not be read in the end",
         "✗ stale: not linearizable",
         "✓ lasting: all ",
     ] {
         assert!(said.stdout.contains(words), "{words}: {said:#?}");
     }
+    assert!(said.stderr.contains("image unknown is not loaded"), "{said:#?}");
     assert!(read(&place, "holdfast-runs/mine-1/data/history-broken.jsonl").contains("client on n2"));
     let again = alone(&place, "judge holdfast-runs/mine-1");
     assert!(again.code == Some(1) && again.stdout.contains("The first is 2, by store-0"), "{again:#?}");
@@ -96,18 +105,22 @@ fn a_run_keeps_what_its_steps_and_pods_said_and_when_a_pod_was_not_ready() {
     let (place, said) = run(r#"
 setup:
 - do: exec store-1 -- sh -c 'touch $HOLDFAST_MOUNT_DATA/leads'
+- {do: "exec {leader} -- sh -c 'ls $HOLDFAST_MOUNT_DATA'", prints: leads}
 pick:
+  host: node of pod/{leader}
   leader: {pod: {selector: app=store, where: test -e $HOLDFAST_MOUNT_DATA/leads}}
 steps:
 - {do: "exec {leader} -- sh -c 'touch $HOLDFAST_MOUNT_DATA/ill'"}
 - {when: wait --for=condition=Ready=False pod/store-1, do: "exec {leader} -- sh -c 'rm $HOLDFAST_MOUNT_DATA/ill'"}
 - {when: wait --for=condition=Ready pod/store-1, name: right, do: "exec store-0 -- expr 1000 + 234", prints: '1234'}
 - {name: wrong, do: "exec store-0 -- expr 4000 + 321", prints: '1234', mayFail: true}
+- {do: "get pod store-1 -o wide", prints: "{host}"}
+- {do: "exec store-0 -- sleep 1000", retry: 100ms, mayFail: true}
 expect: [{succeeds: right}, {succeeds: wrong}]
 "#);
     assert!(said.code == Some(1) && said.stderr.contains("1 of 2 expectations"), "{said:#?}");
     let (page, result) = (read(&place, "holdfast-runs/mine-1/report.html"), result(&place, "mine-1"));
-    for words in ["4321", "1 of 2 expectations", "store-1 is not ready"] {
+    for words in ["4321", "did not end within", "1 of 2 expectations", "store-1 is not ready"] {
         assert!(page.contains(words), "{words}");
     }
     assert_eq!([0, 1].map(|index| result["expectations"][index]["isMet"] == true), [true, false]);

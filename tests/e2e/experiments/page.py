@@ -39,7 +39,9 @@ def shows(selector, text):
 
 
 def click(selector):
-    wait(f"a click on {selector}", lambda: call(find(selector) + "/click", {}) is None)
+    """The header and the last answer cover the edges of the window."""
+    scroll = {"script": "document.querySelector(arguments[0]).scrollIntoView({block: 'center'})", "args": [selector]}
+    wait(f"a click on {selector}", lambda: call("/execute/sync", scroll) or call(find(selector) + "/click", {}) is None)
 
 
 def is_absent(selector):

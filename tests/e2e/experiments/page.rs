@@ -32,7 +32,7 @@ fn browse(cluster: &Cluster, story: &str) {
         .args(["-c", include_str!("page.py"), &address, story, &node])
         .env("HOME", cluster.working_dir())
         .env("TMPDIR", cluster.working_dir());
-    let said = Said::from(browser.output().unwrap());
+    let said = Said::from(browser.output().expect("Python starts"));
     assert_eq!(said.code, Some(0), "{said:#?}");
 }
 
@@ -48,19 +48,19 @@ impl Page {
     fn start(cluster: &Cluster, arguments: &[&str]) -> Self {
         let process = Follower::start(cluster, arguments);
         let address = process.next_line("http://127.0.0.1:");
-        let (socket, key) = address["http://".len()..].split_once('/').unwrap();
+        let (socket, key) = address["http://".len()..].split_once('/').expect("the address has a key");
         Self { socket: socket.to_owned(), key: key.to_owned(), _process: process }
     }
 
     /// The status and the content of an answer.
     fn ask(&self, method: &str, host: &str, path: &str, body: &str) -> (String, String) {
-        let mut stream = TcpStream::connect(&self.socket).unwrap();
+        let mut stream = TcpStream::connect(&self.socket).expect("the page listens");
         let request =
             format!("{method} /{path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        stream.write_all(request.as_bytes()).unwrap();
+        stream.write_all(request.as_bytes()).expect("the connection takes it");
         let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (head, content) = answer.split_once("\r\n\r\n").unwrap();
+        stream.read_to_string(&mut answer).expect("the answer ends");
+        let (head, content) = answer.split_once("\r\n\r\n").expect("the answer has a head");
         (head[9..12].to_owned(), content.to_owned())
     }
 
@@ -72,7 +72,7 @@ impl Page {
     /// The former copies of the newest frame.
     fn former_copies(&self) -> Value {
         let (_, text) = self.ask("GET", &self.socket, &format!("{}frame", self.key), "");
-        serde_json::from_str::<Value>(&text).unwrap()["frame"]["formerCopies"].take()
+        serde_json::from_str::<Value>(&text).expect("it is JSON")["frame"]["formerCopies"].take()
     }
 }
 

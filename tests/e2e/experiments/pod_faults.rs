@@ -50,7 +50,7 @@ fn apply_with_clock(cluster: &Cluster, name: &str, command: &str) {
 }
 
 #[test]
-#[ignore = "needs libfaketime, and user namespaces or root"]
+#[ignore = "needs libfaketime, a C compiler, and user namespaces or root"]
 fn a_running_program_follows_the_wrong_clock_of_its_pod() {
     let cluster = Cluster::up_with(&SMALL);
     // The time is that of the shell itself, which runs all along.
@@ -65,6 +65,20 @@ fn a_running_program_follows_the_wrong_clock_of_its_pod() {
     cluster.wait("the clock is ahead", || is_ahead_by(2));
     assert!(ok(&cluster, "fault clock pod/web-0 -1h").contains("replaces"));
     cluster.wait("the clock is behind", || is_ahead_by(-1));
+
+    let waits = "#include <pthread.h>
+        int main() {
+            pthread_condattr_t clock; pthread_cond_t never; pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+            struct timespec until, now;
+            pthread_condattr_init(&clock); pthread_condattr_setclock(&clock, CLOCK_MONOTONIC); pthread_cond_init(&never, &clock);
+            clock_gettime(CLOCK_MONOTONIC, &until); until.tv_sec += 2;
+            pthread_mutex_lock(&lock); pthread_cond_timedwait(&never, &lock, &until);
+            clock_gettime(CLOCK_MONOTONIC, &now);
+            return now.tv_sec < until.tv_sec;
+        }";
+    let line = format!("echo '{waits}' | cc -xc -o /tmp/waits - && /tmp/waits");
+    let said = cluster.run(&["exec", "web-0", "--", "sh", "-c", &line]);
+    assert_eq!(said.code, Some(0), "a monotonic deadline is kept: {said:#?}");
 
     let uid = cluster.uid("web-0");
     ok(&cluster, "delete pod web-0");

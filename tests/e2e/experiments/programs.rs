@@ -22,7 +22,7 @@ fn sentinel_loses_what_the_old_primary_has_acknowledged() {
     let place = has_verdict("redis-sentinel", 1, LOST);
     let result = result(&place, "redis-sentinel-1");
     let evidence = result["expectations"][0]["history"]["evidence"][0].as_str().unwrap();
-    assert!(evidence.starts_with("redis-0 has lost "), "{evidence}");
+    assert!(evidence.starts_with("the client redis-0 got "), "{evidence}");
     let file = "holdfast-runs/redis-sentinel-1/data/history-writes.jsonl";
     assert_eq!(alone(&place, &format!("judge --history {file} --model set")).code, Some(1));
 }

@@ -23,6 +23,10 @@ def version(thing):
     return int(thing["metadata"]["resourceVersion"])
 
 
+def key_of(thing):
+    return thing["metadata"].get("namespace"), thing["metadata"]["name"]
+
+
 class Informer:
     def __init__(self, name, call, **selectors):
         self.name, self.call, self.selectors = name, call, selectors
@@ -35,7 +39,7 @@ class Informer:
         while True:
             page = self.call(limit=2, _continue=token, _preload_content=False, _request_timeout=20, **self.selectors)
             page = json.loads(page.data)
-            objects.update((item["metadata"]["name"], item) for item in page["items"])
+            objects.update((key_of(item), item) for item in page["items"])
             token = page["metadata"].get("continue")
             if not token:
                 return objects, version(page)
@@ -62,7 +66,7 @@ class Informer:
         self.version = version(thing)
         if kind == "BOOKMARK":
             return
-        name = thing["metadata"]["name"]
+        name = key_of(thing)
         assert (name in self.cache) == (kind != "ADDED"), f"{kind} is not expected: {thing}"
         self.events += 1
         cache = {other: known for other, known in self.cache.items() if other != name}
@@ -97,6 +101,7 @@ for informer in informers:
     while (true := informer.list()[0]) != informer.cache:
         assert time.monotonic() < deadline, f"{informer.name}: {informer.cache} is not {true}"
         time.sleep(0.1)
-    uids = " ".join(thing["metadata"]["uid"] for thing in true.values())
+    # Lists of `holdfast get` leave the built-in config maps out.
+    uids = " ".join(thing["metadata"]["uid"] for (_, name), thing in true.items() if name != "kube-root-ca.crt")
     print(f"{informer.name}: {uids}; {informer.events} events, {informer.watches} watches, {informer.lists} lists")
 assert informers[2].events > 0, "nothing has happened"

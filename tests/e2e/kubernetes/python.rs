@@ -62,15 +62,8 @@ fn informers_under_random_faults_end_with_the_true_state() {
     assert_eq!(said.code, Some(0), "{}\n{}", said.stdout, said.stderr);
     println!("{}", said.stdout);
     for kind in ["pods", "configmaps"] {
-        let mut uids: Vec<_> =
+        let uids: Vec<_> =
             cluster.list(kind).iter().map(|object| object["metadata"]["uid"].as_str().unwrap().to_owned()).collect();
-        // Lists of `holdfast get` leave it out.
-        if kind == "configmaps" {
-            uids.insert(
-                0,
-                cluster.field("configmap", "kube-root-ca.crt", "/metadata/uid").unwrap().as_str().unwrap().into(),
-            );
-        }
         assert!(
             said.stdout.contains(&format!("{kind}: {};", uids.join(" "))),
             "{uids:?} are not the {kind} of\n{}",

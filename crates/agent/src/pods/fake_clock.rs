@@ -76,6 +76,8 @@ pub(crate) fn add(
     for name in ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "NO_FAKE_STAT"] {
         env.insert(name.to_owned(), "1".to_owned());
     }
+    // With this workaround of libfaketime, a wait for a condition variable with a monotonic deadline ends at once.
+    env.insert("FAKETIME_FORCE_MONOTONIC_FIX".to_owned(), "0".to_owned());
     Ok(())
 }
 

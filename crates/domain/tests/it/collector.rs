@@ -207,7 +207,9 @@ fn a_claim_with_another_owner_outlives_its_set_and_a_scale_down_and_goes_with_th
 
 #[test]
 fn a_pod_that_is_deleted_in_the_foreground_takes_along_the_claim_that_it_owns_and_uses() {
-    let (mut story, _) = with_set();
+    let mut story = Story::at_newest_level();
+    story.apply("web", set(2));
+    story.rest();
     let (pod, claim) = (object(ObjectKind::Pod, "web-1"), object(ObjectKind::PersistentVolumeClaim, "www-web-1"));
     story.set_owners(&claim, vec![story.reference(&pod)]);
     story.delete(&pod, Propagation::Foreground);

@@ -96,6 +96,11 @@ fn verdict(outcome: &Outcome) -> String {
         (Verdict::None, _) => ("bad", "No verdict: the cluster was not steady before the first step.".to_owned()),
         (Verdict::Failed, Some(failure)) => ("bad", format!("Failed: {}", escape(failure))),
         (Verdict::Failed, None) if missed == 0 => ("bad", "Failed: Holdfast has broken a promise.".to_owned()),
+        (Verdict::Failed, None)
+            if outcome.checkers.is_met && outcome.expectations.iter().all(|one| one.is_met || one.is_undecided()) =>
+        {
+            ("bad", "Undecided: the history proves nothing.".to_owned())
+        }
         (Verdict::Failed, None) => ("bad", format!("Failed: {missed} of {count} expectations are not met.")),
     };
     format!("<p class='verdict {class}'>{words}</p>\n{}", findings(outcome, |one| !one.is_met || one.history.is_some()))
@@ -106,7 +111,7 @@ fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
     // The steady state is the least interesting part, unless it was missed.
     all.sort_by_key(|one| (one.is_met, one.place.starts_with("steady")));
     let (items, more) = limited(all.into_iter().map(|one| {
-        let (class, mark) = if one.is_met { ("good", '✓') } else { ("bad", '✗') };
+        let (class, mark) = (if one.is_met { "good" } else { "bad" }, one.mark());
         let details = one.history.as_ref().map(|judged| {
             let list = |lines: &[String]| lines.iter().map(|line| format!("<div class=aside>{}</div>", escape(line))).collect::<String>();
             let (evidence, clients, file) = (list(&judged.verdict.evidence), list(&judged.verdict.clients), escape(&judged.file));

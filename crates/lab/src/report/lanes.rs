@@ -83,7 +83,13 @@ pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
             );
         }
     }
-    // The lanes of one pod stand together.
+    bars_of_pods(trace, first_ms, bar).into_iter().for_each(|(_, name, bar)| add("Pods", name, bar));
+    lanes
+}
+
+/// Each bar with its pod and the name of its lane. The lanes of one pod stand together.
+fn bars_of_pods(trace: &Trace, first_ms: i64, bar: impl Fn(Kind, String, Span) -> Bar) -> Vec<(String, String, Bar)> {
+    let (facts, end_ms) = (&trace.facts, trace.facts.ended_ms);
     let mut pods = Vec::new();
     for process in &facts.processes {
         let (pod, span) = (short(&process.pod).to_owned(), process.since_ms..process.until_ms.unwrap_or(end_ms));
@@ -110,8 +116,7 @@ pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
         ));
     }
     pods.sort_by(|(one, ..), (other, ..)| (one.len(), one).cmp(&(other.len(), other)));
-    pods.into_iter().for_each(|(_, name, bar)| add("Pods", name, bar));
-    lanes
+    pods
 }
 
 const REACHABLE: &str = "reachable";

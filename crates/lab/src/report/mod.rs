@@ -186,8 +186,8 @@ impl Outcome {
 
     /// Prints one line for each expectation.
     pub(crate) fn print_findings(&self) {
-        for Finding { sentence, is_met, history, .. } in &self.expectations {
-            print::line(format!("{} {sentence}", if *is_met { '✓' } else { '✗' }));
+        for finding @ Finding { sentence, history, .. } in &self.expectations {
+            print::line(format!("{} {sentence}", finding.mark()));
             let details =
                 history.iter().flat_map(|judged| judged.verdict.evidence.iter().chain(judged.verdict.clients.first()));
             details.for_each(|detail| print::line(format!("    {detail}")));

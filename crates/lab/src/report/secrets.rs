@@ -74,10 +74,14 @@ impl Secrets {
     }
 
     pub(super) fn hide_in(&self, mut finding: Finding) -> Finding {
+        finding.text = self.hide(&finding.text);
+        let is_of_history = finding.history.is_some();
         let of_history = finding.history.iter_mut().map(|judged| &mut judged.verdict);
         let of_history = of_history.flat_map(|verdict| verdict.evidence.iter_mut().chain([&mut verdict.sentence]));
-        for text in of_history.chain([&mut finding.text, &mut finding.seen, &mut finding.sentence]) {
-            *text = self.hide(text);
+        for text in of_history.chain([&mut finding.seen, &mut finding.sentence]) {
+            // The verdict on a history has the words of programs only in quotes.
+            let start = if is_of_history { text.find('"').unwrap_or(text.len()) } else { 0 };
+            text.replace_range(start.., &self.hide(&text[start..]));
         }
         finding
     }

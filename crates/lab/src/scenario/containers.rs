@@ -26,8 +26,14 @@ const ERRORS_BYTES_MAX: usize = 500;
 pub(super) struct Containers {
     records: PathBuf,
     way_in: Arc<WayIn>,
-    /// The directories that have been looked at, and the containers in them.
-    known: Mutex<(BTreeSet<(PathBuf, u64)>, Vec<Container>)>,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    /// The directories that have been looked at, each with the time of its start.
+    seen: BTreeSet<(PathBuf, u64)>,
+    all: Vec<Container>,
 }
 
 #[derive(Debug)]
@@ -72,10 +78,14 @@ impl Containers {
         Ok(Self { records: layout.records(), way_in: Arc::new(way_in), known: Mutex::default() })
     }
 
+    pub(super) fn have_networks(&self) -> bool {
+        !self.way_in.network.as_os_str().is_empty()
+    }
+
     /// All whose files were there at one of these calls, in the order in which they were found.
     pub(super) fn all(&self) -> anyhow::Result<Vec<Container>> {
         let observations = instruments::read_all(&self.records, FACTS);
-        let (seen, all) = &mut *self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let Known { seen, all } = &mut *self.known.lock().unwrap_or_else(PoisonError::into_inner);
         for observation in observations.with_context(|| format!("reading {}", self.records.display()))? {
             if let Observation::Started { at_ms, node, pod, uid, container, dir } = observation
                 && seen.insert((dir.clone(), at_ms))

@@ -32,6 +32,20 @@ pub(crate) struct Finding {
     pub(crate) is_premise: bool,
 }
 
+impl Finding {
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.history.as_ref().is_some_and(|judged| judged.verdict.conclusion == Conclusion::Undecided)
+    }
+
+    pub(crate) fn mark(&self) -> char {
+        match (self.is_met, self.is_undecided()) {
+            (true, _) => '✓',
+            (false, true) => '?',
+            (false, false) => '✗',
+        }
+    }
+}
+
 /// The verdict on the history of a load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Judged {

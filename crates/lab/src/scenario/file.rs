@@ -169,8 +169,8 @@ impl Scenario {
             file.cluster.map(|given| OwnOptions::read(given, |value| reader.fill_all(value), source.dir()));
         let own_cluster = own_cluster.transpose().map_err(|error| format!("cluster: {error}"))?;
         let apply = file.apply.into_iter().map(|entry| reader.fill_all(entry)).collect();
-        let setup = read_steps(SETUP, file.setup, &mut reader)?;
         let picks = Picks::read(file.pick, picked, &mut reader.values)?;
+        let setup = read_steps(SETUP, file.setup, &mut reader)?;
         let placed = |field: &str, index: usize, line: u64| format!("line {line}: {field}[{index}]");
         let mut loads: Vec<Load> = Vec::new();
         for (index, load) in file.load.into_iter().enumerate() {

@@ -174,7 +174,8 @@ impl Clients {
         let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
         if let Some(model) = &load.model {
             self.with_pods.extend(model.image.as_ref().map(|_| load.name.clone()));
-            self.with_models.push(ModelClients::start((load, model), client, Arc::clone(containers), seed).await?);
+            self.with_models
+                .push(ModelClients::start((load, model), (client, dir), Arc::clone(containers), seed).await?);
             return Ok(());
         }
         let status = Control::connect(dir).await?.status().await?;

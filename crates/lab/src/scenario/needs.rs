@@ -1,16 +1,25 @@
-//! The programs of this machine that a scenario needs.
+//! What a scenario needs of this machine: programs, and root.
 
 use std::path::Path;
 
-use super::Scenario;
+use cli::commands::fault::injection::Injection;
 
-/// Refuses a scenario for which a program is missing.
+use super::{Scenario, Step};
+
+/// Refuses a scenario for which something is missing.
 pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
     let missing: Vec<_> = scenario.needs.iter().filter(|(program, _)| !is_installed(program)).collect();
     if !missing.is_empty() {
         let (programs, packages): (Vec<&str>, Vec<&str>) =
             missing.into_iter().map(|(program, package)| (program.as_str(), package.as_str())).unzip();
         return Err(format!("needs: this machine lacks {}; install: {}", programs.join(", "), packages.join(" ")));
+    }
+    let needs_root = |step: &&Step| {
+        !step.may_fail
+            && matches!(step.command.injection(), Some(Injection::PowerLoss { .. } | Injection::Volume { .. }))
+    };
+    if let Some(step) = scenario.steps.iter().find(needs_root).filter(|_| !rustix::process::geteuid().is_root()) {
+        return Err(format!("{}: do: this fault needs root, for volumes of the class loop", step.place));
     }
     let mut steps = scenario.setup.iter().chain(&scenario.steps);
     match steps.find(|step| step.command.is_tool() && !is_installed(&step.words[0])) {

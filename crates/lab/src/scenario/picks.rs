@@ -30,7 +30,10 @@ impl Picks {
         values: &mut Values,
     ) -> Result<Self, String> {
         let (mut picks, parameters) = (Self::default(), values.clone());
-        for (name, pick) in given {
+        // Pods come first, so that a selector can name one.
+        let (pods, selectors): (Vec<_>, _) =
+            given.into_iter().partition(|(_, pick)| matches!(pick, FilePick::Pod { .. }));
+        for (name, pick) in pods.into_iter().chain(selectors) {
             let example = match pick {
                 FilePick::Selector(text) => {
                     let selector = Selector::parse(&values.fill(&text), "default");
@@ -48,6 +51,12 @@ impl Picks {
             values.add(name.clone(), picked.get(&name).cloned().unwrap_or(example))?;
         }
         Ok(picks)
+    }
+
+    /// Whether a text has one of them as a parameter.
+    pub(super) fn are_in(&self, text: &str) -> bool {
+        let mut names = self.pods.iter().map(|(name, _)| name).chain(self.selectors.iter().map(|(name, _)| name));
+        names.any(|name| text.contains(&format!("{{{name}}}")))
     }
 
     pub(crate) fn selectors(&self) -> Vec<Selector> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::Args;
 use cli::commands::apply::{Report, apply_all, wait_for_deployments};
+use cli::commands::fault::injection::Injection;
 use cli::commands::fault::{draw_seed, sight};
 use cli::commands::readiness::wait_ready;
 use cli::commands::up::SETS_READY_MS_MAX;
@@ -19,12 +20,12 @@ use cli::past::kept;
 use cli::past::logs::{newest_state, read_logs};
 use cli::past::source::Source;
 use cli::past::trace::{Facts, Trace};
-use cli::terminal;
+use cli::{missing_images, terminal};
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
 use domain::id::Revision;
 use instruments::Observation;
-use local_cluster::{Control, Layout};
+use local_cluster::{Control, Layout, Status};
 use sim::recording::{Judged, judge_except};
 use tokio::time::Instant;
 
@@ -196,10 +197,8 @@ impl Experiment<'_> {
         let (ended_ms, container_logs) = (duration::now_ms(), collector.finish().await?);
         let logs = tokio::task::block_in_place(|| read_logs(&self.dir, Some(&known)));
         if self.own.is_none() {
-            clients
-                .clean_up(&client)
-                .await
-                .unwrap_or_else(|error| print::note(format!("warning: removing the load: {error}")));
+            let removed = clients.clean_up(&client).await;
+            removed.unwrap_or_else(|error| print::note(format!("warning: removing the load: {error}")));
         }
         let (failure, logs) = (outcome?.err().or(load_failure), logs?);
         let mut trace = Trace::of_cluster(&self.dir, &logs)?.since(prepared_ms);
@@ -244,20 +243,42 @@ impl Experiment<'_> {
         for fault in &status.faults {
             print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
         }
+        let cuts = plan.steps.iter().any(|step| matches!(step.command.injection(), Some(Injection::Partition(_))));
+        if cuts && !containers.have_networks() && plan.loads.iter().any(|load| load.model.is_some()) {
+            print::note("warning: pods have no networks of their own here, so a partition does not cut their traffic");
+        }
+        missing_images::warn(&ClusterAddress::Directory(self.dir.clone()), self.applied).await;
         for (namespace, name) in apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await? {
             wait_ready(client, &namespace, &name, SETS_READY_MS_MAX).await?;
         }
         wait_for_deployments(client, self.applied, SETS_READY_MS_MAX).await?;
-        steps.run(self.parse(&BTreeMap::new())?.setup).await.map_err(|error| self.in_file(error))?;
-        let mut sight = sight::look(client, &status, &plan.picks.selectors(), self.seed).await?;
-        let mut picked = plan.picks.resolve(&mut sight).map_err(|error| self.source.refusal(error))?;
+        // A pick may depend on the setup, so it is resolved as late as possible.
+        let early = plan.setup.iter().take_while(|step| !plan.picks.are_in(&step.template)).count();
+        let first = self.parse(&BTreeMap::new())?.setup.drain(..early).collect();
+        steps.run(first).await.map_err(|error| self.in_file(error))?;
+        let picked = self.pick(client, containers, &status, plan).await?;
+        steps.run(self.parse(&picked)?.setup.split_off(early)).await.map_err(|error| self.in_file(error))?;
+        Ok((Before { faults: status.faults.iter().map(|fault| fault.id).collect() }, picked))
+    }
+
+    async fn pick(
+        &self,
+        client: &Client,
+        containers: &Containers,
+        status: &Status,
+        plan: &Scenario,
+    ) -> Result<BTreeMap<String, String>, CliError> {
+        let mut picked = BTreeMap::new();
         for (name, pick) in &plan.picks.pods {
             let refusal = |error: CliError| CliError { message: format!("pick: {name}: {}", error.message), ..error };
             let pod = pick.resolve(client, containers, self.seed).await;
             picked.insert(name.clone(), pod.map_err(|error| self.in_file(refusal(error)))?);
         }
+        let picks = self.parse(&picked)?.picks;
+        let mut sight = sight::look(client, status, &picks.selectors(), self.seed).await?;
+        picked.extend(picks.resolve(&mut sight).map_err(|error| self.source.refusal(error))?);
         picked.iter().for_each(|(name, value)| print::note(format!("{name} is {value}")));
-        Ok((Before { faults: status.faults.iter().map(|fault| fault.id).collect() }, picked))
+        Ok(picked)
     }
 
     /// Waits for the steady state, and starts the load. The inner error means that the cluster is not steady.

@@ -37,6 +37,10 @@ pub(crate) struct Step {
     pub(crate) prints: Option<String>,
     /// For so long it is tried again while it fails.
     pub(crate) retry_ms: Option<u64>,
+    /// After so long, one try has failed.
+    pub(crate) timeout_ms: Option<u64>,
+    /// Its texts before the parameters were filled in.
+    pub(crate) template: String,
     /// Whether the scenario continues if the command fails.
     pub(crate) may_fail: bool,
 }
@@ -83,6 +87,7 @@ pub(super) struct FileStep {
     words: Words,
     prints: Option<String>,
     retry: Option<String>,
+    timeout: Option<String>,
     #[serde(default)]
     may_fail: bool,
 }
@@ -92,6 +97,15 @@ pub(super) struct FileStep {
 enum Words {
     Text(String),
     List(Vec<String>),
+}
+
+impl Words {
+    fn texts(&self) -> &[String] {
+        match self {
+            Self::Text(text) => std::slice::from_ref(text),
+            Self::List(texts) => texts,
+        }
+    }
 }
 
 pub(super) fn read_steps(
@@ -120,6 +134,8 @@ impl FileStep {
         let at_ms = reader.time("at", self.at.as_ref())?;
         let after_ms = reader.time("after", self.after.as_ref())?.unwrap_or(0);
         let within_ms = reader.time("within", self.within.as_ref())?.unwrap_or(WITHIN_MS_DEFAULT);
+        let texts = self.when.iter().chain([&self.words]).flat_map(Words::texts).chain(&self.prints);
+        let template = texts.map(String::as_str).collect();
         let when = match self.when {
             None if self.within.is_some() => return Err("`within` needs `when`".to_owned()),
             None => Vec::new(),
@@ -141,8 +157,9 @@ impl FileStep {
         }
         let (prints, retry_ms) =
             (self.prints.map(|text| reader.fill(&text)), reader.time("retry", self.retry.as_ref())?);
-        if command.injection().is_some() && (prints.is_some() || retry_ms.is_some()) {
-            return Err("`prints` and `retry` are not for faults".to_owned());
+        let timeout_ms = reader.time("timeout", self.timeout.as_ref())?;
+        if command.injection().is_some() && (prints.is_some() || retry_ms.or(timeout_ms).is_some()) {
+            return Err("`prints`, `retry` and `timeout` are not for faults".to_owned());
         }
         if place.field == SETUP && (command.injection().is_some() || at_ms.is_some()) {
             return Err("faults and `at` belong into `steps`".to_owned());
@@ -150,6 +167,8 @@ impl FileStep {
         Ok(Step {
             prints,
             retry_ms,
+            timeout_ms,
+            template,
             place,
             name: self.name,
             at_ms,

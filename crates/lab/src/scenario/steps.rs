@@ -121,6 +121,7 @@ impl Steps {
         let (at_ms, began, mut command) = (duration::now_ms(), Instant::now(), step.command);
         loop {
             let running = Box::pin(command.run(&step.words, (&self.dir, self.source.dir())));
+            let running = within(step.timeout_ms.or(step.retry_ms), running);
             let (code, output) = print::recording(running, OUTPUT_BYTES_MAX, step.retry_ms.is_none()).await;
             let output = String::from_utf8_lossy(&output).into_owned();
             let outcome = code.and_then(|code| match (code, &step.prints) {
@@ -184,6 +185,12 @@ impl Steps {
     fn elapsed_ms(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
+}
+
+async fn within(limit_ms: Option<u64>, command: impl Future<Output = Result<u8, CliError>>) -> Result<u8, CliError> {
+    let Some(limit_ms) = limit_ms else { return command.await };
+    let late = |_| CliError::refused(format!("the command did not end within {}", duration::format_ms(limit_ms)));
+    tokio::time::timeout(Duration::from_millis(limit_ms), command).await.map_err(late)?
 }
 
 /// The faults from before the run. All others belong to the scenario.

@@ -113,8 +113,10 @@ impl Plan {
         if let Some(step) = scenario.setup.first() {
             return Err(format!("{}: the simulator has no setup", step.place));
         }
-        if let Some(step) = scenario.steps.iter().find(|step| step.prints.is_some() || step.retry_ms.is_some()) {
-            return Err(format!("{}: the simulator has no `prints` and no `retry`", step.place));
+        if let Some(step) =
+            scenario.steps.iter().find(|step| step.prints.is_some() || step.retry_ms.or(step.timeout_ms).is_some())
+        {
+            return Err(format!("{}: the simulator has no `prints`, `retry` or `timeout`", step.place));
         }
         if TIME_MS_MAX < scenario.rest_ms {
             return Err("rest: the simulator runs for 24 hours at most".to_owned());

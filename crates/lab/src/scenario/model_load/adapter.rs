@@ -77,6 +77,11 @@ impl<'a> Adapter<'a> {
     }
 
     async fn ask(&mut self, words: &[String], request: &Request) -> io::Result<Answer> {
+        if let Some(program) = &mut self.program
+            && program.has_said_more().await
+        {
+            self.program = None;
+        }
         let mut program = match self.program.take() {
             Some(program) => program,
             None => match self.container.start(words.to_vec(), true).await {
@@ -86,12 +91,22 @@ impl<'a> Adapter<'a> {
         };
         let line = program.exchange(format!("{}\n", serde_json::to_string(request)?)).await?;
         let answer = of_reply(self.load.model, request.function, &line).map_err(io::Error::other)?;
-        self.program = Some(program);
+        // After an unknown outcome the true one may follow, and would be taken for that of the next operation.
+        self.program = Some(program).filter(|_| !matches!(answer, Answer::Unknown(_)));
         Ok(answer)
     }
 }
 
 impl Program {
+    /// Whether it has printed something, or has ended, since its last answer.
+    async fn has_said_more(&mut self) -> bool {
+        tokio::select! {
+            biased;
+            _ = read_more(&self.streams.stdout, &mut self.printed) => true,
+            () = std::future::ready(()) => !self.printed.is_empty(),
+        }
+    }
+
     /// Writes a line, and returns the next line of the program.
     async fn exchange(&mut self, line: String) -> io::Result<String> {
         let Self { process, streams: ExecStreams { stdin, stdout, stderr, .. }, printed, errors } = self;

@@ -1,11 +1,14 @@
 //! The pods of a load that names an image: a DaemonSet whose containers wait for the commands of the clients.
 
+use std::path::Path;
+
 use cli::commands::apply::{Report, apply_all};
 use cli::error::CliError;
 use cli::manifests::Manifests;
-use client::Client;
+use cli::missing_images;
 use client::dynamic::{self, ApiResource, DeleteOptions};
 use client::objects::ApplyOptions;
+use client::{Client, ClusterAddress};
 use serde_json::json;
 
 use crate::scenario::pods::Pods;
@@ -21,7 +24,7 @@ fn name(load: &str) -> String {
     format!("load-{load}")
 }
 
-pub(super) async fn create(client: &Client, load: &str, image: &str) -> Result<(), CliError> {
+pub(super) async fn create(client: &Client, dir: &Path, load: &str, image: &str) -> Result<(), CliError> {
     let (labels, idle) = (json!({LABEL: load}), "trap exit TERM; while :; do sleep 3600 & wait; done");
     let pod = json!({
         "terminationGracePeriodSeconds": 1,
@@ -34,6 +37,7 @@ pub(super) async fn create(client: &Client, load: &str, image: &str) -> Result<(
         "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}},
     });
     let manifests = Manifests::of(std::iter::once(Ok(("image".to_owned(), set.to_string()))), None)?;
+    missing_images::warn(&ClusterAddress::Directory(dir.to_owned()), &manifests.objects).await;
     apply_all(client, &manifests.objects, &ApplyOptions::default(), Report::Nothing).await.map(drop)
 }
 

@@ -1,7 +1,7 @@
 //! Keeps clients in each container of a load's pods, as long as it runs. So both copies of a pod that runs twice have clients.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use cli::error::CliError;
 use cli::past::spans::short;
 use cli::past::trace::{Change, LoadHistory};
 use client::Client;
+use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -66,12 +67,12 @@ impl ModelClients {
     /// Returns when all pods of the load run.
     pub(in crate::scenario) async fn start(
         (load, model): (&Load, &ModelLoad),
-        client: Client,
+        (client, dir): (Client, &Path),
         containers: Arc<Containers>,
         seed: u64,
     ) -> Result<Self, CliError> {
         if let Some(image) = &model.image {
-            client_pods::create(&client, &load.name, image).await?;
+            client_pods::create(&client, dir, &load.name, image).await?;
         }
         let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
         let shared =
@@ -189,31 +190,47 @@ impl Shared {
         Adapter::new(&self.model, container, Duration::from_millis(self.load.timeout_ms))
     }
 
-    /// Returns whether it was acknowledged.
-    async fn perform(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, request: Request) -> bool {
+    /// Returns the answer if it was acknowledged.
+    async fn perform(&self, caller: &mut Caller, adapter: &mut Adapter<'_>, request: Request) -> Option<Value> {
         let began = lock(&self.recorder).begin(caller, &request);
         let answer = adapter.perform(&request).await;
-        let is_done = matches!(answer, Answer::Done(_));
+        let value = if let Answer::Done(value) = &answer { Some(value.clone()) } else { None };
         lock(&self.recorder).end(caller, request, began, answer);
-        is_done
+        value
     }
 
-    /// Reads in each container, in rounds, until one of them has answered all reads. Without that, the verdict says what it lacks.
+    /// Reads in each container, in rounds, until some have answered all reads, and agree on a set. Without that, the verdict
+    /// says what it lacks.
     async fn read_last(&self) -> Result<(), CliError> {
         let (until, reads) = (Instant::now() + LAST_READS_WITHIN, lock(&self.recorder).last_reads());
-        let mut is_read = false;
+        let (mut is_read, mut has_tried) = (false, false);
         while !is_read && Instant::now() < until {
             tokio::time::sleep(LAST_READS_PAUSE).await;
+            let mut sets = BTreeSet::new();
             for (name, container) in self.running()? {
-                let name = if self.load.clients == 1 { name } else { format!("{name} #1") };
-                let (mut caller, mut adapter) = (lock(&self.recorder).add_caller(name), self.adapter(&container));
-                let mut is_whole = true;
-                for read in &reads {
-                    is_whole = is_whole && self.perform(&mut caller, &mut adapter, read.clone()).await;
-                }
-                is_read |= is_whole;
+                has_tried = true;
+                sets.extend(self.read_all(name, &container, &reads).await);
             }
+            is_read = sets.len() == 1;
+        }
+        if !has_tried {
+            let mut recorder = lock(&self.recorder);
+            let mut caller = recorder.add_caller("Holdfast".to_owned());
+            let began = recorder.begin(&caller, &reads[0]);
+            recorder.end(&mut caller, reads[0].clone(), began, Answer::Failed("no container of the load runs".into()));
         }
         Ok(())
+    }
+
+    /// `None` unless all reads are answered. Otherwise the values of a set; a register has none.
+    async fn read_all(&self, name: String, container: &Container, reads: &[Request]) -> Option<BTreeSet<String>> {
+        let name = if self.load.clients == 1 { name } else { format!("{name} #1") };
+        let (mut caller, mut adapter) = (lock(&self.recorder).add_caller(name), self.adapter(container));
+        let mut values = BTreeSet::new();
+        for read in reads {
+            let answer = self.perform(&mut caller, &mut adapter, read.clone()).await?;
+            values.extend(answer.as_array().into_iter().flatten().map(Value::to_string));
+        }
+        Some(values)
     }
 }

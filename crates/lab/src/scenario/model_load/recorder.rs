@@ -28,6 +28,8 @@ pub(super) struct Request {
     pub(super) key: Value,
     #[serde(skip_serializing_if = "Value::is_null")]
     pub(super) value: Value,
+    #[serde(skip)]
+    pub(super) is_final: bool,
 }
 
 /// The outcome of an operation.
@@ -118,12 +120,12 @@ impl Recorder {
             (Function::Cas, None) => (Function::Write, json!(self.values)),
             (Function::Add | Function::Write, _) => (function, json!(self.values)),
         };
-        Some(Request { function, key, value })
+        Some(Request { function, key, value, is_final: false })
     }
 
     /// The reads that see all the data.
     pub(super) fn last_reads(&self) -> Vec<Request> {
-        let read = |key| Request { function: Function::Read, key, value: Value::Null };
+        let read = |key| Request { function: Function::Read, key, value: Value::Null, is_final: true };
         match self.model {
             Model::Set => vec![read(Value::Null)],
             Model::Register => (1..=self.keys).map(|key| read(key.into())).collect(),
@@ -169,7 +171,7 @@ impl Recorder {
         &mut self,
         caller: &Caller,
         kind: Kind,
-        Request { function, key, value }: Request,
+        Request { function, key, value, is_final }: Request,
         error: Value,
     ) -> Duration {
         let (now, process, client) = (self.began.elapsed(), caller.process.into(), caller.name.clone().into());
@@ -180,6 +182,7 @@ impl Recorder {
             key,
             value,
             time: Some(now.as_nanos() as u64),
+            is_final,
             client,
             error,
         });
