@@ -63,6 +63,7 @@ load:
 - name: writes
   model: set
   in: pods -l app=redis
+  every: 200ms
   timeout: 3s
   # Each client talks to the Redis of its own pod. A replica refuses writes, and is not asked for the set.
   add: case $(redis-cli sadd numbers $VALUE) in 1) ;; READONLY*) exit 2 ;; *) exit 1 ;; esac
@@ -70,9 +71,9 @@ load:
   failsWith: [2]
 steps:
 - {at: 2s, do: "fault partition pod/{primary}"}
-- {do: "exec redis-1 -c sentinel -- sh -c 'redis-cli -h redis-1.redis role; redis-cli -h redis-2.redis role'", prints: master, retry: 60s}
+- {do: "exec redis-1 -c sentinel -- sh -c 'for n in 1 2; do redis-cli -h redis-$n.redis role; done | grep -x master'", retry: 60s}
 - {at: "{heal}", do: "fault heal pod/{primary}"}
-- {do: "exec {primary} -c redis -- redis-cli info replication", prints: "master_link_status:up", retry: 60s}
+- {do: "exec {primary} -c redis -- sh -c 'redis-cli info replication | grep master_link_status:up'", retry: 60s}
 expect:
 - {always: writes, is: acknowledged-kept}
 rest: 1s

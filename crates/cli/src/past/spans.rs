@@ -45,6 +45,12 @@ pub struct Overlap {
     pub span: Span,
 }
 
+/// Whether a container is one of a manifest. The names of Holdfast's own processes in a pod begin with an underscore.
+#[must_use]
+pub fn is_of_user(container: &str) -> bool {
+    !container.starts_with('_')
+}
+
 /// The name of a pod as people read it: with its namespace, unless that is the default.
 pub fn short(pod: &str) -> &str {
     pod.strip_prefix("default/").unwrap_or(pod)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::spans::{Span, short};
+use cli::past::spans::{Span, is_of_user, short};
 use cli::past::trace::Trace;
 use domain::Event;
 use serde::Serialize;
@@ -91,7 +91,7 @@ pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
 fn bars_of_pods(trace: &Trace, first_ms: i64, bar: impl Fn(Kind, String, Span) -> Bar) -> Vec<(String, String, Bar)> {
     let (facts, end_ms) = (&trace.facts, trace.facts.ended_ms);
     let mut pods = Vec::new();
-    for process in &facts.processes {
+    for process in facts.processes.iter().filter(|process| is_of_user(&process.container)) {
         let (pod, span) = (short(&process.pod).to_owned(), process.since_ms..process.until_ms.unwrap_or(end_ms));
         pods.push((
             pod.clone(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::output::print;
+use cli::past::spans::is_of_user;
 use cli::past::trace::ContainerLog;
 use container_runtime::container_dir::log_path;
 use container_runtime::logs::{LogFollower, LogQuery};
@@ -72,8 +73,7 @@ fn take_turn(
 ) -> anyhow::Result<()> {
     let new = containers.all()?.split_off(*count);
     *count += new.len();
-    // The names of Holdfast's own processes in a pod begin with an underscore.
-    let of_users = new.into_iter().filter(|one| !one.name.starts_with('_'));
+    let of_users = new.into_iter().filter(|one| is_of_user(&one.name));
     for container in of_users.filter(|one| since_ms <= one.since_ms || one.is_alive()) {
         if logs.len() < CONTAINERS_MAX {
             let follower = Some(LogFollower::open(&log_path(&container.dir), LogQuery::default())?);
