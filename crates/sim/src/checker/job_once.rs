@@ -63,6 +63,10 @@ impl Checker for JobOnce {
                 Event::OwnersChanged { kind: ObjectKind::Job, object, .. } if step.is_planned => {
                     self.judge_start(step, object)
                 }
+                Event::OwnersChanged { kind: ObjectKind::Pod, object, .. } if !step.is_planned => {
+                    self.forget_if_taken(step.after, object);
+                    continue;
+                }
                 _ => continue,
             };
             self.judged_count += 1;
@@ -86,6 +90,15 @@ fn open_pods<'a>(state: &'a State, job: &'a Key) -> impl Iterator<Item = (&'a Ke
 }
 
 impl JobOnce {
+    /// A pod that a user has taken from its job is no attempt of that job any more.
+    fn forget_if_taken(&mut self, state: &State, key: &Key) {
+        let Some(pod) = state.pods.get(key) else { return };
+        let controller = pod.meta.controller().map(|owner| owner.uid);
+        if self.work.get(&pod.meta.uid).is_some_and(|(job, _)| Some(*job) != controller) {
+            self.work.remove(&pod.meta.uid);
+        }
+    }
+
     fn judge_creation(&mut self, step: Step<'_>, pod: &Key, key: &Key, index: Option<u32>) -> Result<(), String> {
         let state = step.before;
         let is_at_work = |job: &Workload| {
