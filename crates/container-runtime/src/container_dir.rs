@@ -152,6 +152,11 @@ impl ShimFile {
     pub fn read(dir: &Path) -> io::Result<Option<Self>> {
         files::read_json_if_whole(&dir.join(SHIM_FILE))
     }
+
+    /// The same, and also `None` for a container from another start of the machine: other processes may have its numbers now.
+    pub fn read_of_boot(dir: &Path, boot_id: &str) -> io::Result<Option<Self>> {
+        Ok(Self::read(dir)?.filter(|file| file.boot_id == boot_id))
+    }
 }
 
 impl ExitStatus {

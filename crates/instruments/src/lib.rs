@@ -14,7 +14,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 
 pub use injected_faults::{DiskFault, InjectedFaults};
-pub use record::{Record, read_all};
+pub use record::{Record, lengths, read_all};
 
 /// The path of the files of a process, without their extensions.
 pub const VARIABLE: &str = "HOLDFAST_INSTRUMENTS";

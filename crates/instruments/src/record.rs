@@ -54,18 +54,27 @@ impl Record {
 /// The facts in all files of a directory with this extension; those of one writer in their order. Lines that are incomplete, or
 /// of a newer version, are left out.
 pub fn read_all<T: DeserializeOwned>(dir: &Path, extension: &str) -> io::Result<Vec<T>> {
+    let mut facts = Vec::new();
+    for path in files(dir, extension)? {
+        let bytes = fs::read(path)?;
+        facts.extend(bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()));
+    }
+    Ok(facts)
+}
+
+/// The lengths of the files of [`read_all`]. While they stay the same, there is no new fact.
+pub fn lengths(dir: &Path, extension: &str) -> io::Result<Vec<u64>> {
+    files(dir, extension)?.iter().map(|path| Ok(path.metadata()?.len())).collect()
+}
+
+fn files(dir: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
     let mut paths = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?,
     };
     paths.retain(|path| path.extension().is_some_and(|found| found == extension));
     paths.sort();
-    let mut facts = Vec::new();
-    for path in paths {
-        let bytes = fs::read(path)?;
-        facts.extend(bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()));
-    }
-    Ok(facts)
+    Ok(paths)
 }
 
 #[cfg(test)]

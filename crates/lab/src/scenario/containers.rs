@@ -25,12 +25,15 @@ const ERRORS_BYTES_MAX: usize = 500;
 #[derive(Debug)]
 pub(super) struct Containers {
     records: PathBuf,
+    boot_id: String,
     way_in: Arc<WayIn>,
     known: Mutex<Known>,
 }
 
 #[derive(Debug, Default)]
 struct Known {
+    /// Those of the records when they were last read.
+    lengths: Vec<u64>,
     /// The directories that have been looked at, each with the time of its start.
     seen: BTreeSet<(PathBuf, u64)>,
     all: Vec<Container>,
@@ -75,7 +78,8 @@ impl Containers {
         let has_networks = ClusterFile::read(&layout)?.is_some_and(|file| file.pod_networks.is_some());
         let network = if has_networks { layout.network() } else { PathBuf::new() };
         let way_in = WayIn { runtime: ContainerRuntime::new(std::env::current_exe()?)?, network };
-        Ok(Self { records: layout.records(), way_in: Arc::new(way_in), known: Mutex::default() })
+        let boot_id = container_runtime::processes::boot_id()?;
+        Ok(Self { records: layout.records(), boot_id, way_in: Arc::new(way_in), known: Mutex::default() })
     }
 
     pub(super) fn have_networks(&self) -> bool {
@@ -84,17 +88,22 @@ impl Containers {
 
     /// All whose files were there at one of these calls, in the order in which they were found.
     pub(super) fn all(&self) -> anyhow::Result<Vec<Container>> {
-        let observations = instruments::read_all(&self.records, FACTS);
-        let Known { seen, all } = &mut *self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        for observation in observations.with_context(|| format!("reading {}", self.records.display()))? {
+        let reading = |path: &Path| format!("reading {}", path.display());
+        let Known { lengths, seen, all } = &mut *self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let present = instruments::lengths(&self.records, FACTS).with_context(|| reading(&self.records))?;
+        if *lengths == present {
+            return Ok(all.clone());
+        }
+        for observation in instruments::read_all(&self.records, FACTS).with_context(|| reading(&self.records))? {
             if let Observation::Started { at_ms, node, pod, uid, container, dir } = observation
                 && seen.insert((dir.clone(), at_ms))
-                && let Some(processes) = ShimFile::read(&dir).with_context(|| format!("reading {}", dir.display()))?
+                && let Some(processes) = ShimFile::read_of_boot(&dir, &self.boot_id).with_context(|| reading(&dir))?
             {
                 let way_in = Arc::clone(&self.way_in);
                 all.push(Container { pod, uid, name: container, node, since_ms: at_ms, dir, processes, way_in });
             }
         }
+        *lengths = present;
         Ok(all.clone())
     }
 }

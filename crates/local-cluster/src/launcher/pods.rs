@@ -37,16 +37,20 @@ impl StartedPod {
 impl Launcher {
     /// The running containers of these pods.
     pub(super) fn containers_of(&self, pods: &[Endpoint]) -> anyhow::Result<Vec<Container>> {
-        let running = |fact| {
-            let Observation::Started { pod, container, dir, .. } = fact else { return None };
-            let (namespace, name) = pod.split_once('/')?;
-            let pod = Some(Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() });
-            let pod = pod.filter(|pod| pods.contains(pod))?;
-            let file = ShimFile::read(&dir).ok()??;
-            let is_alive = file.boot_id == self.parts.file.host_boot_id && file.container.is_alive();
-            is_alive.then_some(Container { pod, name: container, dir, process: file.container, shim: file.shim })
-        };
-        Ok(self.facts()?.into_iter().filter_map(running).collect())
+        let mut running = Vec::new();
+        for fact in self.facts()? {
+            let Observation::Started { pod, container, dir, .. } = fact else { continue };
+            let Some((namespace, name)) = pod.split_once('/') else { continue };
+            let pod = Endpoint::Pod { namespace: namespace.to_owned(), name: name.to_owned() };
+            if pods.contains(&pod)
+                && let Some(file) = ShimFile::read_of_boot(&dir, &self.parts.file.host_boot_id)
+                    .with_context(|| format!("reading {}", dir.display()))?
+                && file.container.is_alive()
+            {
+                running.push(Container { pod, name: container, dir, process: file.container, shim: file.shim });
+            }
+        }
+        Ok(running)
     }
 
     pub(super) fn running_containers(&self, pod: &Endpoint, name: Option<&str>) -> anyhow::Result<Vec<Container>> {
