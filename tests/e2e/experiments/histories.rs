@@ -178,3 +178,15 @@ fn the_exit_code_of_judge_is_the_verdict() {
         assert!(said.code == Some(code) && (said.stdout.clone() + &said.stderr).contains(words), "{said:#?}");
     }
 }
+
+#[test]
+fn a_partition_that_cannot_cut_the_clients_is_announced() {
+    let place = Cluster::prepared(&[]);
+    let load = format!(
+        "load: [{{name: w, model: set, {FIRST_POD}, add: 'echo $VALUE >> $HOLDFAST_MOUNT_DATA/w', read: cat $HOLDFAST_MOUNT_DATA/w}}]"
+    );
+    let store = STORE.replace("nodes: 2}", "nodes: 2, network: host}");
+    place.file("mine.yaml", &format!("{store}{load}\nsteps: [{{do: fault partition n1 --for 100ms}}]"));
+    let said = alone(&place, "fault run mine.yaml");
+    assert!(said.stderr.contains("a partition does not cut their traffic"), "{said:#?}");
+}

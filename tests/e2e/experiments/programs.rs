@@ -77,3 +77,18 @@ fn the_scenario_of_the_guide_passes_without_and_with_its_fault() {
         assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
     }
 }
+
+#[test]
+fn what_needs_root_is_refused_for_an_ordinary_user() {
+    let place = Cluster::prepared(&[]).of_ordinary_user();
+    place.file("mine.yaml", "cluster: {servers: 1, nodes: 1}\nsteps: [{do: fault power-loss n1}]");
+    for (line, reason) in
+        [("mine.yaml", "this fault needs root"), ("tickets-sold-twice --with class=loop", "which no node has")]
+    {
+        let said = alone(&place, &format!("fault run {line}"));
+        assert!(
+            said.code == Some(1) && said.stderr.contains(reason) && !said.stderr.contains("is not ready"),
+            "{said:#?}"
+        );
+    }
+}

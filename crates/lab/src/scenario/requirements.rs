@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use cli::error::CliError;
 use cli::manifests::Manifest;
 use client::{Client, Resource, objects};
+use domain::id::Key;
+use domain::{ObjectKind, Reason, State};
 use local_cluster::{ProcessName, Status};
 
 use super::Scenario;
@@ -36,6 +38,16 @@ pub(super) async fn check_requirements(
     let mut inventory = take_inventory(client, status, scenario).await?;
     applied.iter().for_each(|given| inventory.note_manifest(given));
     inventory.check(scenario).map_err(|reason| CliError::refused(reason).hint("holdfast status"))
+}
+
+/// Refuses to wait for a set whose claims need a driver that no node has. The sets are given by namespace and name.
+pub(super) fn check_drivers(state: &State, sets: &[(String, String)]) -> Result<(), CliError> {
+    let sets: Vec<Key> = sets.iter().map(|(namespace, name)| Key::new(namespace, name)).collect();
+    let claims = sets.iter().flat_map(|set| state.members(set)).flat_map(|(_, pod)| &pod.claims);
+    let mut explained = claims.filter_map(|one| domain::explain(state, ObjectKind::PersistentVolumeClaim, &one.claim));
+    explained
+        .find(|one| one.reason == Reason::DriverNotFound)
+        .map_or(Ok(()), |one| Err(CliError::refused(one.sentence)))
 }
 
 /// Looks up the objects that the steps name. The servers are asked for nothing else: a scenario may begin without a leader.

@@ -34,7 +34,7 @@ use super::containers::Containers;
 use super::expectation::{Expectation, Mode};
 use super::load::Clients;
 use super::own_cluster::OwnCluster;
-use super::requirements::check_requirements;
+use super::requirements::{check_drivers, check_requirements};
 use super::steps::{Before, Steps};
 use super::{Parameters, Scenario, WARM_UP_MS, manifests, needs, open_source};
 use crate::report::{self, Checked};
@@ -248,7 +248,10 @@ impl Experiment<'_> {
             print::note("warning: pods have no networks of their own here, so a partition does not cut their traffic");
         }
         missing_images::warn(&ClusterAddress::Directory(self.dir.clone()), self.applied).await;
-        for (namespace, name) in apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await? {
+        let sets = apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await?;
+        let state = tokio::task::block_in_place(|| newest_state(&self.dir))?;
+        check_drivers(&state, &sets).map_err(|error| self.in_file(error))?;
+        for (namespace, name) in sets {
             wait_ready(client, &namespace, &name, SETS_READY_MS_MAX).await?;
         }
         wait_for_deployments(client, self.applied, SETS_READY_MS_MAX).await?;
