@@ -40,7 +40,47 @@ pub(crate) fn is_go(program: &File) -> io::Result<bool> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    /// A header, the headers of two sections of which the second has the names, and these names.
+    fn go_program() -> Vec<u8> {
+        let mut bytes = MAGIC.to_vec();
+        bytes.resize(192, 0);
+        let fields = [
+            (SECTIONS_AT, 64),
+            (SECTION_BYTES_AT, 64),
+            (NAMES_INDEX_AT, 1),
+            (128 + OFFSET_AT, 192),
+            (128 + SIZE_AT, 15),
+        ];
+        for (at, value) in fields {
+            bytes[at as usize] = value;
+        }
+        [&bytes, &[0][..], GO_SECTION, &[0]].concat()
+    }
+
+    fn is_go_with(bytes: &[u8]) -> io::Result<bool> {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(bytes, 0).unwrap();
+        is_go(&file)
+    }
+
+    proptest! {
+        #[test]
+        fn a_damaged_file_is_go_only_if_it_still_has_the_section(
+            changes in prop::collection::vec((0..207_usize, any::<u8>()), 0..24),
+            cut in prop::option::of(0..207_usize),
+        ) {
+            let mut bytes = go_program();
+            prop_assert!(is_go_with(&bytes).unwrap());
+            changes.into_iter().for_each(|(at, byte)| bytes[at] = byte);
+            bytes.truncate(cut.unwrap_or(usize::MAX));
+            let has_name = bytes.windows(GO_SECTION.len()).any(|name| name == GO_SECTION);
+            prop_assert!(has_name || !is_go_with(&bytes).unwrap_or(false));
+        }
+    }
 
     #[test]
     fn a_program_that_only_contains_the_name_of_the_section_is_not_go() {

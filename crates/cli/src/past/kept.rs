@@ -18,7 +18,7 @@ use super::source::Source;
 use super::trace::{Facts, Trace, longest};
 
 /// The directory below which runs are kept, unless another one is named.
-const RUNS_DIR: &str = "holdfast-runs";
+pub(super) const RUNS_DIR: &str = "holdfast-runs";
 const DATA_DIR: &str = "data";
 const RUN_FILE: &str = "run.json";
 const FORMAT: u32 = 1;

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 
 use local_cluster::{Refused, shell_word};
 
-/// The directory in which `fault run` keeps its runs by default.
-const RUNS_DIR: &str = "holdfast-runs";
+use super::kept::RUNS_DIR;
 
 /// Says that `dir` does not exist, and names the newest kept run.
 pub(super) fn refusal(dir: &Path) -> Refused {
