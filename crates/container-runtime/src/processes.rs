@@ -96,6 +96,11 @@ impl Identity {
         Self::of(self.pid) == Some(self)
     }
 
+    /// Whether a signal has stopped it.
+    pub fn is_paused(self) -> bool {
+        Stat::read(self.pid).is_some_and(|stat| stat.process == self && stat.state == 'T')
+    }
+
     /// A pidfd of this very process; `None` when it has ended.
     pub fn open(self) -> io::Result<Option<OwnedFd>> {
         let Some(pid) = Pid::from_raw(self.pid) else {

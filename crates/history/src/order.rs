@@ -14,6 +14,9 @@ use std::rc::Rc;
 
 use foldhash::HashMap;
 
+/// So many indexes of used operations take as much memory as a state.
+const INDEXES_PER_STATE: usize = 32;
+
 /// What an operation does to a value.
 pub trait Action: Copy + Ord {
     type Value: Copy + Ord + Hash;
@@ -86,7 +89,7 @@ pub fn search<A: Action, T: Copy + Ord>(
             true if goal == Goal::AnyOrder => break,
             true => {}
             false if states_max < count || states_max < untried.len() => return Found::GaveUp,
-            false => timeline.push_next(&state, &mut untried),
+            false => count += timeline.push_next(&state, &mut untried) / INDEXES_PER_STATE,
         }
     }
     let values = values.into_iter().collect();
@@ -169,8 +172,10 @@ impl<A: Action> Timeline<A> {
         true
     }
 
-    /// Pushes the states after one more operation. The most promising one comes last: that whose answer is next.
-    fn push_next(&self, state: &State<A::Value>, untried: &mut Vec<State<A::Value>>) {
+    /// Pushes the states after one more operation. The most promising one comes last: that whose answer is next. Returns the
+    /// number of indexes that were copied for them.
+    fn push_next(&self, state: &State<A::Value>, untried: &mut Vec<State<A::Value>>) -> usize {
+        let mut copied = 0;
         let open = self.answers[state.answer as usize].open.iter().filter(|(slot, _)| state.done & 1 << slot == 0);
         let mut spare: Vec<(u32, A)> = Vec::new();
         for (index, (action, since)) in (0..).zip(&self.unanswered) {
@@ -185,11 +190,13 @@ impl<A: Action> Timeline<A> {
             if others.any(|other| other.apply(value).is_some_and(|result| Some(result) != other.apply(state.value))) {
                 let (before, after) = state.used.split_at(state.used.partition_point(|used| used < index));
                 untried.push(State { value, used: [before, &[*index], after].concat().into(), ..*state });
+                copied += state.used.len();
             }
         }
         for (slot, action) in open.rev() {
             let next = |value| State { value, done: state.done | 1 << slot, used: Rc::clone(&state.used), ..*state };
             untried.extend(action.apply(state.value).map(next));
         }
+        copied
     }
 }

@@ -9,6 +9,8 @@ use serde_json::Value;
 use crate::entry::{Entry, Function, Kind, Model};
 
 const OPERATIONS_MAX: usize = 2_000_000;
+/// Floating-point numbers beyond this one have gaps between them.
+const EXACT_MAX: f64 = (1_u64 << 53) as f64;
 const LINE_BYTES_MAX: u64 = 64 << 20;
 /// A longer value is cut off in sentences.
 const SHOWN_CHARS_MAX: usize = 60;
@@ -239,6 +241,12 @@ impl Reader {
             }
             (operation.key, operation.values) = (operation.key.max(key), values);
         }
+        if entry.kind == Kind::Ok && function != Function::Read && !entry.value.is_null() {
+            let (_, values) = self.arguments(entry)?;
+            if values != self.history.operations[index].values {
+                return Err(format!("value: the process has written another one in line {}", began.1));
+            }
+        }
         if entry.kind != Kind::Ok && !entry.error.is_null() {
             let error = shorten(&entry.error.to_string(), 200);
             self.history.first_error.get_or_insert_with(|| error.clone());
@@ -276,6 +284,13 @@ impl Reader {
         };
         if values.iter().any(|value| value.is_array() || value.is_object()) {
             return Err("value: expected a number, a string, a boolean or null".to_owned());
+        }
+        let is_rounded =
+            |value: &Value| value.is_f64() && value.as_f64().is_some_and(|number| EXACT_MAX < number.abs());
+        if values.iter().chain([key]).any(is_rounded) {
+            return Err(
+                "value: the number is too large to be told from its neighbours; write it as a string".to_owned()
+            );
         }
         Ok((self.symbol(key), values.iter().map(|value| self.symbol(value)).collect()))
     }

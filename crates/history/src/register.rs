@@ -83,20 +83,26 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
 /// The verdict on a history that is linearizable, if that says nothing about its writes.
 fn lack_of_proof(words: &Words<'_>, keys: &BTreeMap<Symbol, Vec<&Operation>>) -> Option<Verdict> {
     let operations = &words.history.operations;
-    let Some(write) = operations.iter().find(|one| one.is_acknowledged_write()) else {
+    if !operations.iter().any(Operation::is_acknowledged_write) {
         return Some(words.undecided("no write was acknowledged"));
+    }
+    let is_write_seen = |own: &Vec<&Operation>| {
+        let Some(write) = own.iter().find(|one| one.is_acknowledged_write()) else { return false };
+        let sees_it = |one: &&Operation| {
+            let follows = write.last() < one.began || write.began < one.last() && one.values[0] != NULL;
+            one.outcome == Kind::Ok && one.function != Function::Write && one.began != write.began && follows
+        };
+        own.iter().any(sees_it)
     };
-    let sees_it = |one: &Operation| {
-        one.outcome == Kind::Ok
-            && one.function != Function::Write
-            && write.began < one.last()
-            && one.began != write.began
-    };
-    if !operations.iter().any(sees_it) {
+    if !keys.values().any(is_write_seen) {
         return Some(words.undecided("no value was read after a write"));
     }
     let has_final_reads = operations.iter().any(|one| one.is_final);
-    let (key, _) = keys.iter().find(|(_, own)| has_final_reads && !own.iter().any(|one| one.is_final))?;
+    let is_read_in_the_end = |own: &[&Operation]| {
+        let written = own.iter().filter(|one| one.is_acknowledged_write()).map(|one| one.last()).max();
+        own.iter().any(|one| one.is_final && written < Some(one.began))
+    };
+    let (key, _) = keys.iter().find(|(_, own)| has_final_reads && !is_read_in_the_end(own))?;
     Some(words.unread(&format!("the value{}", words.at_key(*key))))
 }
 

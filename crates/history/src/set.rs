@@ -1,6 +1,6 @@
 //! The checker of sets: the last read has each value that was acknowledged before it, and no read has a value that nobody added.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::{HashMap, HashSet};
 
@@ -43,6 +43,7 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
         _ => Verdict::new(Conclusion::Right, format!("all {total} acknowledged writes are kept")),
     };
     verdict.evidence.extend(behind);
+    verdict.evidence.extend(silent_clients(words, &last).filter(|_| !lost.is_empty()));
     if let Some((sentence, line)) = strange {
         verdict.evidence.extend((!lost.is_empty()).then_some(sentence));
         verdict.blamed.push(line);
@@ -65,16 +66,28 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
 }
 
 /// The successful reads that show the data in the end, and whether they really were the last to be tried. If reads are marked
-/// as final, those are the last one of each client.
+/// as final, those are the last successful one of each client. Otherwise they are the last read, and those that overlap it.
 fn last_reads<'a>(operations: &'a [Operation], reads: &[&'a Operation]) -> (Vec<&'a Operation>, bool) {
-    let marked: BTreeMap<_, _> = operations.iter().filter(|one| one.is_final).map(|one| (one.client, one)).collect();
-    let answered: Vec<_> = marked.values().copied().filter(|read| read.outcome == Kind::Ok).collect();
+    let answered: BTreeMap<_, _> = reads.iter().filter(|one| one.is_final).map(|one| (one.client, *one)).collect();
     if !answered.is_empty() {
-        return (answered, true);
+        return (answered.into_values().collect(), true);
     }
-    let Some(last) = reads.last() else { return (Vec::new(), marked.is_empty()) };
-    let was_tried_again = operations.iter().any(|one| one.function == Function::Read && last.last() < one.began);
-    (vec![last], marked.is_empty() && !was_tried_again)
+    let has_marks = operations.iter().any(|one| one.is_final);
+    let Some(last) = reads.last() else { return (Vec::new(), !has_marks) };
+    let overlapping: Vec<_> = reads.iter().copied().filter(|read| last.began < read.last()).collect();
+    let is_later =
+        |one: &Operation| one.function == Function::Read && overlapping.iter().all(|read| read.last() < one.began);
+    let was_tried_again = operations.iter().any(is_later);
+    (overlapping, !has_marks && !was_tried_again)
+}
+
+/// A sentence about the clients whose final reads have all failed: they may have what the others lack.
+fn silent_clients(words: &Words<'_>, last: &[&Operation]) -> Option<String> {
+    let finals = words.history.operations.iter().filter(|one| one.is_final);
+    let silent = finals.filter(|one| last.iter().all(|read| read.client != one.client));
+    let silent: BTreeSet<String> = silent.map(|one| words.history.client(one)).collect();
+    let names = silent.into_iter().take(CLIENTS_SHOWN).collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| format!("no final read has succeeded for {names}"))
 }
 
 /// A sentence about the values that one of the last reads lacks, and another one has.

@@ -64,6 +64,10 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
         ("2 final read; 2 ok read []; 1 final read; 1 ok read [1]", Undecided, "process 2 does not see 1 writes"),
         ("2 final read; 2 ok read []; 1 final read; 1 ok read [1]; 2 final read; 2 ok read [1]", Right, ""),
         ("2 final read; 2 ok read []; 1 final read; 1 ok read []", Wrong, "is lost"),
+        ("2 final read; 2 ok read []; 1 final read; 1 fail read", Wrong, "no final read has succeeded for process 1"),
+        ("2 final read; 2 ok read []; 2 final read; 2 fail read; 1 final read; 1 ok read [1]", Undecided, "disagree"),
+        ("1 invoke read; 2 invoke read; 1 ok read []; 2 ok read [1]", Undecided, "disagree"),
+        ("2 invoke read; 1 invoke read; 1 ok read []; 2 ok read [1]", Undecided, "disagree"),
         ("0 invoke add 2; 1 invoke read; 1 ok read [1,2]; 1 invoke read; 1 ok read [1]", Right, "are gone: 2"),
         ("0 invoke add 2; 0 fail add 2", Undecided, "from +1.000s to the end"),
         ("1 invoke read; 1 fail read", Undecided, "no read has followed 1 of 1"),
@@ -90,6 +94,8 @@ fn a_register_has_one_order() {
         ("1 invoke cas [7,[null,5]]; 1 ok cas [7,[null,5]]; 1 invoke read [7,null]; 1 ok read [7,5]", Right, ""),
         ("1 invoke read [8,null]; 2 invoke read [7,null]; 2 ok read [7,1]; 1 ok read [8,1]", Wrong, "at key 7"),
         ("1 invoke read; 1 info read", Undecided, "no value was read"),
+        ("1 invoke read [7,null]; 1 ok read [7,null]", Undecided, "no value was read"),
+        ("1 final read; 1 ok read 1; 0 invoke write 2; 0 ok write 2", Undecided, "could not be read in the end"),
         ("1 invoke read; 1 ok read 1; 1 final read; 1 fail read", Undecided, "the value could not be read in the end"),
         ("1 final read; 1 ok read 1; 2 final read; 2 fail read", Right, ""),
     ];
@@ -100,6 +106,10 @@ fn a_register_has_one_order() {
     assert_verdicts(
         Model::Register,
         &[("1 invoke read; 1 ok read; 0 invoke write 1; 0 ok write 1", Undecided, "no value")],
+    );
+    assert_verdicts(
+        Model::Register,
+        &[("0 invoke write 1; 1 invoke read; 1 ok read; 0 ok write 1", Undecided, "no value")],
     );
     let crowd: Vec<_> =
         ["invoke", "ok"].iter().flat_map(|kind| (0..200).map(move |at| format!("{at} {kind} write {at}"))).collect();
@@ -124,6 +134,8 @@ fn a_history_that_does_not_fit_is_refused_with_its_line() {
             lines("0 invoke add 1") + r#"{"process": 0, "type": "ok", "f": "add"}"#,
             "line 2: time: either all",
         ),
+        (Model::Register, lines("0 invoke write 1; 0 ok write 2"), "line 2: value: the process has written another"),
+        (Model::Set, lines("0 invoke add 18446744073709551617"), "line 1: value: the number is too large"),
         (Model::Register, lines("0 invoke cas 1"), "line 1: value: expected [OLD, NEW]"),
         (Model::Register, lines("0 invoke write {}"), "line 1: value: expected a number"),
         (Model::Register, lines("0 begin write 1"), "line 1: unknown variant `begin`"),
@@ -224,6 +236,18 @@ fn a_long_history_is_right_until_one_read_is_changed() {
         let found = verdict(&entries);
         assert_eq!((found.conclusion, found.blamed), (Conclusion::Wrong, vec![began + 1]), "{}", found.sentence);
     }
+}
+
+#[test]
+fn the_search_gives_up_before_its_lists_of_unknown_writes_fill_the_memory() {
+    let pair = |number: u32| {
+        let value = (number % 2) as u8 + 1;
+        let call = |at, answered, action| Call { asked: 4 * number + at, answered, action };
+        [call(0, None, Step(None, value)), call(1, Some(4 * number + 2), Step(Some(value), value))]
+    };
+    let calls: Vec<_> = (0..2_000).flat_map(pair).collect();
+    assert!(matches!(search(&[0], &calls, Goal::AnyOrder, 100_000), Found::Order(_)));
+    assert_eq!(search(&[0], &calls, Goal::AnyOrder, 20_000), Found::GaveUp);
 }
 
 /// It demands the first value, if it has one, and leaves the second.

@@ -188,5 +188,47 @@ fn a_partition_that_cannot_cut_the_clients_is_announced() {
     let store = STORE.replace("nodes: 2}", "nodes: 2, network: host}");
     place.file("mine.yaml", &format!("{store}{load}\nsteps: [{{do: fault partition n1 --for 100ms}}]"));
     let said = alone(&place, "fault run mine.yaml");
-    assert!(said.stderr.contains("a partition does not cut their traffic"), "{said:#?}");
+    assert!(said.stderr.contains("faults of links leave their traffic alone"), "{said:#?}");
+}
+
+#[test]
+fn a_slow_client_writes_a_paused_pod_does_not_and_one_failed_final_read_loses_nothing() {
+    let (place, said) = run(&format!(
+        r#"
+load:
+- name: slow
+  model: set
+  {FIRST_POD}
+  every: 1100ms
+  add: echo $VALUE >> $HOLDFAST_MOUNT_DATA/slow
+  read: cat $HOLDFAST_MOUNT_DATA/slow
+- name: paused
+  model: set
+  in: pods -l statefulset.kubernetes.io/pod-name=store-1
+  timeout: 500ms
+  add: echo $VALUE >> $HOLDFAST_MOUNT_DATA/paused
+  read: cat $HOLDFAST_MOUNT_DATA/paused
+- name: lagging
+  model: set
+  in: pods -l app=store
+  every: 1h
+  add: test $POD_NAME = store-0 && echo $VALUE >> $HOLDFAST_MOUNT_DATA/lagging
+  read: cd $HOLDFAST_MOUNT_DATA; test $POD_NAME = store-1 || {{ ! mkdir hiccup && cat lagging && touch was-read; }}; test -e was-read -o $POD_NAME = store-1
+  failsWith: [1]
+steps:
+- {{at: 2s, do: fault pause pod/store-1 --for 6s}}
+expect:
+- {{end: slow done >= 3}}
+- {{during: 4s..7s, that: paused done = 0}}
+"#
+    ));
+    let findings = result(&place, "mine-1")["expectations"].take();
+    assert!(findings[0]["isMet"] == true && findings[1]["isMet"] == true, "{said:#?}");
+    assert!(said.stdout.contains("lagging: undecided: the last reads disagree"), "{said:#?}");
+}
+
+#[test]
+fn a_run_that_cannot_begin_shows_the_ends_of_its_logs() {
+    let (_place, said) = run("setup: [{do: exec store-0 -- false}]\nsteps: [{do: get pods}]");
+    assert!(said.code == Some(1) && said.stderr.contains("store-0 says 42"), "{said:#?}");
 }

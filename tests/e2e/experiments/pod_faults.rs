@@ -85,6 +85,13 @@ fn a_running_program_follows_the_wrong_clock_of_its_pod() {
     cluster.wait("the next pod is behind, too", || cluster.is_replaced("web-0", &uid) && is_ahead_by(-1));
     ok(&cluster, "fault clear");
     cluster.wait("the time is true again", || is_ahead_by(0));
+
+    ok(&cluster, "fault clock pod/web-0 +2h");
+    ok(
+        &cluster,
+        r#"patch sts web -p {"spec":{"template":{"metadata":{"annotations":{"holdfast.dev/fake-clock":"false"}}}}}"#,
+    );
+    cluster.wait("the fault ends with the last pod that can follow it", || active_faults(&cluster).is_empty());
 }
 
 #[test]

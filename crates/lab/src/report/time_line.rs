@@ -126,17 +126,35 @@ impl Axis {
         )
     }
 
-    /// A numbered mark for each step.
+    /// A numbered mark for each step. Steps whose marks would cover each other share one.
     fn steps(&self, outcome: &Outcome) -> String {
-        let mark = |(number, step): (usize, &Step)| {
-            let (left, class) = (self.percent(step.at_ms), if step.error.is_some() { "mark bad" } else { "mark" });
+        const PERCENT_APART_MIN: f64 = 4.0;
+        let mut groups: Vec<Vec<(usize, &Step)>> = Vec::new();
+        for (number, step) in (1..).zip(&outcome.steps).filter(|(_, step)| 0 <= step.at_ms) {
+            let is_near = |group: &&mut Vec<(usize, &Step)>| {
+                (self.percent(step.at_ms) - self.percent(group[0].1.at_ms)).abs() < PERCENT_APART_MIN
+            };
+            match groups.last_mut().filter(is_near) {
+                Some(group) => group.push((number, step)),
+                None => groups.push(vec![(number, step)]),
+            }
+        }
+        let mark = |group: Vec<(usize, &Step)>| {
+            let ((first, step), (last, _)) = (group[0], group[group.len() - 1]);
+            let class = if group.iter().any(|(_, step)| step.error.is_some()) { "mark bad" } else { "mark" };
+            let title: Vec<_> = group
+                .iter()
+                .take(10)
+                .map(|(_, step)| format!("{} {}", time(step.at_ms), escape(&step.command)))
+                .collect();
+            let numbers = if first == last { first.to_string() } else { format!("{first}–{last}") };
             format!(
-                "<b class='{class}' style='left:{left:.2}%' title='{} {}'>{number}</b>",
-                time(step.at_ms),
-                escape(&step.command)
+                "<b class='{class}' style='left:{:.2}%' title='{}'>{numbers}</b>",
+                self.percent(step.at_ms),
+                title.join("\n")
             )
         };
-        limited((1..).zip(&outcome.steps).filter(|(_, step)| 0 <= step.at_ms).map(mark)).0
+        limited(groups.into_iter().map(mark)).0
     }
 
     /// The times of faults, as a background for all lanes.

@@ -21,6 +21,9 @@ const CONTAINERS_MAX: usize = 256;
 const BYTES_MAX: usize = 1 << 20;
 /// How many batches of one log are read in a turn, so that an endless one leaves time for the others.
 const BATCHES_MAX: usize = 64;
+/// Of a run that could not begin, so many lines of so many logs are shown.
+const LINES_SHOWN: usize = 10;
+const LOGS_SHOWN: usize = 6;
 const PAUSE: Duration = Duration::from_millis(250);
 
 /// Collects until it is finished or dropped.
@@ -76,17 +79,40 @@ fn take_turn(
     let of_users = new.into_iter().filter(|one| is_of_user(&one.name));
     for container in of_users.filter(|one| since_ms <= one.since_ms || one.is_alive()) {
         if logs.len() < CONTAINERS_MAX {
-            let follower = Some(LogFollower::open(&log_path(&container.dir), LogQuery::default())?);
-            logs.push(Followed { container, follower, last: VecDeque::new(), is_cut: false });
+            let opened = LogFollower::open(&log_path(&container.dir), LogQuery::default());
+            let mut log = Followed { container, follower: None, last: VecDeque::new(), is_cut: false };
+            match opened {
+                Ok(follower) => log.follower = Some(follower),
+                Err(error) => log.give_up(&error),
+            }
+            logs.push(log);
             if logs.len() == CONTAINERS_MAX {
                 print::note(format!("warning: only the logs of the first {CONTAINERS_MAX} containers are kept"));
             }
         }
     }
-    Ok(logs.iter_mut().try_for_each(Followed::read)?)
+    for log in logs {
+        log.read().unwrap_or_else(|error| log.give_up(&error));
+    }
+    Ok(())
+}
+
+/// Shows the ends of the logs of a run that could not begin, because nothing else is kept of it.
+pub(super) fn print_ends(logs: &[ContainerLog]) {
+    for log in logs.iter().rev().filter(|log| !log.text.is_empty()).take(LOGS_SHOWN) {
+        let text = String::from_utf8_lossy(&log.text);
+        let lines: Vec<&str> = text.lines().collect();
+        print::note(format!("the log of container {} of pod {} ends with:", log.container, log.pod));
+        lines[lines.len().saturating_sub(LINES_SHOWN)..].iter().for_each(|line| print::note(format!("  {line}")));
+    }
 }
 
 impl Followed {
+    fn give_up(&mut self, error: &io::Error) {
+        self.follower = None;
+        self.last.extend(format!("(the rest cannot be read: {error})\n").bytes());
+    }
+
     fn read(&mut self) -> io::Result<()> {
         let is_over = self.container.is_over();
         for _ in 0..BATCHES_MAX {

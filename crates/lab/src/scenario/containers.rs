@@ -20,6 +20,7 @@ use super::enter;
 pub(super) const OUTPUT_BYTES_MAX: usize = 16 << 20;
 /// Of the errors that a command prints, so many of the last bytes are kept.
 const ERRORS_BYTES_MAX: usize = 500;
+const PAUSED_LOOK_EVERY: std::time::Duration = std::time::Duration::from_millis(10);
 
 /// Finds the containers that the agents have started.
 #[derive(Debug)]
@@ -118,9 +119,13 @@ impl Container {
         !self.processes.shim.is_alive()
     }
 
-    /// After an error, the command has certainly not run.
+    /// Waits while the container is paused. After an error, the command has certainly not run.
     pub(super) async fn start(&self, argv: Vec<String>, has_stdin: bool) -> anyhow::Result<(Running, ExecStreams)> {
-        anyhow::ensure!(self.is_alive(), "the container has ended");
+        // A fault stops a new process only after a while, and it would do the work of a paused pod until then.
+        while self.processes.container.is_paused() {
+            tokio::time::sleep(PAUSED_LOOK_EVERY).await;
+        }
+        anyhow::ensure!(self.is_alive() && !self.is_over(), "the container has ended");
         let spec = ExecSpec { argv, has_stdin, has_terminal: false, terminal_size: None };
         let network = format!("/proc/{}/ns/net", self.processes.shim.pid);
         let verb: [OsString; 3] = [enter::VERB.into(), self.way_in.network.clone().into(), network.into()];

@@ -29,7 +29,7 @@ use local_cluster::{Control, Layout, Status};
 use sim::recording::{Judged, judge_except};
 use tokio::time::Instant;
 
-use super::container_logs::Collector;
+use super::container_logs::{self, Collector};
 use super::containers::Containers;
 use super::expectation::{Expectation, Mode};
 use super::load::Clients;
@@ -160,15 +160,14 @@ impl Experiment<'_> {
         let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
         let containers = Arc::new(Containers::of(&self.dir)?);
         let collector = Collector::start(Arc::clone(&containers), duration::now_ms());
-        let mut steps = Steps {
-            client: client.clone(),
-            dir: self.dir.clone(),
-            source: self.source.clone(),
-            seed: self.seed,
-            began: Instant::now(),
-            done: Arc::default(),
+        let mut steps = self.steps(&client);
+        let (before, picked) = match unless_interrupted(interrupt, self.prepare(&steps, &containers, plan)).await {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                container_logs::print_ends(&collector.finish().await?);
+                return Err(error);
+            }
         };
-        let (before, picked) = unless_interrupted(interrupt, self.prepare(&steps, &containers, plan)).await?;
         let (scenario, setup) = (self.parse(&picked)?, steps.take_done());
         let known = tokio::task::block_in_place(|| newest_state(&self.dir))?;
         let (prepared_ms, mut clients) = (duration::now_ms(), Clients::default());
@@ -200,6 +199,7 @@ impl Experiment<'_> {
             let removed = clients.clean_up(&client).await;
             removed.unwrap_or_else(|error| print::note(format!("warning: removing the load: {error}")));
         }
+        let outcome = outcome.inspect_err(|_| container_logs::print_ends(&container_logs));
         let (failure, logs) = (outcome?.err().or(load_failure), logs?);
         let mut trace = Trace::of_cluster(&self.dir, &logs)?.since(prepared_ms);
         (trace.facts.began_ms, trace.facts.ended_ms, trace.facts.changes) = (began_ms, ended_ms, changes);
@@ -220,6 +220,17 @@ impl Experiment<'_> {
             failure: failure.as_ref().map(ToString::to_string),
         };
         Ok(self.conclude(&run, &scenario, &checked, failure))
+    }
+
+    fn steps(&self, client: &Client) -> Steps {
+        Steps {
+            client: client.clone(),
+            dir: self.dir.clone(),
+            source: self.source.clone(),
+            seed: self.seed,
+            began: Instant::now(),
+            done: Arc::default(),
+        }
     }
 
     fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
@@ -243,9 +254,15 @@ impl Experiment<'_> {
         for fault in &status.faults {
             print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
         }
-        let cuts = plan.steps.iter().any(|step| matches!(step.command.injection(), Some(Injection::Partition(_))));
+        let is_of_links = |injection: &Injection| {
+            use Injection::{Bandwidth, Delay, Loss, Partition, Split};
+            matches!(injection, Partition(_) | Split { .. } | Delay { .. } | Loss { .. } | Bandwidth { .. })
+        };
+        let cuts = plan.steps.iter().filter_map(|step| step.command.injection()).any(is_of_links);
         if cuts && !containers.have_networks() && plan.loads.iter().any(|load| load.model.is_some()) {
-            print::note("warning: pods have no networks of their own here, so a partition does not cut their traffic");
+            print::note(
+                "warning: pods have no networks of their own here, so faults of links leave their traffic alone",
+            );
         }
         missing_images::warn(&ClusterAddress::Directory(self.dir.clone()), self.applied).await;
         let sets = apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await?;

@@ -80,9 +80,26 @@ impl PodChanges {
 
 impl Launcher {
     pub(super) fn follow_pods(&mut self) {
-        if let Err(error) = self.impose_on_pods() {
+        if let Err(error) = self.end_clocks_without_effect().and_then(|()| self.impose_on_pods()) {
             self.notify(Notice::Failed { message: format!("imposing a fault on a pod: {error:#}") });
         }
+    }
+
+    /// A later pod of the same name may not have asked for a clock that can be set.
+    fn end_clocks_without_effect(&mut self) -> anyhow::Result<()> {
+        for fault in self.faults.list() {
+            if let FaultKind::PodClock { target, .. } = &fault.kind
+                && let Some(pod) = self.find_started(target)?
+                && !fake_clock::exists(&pod.dir())?
+                && pod.dir().is_dir()
+            {
+                self.faults.end(|other| other.id == fault.id);
+                self.notify(Notice::Failed {
+                    message: format!("{target} was started without libfaketime, so fault {} is ended", fault.id),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Makes the changes of the active faults, and undoes all others.

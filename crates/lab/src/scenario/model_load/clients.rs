@@ -30,6 +30,9 @@ const PODS_WITHIN: Duration = Duration::from_secs(60);
 const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
 /// How long the last reads are tried.
 const LAST_READS_WITHIN: Duration = Duration::from_secs(30);
+/// A container whose read has failed may have the values that the others lack. It gets so many rounds, and not all the time: replicas
+/// may refuse every read.
+const DOUBTFUL_ROUNDS_MAX: usize = 5;
 /// A load with more clients at a time is refused.
 const CLIENTS_MAX: usize = 256;
 
@@ -203,15 +206,19 @@ impl Shared {
     /// says what it lacks.
     async fn read_last(&self) -> Result<(), CliError> {
         let (until, reads) = (Instant::now() + LAST_READS_WITHIN, lock(&self.recorder).last_reads());
-        let (mut is_read, mut has_tried) = (false, false);
+        let (mut is_read, mut has_tried, mut doubts) = (false, false, 0);
         while !is_read && Instant::now() < until {
             tokio::time::sleep(LAST_READS_PAUSE).await;
-            let mut sets = BTreeSet::new();
+            let (mut sets, mut has_failure) = (BTreeSet::new(), false);
             for (name, container) in self.running()? {
                 has_tried = true;
-                sets.extend(self.read_all(name, &container, &reads).await);
+                let set = self.read_all(name, &container, &reads).await;
+                has_failure |= set.is_none();
+                sets.extend(set);
             }
-            is_read = sets.len() == 1;
+            let is_doubtful = has_failure && sets.iter().any(|set| lock(&self.recorder).is_any_missing(set));
+            doubts += usize::from(is_doubtful);
+            is_read = sets.len() == 1 && (!is_doubtful || DOUBTFUL_ROUNDS_MAX <= doubts);
         }
         if !has_tried {
             let mut recorder = lock(&self.recorder);

@@ -1,6 +1,6 @@
 //! Chooses the operations of a load, and writes them down with the times of one monotonic clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use cli::output::duration;
@@ -49,6 +49,8 @@ pub(super) struct Caller {
     /// It changes after an unknown outcome, because that operation may never end.
     process: u64,
     read_at: Instant,
+    /// A client that is slower than its reads are due still writes between them.
+    has_written: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +63,7 @@ pub(super) struct Recorder {
     began_ms: u64,
     chance: Chance,
     entries: Vec<Entry>,
+    /// The writes.
     changes: Vec<Change>,
     /// How many clients, processes and written values there have been.
     callers: u32,
@@ -93,7 +96,13 @@ impl Recorder {
 
     pub(super) fn add_caller(&mut self, name: String) -> Caller {
         self.callers += 1;
-        Caller { name, number: self.callers - 1, process: self.next_process(), read_at: Instant::now() }
+        Caller {
+            name,
+            number: self.callers - 1,
+            process: self.next_process(),
+            read_at: Instant::now(),
+            has_written: false,
+        }
     }
 
     const fn next_process(&mut self) -> u64 {
@@ -103,16 +112,16 @@ impl Recorder {
 
     /// `None` if the history is full. Each value is written once, so that a read shows which write it has seen.
     pub(super) fn choose(&mut self, caller: &mut Caller) -> Option<Request> {
-        if OPERATIONS_MAX <= self.changes.len() {
+        if OPERATIONS_MAX <= self.entries.len() / 2 {
             return None;
         }
+        let is_read_due = caller.has_written && SET_READ_EVERY <= caller.read_at.elapsed();
         let (function, key) = match self.model {
-            Model::Set if SET_READ_EVERY <= caller.read_at.elapsed() && self.read_values < READ_VALUES_MAX => {
-                (Function::Read, Value::Null)
-            }
+            Model::Set if is_read_due && self.read_values < READ_VALUES_MAX => (Function::Read, Value::Null),
             Model::Set => (Function::Add, Value::Null),
             Model::Register => (*self.chance.pick(&self.functions)?, self.chance.between(1..=self.keys.into()).into()),
         };
+        caller.has_written = function != Function::Read;
         self.values += u64::from(function != Function::Read);
         let (function, value) = match (function, self.latest.get(&key.to_string())) {
             (Function::Read, _) => (function, Value::Null),
@@ -130,6 +139,12 @@ impl Recorder {
             Model::Set => vec![read(Value::Null)],
             Model::Register => (1..=self.keys).map(|key| read(key.into())).collect(),
         }
+    }
+
+    /// Whether these values of a set lack one that was acknowledged.
+    pub(super) fn is_any_missing(&self, values: &BTreeSet<String>) -> bool {
+        let mut added = self.entries.iter().filter(|entry| (entry.kind, entry.function) == (Kind::Ok, Function::Add));
+        added.any(|entry| !values.contains(&entry.value.to_string()))
     }
 
     /// Returns the time of the beginning, for [`Self::end`].
@@ -156,6 +171,7 @@ impl Recorder {
         }
         if is_read {
             caller.read_at = Instant::now();
+            return;
         }
         self.changes.push(Change {
             load: self.load.clone(),
