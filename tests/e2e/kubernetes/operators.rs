@@ -29,11 +29,13 @@ fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
     let cluster = up("--agents=2");
     let kubectl = Kubectl::newest(&cluster);
     let sql = |pod: &str, host: &str, query: &str| {
-        let line = format!("exec psql --host={host} --username=postgres --no-align --tuples-only --command='{query}'");
+        let line = format!(
+            "exec psql 'connect_timeout=3' --host={host} --username=postgres --no-align --tuples-only --command='{query}'"
+        );
         cluster.run(&["exec", pod, "--", "sh", "-c", &line]).stdout
     };
     let wait = |what: &str, holds: &dyn Fn() -> bool| {
-        let logs = || ["pg-0", "pg-1"].map(|pod| cluster.run(&["logs", pod, "--tail=40"]).stdout).join("\n");
+        let logs = || ["pg-0", "pg-1"].map(|pod| cluster.run(&["logs", pod, "--tail=400"]).stdout).join("\n");
         assert!(eventually(PATRONI_PATIENCE, holds), "{what}\n{}", logs());
     };
     kubectl.apply(include_str!("manifests/patroni.yaml"));
@@ -51,6 +53,8 @@ fn patroni_fails_over_and_its_old_primary_returns_as_a_replica() {
 
     kubectl.ok("delete fault cut");
     wait("the old primary follows", &|| {
+        // After a rewind it answers only when it has the log up to a position that an idle primary may not have written out.
+        sql("pg-1", "pg-primary", "insert into rows values (0)");
         sql("pg-0", "$POD_IP", "select sum(n), pg_is_in_recovery() from rows") == "3|t\n"
     });
     kubectl.wait("wait --for=jsonpath={.metadata.labels.role}=replica pod/pg-0");
