@@ -24,7 +24,8 @@ reclaimPolicy: Delete
 volumeBindingMode: Immediate
 allowVolumeExpansion: true
 ---
-# For manifests that name this class. `holdfast up` makes it with loop.holdfast.dev where every node has that driver.
+# For manifests that name this class. `holdfast up` makes it with cephfs.holdfast.dev where every node has a Ceph, and
+# otherwise with loop.holdfast.dev where every node has that driver.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:

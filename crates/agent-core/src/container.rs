@@ -485,6 +485,15 @@ impl ContainerRun {
         }
     }
 
+    /// Kills the container because its volume is gone. Its restart policy says whether it starts again.
+    pub(crate) fn restart(&mut self, now_ms: u64, uid: Uid, why: &str, out: &mut Vec<Output>) {
+        if !self.is_down() {
+            self.restart_message = Some(why.to_owned());
+            self.milestones.is_restarting = true;
+            self.stop(now_ms, uid, None, 0, out);
+        }
+    }
+
     /// Stops the container. It stays stopped unless [`Self::keep_running`] is called again. The preStop hook runs
     /// first, and its duration counts towards the grace.
     pub(crate) fn stop(

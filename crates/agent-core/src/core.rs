@@ -162,6 +162,9 @@ impl AgentCore {
             Input::VolumeRemoved { volume, result } => self.on_volume_removed(now_ms, volume, result, &mut out),
             Input::PodCleaned { uid } => self.on_pod_cleaned(now_ms, uid),
             Input::AttachDone { uid, .. }
+            | Input::Mounted { uid, .. }
+            | Input::MountLost { uid, .. }
+            | Input::Unmounted { uid, .. }
             | Input::VolumePlaced { uid, .. }
             | Input::VolumeMeasured { uid, .. }
             | Input::ContainerStarted { uid, .. }

@@ -12,6 +12,7 @@ mod limits;
 mod local;
 mod lookout;
 mod message;
+mod mounts;
 mod outbox;
 mod pod;
 mod pods;
@@ -30,6 +31,7 @@ pub use message::{
     Config, Exit, FIRST_PROCESS, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod, Milestones,
     Output, PodFile, ProbeKind, ProbeResult, VolumeContent,
 };
+pub use mounts::{BLOCK_MS_MIN, is_lasting_block};
 pub use outbox::RESEND_AFTER_MS;
 pub use pod::{ATTACH_RETRY_MS, REASON_INITIALIZING, REMOVE_RETRY_MS};
 pub use search::LeaderSearch;

@@ -6,6 +6,7 @@ use domain::config::Blob;
 use domain::event::Registration;
 use domain::id::{Name, NodeName, Uid, VolumeName};
 use domain::spec::{Hook, Probe};
+use domain::storage_client::MountReport;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -183,6 +184,12 @@ pub enum Input {
     /// The result of [`Output::AttachVolume`]. On success, the size of the volume's file system; 0 if it can only grow
     /// when the volume is attached the next time.
     AttachDone { uid: Uid, volume: VolumeName, result: Result<u64, Failure> },
+    /// A volume whose storage knows its clients is mounted, after its former clients were blocked. [`Input::AttachDone`] follows.
+    Mounted { uid: Uid, mount: MountReport },
+    /// The mount of such a volume has died, or the storage blocks it.
+    MountLost { uid: Uid, volume: VolumeName },
+    /// The client with this address has ended with all its data written. [`Input::PodCleaned`] or [`Input::PodReleased`] follows.
+    Unmounted { uid: Uid, client: Name },
     /// The result of [`Output::PlaceVolume`].
     VolumePlaced { uid: Uid, volume: Name, result: Result<(), Failure> },
     /// The result of [`Output::MeasureVolume`]; `None` if it failed.
@@ -225,7 +232,7 @@ pub enum Output {
     /// [`LeaderSearch::on_leader_found`](crate::LeaderSearch::on_leader_found).
     LookForLeader { is_on: bool },
     /// Attach a volume under its fence and with its size, and publish it to a pod. Repeated for an attached volume that
-    /// has to grow. Answered by [`Input::AttachDone`].
+    /// has to grow, has lost its mount, or has other former clients. Answered by [`Input::AttachDone`].
     AttachVolume { uid: Uid, pod: Arc<AssignedPod>, volume: AssignedVolume },
     /// Create a volume that ends with its pod, or replace its content. Answered by [`Input::VolumePlaced`].
     PlaceVolume { uid: Uid, pod: Arc<AssignedPod>, volume: Name, content: VolumeContent },

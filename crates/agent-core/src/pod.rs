@@ -5,6 +5,7 @@ use crate::container::{ContainerRun, Role};
 use crate::limits::{EVICTION_GRACE_MS, Limits};
 use crate::local::LocalVolumes;
 use crate::message::{Exit, FIRST_PROCESS, Failure, Input, LiveContainer, LivePod, Output};
+use crate::mounts::Mounts;
 use crate::sizes::Sizes;
 use crate::value_sources::ValueSources;
 use domain::agent::AssignedPod;
@@ -46,6 +47,7 @@ pub(crate) struct Pod {
     /// Whether [`FIRST_PROCESS`] was asked to stop, because the pod has no more work.
     has_ended_first_process: bool,
     sizes: Sizes,
+    mounts: Mounts,
     /// The last report in the outbox. At first, the status that the control plane assumes without any report.
     reported: Option<PodReport>,
 }
@@ -85,6 +87,7 @@ impl Pod {
             started_at_ms: 0,
             has_ended_first_process: false,
             sizes: Sizes::default(),
+            mounts: Mounts::default(),
             reported: Some(reported),
         }
     }
@@ -108,6 +111,7 @@ impl Pod {
         adopted.stage = if has_begun { Stage::Active } else { Stage::Retrying { at_ms: 0 } };
         // The shell has already given the volumes the sizes in the ledger.
         adopted.sizes = adopted.assigned.as_deref().map(Sizes::adopted).unwrap_or_default();
+        adopted.mounts = adopted.assigned.as_deref().map(Mounts::adopted).unwrap_or_default();
         adopted.limits = adopted.assigned.as_deref().map(Limits::adopted).unwrap_or_default();
         adopted
     }
@@ -124,6 +128,7 @@ impl Pod {
             failure: Failure::default(),
             started_at_ms: 0,
             sizes: Sizes::default(),
+            mounts: Mounts::default(),
             has_ended_first_process: false,
             reported: None,
         }
@@ -180,6 +185,9 @@ impl Pod {
     /// ignored.
     pub(crate) fn on_change(&mut self, now_ms: u64, input: Input) {
         match (&mut self.stage, input) {
+            (_, Input::Mounted { mount, .. }) => self.mounts.on_mounted(mount),
+            (_, Input::MountLost { volume, .. }) => self.mounts.on_lost(volume),
+            (_, Input::Unmounted { client, .. }) => self.mounts.on_unmounted(&client),
             (Stage::Attaching { missing }, Input::AttachDone { volume, result, .. }) => match result {
                 Ok(size_bytes) => {
                     self.sizes.on_attached(&volume, size_bytes);
@@ -204,7 +212,10 @@ impl Pod {
             }
             (Stage::Active, Input::AttachDone { volume, result, .. }) => match result {
                 Ok(size_bytes) => self.sizes.on_attached(&volume, size_bytes),
-                Err(_) => self.sizes.on_failed(now_ms, &volume),
+                Err(failure) => {
+                    self.sizes.on_failed(now_ms, &volume);
+                    self.mounts.on_failed(&volume, failure);
+                }
             },
             (Stage::Active, input) => self.on_container_change(now_ms, input),
             (Stage::Cleaning, Input::PodCleaned { .. }) => {
@@ -265,6 +276,9 @@ impl Pod {
             | Input::ShutDown { .. }
             | Input::FromServer(_)
             | Input::AttachDone { .. }
+            | Input::Mounted { .. }
+            | Input::MountLost { .. }
+            | Input::Unmounted { .. }
             | Input::VolumePlaced { .. }
             | Input::VolumeMeasured { .. }
             | Input::PodCleaned { .. }
@@ -351,10 +365,15 @@ impl Pod {
             return;
         }
         self.limits.advance(now_ms, self.uid, pod, out);
+        if let Some(why) = self.mounts.take_loss() {
+            self.containers.iter_mut().for_each(|run| run.restart(now_ms, self.uid, &why, out));
+        }
+        self.mounts.advance(self.uid, pod, out);
         self.sizes.advance(now_ms, self.uid, pod, out);
         self.local_volumes.advance(now_ms, self.uid, pod, sources, out);
-        let missing = self.local_volumes.failure().cloned().unwrap_or_default();
-        let may_start = self.local_volumes.are_placed() && !self.limits.is_settling();
+        let unfenced = self.mounts.obstacle(pod);
+        let may_start = self.local_volumes.are_placed() && !self.limits.is_settling() && unfenced.is_none();
+        let missing = self.local_volumes.failure().cloned().or(unfenced).unwrap_or_default();
         // Containers may start up to the first one for which the others have to wait.
         let last = self.last_startable(pod);
         for (index, run) in self.containers.iter_mut().enumerate() {
@@ -509,6 +528,8 @@ impl Pod {
             is_gone,
             grown: self.sizes.grown(pod),
             is_released: self.stage == Stage::Released,
+            mounts: self.mounts.live(),
+            unmounted: self.mounts.unmounted(),
         };
         if self.reported.as_ref() == Some(&report) {
             return None;

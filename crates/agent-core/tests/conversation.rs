@@ -41,7 +41,7 @@ fn web(uid: u64, fence: u64) -> AssignedPod {
         fence: Fence(fence),
         capacity_bytes: 1 << 24,
         is_growing: false,
-        stored_fence: Fence(0),
+        ..AssignedVolume::default()
     };
     AssignedPod {
         pod: Key::new("default", "web-0"),
@@ -760,6 +760,7 @@ fn a_removed_volume_is_reported_and_its_fence_forgotten() {
         volume: VolumeName::new("v0"),
         driver: Name::new(domain::driver::DRIVER_DIR),
         handle: Name::new("v0"),
+        ..VolumeRemoval::default()
     };
     let assignment = Assignment {
         revision: Revision(6),

@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use container_runtime::cgroups::{CGROUP_ROOT, Machine};
@@ -21,9 +22,11 @@ use serde::{Deserialize, Serialize};
 use crate::config::{AgentError, RuntimeChoice};
 use crate::layout;
 use crate::node_context::NodeContext;
-use crate::volume::{self, LoopDriver, Support};
+use crate::volume::{self, CephDriver, CephError, LoopDriver, Support};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The start of an agent waits so long for Ceph.
+const CEPH_WAIT_MAX: Duration = Duration::from_secs(5);
 const LOOP_VOLUMES: &str = "volumes-loop";
 const SUBORDINATE_IDS: &str = "subordinate ids";
 const MEMORY_VOLUMES: &str = "memory-volumes";
@@ -82,6 +85,33 @@ pub(crate) async fn find(choice: RuntimeChoice, context: &NodeContext) -> Result
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
+}
+
+/// The driver for the Ceph cluster of `dir`, and the description of the feature. A node whose Ceph has the wrong settings gets no
+/// more such volumes, and keeps the driver for those that it has.
+pub(crate) async fn find_ceph(
+    dir: Option<&Path>,
+    has_sandbox: bool,
+) -> Result<(Option<Arc<CephDriver>>, String), AgentError> {
+    let Some(dir) = dir else { return Ok((None, volume::NO_CEPH.to_owned())) };
+    let dir = std::path::absolute(dir).map_err(|source| AgentError::Directory { path: dir.to_owned(), source })?;
+    CephDriver::check_machine(&dir).map_err(|reason| AgentError::Ceph { reason })?;
+    if !has_sandbox {
+        return Err(AgentError::Ceph { reason: "without sandboxes, pods could read the key".to_owned() });
+    }
+    let driver = Arc::new(CephDriver::new(&dir));
+    let asked = Arc::clone(&driver);
+    let checked =
+        tokio::time::timeout(CEPH_WAIT_MAX, tokio::task::spawn_blocking(move || asked.check_settings())).await;
+    let description = match checked {
+        Ok(Ok(Ok(()))) => "on".to_owned(),
+        Ok(Ok(Err(error @ CephError::ShortExpiry { .. }))) => format!("off: {error}; then start the agent again"),
+        // Each mount checks the settings again.
+        Ok(Ok(Err(error))) => format!("on, but at the start of the agent: {error}"),
+        Ok(Err(error)) => return Err(AgentError::Runtime { source: io::Error::other(error) }),
+        Err(_) => format!("on, but at the start of the agent: {}", CephError::Silent),
+    };
+    Ok((Some(driver), description))
 }
 
 async fn test(

@@ -69,6 +69,8 @@ pub struct AgentConfig {
     pub machine_id: Option<String>,
     /// The directory of the volumes, which all nodes share.
     pub storage_root: PathBuf,
+    /// The directory with the configuration and the key of a Ceph cluster, for volumes on CephFS.
+    pub ceph: Option<PathBuf>,
     /// Directories that pods cannot see, besides those of the agent and of its local cluster.
     pub hidden: Vec<PathBuf>,
     /// The image catalogue. `None`: the one that comes with the program.
@@ -130,6 +132,7 @@ impl AgentConfig {
             boot_id: None,
             machine_id: None,
             storage_root,
+            ceph: None,
             hidden: Vec::new(),
             images: None,
             has_stand_in: false,
@@ -267,6 +270,9 @@ pub enum AgentError {
         path.display()
     )]
     AbilityLost { ability: String, reason: String, path: PathBuf },
+    /// The machine cannot use the Ceph cluster that it is given.
+    #[error("--ceph cannot be used: {reason}")]
+    Ceph { reason: String },
     /// The kernel refuses the rules for the addresses of services.
     #[error("setting up the addresses of services")]
     Services { source: io::Error },

@@ -64,6 +64,7 @@ pub(crate) fn info(
     let facts = [
         ("address", own_network.map_or_else(|| address(servers), |own| own.to_string())),
         ("kernelVersion", system.release().to_string_lossy().into_owned()),
+        (driver::KERNEL_BOOT, container_runtime::processes::boot_id().unwrap_or_default()),
         ("agentVersion", env!("CARGO_PKG_VERSION").to_owned()),
         ("operatingSystem", std::env::consts::OS.to_owned()),
         ("osImage", os_image()),

@@ -19,6 +19,7 @@ use container_runtime::files;
 use container_runtime::marks::node_mark;
 use domain::agent::{AssignedVolume, ToAgent};
 use domain::api_access;
+use domain::driver::DriverInfo;
 use domain::event::Registration;
 use domain::id::NodeName;
 use journal::{DirDisk, Options};
@@ -83,7 +84,8 @@ pub async fn run(
         () = &mut leave => return Ok(()),
     };
     context.sandbox = sandbox.kind;
-    context.volumes = context.volumes.with_drivers(&drivers);
+    let (ceph, ceph_feature) = abilities::find_ceph(config.ceph.as_deref(), sandbox.kind.is_some()).await?;
+    context.volumes = context.volumes.with_drivers(&drivers, ceph);
     context.runtime = context.runtime.with_cgroups(groups);
     // If this fails, for example because the storage belongs to another user, pods can run all the same.
     if let Err(error) = privacy::restrict(&context) {
@@ -95,6 +97,7 @@ pub async fn run(
     let (dns_feature, _serving_names) = serve_names(&config, &mut context, known, servers)?;
     features.extend([
         (api_access::FEATURE, api_feature.to_owned()),
+        ("feature/volumes-cephfs", ceph_feature),
         ("feature/dns", dns_feature),
         ("feature/stand-in", if context.catalogue.has_stand_in() { "on" } else { "off: not wanted" }.to_owned()),
         ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
@@ -436,7 +439,9 @@ async fn reconcile_volumes(context: &NodeContext, assigned: Vec<AssignedVolume>)
         let expand = |v: &AssignedVolume| {
             volumes.expand(v.driver.as_str(), &VolumeHandle::new(v.handle.as_str()), v.capacity_bytes)
         };
-        for failed in assigned.iter().map(expand).chain([released]).filter_map(Result::err) {
+        // The agent does not wait for Ceph here. The core lets such volumes grow.
+        let local = assigned.iter().filter(|volume| !DriverInfo::of(&volume.driver).has_clients);
+        for failed in local.map(expand).chain([released]).filter_map(Result::err) {
             tracing::warn!(error = with_causes(&failed), "settling volumes of a former agent");
         }
     };

@@ -82,7 +82,7 @@ impl NodeContext {
         };
         let own = [data_dir.as_path(), &storage_root].into_iter().chain(layout::cluster_dir(&data_dir));
         let mut hidden: Vec<PathBuf> = own.map(Path::to_owned).collect();
-        for dir in &config.hidden {
+        for dir in config.hidden.iter().chain(&config.ceph) {
             hidden.push(std::path::absolute(dir).map_err(runtime)?);
         }
         let images = Store::of_user();

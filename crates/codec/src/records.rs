@@ -39,6 +39,7 @@ use domain::status::{
     ActiveJob, ClaimStatus, DaemonSetStatus, FormerCopy, JobStatus, Noted, PodSurroundings, Progress, Remains,
     SetStatus, Status, WorkloadStatus,
 };
+use domain::storage_client::{Blocked, FormerClient, MountReport, StorageClient};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
 use domain::{AppliedBatch, BudgetState};
 use prost::encoding::WireType;
@@ -53,7 +54,12 @@ record! {
         // Field 9 was a list of the boots that had ended, oldest first. If a list is decoded, its last element is used.
         9: former_boot, 10: pod_range, 11: directory_id since 1, 12: memory since 1,
     }
-    PodReport { 1: pod, 2: uid, 3: status, 4: has_volumes, 5: is_gone, 6: grown, 7: is_released since 2 }
+    PodReport {
+        1: pod, 2: uid, 3: status, 4: has_volumes, 5: is_gone, 6: grown, 7: is_released since 2,
+        8: mounts since 2, 9: unmounted since 2,
+    }
+    MountReport { 1: volume, 2: client, 3: fenced, 4: unblocked }
+    Blocked { 1: address, 2: until }
     VolumeSize { 1: volume, 2: size_bytes }
     Memory { 1: seen, 2: incarnation, 3: inventory }
     Seen { 1: revision, 2: at_ms, 3: joins }
@@ -173,6 +179,10 @@ variants! {
         172: ReplicaSetScaled { 1: set, 2: replicas, 3: desired, 4: total_max, 5: deployment, 6: deployment_uid } since 2,
         173: WorkloadRemoved { 1: kind, 2: workload } since 2,
         174: RunAdvanced { 1: kind, 2: workload, 3: step } since 2,
+        180: ClientMounted { 1: volume, 2: node, 3: address } since 2,
+        181: ClientFenced { 1: volume, 2: address, 3: until } since 2,
+        182: ClientEnded { 1: volume, 2: address } since 2,
+        183: ClientRemoved { 1: volume, 2: address } since 2,
     }
 
     Step {
@@ -384,7 +394,7 @@ record! {
     AccessModes { 1: read_write_once, 2: read_write_once_pod, 3: read_only_many, 4: read_write_many }
     VolumeSpec {
         1: capacity_bytes, 2: access, 3: class, 4: driver, 5: handle, 6: reclaim, 7: nodes, 8: claim,
-        9: node_affinity since 1, 10: kept since 1,
+        9: node_affinity since 1, 10: kept since 1, 11: parameters since 2,
     }
     ClassSpec {
         1: provisioner, 2: reclaim, 3: waits_for_consumer, 4: may_expand, 5: is_default, 6: parameters, 7: kept since 1,
@@ -435,7 +445,11 @@ record! {
     LeftBehind { 1: node, 2: at_ms }
     Unplaced { 1: node_count, 2: reasons }
     Claim { 1: meta, 2: spec, 3: volume, 4: is_lost, 5: deleting_at_ms, 6: finalizers }
-    Volume { 1: meta, 2: spec, 3: claim, 4: phase, 5: fence, 6: attachments, 7: growth, 13: stored_fence since 1 }
+    Volume {
+        1: meta, 2: spec, 3: claim, 4: phase, 5: fence, 6: attachments, 7: growth, 13: stored_fence since 1,
+        14: clients since 2,
+    }
+    StorageClient { 1: address, 2: node, 3: boot, 4: fenced_since, 5: fenced_until, 6: has_ended, 7: is_former }
     Growth { 1: from_bytes, 2: at_ms }
     Attachment { 1: incarnation, 2: fence, 3: is_attached, 4: at_ms, 10: stored_fence since 1, 11: modified since 2 }
     Class { 1: meta, 2: spec }
@@ -509,8 +523,10 @@ record! {
     }
     AssignedVolume {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,
+        14: parameters, 15: client, 16: former_clients,
     }
-    VolumeRemoval { 1: volume, 2: driver, 3: handle }
+    FormerClient { 1: address, 2: is_fenced, 3: has_ended }
+    VolumeRemoval { 1: volume, 2: driver, 3: handle, 4: parameters }
     NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }
     NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready }
     NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining, 9: has_node_network, 10: hostname }

@@ -6,7 +6,8 @@ use crate::config::{ConfigKind, ConfigSpec};
 use crate::event::Registration;
 use crate::id::{BootId, Fence, Incarnation, Key, Name, NodeName, Ordinal, Revision, Uid, VolumeName};
 use crate::roll_call::Seen;
-use crate::spec::Template;
+use crate::spec::{Labels, Template};
+use crate::storage_client::FormerClient;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -175,7 +176,7 @@ pub struct AssignedPod {
     /// Its service, or empty.
     pub service_name: Name,
     /// The pod's own labels.
-    pub labels: crate::spec::Labels,
+    pub labels: Labels,
     /// Its template.
     pub template: Arc<Template>,
     /// Its volumes.
@@ -185,7 +186,7 @@ pub struct AssignedPod {
     /// The pod has finished: nothing of it may start, and the node is to keep only its logs.
     pub is_finished: bool,
     /// The pod's own annotations.
-    pub annotations: crate::spec::Labels,
+    pub annotations: Labels,
     /// Whether it gets the variables with the address of the Kubernetes API.
     pub has_api_address: bool,
     /// `Some`: it gets variables for the services of its namespace. Names of this revision have all that are older than the pod.
@@ -226,6 +227,12 @@ pub struct AssignedVolume {
     pub is_growing: bool,
     /// The storage must exist, and have seen this fence or a higher one. 0: the node makes it if it is missing.
     pub stored_fence: Fence,
+    /// The parameters for its driver.
+    pub parameters: Labels,
+    /// The address of the recorded client of this node; empty if there is none.
+    pub client: Name,
+    /// The clients that may not write any more.
+    pub former_clients: Vec<FormerClient>,
 }
 
 /// A volume whose storage is to be removed.
@@ -237,4 +244,6 @@ pub struct VolumeRemoval {
     pub driver: Name,
     /// The driver's name for it.
     pub handle: Name,
+    /// The parameters for its driver.
+    pub parameters: Labels,
 }

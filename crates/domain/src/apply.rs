@@ -7,6 +7,7 @@ mod extra;
 mod job;
 mod notes;
 mod roll_call;
+mod storage_clients;
 mod stored;
 mod stored_fence;
 mod workload;
@@ -79,6 +80,10 @@ impl State {
         }
         match event {
             Event::ClusterFormed { cluster } => self.cluster = cluster.clone(),
+            Event::ClientMounted { .. }
+            | Event::ClientFenced { .. }
+            | Event::ClientEnded { .. }
+            | Event::ClientRemoved { .. } => self.apply_client(event),
             Event::ClusterIdentified { identity } => self.identity = identity.clone(),
             Event::EventLevelRaised { level, .. } => {
                 self.derive_stored_fences();
@@ -564,6 +569,7 @@ impl State {
             Event::AttachmentReleased { volume, node, fence, .. } => self.volume_mut(volume, |v, _| {
                 if v.attachments.get(node).is_some_and(|a| a.fence == *fence) {
                     v.attachments.remove(node);
+                    v.give_up_clients(node);
                 }
             }),
             _ => unreachable!("apply sends only events of volumes here"),

@@ -183,6 +183,10 @@ pub struct PodReport {
     pub grown: Vec<VolumeSize>,
     /// It has finished, and nothing but its logs is left on the node. The rest of such a report says nothing.
     pub is_released: bool,
+    /// The mounts of its volumes whose storage knows its clients.
+    pub mounts: Vec<crate::storage_client::MountReport>,
+    /// Those that were unmounted with all their data written, when it is gone or released.
+    pub unmounted: Vec<crate::storage_client::MountReport>,
 }
 
 /// How large a volume's file system was made.

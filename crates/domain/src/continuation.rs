@@ -4,6 +4,7 @@ use crate::access::ADMINISTRATOR;
 use crate::command::{Command, Rejection, Request};
 use crate::decide::readdress_service;
 use crate::draft::Draft;
+use crate::driver::DriverInfo;
 use crate::event::{Event, Registration, USER};
 use crate::id::{Incarnation, Key, Name, NodeName, Revision, ServerId};
 use crate::level::EventLevel;
@@ -86,6 +87,7 @@ impl State {
         draft.record(Event::ClusterFormed { cluster });
         // The first leader draws another one.
         draft.record(Event::ClusterIdentified { identity: Name::default() });
+        draft.record_all(without_shared_storage(draft.state()));
         for (node, former_boot) in nodes {
             // Without ids, the next agent of this name is accepted. Without capacity, the node gets no pods before that.
             let registration = Registration { former_boot, ..Registration::default() };
@@ -100,4 +102,17 @@ impl State {
         }
         Ok(draft.state().clone())
     }
+}
+
+/// Forgets the volumes whose storage is not copied with the data directory. They belong to the original, whose clients the copy
+/// would fence, and whose data it would change or delete.
+fn without_shared_storage(state: &State) -> Vec<Event> {
+    let mut events = Vec::new();
+    for (name, volume) in state.volumes.iter().filter(|(_, volume)| DriverInfo::of(&volume.spec.driver).has_clients) {
+        let has_it = |claim: &&Key| state.claims.get(*claim).is_some_and(|claim| claim.volume.as_ref() == Some(name));
+        let claim = volume.claim.as_ref().map(|(claim, _)| claim).filter(has_it);
+        events.extend(claim.map(|claim| Event::ClaimLost { claim: claim.clone() }));
+        events.push(Event::VolumeRemoved { volume: name.clone() });
+    }
+    events
 }

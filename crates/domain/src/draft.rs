@@ -281,7 +281,18 @@ pub(crate) fn class_or_default(state: &State, class: Option<&ClassName>) -> Opti
 /// The name of a volume that is provisioned for a claim. Clusters with similar names may use the same storage, so it
 /// has a part of the identity, once there is one.
 pub(crate) fn volume_name(state: &State, claim: crate::id::Uid) -> VolumeName {
+    format!("{}{claim}", volume_prefix(state)).into()
+}
+
+fn volume_prefix(state: &State) -> String {
     let cluster: &Name = if state.identity.as_str().is_empty() { &state.cluster } else { &state.identity };
-    let short: String = cluster.as_str().chars().take(8).collect();
-    format!("pvc-{short}-{claim}").into()
+    format!("pvc-{}-", cluster.as_str().chars().take(8).collect::<String>())
+}
+
+impl State {
+    /// Whether this cluster has provisioned the storage with this handle.
+    #[must_use]
+    pub fn has_provisioned(&self, handle: &Name) -> bool {
+        handle.as_str().starts_with(&volume_prefix(self))
+    }
 }

@@ -10,6 +10,15 @@ use crate::spec::AccessModes;
 pub const DRIVER_DIR: &str = "dir.holdfast.dev";
 /// The driver of volumes that are file systems of their own, in images under a root that all nodes share.
 pub const DRIVER_LOOP: &str = "loop.holdfast.dev";
+/// The driver of volumes that are subvolumes of a CephFS.
+pub const DRIVER_CEPHFS: &str = "cephfs.holdfast.dev";
+/// The parameter of its classes that names the file system.
+pub const CEPHFS_FILE_SYSTEM: &str = "fsName";
+/// The parameter of its classes that names the group of subvolumes.
+pub const CEPHFS_GROUP: &str = "subvolumeGroup";
+
+/// The key in the info of a node for the boot id of its kernel. Nodes with the same one share a machine.
+pub const KERNEL_BOOT: &str = "kernelBoot";
 
 /// The name in place of a driver in classes whose volumes are created by hand.
 pub const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";
@@ -21,6 +30,8 @@ pub const REASON_NOT_MADE: &str = "ProvisioningFailed";
 pub const REASON_NOT_CLEANED: &str = "CleanupFailed";
 /// The reason that an agent reports for a pod if its node lacks the storage of one of its volumes, or has an older copy.
 pub const REASON_STORAGE_MISSING: &str = "StorageMissing";
+/// The reason that an agent reports for a pod that waits until former clients of a volume are fenced, and its own is recorded.
+pub const REASON_FENCE_PENDING: &str = "FencePending";
 
 /// The annotation of a volume with which a person accepts that its storage is lost or older. Its value is the stored fence,
 /// so it does not count for a later loss.
@@ -42,8 +53,10 @@ pub struct DriverInfo {
     pub(crate) can_share: bool,
     /// Whether a node has to enlarge the file system before a volume has its new size.
     pub(crate) grows_on_node: bool,
-    /// How it treats a writer that was left behind, as the end of a sentence.
-    pub stale_writer: &'static str,
+    /// Whether its storage knows each mount as a [client](crate::storage_client), and can block it.
+    pub has_clients: bool,
+    /// How it treats a writer that was left behind, as the end of a sentence, if it has no clients.
+    pub(crate) stale_writer: &'static str,
 }
 
 impl DriverInfo {
@@ -53,6 +66,7 @@ impl DriverInfo {
         can_provision: true,
         can_share: true,
         grows_on_node: true,
+        has_clients: false,
         stale_writer: "cannot refuse a writer that was left behind",
     };
 
@@ -69,6 +83,7 @@ impl DriverInfo {
                                same machine has it",
                 ..Self::EXTERNAL
             },
+            DRIVER_CEPHFS => Self { has_clients: true, ..Self::EXTERNAL },
             NO_PROVISIONER => Self { can_provision: false, ..Self::EXTERNAL },
             _ => Self::EXTERNAL,
         }

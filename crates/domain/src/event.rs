@@ -186,6 +186,14 @@ pub enum Event {
     VolumeGrown { volume: VolumeName },
     /// A volume that was made anew for another claim has the storage of the former one, which has seen this fence.
     VolumeStorageKept { volume: VolumeName, fence: Fence },
+    /// A node has mounted a volume as this client of the storage. The node's earlier client may not write any more.
+    ClientMounted { volume: VolumeName, node: NodeName, address: Name },
+    /// The storage blocks a former client until this day, and that was read back.
+    ClientFenced { volume: VolumeName, address: Name, until: Name },
+    /// The boot of a client has ended.
+    ClientEnded { volume: VolumeName, address: Name },
+    /// A client needs no record any more.
+    ClientRemoved { volume: VolumeName, address: Name },
 
     /// A class was made or changed.
     ClassApplied { class: ClassName, spec: ClassSpec, labels: Labels, annotations: Labels },
@@ -498,6 +506,10 @@ impl Event {
             | Self::VolumeGrowthBegan { volume, .. }
             | Self::VolumeGrown { volume }
             | Self::VolumeStorageKept { volume, .. }
+            | Self::ClientMounted { volume, .. }
+            | Self::ClientFenced { volume, .. }
+            | Self::ClientEnded { volume, .. }
+            | Self::ClientRemoved { volume, .. }
             | Self::VolumeReleased { volume }
             | Self::VolumeDeletionRequested { volume }
             | Self::VolumeRemoved { volume }

@@ -40,6 +40,7 @@ pub mod small_map;
 pub mod spec;
 mod state;
 pub mod status;
+pub mod storage_client;
 mod subject;
 mod summary;
 pub mod why;

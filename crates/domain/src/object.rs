@@ -439,6 +439,8 @@ pub struct Volume {
     pub growth: Option<Arc<Growth>>,
     /// The highest fence under which a node has reported that it has the storage; 0 if the storage may not exist yet.
     pub stored_fence: Fence,
+    /// The clients that may still write to it, or that the storage blocks, oldest first.
+    pub clients: Vec<crate::storage_client::StorageClient>,
 }
 
 /// That a volume's file system is to be made larger.

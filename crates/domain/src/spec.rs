@@ -911,6 +911,8 @@ pub struct VolumeSpec {
     pub node_affinity: Box<[NodeTerm]>,
     /// Fields without effect.
     pub kept: KeptFields,
+    /// The parameters that its class had when it was created, if the driver needs them to find the storage.
+    pub parameters: Labels,
 }
 
 /// How volumes of a class come to be.

@@ -61,6 +61,10 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::AttachmentRequested { volume, .. }
         | Event::VolumeAttached { volume, .. }
         | Event::VolumeStorageKept { volume, .. }
+        | Event::ClientMounted { volume, .. }
+        | Event::ClientFenced { volume, .. }
+        | Event::ClientEnded { volume, .. }
+        | Event::ClientRemoved { volume, .. }
         | Event::AttachmentReleased { volume, .. }
         | Event::VolumeGrowthBegan { volume, .. }
         | Event::VolumeGrown { volume } => state.volumes.get(volume).map(|volume| volume.meta.uid),

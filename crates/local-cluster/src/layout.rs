@@ -304,6 +304,9 @@ pub struct ClusterFile {
     pub nodes: BTreeMap<ProcessName, NodeRecord>,
     /// The image catalogue that agents are given.
     pub images: Option<PathBuf>,
+    /// The directory with the configuration and the key of the Ceph cluster that agents are given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ceph: Option<PathBuf>,
     /// The addresses of nodes and pods, if nodes have networks of their own. `None`: they use the network of the host.
     #[serde(default)]
     pub(crate) network: Option<PodNetwork>,
@@ -345,6 +348,7 @@ impl ClusterFile {
             was_never_ready: true,
             nodes: BTreeMap::new(),
             images: None,
+            ceph: None,
             network: None,
             pod_networks: None,
             is_network_auto: true,
@@ -358,7 +362,7 @@ impl ClusterFile {
     /// other machines. The numbers of the former servers are not used again.
     pub(crate) fn renewed(&self, layout: &Layout) -> anyhow::Result<Self> {
         let mut file = Self { last_server: self.highest_server(), ..Self::new(layout)? };
-        (file.images, file.network) = (self.images.clone(), self.network);
+        (file.images, file.ceph, file.network) = (self.images.clone(), self.ceph.clone(), self.network);
         (file.pod_networks, file.is_network_auto) = (self.pod_networks, self.is_network_auto);
         for &name in self.nodes.keys() {
             file.add_node(name)?;

@@ -102,6 +102,9 @@ pub fn agent_arguments(layout: &Layout, file: &ClusterFile, name: ProcessName) -
     if let Some(images) = &file.images {
         arguments.flag("--images", images);
     }
+    if let Some(ceph) = &file.ceph {
+        arguments.flag("--ceph", ceph);
+    }
     arguments.flag("--routes", layout.routes(name));
     Ok(arguments.0)
 }
@@ -116,7 +119,7 @@ pub fn write_routes(layout: &Layout, name: ProcessName, routes: &BTreeMap<u64, S
 }
 
 /// The arguments of a launcher without a terminal: `launcher --data-dir DIR [--servers N] [--agents N] [--images FILE]
-/// [--network KIND] [--server-argument=ARG]… [--agent-argument=ARG]…`.
+/// [--ceph DIR] [--network KIND] [--server-argument=ARG]… [--agent-argument=ARG]…`.
 pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString> {
     let mut arguments = Arguments::new(LAUNCHER_VERB);
     arguments.flag("--data-dir", layout.root());
@@ -128,6 +131,9 @@ pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString>
     }
     if let Some(images) = &options.images {
         arguments.flag("--images", images);
+    }
+    if let Some(ceph) = &options.ceph {
+        arguments.flag("--ceph", ceph);
     }
     if let Some(network) = options.network {
         arguments.flag("--network", network.argument());
@@ -230,6 +236,12 @@ pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) 
         .with_context(|| format!("processes of {name} are still running"))?;
     crate::record::note(layout, &Observation::NodeDied { at_ms: instruments::true_ms(), node: name.to_string() });
     Ok(())
+}
+
+/// Kills the pods of a node whose agent has ended, and leaves the programs that serve its mounts.
+pub(crate) fn kill_pods(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
+    let is_of_node = of_node(layout, file, name);
+    procfs::kill_families(|process| !agent::volume::is_ceph_client(process) && is_of_node(process)).map(drop)
 }
 
 /// Pauses every process of these nodes, and returns when none of them runs.

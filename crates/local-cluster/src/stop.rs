@@ -2,12 +2,12 @@
 //! killed that are known by their pid and start time, command line or environment.
 
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use agent::volume::release_volumes;
+use agent::volume::{close_ceph_mounts, has_ceph_mounts, release_volumes};
 use agent::{remains_of_node, remove_cgroups_of_node};
 use anyhow::Context as _;
 use container_runtime::files;
@@ -20,7 +20,7 @@ use rustix::process::Signal;
 use crate::control::{Control, Request, Response};
 use crate::layout::{ClusterFile, Layout};
 use crate::procfs;
-use crate::{Refused, access, network, process};
+use crate::{ProcessName, Refused, access, network, process};
 
 /// How long servers and agents may take to end in order before they are killed.
 const STOP_MS_MAX: u64 = 3_000;
@@ -178,6 +178,10 @@ fn remove(path: &Path) -> anyhow::Result<()> {
 /// must have ended.
 pub(crate) fn end_nodes(layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<()> {
     for &name in file.nodes.keys() {
+        if let Err(error) = save_cached_data(layout, file, name) {
+            // The cluster is stopped all the same.
+            writeln!(io::stderr(), "warning: data that the pods of {name} have not synced may be lost: {error:#}")?;
+        }
         process::kill_node(layout, file, name)?;
         remove_cgroups_of_node(&layout.process_dir(name)).context("removing control groups")?;
     }
@@ -187,6 +191,16 @@ pub(crate) fn end_nodes(layout: &Layout, file: &mut ClusterFile) -> anyhow::Resu
     release_volumes(layout.root(), &nodes).context("unmounting volumes")?;
     // Every process of every node has ended, so the next start counts as another boot.
     file.reboot_nodes()?;
+    Ok(())
+}
+
+/// Lets the mounts of Ceph write what they have cached, as the kernel would for other volumes.
+fn save_cached_data(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
+    let dir = layout.process_dir(name);
+    if has_ceph_mounts(&dir) {
+        process::kill_pods(layout, file, name)?;
+        close_ceph_mounts(&dir)?;
+    }
     Ok(())
 }
 

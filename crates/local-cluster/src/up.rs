@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use agent::volume::CephDriver;
 use anyhow::Context as _;
 use container_runtime::processes;
 use journal::DirLock;
@@ -63,6 +64,8 @@ pub struct UpOptions {
     pub agents: Option<u64>,
     /// The image catalogue for the agents. By default the one from before, or none.
     pub images: Option<PathBuf>,
+    /// The directory with the configuration and the key of a Ceph cluster. By default the one from before, or none.
+    pub ceph: Option<PathBuf>,
     /// The network of the nodes. By default the one from before, or [`NetworkChoice::Auto`].
     pub network: Option<NetworkChoice>,
     /// The `holdfast` program that the processes run. By default the program that calls this.
@@ -486,6 +489,12 @@ async fn prepare(
         if tokio::task::spawn_blocking(move || stop::end_orphans(&root)).await?? {
             progress("stopped the processes of an old cluster whose data directory was removed");
         }
+    }
+    if let Some(ceph) = &options.ceph {
+        file.ceph = Some(fs::canonicalize(ceph).with_context(|| format!("reading {}", ceph.display()))?);
+    }
+    if let Some(ceph) = &file.ceph {
+        CephDriver::check_machine(ceph).map_err(|reason| Refused::new(format!("--ceph cannot be used: {reason}")))?;
     }
     if let Some(images) = &options.images {
         let found = fs::canonicalize(images).with_context(|| format!("reading {}", images.display()))?;

@@ -232,6 +232,18 @@ mutants! {
     CountLostWithPod = "count-lost-with-pod",
     /// A cron job does not record the times for which it has made a job, and relies on the name of that job.
     CronFiresTwice = "cron-fires-twice",
+
+    // The fence of storage that knows its clients.
+    /// The assignment of a volume does not list its former clients.
+    FormerClientsOmitted = "former-clients-omitted",
+    /// An entry of the blocklist counts as a fence although it expires soon.
+    ShortBlockAccepted = "short-block-accepted",
+    /// The mount of a node that has lost the volume meanwhile is recorded.
+    LateMountRecorded = "late-mount-recorded",
+    /// Containers start on a mount that the servers have not recorded.
+    StartBeforeClientRecorded = "start-before-client-recorded",
+    /// The clients of a removed node count as ended, and are taken off the blocklist.
+    UnblockedWithoutEvidence = "unblocked-without-evidence",
 }
 
 impl Mutant {

@@ -170,6 +170,7 @@ fn sort_of(event: &Event) -> Option<(&'static str, &str)> {
         Event::ClaimLost { .. } => (WARNING, "ClaimLost"),
         Event::VolumeAttached { .. } => (NORMAL, "Attached"),
         Event::AttachmentReleased { .. } => (NORMAL, "Detached"),
+        Event::ClientFenced { .. } => (NORMAL, "Fenced"),
         Event::VolumeGrown { .. } => (NORMAL, "FileSystemResizeSuccessful"),
         Event::NodeRegistered { .. } => (NORMAL, "RegisteredNode"),
         Event::NodeUnreachable { .. } => (WARNING, "NodeNotReady"),

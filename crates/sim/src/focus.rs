@@ -385,6 +385,19 @@ pub fn assertions(seed: u64) -> Scenario {
     focus.done()
 }
 
+/// The same on storage that can block its clients, with nodes that lose their power in between.
+#[must_use]
+pub fn blocklists(seed: u64) -> Scenario {
+    let Scenario { setup, steps } = assertions(seed);
+    let mut focus =
+        Focus { chance: Chance::new(seed, Stream::Reboots), setup: Setup { has_blocklist: true, ..setup }, steps };
+    for at_ms in [40_000, 80_000] {
+        let target = Process::Node(focus.chance.between(1..=focus.setup.nodes));
+        focus.put(at_ms, Action::Restart { target, new_boot: true });
+    }
+    focus.done()
+}
+
 /// Servers that stand still and go on, while people ask all the time: one that led may not know that another does.
 #[must_use]
 pub fn pauses(seed: u64) -> Scenario {

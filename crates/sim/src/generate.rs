@@ -65,6 +65,12 @@ enum Kind {
 /// The scenario of a seed.
 #[must_use]
 pub fn scenario(seed: u64) -> Scenario {
+    let mut scenario = on_directories(seed);
+    scenario.setup.has_blocklist = [14, 23].contains(&(seed % 32)) && scenario.setup.event_level == EventLevel::NEWEST;
+    scenario
+}
+
+fn on_directories(seed: u64) -> Scenario {
     // Three of eight seeds look at one thing alone.
     match seed % 8 {
         4 => return focus::pauses(seed),
@@ -173,6 +179,7 @@ fn setup(seed: u64) -> Setup {
         event_level: if has_upgrades(seed) { EventLevel(0) } else { EventLevel::NEWEST },
         founders_ask: false,
         namesakes: Vec::new(),
+        has_blocklist: false,
     }
 }
 

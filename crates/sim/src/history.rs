@@ -242,6 +242,20 @@ pub enum What {
         /// How many lines the volume has now; the first is 1.
         line: u64,
     },
+    /// Storage that knows its clients took data from one, at once or from its cache.
+    Stored {
+        /// The volume.
+        volume: VolumeName,
+        /// The address of the client.
+        client: Name,
+    },
+    /// A mount of a pod has died, so its containers are to be killed.
+    MountDied {
+        /// Where.
+        node: NodeName,
+        /// Which pod.
+        uid: Uid,
+    },
     /// A pod that began looked at its volume.
     Found {
         /// Where.

@@ -72,6 +72,11 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         Mutant::HeldJobPodReplaced | Mutant::CountLostWithPod | Mutant::CronFiresTwice => {
             judged(&focus::jobs(seed), |_| {}).ended
         }
+        Mutant::FormerClientsOmitted
+        | Mutant::ShortBlockAccepted
+        | Mutant::LateMountRecorded
+        | Mutant::StartBeforeClientRecorded
+        | Mutant::UnblockedWithoutEvidence => judged(&focus::blocklists(seed), |_| {}).ended,
         Mutant::VoteNotKept => judged(&focus::elections(seed), |_| {}).ended,
         Mutant::FormerBootUnchecked => judged(&focus::reboots(seed), |_| {}).ended,
         Mutant::SenderNotCompared | Mutant::AnyNumberAccepted | Mutant::AnyNodeRegistered => {

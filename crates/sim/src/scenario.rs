@@ -54,6 +54,8 @@ pub struct Setup {
     pub founders_ask: bool,
     /// Agents beside those of the nodes, each with the name of one of them.
     pub namesakes: Vec<Namesake>,
+    /// Whether the classes make volumes on storage that knows its clients, and can block them.
+    pub has_blocklist: bool,
 }
 
 /// An agent that uses the name of a node whose own agent is alive.
@@ -102,6 +104,7 @@ impl Setup {
             event_level: EventLevel::NEWEST,
             founders_ask: false,
             namesakes: Vec::new(),
+            has_blocklist: false,
         }
     }
 }

@@ -149,6 +149,8 @@ impl Scene {
             | What::Killed { .. }
             | What::StopBegan { .. }
             | What::Wrote { .. }
+            | What::Stored { .. }
+            | What::MountDied { .. }
             | What::Found { .. }
             | What::StorageRemoved { .. }
             | What::Asked { .. }

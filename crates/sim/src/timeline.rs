@@ -53,6 +53,7 @@ fn words(what: &What) -> Option<String> {
         }
         What::Killed { node, uid, container } => format!("{node} kills pod {uid} {container}"),
         What::WatchEnded { watcher } => format!("w{watcher} watches no more"),
+        What::MountDied { node, uid } => format!("a mount of uid {uid} on {node} has died"),
         What::StopBegan { node, uid, container, grace_ms } => {
             format!("{node} tells pod {uid} {container} to end within {grace_ms} ms")
         }
@@ -83,6 +84,7 @@ fn words(what: &What) -> Option<String> {
         | What::Impersonated { .. }
         | What::ReportAccepted { .. }
         | What::Wrote { .. }
+        | What::Stored { .. }
         | What::Found { .. }
         | What::ObjectChanged { .. }
         | What::ObjectsBookmarked { .. }

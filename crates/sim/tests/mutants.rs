@@ -43,7 +43,7 @@ fn the_second_half_of_the_bugs_is_caught() {
 }
 
 #[test]
-fn the_bugs_of_writes_owners_and_workloads_are_caught_by_their_own_checkers() {
+fn the_bugs_of_writes_owners_workloads_and_fences_are_caught_by_their_own_checkers() {
     let corpus = corpus();
     for (mutant, checker) in [
         (Mutant::PutIgnoresExpected, "no-lost-update"),
@@ -54,6 +54,11 @@ fn the_bugs_of_writes_owners_and_workloads_are_caught_by_their_own_checkers() {
         (Mutant::HeldJobPodReplaced, "job-once"),
         (Mutant::CountLostWithPod, "job-once"),
         (Mutant::CronFiresTwice, "job-once"),
+        (Mutant::FormerClientsOmitted, "client-fence"),
+        (Mutant::ShortBlockAccepted, "client-fence"),
+        (Mutant::LateMountRecorded, "client-fence"),
+        (Mutant::StartBeforeClientRecorded, "client-fence"),
+        (Mutant::UnblockedWithoutEvidence, "client-fence"),
     ] {
         let known = corpus.iter().find(|(name, _)| *name == mutant.name()).map(|(_, seed)| *seed);
         let caught = proof::prove(mutant, known.into_iter().chain(1..=SEEDS_MAX)).caught.expect("the bug is caught");

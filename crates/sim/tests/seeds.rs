@@ -111,6 +111,21 @@ fn workloads_owners_and_namespaces_keep_every_promise_while_nodes_are_cut_off() 
 }
 
 #[test]
+fn storage_with_a_blocklist_takes_no_data_from_clients_that_were_given_up() {
+    let mut seen = BTreeSet::new();
+    for seed in 1..=4 {
+        let judged = judged(&focus::blocklists(seed), |fact| {
+            let What::Applied { server: 1, batch, .. } = &fact.what else { return };
+            seen.extend(batch.events.iter().map(Variants::variant_name));
+        });
+        assert_eq!(judged.ended.violation, None, "seed {seed} of the blocklists");
+    }
+    for event in ["ClientMounted", "ClientFenced", "ClientEnded", "ClientRemoved"] {
+        assert!(seen.contains(event), "no seed has {event}");
+    }
+}
+
+#[test]
 fn jobs_and_daemon_sets_keep_every_promise_while_nodes_are_cut_off() {
     let mut seen = BTreeSet::new();
     for seed in 1..=6 {

@@ -10,6 +10,7 @@ pub mod image;
 pub(crate) mod kept_fields;
 mod local_volume;
 mod milestones;
+mod mounts;
 mod privileges;
 mod run_spec;
 mod service_links;
@@ -31,15 +32,17 @@ use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::runtime::{RuntimeError, WaitingShim};
 use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
-use domain::driver::{REASON_NOT_CLEANED, REASON_NOT_MADE, REASON_STORAGE_MISSING};
+use domain::driver::{REASON_FENCE_PENDING, REASON_NOT_CLEANED, REASON_NOT_MADE, REASON_STORAGE_MISSING};
 use domain::id::{Name, Uid, VolumeName};
 use domain::spec::{Hook, Probe};
 use pod_network::relay::OpenPort;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
 
 use self::containers::Container;
 use self::environment::mirrored;
+use self::mounts::Mounts;
 use self::run_spec::{failure, first_process};
 use crate::layout;
 use crate::network::host_ports;
@@ -185,8 +188,9 @@ impl Runtime for Pods {
     fn remove_volume(&mut self, removal: VolumeRemoval) {
         let context = Arc::clone(&self.context);
         self.tasks.spawn(async move {
-            let (volumes, driver, handle) = (context.volumes.clone(), removal.driver.clone(), removal.handle.clone());
-            let result = blocking(move || volumes.delete(driver.as_str(), &VolumeHandle::new(handle.as_str()))).await;
+            let (volumes, driver) = (context.volumes.clone(), removal.driver.clone());
+            let handle = VolumeHandle::of(&removal.handle, &removal.parameters);
+            let result = blocking(move || volumes.delete(driver.as_str(), &handle)).await;
             if let Err(failure) = &result {
                 tracing::warn!(volume = %removal.volume, reason = failure.message, "removing a volume");
             }
@@ -209,6 +213,7 @@ struct PodTask {
     host_ports: Option<Vec<OpenPort>>,
     /// The volumes that could not grow while they were mounted.
     outgrown: BTreeSet<VolumeName>,
+    mounts: Mounts,
     /// The volumes with tokens, and their other files.
     with_tokens: BTreeMap<Name, (Arc<AssignedPod>, VolumeContent)>,
     probes: JoinSet<()>,
@@ -226,6 +231,7 @@ impl PodTask {
             network: None,
             host_ports: None,
             outgrown: BTreeSet::new(),
+            mounts: Mounts::default(),
             with_tokens: BTreeMap::new(),
             probes: JoinSet::new(),
         }
@@ -233,9 +239,15 @@ impl PodTask {
 
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<PodAction>) {
         let mut signer = self.context.signer.clone();
+        let mut checks = tokio::time::interval(mounts::CHECK_PAUSE);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let action = tokio::select! {
                 action = inbox.recv() => action,
+                _ = checks.tick(), if !self.mounts.is_empty() => {
+                    self.mounts.check(&self.context, self.uid).await;
+                    continue;
+                }
                 Ok(()) = signer.changed() => {
                     self.renew_tokens().await;
                     continue;
@@ -266,6 +278,9 @@ impl PodTask {
                     self.context.send_input(Input::PodReleased { uid: self.uid }).await;
                 }
                 PodAction::Kill | PodAction::Clean => {
+                    if matches!(action, PodAction::Kill) {
+                        self.abort_mounts().await;
+                    }
                     self.clean(Directory::Remove).await;
                     self.context.send_input(Input::PodCleaned { uid: self.uid }).await;
                     return;
@@ -295,6 +310,7 @@ impl PodTask {
                 Err(error) => tracing::warn!(pod = %self.uid, %error, "taking over the network of the pod"),
             }
         }
+        self.mounts = pod.map(|pod| Mounts::adopted(pod, !live.is_empty())).unwrap_or_default();
         self.host_ports = pod.filter(|pod| !pod.is_finished).map(|pod| host_ports::serve(&self.context, pod));
         live
     }
@@ -307,6 +323,14 @@ impl PodTask {
             Err(failure) => {
                 tracing::warn!(pod = %pod.pod, volume = %volume.volume, reason = failure.message, "attaching");
             }
+        }
+        let (mount, result) = match result {
+            Ok(attached) => (attached.mount, Ok(attached.size_bytes)),
+            Err(failure) => (None, Err(failure)),
+        };
+        if let Some(mount) = mount {
+            self.mounts.note(&volume, mount.client.clone());
+            self.context.send_input(Input::Mounted { uid: self.uid, mount }).await;
         }
         if result == Ok(0) && volume.capacity_bytes > 0 {
             self.outgrown.insert(volume.volume.clone());
@@ -377,7 +401,7 @@ impl PodTask {
     /// Attaches the volumes again that are not mounted any more: the machine may have been restarted, or a person may
     /// have unmounted them. A container must never start with an empty directory in place of its volume.
     async fn attach_again(&self, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
-        for volume in &pod.volumes {
+        for volume in pod.volumes.iter().filter(|volume| !mounts::has_clients(volume)) {
             let (name, handle) = (volume.name.as_str(), volume.handle.as_str());
             if self.context.volumes.published(self.uid, name, handle).is_err() {
                 attach_and_link(&self.context, &self.dir, pod, volume).await?;
@@ -462,6 +486,7 @@ impl PodTask {
         }
         self.grow_between_runs(&pod).await;
         let prepared = async {
+            self.mounts.prepare(&self.context, &pod).await?;
             self.attach_again(&pod).await?;
             self.start_first_process(&pod).await?;
             self.shim_for(&pod, &name, attempt).await
@@ -510,9 +535,18 @@ impl PodTask {
         });
     }
 
+    /// After a failure, the mounts are unmounted in order, with the rest of the pod.
+    async fn abort_mounts(&self) {
+        let (volumes, uid) = (self.context.volumes.clone(), self.uid);
+        if let Err(failure) = blocking(move || volumes.abort_mounts(uid)).await {
+            tracing::warn!(pod = %uid, reason = failure.message, "ending the mounts of the pod");
+        }
+    }
+
     /// Removes the pod from the node, and repeats that until it succeeds.
     async fn clean(&mut self, directory: Directory) {
         self.probes.shutdown().await;
+        self.mounts = Mounts::default();
         if let Some(shim) = self.shim.take() {
             shim.dismiss();
         }
@@ -553,17 +587,20 @@ impl PodTask {
         let (volumes, uid, dir) = (self.context.volumes.clone(), self.uid, self.dir.clone());
         let removed_pods = layout::removed_pods_dir(&self.context.data_dir);
         let removed = removed_pods.join(uid.to_string());
-        blocking(move || {
+        let closed = blocking(move || {
             let doing = |source| VolumeError::RemovePod { dir: dir.clone(), source };
             cleanup::remove_cgroups_of_pod(&dir).map_err(doing)?;
-            volumes.detach_all(uid)?;
+            let closed = volumes.detach_all(uid)?;
             volume::memory::release_memory_below(&dir).map_err(doing)?;
             match directory {
-                Directory::Keep => Ok(()),
-                Directory::Remove => files::put_away(&dir, &removed_pods).map_err(doing),
+                Directory::Keep => Ok(closed),
+                Directory::Remove => files::put_away(&dir, &removed_pods).map(|()| closed).map_err(doing),
             }
         })
         .await?;
+        for client in closed {
+            self.context.send_input(Input::Unmounted { uid, client: client.into() }).await;
+        }
         // Deleting the files takes longer than the rest of the removal, so it runs beside the next pod. Symbolic links
         // are not followed.
         if directory == Directory::Remove {
@@ -578,22 +615,24 @@ async fn attach_and_link(
     pod_dir: &Path,
     pod: &Arc<AssignedPod>,
     volume: &AssignedVolume,
-) -> Result<u64, Failure> {
+) -> Result<Attached, Failure> {
     let targets = targets(&layout::root_dir(pod_dir), pod, &volume.name)?;
     let (volumes, wanted) = (context.volumes.clone(), use_of(pod, volume));
     let is_sandboxed = context.sandbox.is_some();
-    let group = group_of_volumes(context, pod);
+    // A volume with clients is changed only through a mount that the servers have recorded.
+    let group = group_of_volumes(context, pod).filter(|_| !mounts::has_clients(volume));
     blocking(move || {
-        let Attached { content, size_bytes } = volumes.attach(&wanted)?;
+        let attached = volumes.attach(&wanted)?;
+        let content = &attached.content;
         if let Some(group) = group {
-            let given = volume::give_to_group(&content, group);
+            let given = volume::give_to_group(content, group);
             given.map_err(VolumeError::io(&wanted.handle.id, "giving fsGroup the content of"))?;
         }
         if is_sandboxed {
-            return Ok(size_bytes); // Each container mounts the volume in its own sandbox.
+            return Ok(attached); // Each container mounts the volume in its own sandbox.
         }
-        targets.iter().try_for_each(|target| volume::link(&wanted.handle.id, &content, target))?;
-        Ok(size_bytes)
+        targets.iter().try_for_each(|target| volume::link(&wanted.handle.id, content, target))?;
+        Ok(attached)
     })
     .await
 }
@@ -614,11 +653,12 @@ fn use_of(pod: &AssignedPod, volume: &AssignedVolume) -> Use {
         pod: pod.uid,
         name: volume.name.to_string(),
         driver: volume.driver.to_string(),
-        handle: VolumeHandle::new(volume.handle.as_str()),
+        handle: VolumeHandle::of(&volume.handle, &volume.parameters),
         fence: volume.fence.0,
         volume: volume.volume.to_string(),
         stored_fence: volume.stored_fence.0,
         capacity_bytes: volume.capacity_bytes,
+        former_clients: volume.former_clients.clone(),
     }
 }
 
@@ -649,15 +689,16 @@ async fn blocking<T: Send + 'static>(
         Ok(Err(error @ VolumeError::StaleFence { .. })) => {
             Err(Failure { reason: Name::new("StaleFence"), message: error.to_string() })
         }
-        Ok(Err(error @ (VolumeError::Missing { .. } | VolumeError::OtherStorage { .. }))) => {
-            Err(Failure { reason: Name::new(REASON_STORAGE_MISSING), message: error.to_string() })
-        }
+        Ok(Err(
+            error @ (VolumeError::Missing { .. } | VolumeError::OtherStorage { .. } | VolumeError::NotInCeph { .. }),
+        )) => Err(Failure { reason: Name::new(REASON_STORAGE_MISSING), message: error.to_string() }),
         Ok(Err(error @ VolumeError::NoDriver { .. })) => {
             Err(Failure { reason: Name::new("DriverNotFound"), message: error.to_string() })
         }
-        Ok(Err(error @ (VolumeError::TooSmall { .. } | VolumeError::NoRoom { .. }))) => {
+        Ok(Err(error @ (VolumeError::TooSmall { .. } | VolumeError::NoRoom { .. } | VolumeError::NotMade { .. }))) => {
             Err(Failure { reason: Name::new(REASON_NOT_MADE), message: error.to_string() })
         }
+        Ok(Err(error @ VolumeError::NotFenced { .. })) => Err(failure(REASON_FENCE_PENDING, with_causes(&error))),
         Ok(Err(error)) => Err(failed(with_causes(&error))),
         Err(error) => Err(failed(error.to_string())),
     }

@@ -177,7 +177,7 @@ impl LoopDriver {
             .and_then(|()| mount_device(handle, device, staging));
         // From here on, the kernel releases the device with its last mount, or at once if there is none.
         let detached = device.detach().map_err(|said| {
-            let ended = Ended { code: None, stdout: String::new(), said };
+            let ended = Ended { code: None, said, ..Ended::default() };
             failed(handle, "attaching", "losetup", ended)
         });
         mounted.and(detached)

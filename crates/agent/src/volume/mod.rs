@@ -5,6 +5,7 @@
 //! create, delete, publish to a node, expand. The node's calls concern one node: stage the volume once, publish it to
 //! each pod, and undo both. Here a node makes both kinds of calls, because the fence allows it to.
 
+mod cephfs;
 mod dir;
 mod ext4;
 mod faults;
@@ -28,8 +29,11 @@ use std::path::{Path, PathBuf};
 use api::quantity::format_bytes;
 use container_runtime::files;
 use domain::driver::{ACCEPT_LOSS, not_made};
+use domain::id::Name;
+use domain::spec::Labels;
 use thiserror::Error;
 
+pub use cephfs::{CephDriver, CephError, NO_CEPH, close_ceph_mounts, has_ceph_mounts, is_ceph_client};
 pub use dir::DirDriver;
 pub(crate) use dir::usage_bytes;
 pub use faults::UsedVolume;
@@ -76,6 +80,14 @@ pub enum VolumeError {
         "volume {handle} grows when its pods are started again: the kernel does not let it grow while it is mounted ({said})"
     )]
     GrowsLater { handle: String, said: String },
+    #[error("{doing} volume {handle}")]
+    Ceph { handle: String, doing: &'static str, source: CephError },
+    #[error("the former clients of volume {handle} cannot be fenced")]
+    NotFenced { handle: String, source: CephError },
+    #[error("{}", not_made(handle, &source.to_string()))]
+    NotMade { handle: String, source: CephError },
+    #[error("{}", lacks("Ceph does not have", volume, "check that --ceph names the right cluster", *stored_fence))]
+    NotInCeph { volume: String, stored_fence: u64 },
     #[error("removing {}", dir.display())]
     RemovePod { dir: PathBuf, source: io::Error },
     #[error("{doing} volume {handle}")]
@@ -84,10 +96,13 @@ pub enum VolumeError {
 
 fn missing(volume: &str, root: &Path, found: Option<u64>, stored_fence: u64) -> String {
     let lack = if found.is_some() { "has only an older copy of" } else { "does not have" };
+    lacks(&format!("{} {lack}", root.display()), volume, "mount the storage that has it", stored_fence)
+}
+
+fn lacks(storage_lacks: &str, volume: &str, remedy: &str, stored_fence: u64) -> String {
     format!(
-        "{} {lack} volume {volume}, which was in use before: mount the storage that has it. To go on without its data, delete \
-         the pod after: holdfast annotate pv {volume} {ACCEPT_LOSS}={stored_fence} --overwrite",
-        root.display()
+        "{storage_lacks} volume {volume}, which was in use before: {remedy}. To go on without its data, delete the pod after: \
+         holdfast annotate pv {volume} {ACCEPT_LOSS}={stored_fence} --overwrite"
     )
 }
 
@@ -132,6 +147,12 @@ impl VolumeHandle {
     /// A handle without parameters.
     pub fn new(id: impl Into<String>) -> Self {
         Self { id: id.into(), parameters: BTreeMap::new() }
+    }
+
+    /// The handle and the parameters of a volume in the cluster.
+    pub fn of(id: &Name, parameters: &Labels) -> Self {
+        let parameters = parameters.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+        Self { id: id.to_string(), parameters }
     }
 }
 

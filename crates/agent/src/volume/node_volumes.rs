@@ -11,13 +11,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use container_runtime::errors::with_causes;
 use container_runtime::files;
-use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
+use container_runtime::mounts::mounted_below;
+use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP};
 use domain::id::Uid;
+use domain::storage_client::{FormerClient, MountReport};
 use serde::{Deserialize, Serialize};
 
 use super::root_mark::RootMark;
 use super::shelf::check_handle;
-use super::{DirDriver, LoopDriver, VolumeDriver, VolumeError, VolumeHandle, VolumeStats, loop_device, memory};
+use super::{
+    CephDriver, DirDriver, LoopDriver, VolumeDriver, VolumeError, VolumeHandle, VolumeStats, cephfs, link, loop_device,
+    memory, unlink,
+};
 use crate::layout;
 
 /// The directory below which drivers mount staged volumes. Sandboxes do not see it, because they have a `/run` of their
@@ -43,6 +48,8 @@ pub struct Use {
     /// The storage must exist, and have seen this fence. 0: it is made if it is missing.
     pub stored_fence: u64,
     pub capacity_bytes: u64,
+    /// The clients that may not write to it any more.
+    pub former_clients: Vec<FormerClient>,
 }
 
 /// The record of a use. The name of its file is the UID of the pod.
@@ -65,6 +72,7 @@ pub struct NodeVolumes {
     data_dir: PathBuf,
     storage_root: PathBuf,
     drivers: BTreeMap<String, Arc<dyn VolumeDriver>>,
+    ceph: Option<Arc<CephDriver>>,
     /// One lock for each volume, which is held during a call for it.
     turns: Arc<Mutex<BTreeMap<PathBuf, Arc<Mutex<()>>>>>,
 }
@@ -81,7 +89,12 @@ pub(crate) fn drivers(storage_root: &Path, images: Result<(), String>) -> Vec<Su
 pub fn release_volumes(dir: &Path, nodes: &[PathBuf]) -> io::Result<()> {
     let dir = fs::canonicalize(dir)?;
     loop_device::release_below(&dir)?;
+    nodes.iter().try_for_each(|node| cephfs::abort_all(node))?;
     nodes.iter().try_for_each(|node| memory::release_memory_below(node))?;
+    // The walk below must not enter a volume.
+    if let Some(mounted) = mounted_below(&staging_of(&dir))?.first() {
+        return Err(io::Error::other(format!("{} is still mounted", mounted.display())));
+    }
     match remove_empty_tree(&staging_of(&dir)) {
         // Only root mounts volumes there, and closes the directory for other users. So nothing in it belongs to this
         // user.
@@ -117,20 +130,22 @@ pub struct Attached {
     pub content: PathBuf,
     /// The size of its file system; 0 if it grows only when it is attached the next time.
     pub size_bytes: u64,
+    /// Its mount, if its storage knows its clients.
+    pub mount: Option<MountReport>,
 }
 
 impl NodeVolumes {
     /// The volumes of the node with this `data_dir`.
     pub fn new(data_dir: PathBuf, storage_root: PathBuf, drivers: Vec<Arc<dyn VolumeDriver>>) -> Self {
         let drivers = drivers.into_iter().map(|driver| (driver.name().to_owned(), driver)).collect();
-        Self { data_dir, storage_root, drivers, turns: Arc::default() }
+        Self { data_dir, storage_root, drivers, ceph: None, turns: Arc::default() }
     }
 
     /// The same with the drivers that work here.
     #[must_use]
-    pub(crate) fn with_drivers(self, supports: &[Support]) -> Self {
+    pub(crate) fn with_drivers(self, supports: &[Support], ceph: Option<Arc<CephDriver>>) -> Self {
         let found = supports.iter().filter_map(|support| support.found.clone().ok()).collect();
-        Self::new(self.data_dir, self.storage_root, found)
+        Self { ceph, ..Self::new(self.data_dir, self.storage_root, found) }
     }
 
     /// The directory with the volumes of all nodes, which must be hidden from pods.
@@ -149,19 +164,14 @@ impl NodeVolumes {
         let Use { handle, fence, capacity_bytes, .. } = wanted;
         let id = handle.id.as_str();
         check_handle(id)?;
-        let driver = self.driver(&wanted.driver)?;
         let uses = self.uses_dir(&wanted.driver, id);
+        if wanted.driver == DRIVER_CEPHFS {
+            return self.in_turn(&uses, || self.attach_from_ceph(wanted, &uses));
+        }
+        let driver = self.driver(&wanted.driver)?;
         let pod_dir = layout::pod_dir(&self.data_dir, wanted.pod);
         let is_grown = self.in_turn(&uses, || {
-            let noted = UseFile { name: wanted.name.clone(), fence: *fence };
-            // The pod's directory must exist before the record, because the next agent finds the pods by their
-            // directories.
-            let note = || -> io::Result<()> {
-                fs::create_dir_all(&pod_dir)?;
-                fs::create_dir_all(&uses)?;
-                files::write_json_of_boot(&uses.join(wanted.pod.to_string()), &noted)
-            };
-            note().map_err(VolumeError::io(id, "noting the use of"))?;
+            self.note_use(wanted, &uses)?;
             let staging = self.staging(&wanted.driver, id);
             self.find_or_create(driver.as_ref(), wanted, &uses)?;
             driver.controller_publish(handle, *fence)?;
@@ -175,16 +185,35 @@ impl NodeVolumes {
             Ok(is_grown)
         })?;
         let size_bytes = if is_grown { *capacity_bytes } else { 0 };
-        Ok(Attached { content: self.published(wanted.pod, &wanted.name, id)?, size_bytes })
+        Ok(Attached { content: self.published(wanted.pod, &wanted.name, id)?, size_bytes, mount: None })
+    }
+
+    fn attach_from_ceph(&self, wanted: &Use, uses: &Path) -> Result<Attached, VolumeError> {
+        let (id, ceph) = (wanted.handle.id.as_str(), self.ceph()?);
+        self.note_use(wanted, uses)?;
+        let staging = self.staging(DRIVER_CEPHFS, id);
+        let (content, mount) = ceph.attach(wanted, required_fence(wanted, uses)?, &staging, &self.data_dir)?;
+        let stored = files::write_json_of_boot(&uses.join(STORED_FILE), &wanted.fence);
+        stored.map_err(VolumeError::io(id, "noting the storage of"))?;
+        link(id, &content, &self.link_of(wanted.pod, &wanted.name))?;
+        Ok(Attached { content, size_bytes: wanted.capacity_bytes, mount: Some(mount) })
+    }
+
+    fn note_use(&self, wanted: &Use, uses: &Path) -> Result<(), VolumeError> {
+        let noted = UseFile { name: wanted.name.clone(), fence: wanted.fence };
+        // The pod's directory must exist before the record, because the next agent finds the pods by their directories.
+        let note = || -> io::Result<()> {
+            fs::create_dir_all(layout::pod_dir(&self.data_dir, wanted.pod))?;
+            fs::create_dir_all(uses)?;
+            files::write_json_of_boot(&uses.join(wanted.pod.to_string()), &noted)
+        };
+        note().map_err(VolumeError::io(&wanted.handle.id, "noting the use of"))
     }
 
     /// Makes the storage of a new volume. That of any other must be there: an empty one would look like lost data.
     fn find_or_create(&self, driver: &dyn VolumeDriver, wanted: &Use, uses: &Path) -> Result<(), VolumeError> {
         let handle = &wanted.handle;
-        // The assignment only knows about earlier attachments, and not about this one.
-        let own = files::read_json_if_whole::<u64>(&uses.join(STORED_FILE));
-        let own = own.map_err(VolumeError::io(&handle.id, "checking the storage of"))?;
-        let stored_fence = own.filter(|own| *own == wanted.fence).unwrap_or(wanted.stored_fence);
+        let stored_fence = required_fence(wanted, uses)?;
         if stored_fence == 0 {
             self.root_mark().check(&handle.id)?;
             return driver.create(handle, wanted.capacity_bytes);
@@ -212,7 +241,13 @@ impl NodeVolumes {
 
     /// The path of the content of a published volume.
     pub fn published(&self, pod: Uid, name: &str, handle: &str) -> Result<PathBuf, VolumeError> {
-        let link = layout::volume_link(&layout::pod_dir(&self.data_dir, pod), name);
+        let link = self.link_of(pod, name);
+        // A look at a mount of Ceph would wait for as long as Ceph is away.
+        if let Some(content) =
+            fs::read_link(&link).ok().filter(|to| to.starts_with(self.staging_root().join(DRIVER_CEPHFS)))
+        {
+            return Ok(content);
+        }
         // Pods need an absolute path, which does not depend on the agent's working directory.
         fs::canonicalize(link).map_err(|source| match source.kind() {
             io::ErrorKind::NotFound => VolumeError::NotAttached { handle: handle.to_owned() },
@@ -220,13 +255,38 @@ impl NodeVolumes {
         })
     }
 
-    /// Detaches all volumes from a pod of which no process is left. A volume that no other pod of the node uses is
-    /// released by the node; all data has been written to its storage before this returns.
-    pub fn detach_all(&self, pod: Uid) -> Result<(), VolumeError> {
-        for (driver, handle) in self.used_by(pod) {
-            self.detach(pod, &driver, &handle)?;
+    fn link_of(&self, pod: Uid, name: &str) -> PathBuf {
+        layout::volume_link(&layout::pod_dir(&self.data_dir, pod), name)
+    }
+
+    /// The address of the client behind a pod's volume; `None` if it has none that is alive.
+    pub(crate) fn client_of(&self, pod: Uid, name: &str) -> io::Result<Option<String>> {
+        match fs::read_link(self.link_of(pod, name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            content => cephfs::client_at(&content?),
+        }
+    }
+
+    /// Ends the mounts of Ceph that only this pod uses, with the data that they have not written. Its processes can then be killed
+    /// even while Ceph is away, and its successor may have the volume already.
+    pub(crate) fn abort_mounts(&self, pod: Uid) -> Result<(), VolumeError> {
+        for (driver, id) in self.used_by(pod).into_iter().filter(|(driver, _)| driver == DRIVER_CEPHFS) {
+            let uses = self.uses_dir(&driver, &id);
+            let abort = || if pods_in(&uses) == [pod] { cephfs::abort(&self.staging(&driver, &id)) } else { Ok(()) };
+            self.in_turn(&uses, abort).map_err(VolumeError::io(&id, "unmounting"))?;
         }
         Ok(())
+    }
+
+    /// Detaches all volumes from a pod of which no process is left. A volume that no other pod of the node uses is
+    /// released by the node; all data has been written to its storage before this returns. Returns the addresses of the
+    /// clients that have ended in order.
+    pub fn detach_all(&self, pod: Uid) -> Result<Vec<String>, VolumeError> {
+        let mut closed = Vec::new();
+        for (driver, handle) in self.used_by(pod) {
+            closed.extend(self.detach(pod, &driver, &handle)?);
+        }
+        Ok(closed)
     }
 
     /// Detaches the recorded volumes of pods that do not exist any more. A volume that cannot be detached does not stop the
@@ -236,7 +296,8 @@ impl NodeVolumes {
         for (driver, handle) in self.all() {
             for pod in pods_in(&self.uses_dir(&driver, &handle)) {
                 if !layout::pod_dir(&self.data_dir, pod).exists() {
-                    detached = detached.and(self.detach(pod, &driver, &handle));
+                    detached = detached
+                        .and(self.abort_mounts(pod).and_then(|()| self.detach(pod, &driver, &handle)).map(drop));
                 }
             }
         }
@@ -245,6 +306,10 @@ impl NodeVolumes {
 
     /// Removes a volume's storage.
     pub fn delete(&self, driver: &str, handle: &VolumeHandle) -> Result<(), VolumeError> {
+        if driver == DRIVER_CEPHFS {
+            check_handle(&handle.id)?;
+            return self.in_turn(&self.uses_dir(driver, &handle.id), || self.ceph()?.delete(handle));
+        }
         self.root_mark().check(&handle.id)?;
         self.in_turn(&self.uses_dir(driver, &handle.id), || self.driver(driver)?.delete(handle))
     }
@@ -279,26 +344,34 @@ impl NodeVolumes {
 
     /// Measures an attached volume.
     pub fn stats(&self, driver: &str, handle: &VolumeHandle, capacity_bytes: u64) -> Result<VolumeStats, VolumeError> {
+        if driver == DRIVER_CEPHFS {
+            return self.ceph()?.stats(&handle.id, &self.staging(driver, &handle.id));
+        }
         self.driver(driver)?.node_stats(handle, &self.staging(driver, &handle.id), capacity_bytes)
     }
 
-    fn detach(&self, pod: Uid, driver: &str, id: &str) -> Result<(), VolumeError> {
+    /// Returns the address of a client that has ended in order.
+    fn detach(&self, pod: Uid, driver: &str, id: &str) -> Result<Option<String>, VolumeError> {
         let uses = self.uses_dir(driver, id);
         let note = uses.join(pod.to_string());
-        let handle = VolumeHandle::new(id);
         self.in_turn(&uses, || {
+            let mut closed = None;
             if note.exists() {
                 let noted = files::read_json_if_whole::<UseFile>(&note);
                 let noted = noted.map_err(VolumeError::io(id, "striking out the use of"))?;
-                let known = self.driver(driver)?;
+                let is_last = pods_in(&uses).iter().all(|user| *user == pod);
                 // If the record was lost, the pod's link to the volume goes with the pod's directory.
-                if let Some(UseFile { name, .. }) = &noted {
-                    known.node_unpublish(&handle, &layout::volume_link(&layout::pod_dir(&self.data_dir, pod), name))?;
-                }
-                if pods_in(&uses).iter().all(|user| *user == pod) {
-                    known.node_unstage(&handle, &self.staging(driver, id))?;
-                    if let Some(UseFile { fence, .. }) = noted {
-                        known.controller_unpublish(&handle, fence)?;
+                let link = noted.as_ref().map(|noted| self.link_of(pod, &noted.name));
+                let (handle, staging) = (VolumeHandle::new(id), self.staging(driver, id));
+                if driver == DRIVER_CEPHFS {
+                    link.iter().try_for_each(|link| unlink(link)).map_err(VolumeError::io(id, "unpublishing"))?;
+                    closed = if is_last { cephfs::unmount(id, &staging)? } else { None };
+                } else {
+                    let known = self.driver(driver)?;
+                    link.iter().try_for_each(|link| known.node_unpublish(&handle, link))?;
+                    if is_last {
+                        known.node_unstage(&handle, &staging)?;
+                        noted.iter().try_for_each(|noted| known.controller_unpublish(&handle, noted.fence))?;
                     }
                 }
             }
@@ -307,15 +380,21 @@ impl NodeVolumes {
                 files::remove_file(&note)?;
                 if pods_in(&uses).is_empty() { files::remove_tree(&uses) } else { Ok(()) }
             };
-            strike_out().map_err(VolumeError::io(id, "striking out the use of"))
+            strike_out().map(|()| closed).map_err(VolumeError::io(id, "striking out the use of"))
         })
     }
 
     fn driver(&self, name: &str) -> Result<&Arc<dyn VolumeDriver>, VolumeError> {
-        self.drivers.get(name).ok_or_else(|| VolumeError::NoDriver {
-            driver: name.to_owned(),
-            known: self.drivers.keys().map(String::as_str).collect::<Vec<_>>().join(", "),
-        })
+        self.drivers.get(name).ok_or_else(|| self.no_driver(name))
+    }
+
+    fn ceph(&self) -> Result<&CephDriver, VolumeError> {
+        self.ceph.as_deref().ok_or_else(|| self.no_driver(DRIVER_CEPHFS))
+    }
+
+    fn no_driver(&self, name: &str) -> VolumeError {
+        let known = self.drivers.keys().map(String::as_str).chain(self.ceph.as_ref().map(|_| DRIVER_CEPHFS));
+        VolumeError::NoDriver { driver: name.to_owned(), known: known.collect::<Vec<_>>().join(", ") }
     }
 
     /// Runs the calls for a volume one after another.
@@ -354,6 +433,13 @@ impl NodeVolumes {
             })
             .collect()
     }
+}
+
+/// The fence that the storage must have seen. The assignment only knows about earlier attachments, and not about this one.
+fn required_fence(wanted: &Use, uses: &Path) -> Result<u64, VolumeError> {
+    let own = files::read_json_if_whole::<u64>(&uses.join(STORED_FILE));
+    let own = own.map_err(VolumeError::io(&wanted.handle.id, "checking the storage of"))?;
+    Ok(own.filter(|own| *own == wanted.fence).unwrap_or(wanted.stored_fence))
 }
 
 /// Whether a volume has grown. If it cannot grow, its pods still get it with its old size. The error is returned only

@@ -1,4 +1,4 @@
-//! Runs the programs of the machine that create and mount file systems. Their output is only passed on.
+//! Runs the programs of the machine that create and mount file systems.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -10,13 +10,15 @@ const ADMIN_DIRS: [&str; 4] = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bi
 const SAID_CHARS_MAX: usize = 300;
 
 /// The result of a program.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Ended {
     /// `None` if it was killed or could not start.
     pub(super) code: Option<i32>,
     pub(super) stdout: String,
     /// Its error message in one line, or the reason for which it could not start.
     pub(super) said: String,
+    /// The last line of that message.
+    pub(super) last_line: String,
 }
 
 /// The path of a program.
@@ -35,10 +37,13 @@ pub(super) fn run<A: AsRef<OsStr>>(name: &str, arguments: impl IntoIterator<Item
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
             let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
             let said = if stderr.is_empty() { &stdout } else { &stderr };
+            let last_line = said.lines().next_back().unwrap_or_default().chars().take(SAID_CHARS_MAX).collect();
             let said: String = said.split_whitespace().collect::<Vec<_>>().join(" ");
             let said = said.chars().take(SAID_CHARS_MAX).collect();
-            Ended { code: output.status.code(), stdout, said }
+            Ended { code: output.status.code(), stdout, said, last_line }
         }
-        Err(error) => Ended { code: None, stdout: String::new(), said: error.to_string() },
+        Err(error) => {
+            Ended { code: None, stdout: String::new(), said: error.to_string(), last_line: error.to_string() }
+        }
     }
 }

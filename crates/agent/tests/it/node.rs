@@ -236,7 +236,7 @@ fn web() -> AssignedPod {
         fence: Fence(1),
         capacity_bytes: 1 << 24,
         is_growing: false,
-        stored_fence: Fence(0),
+        ..AssignedVolume::default()
     };
     AssignedPod {
         pod: Key::new("default", "web-0"),

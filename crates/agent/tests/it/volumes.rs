@@ -138,6 +138,7 @@ impl Place {
             handle: VolumeHandle::new("pv-1"),
             volume: "pv-1".to_owned(),
             stored_fence: 0,
+            former_clients: Vec::new(),
             fence,
             capacity_bytes: 16 * MIB,
         }

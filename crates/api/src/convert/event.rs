@@ -142,6 +142,10 @@ pub fn sentence(event: &Event) -> String {
         | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
         | Event::AttachmentReleased { .. }
+        | Event::ClientMounted { .. }
+        | Event::ClientFenced { .. }
+        | Event::ClientEnded { .. }
+        | Event::ClientRemoved { .. }
         | Event::ClassApplied { .. }
         | Event::ClassRemoved { .. } => storage_sentence(&name, event),
 
@@ -290,6 +294,14 @@ fn storage_sentence(name: &str, event: &Event) -> String {
         }
         Event::AttachmentReleased { node, cause, .. } => {
             format!("volume {name} was detached from node {node}: {}", cause_sentence(cause))
+        }
+        Event::ClientMounted { node, address, .. } => format!("volume {name} has the client {address} on node {node}"),
+        Event::ClientFenced { address, until, .. } => {
+            format!("volume {name} refuses its client {address} until {until}")
+        }
+        Event::ClientEnded { address, .. } => format!("the client {address} of volume {name} has ended with its boot"),
+        Event::ClientRemoved { address, .. } => {
+            format!("the client {address} of volume {name} needs no record any more")
         }
         Event::ClassApplied { .. } => format!("class {name} was created or changed"),
         Event::ClassRemoved { .. } => format!("class {name} was deleted"),
@@ -455,6 +467,10 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         Event::ClaimBound { .. }
         | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
+        | Event::ClientMounted { .. }
+        | Event::ClientFenced { .. }
+        | Event::ClientEnded { .. }
+        | Event::ClientRemoved { .. }
         | Event::AttachmentReleased { .. } => volume_details(event),
         Event::NodeRegistered { .. }
         | Event::NodeUnreachable { .. }
@@ -522,6 +538,15 @@ fn volume_details(event: &Event) -> Vec<(&'static str, String)> {
         }
         Event::AttachmentReleased { node, fence, cause, .. } => {
             [cause_details(cause), vec![("node", node.to_string()), ("fence", fence.to_string())]].concat()
+        }
+        Event::ClientMounted { node, address, .. } => {
+            vec![("node", node.to_string()), ("address", address.to_string())]
+        }
+        Event::ClientFenced { address, until, .. } => {
+            vec![("address", address.to_string()), ("until", until.to_string())]
+        }
+        Event::ClientEnded { address, .. } | Event::ClientRemoved { address, .. } => {
+            vec![("address", address.to_string())]
         }
         _ => unreachable!("details sends only events of volumes here"),
     }

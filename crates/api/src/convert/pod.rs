@@ -6,10 +6,14 @@ use super::template_out::{claim_volume, spec_to_wire};
 use super::why::exit_to_wire;
 use crate::time::format_ms;
 use crate::v1;
+use domain::id::VolumeName;
 use domain::id::{Key, Uid};
+use domain::object::Volume;
 use domain::object::{ContainerStatus, Hold, LeftBehind, Phase, Pod, Unplaced};
+use domain::storage_client::OldWriter;
 use domain::{ObjectKind, State};
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 /// Shells and agents tell a deadly signal as this plus its number.
 const SIGNAL_BASE: i32 = 128;
@@ -129,7 +133,13 @@ fn hold_message(key: &Key, hold: &Hold) -> String {
 
 fn hold_to_wire(state: &State, key: &Key, hold: &Hold) -> v1::Hold {
     let explanation = domain::explain(state, ObjectKind::Pod, key).unwrap_or_default();
+    let volume = |(name, volume): (&VolumeName, &Arc<Volume>)| {
+        let (driver, OldWriter { is_refused, words }) = (&volume.spec.driver, state.old_writer(volume, &hold.node));
+        let message = format!("driver {driver} of volume {name} {words}");
+        v1::HeldVolume { name: name.to_string(), driver: driver.to_string(), refuses_old_writer: is_refused, message }
+    };
     v1::Hold {
+        volumes: state.pods.get(key).into_iter().flat_map(|pod| state.volumes_of(pod)).map(volume).collect(),
         since_revision: hold.since.0,
         since: format_ms(hold.at_ms),
         node: hold.node.to_string(),

@@ -12,6 +12,7 @@ use crate::quantity::{format_bytes, parse_bytes};
 use crate::time::format_ms;
 use crate::v1;
 use domain::driver::DRIVER_DIR;
+use domain::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP, DRIVER_CEPHFS};
 use domain::id::{ClassName, Key, Name, NodeName, Uid, VolumeName};
 use domain::object::{Attachment, Claim, Class, Volume, VolumePhase};
 use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, Reclaim, VolumeSpec};
@@ -241,6 +242,7 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<(VolumeName, Labe
         reclaim: at.to("persistentVolumeReclaimPolicy").word(&spec.persistent_volume_reclaim_policy, &reclaims)?,
         nodes: Box::default(),
         claim,
+        parameters: Labels::new(),
     };
     Ok((key.name.as_str().into(), labels, annotations, spec))
 }
@@ -327,6 +329,19 @@ pub fn volume_to_wire(state: &State, name: &VolumeName, volume: &Volume) -> v1::
     }
 }
 
+fn check_cephfs_parameters(wire: &v1::StorageClass) -> Result<(), FieldError> {
+    let at = At::root("parameters");
+    for (key, value) in &wire.parameters {
+        let Some(key) = [CEPHFS_FILE_SYSTEM, CEPHFS_GROUP].into_iter().find(|known| known == key) else {
+            return Err(
+                at.refuse(format!("has {key:?}; {DRIVER_CEPHFS} knows {CEPHFS_FILE_SYSTEM} and {CEPHFS_GROUP}"))
+            );
+        };
+        at.to(key).name(value, check_label_value)?;
+    }
+    Ok(())
+}
+
 fn reclaim_to_wire(reclaim: Reclaim) -> String {
     match reclaim {
         Reclaim::Delete => "Delete".to_owned(),
@@ -345,6 +360,9 @@ pub fn class_from_wire(wire: &v1::StorageClass) -> Result<(ClassName, Labels, La
     let reclaims = [("Delete", Reclaim::Delete), ("Retain", Reclaim::Retain)];
     let bindings = [("Immediate", false), ("WaitForFirstConsumer", true)];
     At::root("parameters").within(PARAMETER_BYTES_MAX, wire.parameters.iter())?;
+    if wire.provisioner == DRIVER_CEPHFS {
+        check_cephfs_parameters(wire)?;
+    }
     let parameters = wire.parameters.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into()));
     let spec = ClassSpec {
         provisioner: At::root("provisioner").name(&wire.provisioner, provisioner_rule)?,

@@ -51,6 +51,9 @@ pub struct Agent {
     /// Directory with the volumes, which all nodes share.
     #[arg(long, value_name = "DIR", required_unless_present = "simulated")]
     storage_root: Option<PathBuf>,
+    /// Directory with ceph.conf and ceph.client.holdfast.keyring, for volumes on CephFS. Pods cannot see it.
+    #[arg(long, value_name = "DIR", conflicts_with = "simulated")]
+    ceph: Option<PathBuf>,
     /// Directory that pods in sandboxes cannot see, such as the data directory of a server on the same machine; can be
     /// repeated.
     #[arg(long = "hide", value_name = "DIR", conflicts_with = "simulated")]
@@ -142,6 +145,7 @@ impl Agent {
         config.machine_id.clone_from(&self.machine_id);
         config.images.clone_from(&self.images);
         config.has_stand_in = self.stand_in;
+        config.ceph.clone_from(&self.ceph);
         config.hidden.clone_from(&self.hidden);
         config.runtime = self.runtime.into();
         config.labels = self.labels.iter().map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::manifest::Object;
+use api::v1;
 use clap::{Args, ValueEnum};
 use client::dynamic::{self, ApiResource, Propagation, WriteOptions};
 use client::objects::{self, DeleteOptions};
@@ -102,7 +103,7 @@ pub(crate) async fn run(
     };
     let (mut pending, mut missing) = (Vec::new(), Vec::new());
     for (kind, namespace, name) in &objects {
-        warn_of_assertion(kind, name, args.force);
+        warn_of_assertion(client, kind, (namespace, name), args.force).await;
         // The uid must be read before the deletion: afterwards the name may belong to the pod's successor.
         let wait_for = match args.wait {
             true => Some(PendingDeletion::find(client, kind.clone(), namespace, name.clone()).await?),
@@ -235,19 +236,33 @@ async fn first_not_given(client: &Client, namespace: &str, given: &[Entry<'_>]) 
     Ok(None)
 }
 
-/// Warns that the caller asserts something that the cluster cannot check.
-fn warn_of_assertion(kind: &Kind, name: &str, is_forced: bool) {
-    match kind.as_typed() {
-        Some(Resource::Pod) if is_forced => print::note(format!(
-            "warning: you assert that every process of pod/{name} is dead. If one still runs, two copies may write to \
-             the same volume."
-        )),
-        Some(Resource::Node) => print::note(format!(
-            "warning: you assert that node/{name} is gone for good, and with it every process of its pods. If one still \
-             runs, two copies may write to the same volume."
-        )),
-        _ => {}
-    }
+/// Warns that the caller asserts something that the cluster cannot check, and says what the volumes of held pods do if that is false.
+/// If these cannot be read, the warning is that for volumes which refuse nobody.
+async fn warn_of_assertion(client: &Client, kind: &Kind, (namespace, name): (&str, &str), is_forced: bool) {
+    let (assertion, pods) = match kind.as_typed() {
+        Some(Resource::Pod) if is_forced => {
+            let pod = objects::find(client, Resource::Pod, namespace, name).await.ok().flatten();
+            (format!("every process of pod/{name} is dead"), Vec::from_iter(pod))
+        }
+        Some(Resource::Node) => {
+            let mut pods = objects::list(client, Resource::Pod, "", "").await.map(|(_, pods)| pods).unwrap_or_default();
+            pods.retain(|pod| hold_of(pod).is_some_and(|hold| hold.node == name));
+            (format!("node/{name} is gone for good, and with it every process of its pods"), pods)
+        }
+        _ => return,
+    };
+    let volumes: Vec<_> = pods.iter().filter_map(hold_of).flat_map(|hold| &hold.volumes).collect();
+    let risk = match !volumes.is_empty() && volumes.iter().all(|volume| volume.refuses_old_writer) {
+        true => "its volumes refuse it, but it may go on talking to others",
+        false => "two copies may write to the same volume",
+    };
+    print::note(format!("warning: you assert that {assertion}. If one still runs, {risk}."));
+    volumes.iter().for_each(|volume| print::note(format!("  {}", volume.message)));
+}
+
+fn hold_of(pod: &Object) -> Option<&v1::Hold> {
+    let Object::Pod(pod) = pod else { return None };
+    pod.status.as_ref()?.hold.as_ref()
 }
 
 /// Names the hold and the finalizers that keep an object. If it cannot be read, the deletion has succeeded all the same.

@@ -21,6 +21,8 @@ pub struct Launcher {
     agents: Option<u64>,
     #[arg(long)]
     images: Option<PathBuf>,
+    #[arg(long)]
+    ceph: Option<PathBuf>,
     #[arg(long, value_enum)]
     network: Option<Network>,
     #[arg(long)]
@@ -38,6 +40,7 @@ pub async fn run(args: Launcher) -> Result<(), CliError> {
         servers: args.servers,
         agents: args.agents,
         images: args.images,
+        ceph: args.ceph,
         network: args.network.map(Into::into),
         executable: None,
         server_arguments: args.server_arguments,

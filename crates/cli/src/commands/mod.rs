@@ -12,7 +12,7 @@ pub(crate) mod create;
 pub mod delete;
 pub(crate) mod describe;
 pub(crate) mod diff;
-pub(crate) mod down;
+pub mod down;
 pub(crate) mod drain;
 pub(crate) mod edit;
 pub(crate) mod events;

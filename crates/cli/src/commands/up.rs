@@ -14,7 +14,7 @@ use api::manifest::Object;
 use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
-use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
+use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP};
 use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Running, Status, UpOptions, shell_word};
 
 use crate::commands::agent::Runtime;
@@ -33,6 +33,8 @@ use crate::terminal;
 const CSI_CLASS: &str = "name: csi-fs-sc";
 /// The feature of nodes that can mount disk images as volumes.
 const IMAGES_FEATURE: &str = "volumes-loop";
+/// The feature of nodes that can mount volumes on CephFS.
+const CEPH_FEATURE: &str = "volumes-cephfs";
 /// How long a cluster may take to start.
 pub const READY_MS_MAX: u64 = 60_000;
 /// How long the sets of `up -f` may take to become ready.
@@ -54,6 +56,9 @@ pub struct Up {
     /// Image catalogue [default: built in].
     #[arg(long, value_name = "FILE")]
     images: Option<PathBuf>,
+    /// Directory with the configuration and the key of a Ceph cluster, for volumes on CephFS [default: as at the last start].
+    #[arg(long, value_name = "DIR")]
+    ceph: Option<PathBuf>,
     /// Run a stand-in for every image that is neither loaded nor in the catalogue.
     #[arg(long)]
     stand_in: bool,
@@ -92,6 +97,7 @@ impl Up {
             servers: self.servers,
             agents: self.agents,
             images: self.images.clone(),
+            ceph: self.ceph.clone(),
             network: self.network.map(Into::into),
             executable: None,
             server_arguments: self.server_arguments.clone(),
@@ -111,6 +117,7 @@ impl Up {
             ("--servers", self.servers.is_some()),
             ("--agents", self.agents.is_some()),
             ("--images", self.images.is_some()),
+            ("--ceph", self.ceph.is_some()),
             ("--stand-in", self.stand_in),
             ("--runtime", self.runtime.is_some()),
             ("--network", self.network.is_some()),
@@ -329,24 +336,32 @@ async fn apply_manifests(
     Ok(sets)
 }
 
-/// The built-in classes. The volumes of the class for a CSI driver are file systems of their own if every node can
-/// mount disk images.
+/// The built-in classes. The class for a CSI driver gets the best driver that every node has. A Ceph that was given and has the
+/// wrong settings counts, so that claims wait for it, and get no weaker volumes.
 fn storage_classes(nodes: &[Object]) -> String {
-    let has_images = |node| {
-        features(node).is_some_and(|features| features.get(IMAGES_FEATURE).is_some_and(|said| said.starts_with("on")))
+    let all_say = |feature: &str, is_good: fn(&str) -> bool| {
+        let says = |node| features(node).and_then(|features| features.get(feature)).is_some_and(|said| is_good(said));
+        !nodes.is_empty() && nodes.iter().all(says)
     };
-    if nodes.is_empty() || !nodes.iter().all(has_images) {
-        return STORAGE_CLASSES.to_owned();
-    }
+    let driver = if all_say(CEPH_FEATURE, |said| said != agent::volume::NO_CEPH) {
+        DRIVER_CEPHFS
+    } else if all_say(IMAGES_FEATURE, |said| said.starts_with("on")) {
+        DRIVER_LOOP
+    } else {
+        DRIVER_DIR
+    };
     let (before, after) = STORAGE_CLASSES.split_once(CSI_CLASS).expect("invariant: the built-in classes name it");
-    format!("{before}{CSI_CLASS}{}", after.replacen(DRIVER_DIR, DRIVER_LOOP, 1))
+    format!("{before}{CSI_CLASS}{}", after.replacen(DRIVER_DIR, driver, 1))
 }
 
 /// Describes how pods run. All nodes are on this machine, so one is enough to tell.
 fn describe_runtime(nodes: &[Object]) -> Vec<String> {
     let unknown = BTreeMap::new();
     let describe = |node: &Object| pod_runtime::sentences(node.name(), features(node).unwrap_or(&unknown));
-    nodes.first().map(describe).unwrap_or_default()
+    let ceph = nodes.first().and_then(features).and_then(|features| features.get(CEPH_FEATURE));
+    let trouble = ceph.filter(|said| !["on", agent::volume::NO_CEPH].contains(&said.as_str()));
+    let warning = trouble.map(|said| format!("warning: volumes on CephFS are {said}"));
+    nodes.first().map(describe).unwrap_or_default().into_iter().chain(warning).collect()
 }
 
 /// The features that a node has reported.

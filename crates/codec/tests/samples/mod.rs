@@ -336,6 +336,7 @@ fn volume_spec() -> VolumeSpec {
         claim: Some(Key::new("default", "www-web-2")),
         kept: KeptFields::new(),
         node_affinity: Box::default(),
+        parameters: Labels::new(),
     }
 }
 
@@ -474,8 +475,19 @@ pub(crate) fn events() -> Vec<Event> {
         level_one_events(),
         notes(),
         owners::events(),
+        client_events(),
     ]
     .concat()
+}
+
+fn client_events() -> Vec<Event> {
+    let (volume, address) = (|| "pv-1".into(), || "10.0.0.12:0/3299568951".into());
+    vec![
+        Event::ClientMounted { volume: volume(), node: "n1".into(), address: address() },
+        Event::ClientFenced { volume: volume(), address: address(), until: "2036-12-23".into() },
+        Event::ClientEnded { volume: volume(), address: address() },
+        Event::ClientRemoved { volume: volume(), address: address() },
+    ]
 }
 
 fn set_events() -> Vec<Event> {
@@ -713,7 +725,7 @@ fn pod_report() -> PodReport {
         has_volumes: true,
         is_gone: true,
         grown,
-        is_released: false,
+        ..PodReport::default()
     }
 }
 
@@ -869,6 +881,7 @@ fn assignment() -> Assignment {
         capacity_bytes: 1 << 30,
         is_growing: true,
         stored_fence: Fence(3),
+        ..AssignedVolume::default()
     };
     let assigned = AssignedPod {
         has_api_address: false,
@@ -887,7 +900,12 @@ fn assignment() -> Assignment {
         stop_within_ms: Some(0),
         annotations: labels(&[("note", "pod")]),
     };
-    let removal = VolumeRemoval { volume: "pv-3".into(), driver: "dir.holdfast".into(), handle: "pv-3".into() };
+    let removal = VolumeRemoval {
+        volume: "pv-3".into(),
+        driver: "dir.holdfast".into(),
+        handle: "pv-3".into(),
+        ..VolumeRemoval::default()
+    };
     let config = AssignedConfig { kind: ConfigKind::Secret, config: set(), spec: Arc::new(config_spec()) };
     Assignment {
         revision: Revision(40),

@@ -14,6 +14,7 @@ mod server;
 mod set;
 mod set_size;
 mod storage;
+mod storage_clients;
 mod stored;
 mod workload;
 

@@ -1,6 +1,6 @@
 //! Decides the commands of users and agents about nodes. This includes the start of a hold, and two of its exits.
 
-use super::{Decision, agent_texts, detachments, not_found, pod, removal, removal_of_all};
+use super::{Decision, agent_texts, detachments, not_found, pod, removal, removal_of_all, storage_clients};
 use crate::command::{PodReport, Rejection};
 use crate::event::{Event, Registration, RemovalCause};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
@@ -54,6 +54,10 @@ pub(super) fn remove(state: &State, name: &NodeName) -> Decision {
         return Err(Rejection::NodeIsAlive { node: name.clone(), pod_count: node.pod_count });
     }
     let mut events = remove_all_pods(state, name, &RemovalCause::NodeRemoved);
+    if is_on(Mutant::UnblockedWithoutEvidence) {
+        let info = Labels::from([(crate::driver::KERNEL_BOOT.into(), "none".into())]);
+        events.extend(storage_clients::end_boot(state, name, &info));
+    }
     events.push(Event::NodeRemoved { node: name.clone() });
     Ok(events)
 }
@@ -109,6 +113,7 @@ pub(super) fn register(state: &State, name: &NodeName, registration: &Registrati
     }
     let cause = RemovalCause::NodeRestarted { old: node.boot_id.clone(), new: registration.boot_id.clone() };
     let mut events = remove_all_pods(state, name, &cause);
+    events.extend(storage_clients::end_boot(state, name, &registration.info));
     events.push(registered(state, name, registration, running.to_vec()));
     Ok(events)
 }
@@ -254,6 +259,7 @@ pub(super) fn report(
         });
     }
     let (mut events, mut gone, mut released, mut grown) = (Vec::new(), Vec::new(), Vec::new(), BTreeSet::new());
+    let mut own = Vec::new();
     // If there is more than one report about a pod, the last one is the newest.
     let newest: BTreeMap<Uid, usize> = reports.iter().enumerate().map(|(index, report)| (report.uid, index)).collect();
     for (_, report) in reports.iter().enumerate().filter(|(index, report)| newest[&report.uid] == *index) {
@@ -263,6 +269,8 @@ pub(super) fn report(
             pod.meta.uid == report.uid
                 && pod.binding.as_ref().is_some_and(|b| b.node == *name && b.incarnation == incarnation)
         };
+        let is_bound_here = state.pods.get(&report.pod).is_some_and(|pod| is_own(pod));
+        own.extend((is_bound_here || is_on(Mutant::LateMountRecorded)).then_some(report));
         if let Some(pod) = state.pods.get(&report.pod)
             && (is_own(pod) || is_on(Mutant::SupersededReport))
         {
@@ -275,6 +283,7 @@ pub(super) fn report(
             }
         }
     }
+    events.extend(storage_clients::report(state, name, &own));
     events.extend(removal_of_all(state, &gone, &RemovalCause::Stopped));
     events.extend(release(state, &events, &released));
     // The end of a pod may be reported just after a user has force-deleted it.

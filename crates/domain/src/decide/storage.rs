@@ -5,6 +5,7 @@ use super::{Decision, not_found};
 use crate::address;
 use crate::command::Rejection;
 use crate::draft::{class_of, class_or_default};
+use crate::driver::DriverInfo;
 use crate::event::Event;
 use crate::id::{ClassName, Key, Name, Uid, VolumeName};
 use crate::object::{Claim, Volume, VolumePhase};
@@ -13,6 +14,7 @@ use crate::plan::claim;
 use crate::plan::claim::reclaimed;
 use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, Reclaim, ServiceSpec, VolumeSpec};
 use crate::state::State;
+use crate::storage_client::CLIENTS_SINCE;
 use std::cmp::Ordering;
 
 pub(super) fn apply_claim(
@@ -94,8 +96,10 @@ pub(super) fn apply_volume(
     let (volume, labels, annotations, spec) = (name.clone(), labels.clone(), annotations.clone(), spec.clone());
     let Some(known) = state.volumes.get(name) else {
         refuse_same_storage(state, name, &spec)?;
+        let spec = VolumeSpec { parameters: parameters_for(state, name, &spec)?, ..spec };
         return Ok(vec![Event::VolumeCreated { volume, labels, spec, annotations }]);
     };
+    let spec = VolumeSpec { parameters: known.spec.parameters.clone(), ..spec };
     refuse_volume_change(name, known, &spec, drops_claim)?;
     if drops_claim && known.phase == VolumePhase::Released && known.meta.is_deleting() {
         let rule = "the volume is being deleted".to_owned();
@@ -114,6 +118,7 @@ pub(super) fn apply_volume(
         let grows = growth.map(|from_bytes| Event::VolumeGrowthBegan { volume: volume.clone(), from_bytes });
         let stored = Some(known.stored_fence).filter(|fence| fence.0 != 0);
         let kept = stored.map(|fence| Event::VolumeStorageKept { volume: volume.clone(), fence });
+        let kept = kept.into_iter().chain(super::storage_clients::given_again(name, known));
         let extra =
             super::extra::given_again(ObjectKind::PersistentVolume, &Key::cluster_wide(name.as_str()), &known.meta);
         return Ok([Event::VolumeRemoved { volume }, made].into_iter().chain(kept).chain(grows).chain(extra).collect());
@@ -129,6 +134,27 @@ pub(super) fn apply_volume(
         );
     }
     Ok(events)
+}
+
+/// The parameters of a volume that a person makes. Its class says where a driver with clients finds the storage.
+fn parameters_for(state: &State, name: &VolumeName, spec: &VolumeSpec) -> Result<Labels, Rejection> {
+    if !DriverInfo::of(&spec.driver).has_clients {
+        return Ok(Labels::new());
+    }
+    state.check_level(CLIENTS_SINCE)?;
+    if spec.class.as_str().is_empty() {
+        return Ok(Labels::new());
+    }
+    let class = state.classes.get(&spec.class).filter(|class| class.spec.provisioner == spec.driver);
+    class.map(|class| class.spec.parameters.clone()).ok_or_else(|| Rejection::Invalid {
+        kind: "persistentvolume",
+        name: name.to_string(),
+        field: "spec.storageClassName",
+        rule: format!(
+            "must be empty, or name a class of driver {}: its parameters say where the storage is",
+            spec.driver
+        ),
+    })
 }
 
 /// Refuses a change of the storage behind a volume, and each change under a claim that has the volume, except for the

@@ -10,6 +10,8 @@ use crate::names::in_namespace;
 use crate::object::{Node, Pod, Volume};
 use crate::spec::Template;
 use crate::state::State;
+use crate::storage_client::{FormerClient, StorageClient};
+use mutants::{Mutant, is_on};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -170,6 +172,9 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
                 capacity_bytes: volume.spec.capacity_bytes,
                 is_growing: volume.growth.is_some(),
                 stored_fence: driver::required_fence(volume, attachment),
+                parameters: volume.spec.parameters.clone(),
+                client: volume.client_of(node).map(|client| client.address.clone()).unwrap_or_default(),
+                former_clients: former_clients(volume),
             })
         })
         .collect();
@@ -200,6 +205,15 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
     }
 }
 
+fn former_clients(volume: &Volume) -> Vec<FormerClient> {
+    let told = |client: &StorageClient| FormerClient {
+        address: client.address.clone(),
+        is_fenced: client.is_fenced(),
+        has_ended: client.has_ended,
+    };
+    volume.former_clients().filter(|_| !is_on(Mutant::FormerClientsOmitted)).map(told).collect()
+}
+
 /// No agent needs the options, or the spelling, which is as large as the rest.
 fn without_spelling(template: &Arc<Template>) -> Arc<Template> {
     let plain = Template::default();
@@ -226,8 +240,9 @@ fn removals(state: &State) -> BTreeMap<&NodeName, Vec<VolumeRemoval>> {
             state.nodes.iter().filter(|(_, node)| can(node)).map(|(name, _)| name).collect()
         });
         if let Some(node) = removal_node(able, volume) {
-            let (driver, handle) = (driver.clone(), volume.spec.handle.clone());
-            by_node.entry(node).or_default().push(VolumeRemoval { volume: name.clone(), driver, handle });
+            let (driver, handle, parameters) =
+                (driver.clone(), volume.spec.handle.clone(), volume.spec.parameters.clone());
+            by_node.entry(node).or_default().push(VolumeRemoval { volume: name.clone(), driver, handle, parameters });
         }
     }
     by_node

@@ -9,6 +9,7 @@ use crate::object::{Claim, Pod, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimSpec, Labels, Reclaim, VolumeSpec};
 use crate::state::State;
+use crate::storage_client::CLIENTS_SINCE;
 use mutants::{Mutant, is_on};
 
 /// Takes the next step for a claim, if there is one.
@@ -93,6 +94,10 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
     if !DriverInfo::of(provisioner).provisions(claim.spec.access) || !has_driver(state, provisioner) {
         return Vec::new();
     }
+    let has_clients = DriverInfo::of(provisioner).has_clients;
+    if has_clients && state.event_level < CLIENTS_SINCE {
+        return Vec::new();
+    }
     let volume = volume_name(state, claim.meta.uid);
     let spec = VolumeSpec {
         capacity_bytes: claim.spec.request_bytes,
@@ -105,6 +110,7 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
         claim: Some(key.clone()),
         node_affinity: Box::default(),
         kept: crate::spec::KeptFields::new(),
+        parameters: if has_clients { class.spec.parameters.clone() } else { Labels::new() },
     };
     vec![
         Event::VolumeCreated { volume: volume.clone(), labels: Labels::new(), spec, annotations: Labels::new() },

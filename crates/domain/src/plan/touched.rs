@@ -106,9 +106,17 @@ impl Touched {
                 let finished = state.pods.iter().filter(|(_, pod)| state.is_finished(pod));
                 finished.for_each(|(pod, _)| self.note_bound_pod(state, pod));
             }
+            // The client of the node becomes a former one for all others.
+            Event::AttachmentReleased { volume, .. } if state.volumes.get(volume).is_some_and(|v| !v.clients.is_empty()) => {
+                self.note_users_everywhere(state, volume);
+            }
             Event::AttachmentRequested { volume, node, .. } | Event::AttachmentReleased { volume, node, .. } => {
                 self.note_users(state, volume, node);
             }
+            Event::ClientMounted { volume, .. }
+            | Event::ClientFenced { volume, .. }
+            | Event::ClientEnded { volume, .. }
+            | Event::ClientRemoved { volume, .. } => self.note_users_everywhere(state, volume),
             Event::NodeShutdownBegan { node, .. } | Event::NodeShutdownEnded { node } => drop(self.note_node(node)),
             Event::NodeRegistered { node, .. }
             | Event::NodeRemoved { node }

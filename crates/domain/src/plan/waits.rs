@@ -147,7 +147,12 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         Event::PodUnplaced { .. }
         | Event::AttachmentRequested { .. }
         | Event::VolumeAttached { .. }
-            | Event::VolumeStorageKept { .. }
+        | Event::VolumeStorageKept { .. }
+        // Agents wait for these.
+        | Event::ClientMounted { .. }
+        | Event::ClientFenced { .. }
+        | Event::ClientEnded { .. }
+        | Event::ClientRemoved { .. }
         // The claim of such a volume does not exist any more, so nothing waits for the volume.
         | Event::VolumeReleased { .. }
         | Event::VolumeDeletionRequested { .. }

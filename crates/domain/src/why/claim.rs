@@ -9,6 +9,7 @@ use crate::object_kind::ObjectKind;
 use crate::plan::claim::{Misfit, has_driver, misfit};
 use crate::spec::SetSpec;
 use crate::state::State;
+use crate::storage_client::CLIENTS_SINCE;
 use std::collections::BTreeSet;
 
 pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
@@ -137,6 +138,8 @@ fn not_provisioned_by(state: &State, claim: &Claim, class: &ClassName, record: &
         (Reason::NoVolumeFits, format!("no free volume fits, and storage class {class} makes none"))
     } else if record.spec.waits_for_consumer {
         (Reason::WaitsForConsumer, format!("class {class} waits for a pod that uses it"))
+    } else if let Some(Err(outdated)) = info.has_clients.then(|| state.check_level(CLIENTS_SINCE)) {
+        (Reason::DriverNotFound, format!("class {class} needs volume driver {driver}: {outdated}"))
     } else if !has_driver(state, driver) {
         let refusal = state.nodes.values().find_map(|node| node.info.get(&driver::feature(driver.as_str())));
         let said = refusal.map(|said| format!(" ({said})")).unwrap_or_default();

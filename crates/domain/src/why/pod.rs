@@ -2,12 +2,14 @@
 
 use super::{Exit, Explanation, Reason, claim, listed, roll_call, seconds, volume, workload};
 use crate::draft::display_name;
-use crate::driver::{DriverInfo, REASON_NOT_CLEANED};
+use crate::driver::REASON_NOT_CLEANED;
 use crate::id::{Key, NodeName};
 use crate::object::{CRASHING, ContainerStatus, Hold, Pod, PodEnd};
 use crate::object_kind::ObjectKind;
 use crate::plan::stateful_set::is_over;
 use crate::state::State;
+use crate::storage_client::OldWriter;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
@@ -99,7 +101,7 @@ fn explain_unplaced(state: &State, key: &Key, pod: &Pod) -> Explanation {
     // A claim that gets no volume is the cause, and its own explanation names the missing class, driver or volume.
     let (mut evidence, mut blocking, mut exits) = (Vec::new(), None, Vec::new());
     for key in pod.claims.iter().map(|pod_claim| &pod_claim.claim) {
-        let is_unbound = state.claims.get(key).is_some_and(|claim| claim.volume.is_none());
+        let is_unbound = state.claims.get(key).is_some_and(|claim| claim.volume.is_none() || claim.is_lost);
         if let Some(why) = claim::explain(state, key).filter(|why| is_unbound && why.reason != Reason::WaitsForConsumer)
         {
             evidence.push(why.sentence);
@@ -205,7 +207,7 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
                 "volume {volume} is attached to {node} under fence {}; driver {} {}",
                 attachment.fence,
                 record.spec.driver,
-                DriverInfo::of(&record.spec.driver).stale_writer
+                state.old_writer(record, node).words
             ));
         }
     }
@@ -249,13 +251,11 @@ pub(super) fn with_former_copies(state: &State, key: &Key, mut found: Explanatio
         ));
         found.exits.extend([Exit::EndFormerCopies(node.clone()), Exit::RestartNode(node.clone())]);
     }
-    if let Some(pod) = state.pods.get(key)
-        && state.former_copies(key).next().is_some()
-    {
-        for (volume, record) in state.volumes_of(pod) {
-            let driver = &record.spec.driver;
-            let word = DriverInfo::of(driver).stale_writer;
-            found.evidence.push(format!("both copies may write to volume {volume}; driver {driver} {word}"));
+    let nodes: BTreeSet<&NodeName> = state.former_copies(key).map(|(_, left)| &left.node).collect();
+    for (volume, record) in state.pods.get(key).into_iter().flat_map(|pod| state.volumes_of(pod)) {
+        for OldWriter { is_refused, words } in nodes.iter().map(|node| state.old_writer(record, node)) {
+            let writers = if is_refused { "only one copy can" } else { "both copies may" };
+            found.evidence.push(format!("{writers} write to volume {volume}; driver {} {words}", record.spec.driver));
         }
     }
     found

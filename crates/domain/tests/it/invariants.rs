@@ -678,8 +678,7 @@ impl World {
                     status,
                     has_volumes: true,
                     is_gone,
-                    grown: Vec::new(),
-                    is_released: false,
+                    ..Default::default()
                 }
             });
             let reports = reports.collect();

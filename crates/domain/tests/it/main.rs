@@ -31,6 +31,7 @@ mod rollout;
 mod set;
 mod shutdown;
 mod storage;
+mod storage_clients;
 mod stored_fence;
 mod story;
 mod stuck;

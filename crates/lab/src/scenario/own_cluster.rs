@@ -47,7 +47,9 @@ impl OwnOptions {
                 words.extend(match value {
                     Value::Null | Value::Bool(false) => None,
                     Value::Bool(true) => Some(format!("--{name}")),
-                    Value::String(file) if name == "images" => Some(format!("--{name}={}", dir.join(file).display())),
+                    Value::String(file) if name == "images" || name == "ceph" => {
+                        Some(format!("--{name}={}", dir.join(file).display()))
+                    }
                     Value::String(text) => Some(format!("--{name}={text}")),
                     other => Some(format!("--{name}={other}")),
                 });
@@ -93,8 +95,8 @@ impl OwnCluster {
 
     pub(super) async fn remove(self) {
         let outcome = match self.dir.join(api::cluster_file::NAME).exists() {
-            true => local_cluster::down(&self.dir, true).await.map(drop),
-            false => std::fs::remove_dir_all(&self.dir).map_err(Into::into),
+            true => cli::commands::down::purge(&self.dir).await.map(drop),
+            false => std::fs::remove_dir_all(&self.dir).map_err(|error| CliError::refused(error.to_string())),
         };
         if let Err(error) = outcome {
             print::note(format!("warning: the cluster in {} could not be removed: {error:#}", self.dir.display()));

@@ -66,7 +66,7 @@ impl Launcher {
         match UsedVolume::of_node(&self.parts.layout.process_dir(node)).iter().find(|volume| !volume.is_image()) {
             None => Ok(()),
             Some(UsedVolume { handle, driver, .. }) => Err(Refused::new(format!(
-                "volume {handle} of {node} would keep its unsynced data, because its driver is {driver}"
+                "volume {handle} of {node} would keep its unsynced data, or some of it, because its driver is {driver}"
             ))
             .hint("give its claim `storageClassName: loop`; holdfast get pv shows the claim")),
         }

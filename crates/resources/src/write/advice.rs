@@ -3,7 +3,6 @@
 use super::Deletion;
 use crate::json::elements;
 use crate::pod::hold_message;
-use domain::driver::DriverInfo;
 use domain::extra::Propagation;
 use domain::id::{Key, NodeName};
 use domain::object::Pod;
@@ -123,8 +122,9 @@ fn forced(state: &State, key: &Key, pod: &Pod) -> Option<String> {
 /// Whether the volumes of a pod keep it out once it is given up.
 fn storage(state: &State, pod: &Pod) -> String {
     let sentence = |(name, volume): (_, &Arc<domain::object::Volume>)| {
-        format!("driver {} of volume {name} {}", volume.spec.driver, DriverInfo::of(&volume.spec.driver).stale_writer)
+        let node = &pod.binding.as_ref()?.node;
+        Some(format!("driver {} of volume {name} {}", volume.spec.driver, state.old_writer(volume, node).words))
     };
-    let volumes: Vec<String> = state.volumes_of(pod).take(PODS_MAX).map(sentence).collect();
+    let volumes: Vec<String> = state.volumes_of(pod).take(PODS_MAX).filter_map(sentence).collect();
     if volumes.is_empty() { "it has no volume that it could write to".to_owned() } else { volumes.join("; ") }
 }

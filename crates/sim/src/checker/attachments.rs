@@ -143,7 +143,10 @@ impl Attachments {
     /// Checks that the storage refuses a superseded holder, even if no message could reach that holder.
     fn judge_storage(&mut self, scene: &Scene, node: &NodeName, name: &VolumeName, fence: Fence) -> Result<(), String> {
         let volume = scene.log.state().volumes.get(name);
-        if volume.is_none_or(|volume| volume.spec.access.is_shared()) {
+        // Storage with clients lets a late node mount, and `client-fence` judges what it writes.
+        if volume.is_none_or(|volume| {
+            volume.spec.access.is_shared() || domain::driver::DriverInfo::of(&volume.spec.driver).has_clients
+        }) {
             return Ok(());
         }
         let seen = self.seen.entry(name.clone()).or_default();

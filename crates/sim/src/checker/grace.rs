@@ -15,6 +15,8 @@ const CLOCK_PERCENT: u64 = 75;
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Grace {
+    /// The pods that have lost a mount. Their containers are killed.
+    unmounted: BTreeSet<Uid>,
     judged_count: u64,
     /// When each process that is being stopped may be killed.
     kills: BTreeMap<(NodeName, Uid, Name), u64>,
@@ -40,6 +42,10 @@ impl Checker for Grace {
                 let known = self.kills.entry((node.clone(), *uid, container.clone())).or_insert(kill_at_ms);
                 *known = kill_at_ms.min(*known);
                 self.judge_stop(scene, fact.at_ms, (node, *uid), *grace_ms)
+            }
+            What::MountDied { uid, .. } => {
+                self.unmounted.insert(*uid);
+                Ok(())
             }
             What::ShutDown { node, grace_ms } => {
                 let until_ms = fact.at_ms + grace_ms * CLOCK_PERCENT / 100;
@@ -129,7 +135,7 @@ impl Grace {
         let promised_ms = pod.deletion.as_ref().map_or(pod.template.grace_ms, |deletion| deletion.grace_ms);
         let left_ms = self.leaving.get(node).map_or(u64::MAX, |until_ms| until_ms.saturating_sub(at_ms));
         let promised_ms = promised_ms.min(left_ms);
-        if grace_ms < promised_ms {
+        if grace_ms < promised_ms && !self.unmounted.contains(&uid) {
             return Err(format!("pod {key} is stopped within {grace_ms} ms, and {promised_ms} ms were promised"));
         }
         Ok(())

@@ -7,6 +7,7 @@ mod acknowledged_is_durable;
 mod at_rest;
 mod attachments;
 mod claims;
+mod client_fence;
 mod collection;
 mod cordon;
 pub(crate) mod counter;
@@ -54,6 +55,7 @@ pub use acknowledged_is_durable::AcknowledgedIsDurable;
 pub use at_rest::{Explained, Liveness, NothingLeaks};
 pub use attachments::Attachments;
 pub use claims::{Claims, ClaimsFit, SurplusClaims};
+pub use client_fence::ClientFence;
 pub use collection::Collection;
 pub use cordon::Cordon;
 pub use counter::NoLostUpdate;
@@ -116,6 +118,7 @@ pub fn all() -> Vec<Box<dyn Checker>> {
         Box::<Daemons>::default(),
         Box::<ReplacementNeedsEvidence>::default(),
         Box::<PartitionAloneChangesNothing>::default(),
+        Box::<ClientFence>::default(),
         Box::<SingleWriter>::default(),
         Box::<DataContinuity>::default(),
         Box::<OrderedCreate>::default(),

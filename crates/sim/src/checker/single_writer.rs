@@ -1,8 +1,8 @@
 //! `single-writer`: a ReadWriteOncePod volume is mounted by one pod, a ReadWriteOnce volume on one node, and no process
 //! writes under a superseded fence.
 //!
-//! The one exception is a pod that a person has declared dead. It may still run and write, unless the driver of the
-//! volume promises to refuse its writes.
+//! The one exception is a pod that a person has declared dead. It may still run and write; `client-fence` judges
+//! storage that refuses its writes.
 
 use super::Checker;
 use crate::history::{Fact, What};
@@ -11,9 +11,6 @@ use domain::id::{Fence, NodeName, Uid, VolumeName};
 use domain::object::Volume;
 use domain::spec::AccessModes;
 use std::collections::BTreeMap;
-
-/// A driver that checks the fence of every write. It exists only in the simulator.
-pub(super) const DRIVER_FENCED: &str = "fenced.holdfast.dev";
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -85,9 +82,7 @@ impl SingleWriter {
             return Ok(());
         }
         let (newer, holder) = *highest;
-        let driver = scene.log.state().volumes.get(volume).map(|record| record.spec.driver.as_str());
-        let is_refusing = driver == Some(DRIVER_FENCED);
-        if scene.asserted.contains(&uid) && !is_refusing {
+        if scene.asserted.contains(&uid) {
             return Ok(());
         }
         Err(format!(
@@ -144,29 +139,6 @@ mod tests {
         writes(&mut story, "n2", new, 1);
         writes(&mut story, "n1", old, 2);
         story.holds();
-    }
-
-    #[test]
-    fn a_driver_that_promises_to_refuse_it_must() {
-        let mut story = Story::judged_by(SingleWriter::default());
-        story.has_nodes(&["n1", "n2"]);
-        let spec = domain::spec::ClassSpec {
-            provisioner: DRIVER_FENCED.into(),
-            is_default: true,
-            ..domain::spec::ClassSpec::default()
-        };
-        let (labels, annotations) = (domain::spec::Labels::new(), domain::spec::Labels::new());
-        story.submits("user", domain::Command::ApplyClass { class: "standard".into(), spec, labels, annotations });
-        story.applies("web", crate::checker::story::spec(1, domain::spec::PodManagement::Parallel));
-        story.runs("web-0");
-        let (old, home) = (story.uid("web-0"), story.node("web-0"));
-        story.is_force_deleted("web-0");
-        story.runs("web-0");
-        let (node, new) = (story.node("web-0"), story.uid("web-0"));
-        writes(&mut story, &home, old, 1);
-        writes(&mut story, &node, new, 2);
-        writes(&mut story, &home, old, 3);
-        story.is_broken("after uid");
     }
 
     #[test]

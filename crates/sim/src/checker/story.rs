@@ -165,7 +165,7 @@ impl Story {
             machine_id: format!("machine-{node}").into(),
             capacity: Resources { cpu_milli: 4_000, memory_bytes: 1 << 33 },
             pods_max: 110,
-            info: Labels::from([(domain::driver::feature(super::single_writer::DRIVER_FENCED), "on".into())]),
+            info: Labels::from([(domain::driver::feature(domain::driver::DRIVER_CEPHFS), "on".into())]),
             ..Registration::default()
         };
         let live = &self.judge.scene().live;

@@ -9,7 +9,7 @@ use crate::scenario::Process;
 use agent_core::{AgentCore, Config, HookKind, Input, LeaderSearch, Ledger, Output, ProbeKind};
 use agent_ledger::LedgerJournal;
 use domain::agent::{AssignedPod, AssignedVolume, HEARTBEAT_MS, ToAgent, VolumeRemoval};
-use domain::id::{Name, Revision, Uid};
+use domain::id::{Name, Revision, Uid, VolumeName};
 use journal::testing::MemDisk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -34,6 +34,8 @@ pub(super) enum AgentEvent {
     KillDue {
         pid: u32,
     },
+    /// The mounts of the pods are checked.
+    CheckMounts,
     /// A volume's storage is to be gone now.
     Remove(VolumeRemoval),
     Probe {
@@ -95,6 +97,8 @@ pub(super) struct Task {
     pub(super) current: Option<PodAction>,
     /// Whether the pod was cleaned. Later actions for it are ignored.
     pub(super) is_over: bool,
+    /// The clients of the mounts that the core believes to be alive.
+    pub(super) mounts: BTreeMap<VolumeName, Name>,
 }
 
 /// An action for the task of a pod.
@@ -107,6 +111,7 @@ pub(super) enum PodAction {
     Probe { container: Name, attempt: u32, kind: ProbeKind },
     Hook { container: Name, attempt: u32, kind: HookKind },
     Release,
+    Kill,
     Clean,
 }
 
@@ -114,7 +119,21 @@ impl Agent {
     pub(super) fn recover(machine: &Machine, ledger_file: LedgerJournal<MemDisk>, now_ms: u64) -> Self {
         let config = Config { node: machine.node(), registration: machine.registration(), heartbeat_ms: HEARTBEAT_MS };
         let live = machine.live(now_ms);
-        let tasks = live.iter().map(|pod| (pod.uid, Task::default())).collect();
+        let task = |uid: Uid| {
+            let volumes = ledger_file
+                .saved()
+                .pods
+                .get(&uid)
+                .filter(|pod| !pod.is_finished)
+                .into_iter()
+                .flat_map(|pod| &pod.volumes);
+            let named = volumes.filter(|volume| volume.client != Name::default());
+            Task {
+                mounts: named.map(|volume| (volume.volume.clone(), volume.client.clone())).collect(),
+                ..Task::default()
+            }
+        };
+        let tasks = live.iter().map(|pod| (pod.uid, task(pod.uid))).collect();
         Self {
             core: AgentCore::recover(config, Ledger::clone(ledger_file.saved()), live),
             started_at_ms: now_ms,
@@ -168,6 +187,7 @@ impl World<'_> {
 
     pub(super) fn begin_agent(&mut self, node: u64, life: u64) {
         self.after(0, Event::Agent(node, life, AgentEvent::Connect { attempt: 0 }));
+        self.plan_mount_check(node, life);
         self.run_agent(node);
     }
 
@@ -185,6 +205,7 @@ impl World<'_> {
             AgentEvent::Input(input) => self.give_agent(node, input),
             AgentEvent::ActionDone { uid } => self.finish_action(node, uid),
             AgentEvent::KillDue { pid } => self.kill_if_due(node, pid),
+            AgentEvent::CheckMounts => self.check_mounts(node, life),
             AgentEvent::Remove(removal) => self.remove_volume(node, removal),
             AgentEvent::Probe { uid, container, attempt, kind } => self.probe(node, uid, container, attempt, kind),
             AgentEvent::Connect { attempt } | AgentEvent::ConnectFailed { attempt } if self.is_over(node, attempt) => {}
@@ -294,7 +315,8 @@ impl World<'_> {
             Output::RunHook { uid, container, attempt, kind, .. } => {
                 self.hand(node, uid, PodAction::Hook { container, attempt, kind });
             }
-            Output::KillPod { uid } | Output::CleanPod { uid } => self.hand(node, uid, PodAction::Clean),
+            Output::KillPod { uid } => self.hand(node, uid, PodAction::Kill),
+            Output::CleanPod { uid } => self.hand(node, uid, PodAction::Clean),
             Output::ReleasePod { uid } => self.hand(node, uid, PodAction::Release),
             Output::RemoveVolume(removal) => self.begin_removal(node, removal),
             Output::End => self.power_off_in_order(node),

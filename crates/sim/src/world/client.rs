@@ -152,7 +152,10 @@ impl World<'_> {
         let Some(client) = self.clients.get_mut(&number) else { return };
         while let Some(operation) = client.waiting.pop_front() {
             let count = client.operation_count + 1;
-            let Some(question) = workload::question(&operation, &state, &truth, number, count) else { continue };
+            let Some(mut question) = workload::question(&operation, &state, &truth, number, count) else { continue };
+            if self.setup.has_blocklist {
+                workload::use_blocklist(&mut question);
+            }
             client.operation_count = count;
             client.active = Some(Active { operation: count, question: question.clone(), call: 0, until_ms });
             self.tally("operation");

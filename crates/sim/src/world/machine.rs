@@ -3,11 +3,13 @@
 
 use super::agent::Agent;
 use super::clock::Clock;
+use super::mounts::Mount;
 use super::{Event, World};
 use crate::history::What;
 use crate::scenario::{Namesake, NamesakeKind, Process};
 use agent_core::{Exit, LiveContainer, LiveContainerState, LivePod, Milestones};
 use agent_ledger::{LedgerError, LedgerJournal};
+use domain::driver::{self, DRIVER_CEPHFS, KERNEL_BOOT};
 use domain::event::Registration;
 use domain::id::{BootId, Name, NodeName, Uid, VolumeName};
 use domain::spec::Resources;
@@ -49,6 +51,9 @@ pub(super) struct Machine {
     pub(super) off_ms: Option<u64>,
     /// The pods' directories.
     pub(super) pods: BTreeMap<Uid, PodDir>,
+    /// The live mounts of storage that knows its clients.
+    pub(super) mounts: BTreeMap<VolumeName, Mount>,
+    has_blocklist: bool,
     /// The running processes.
     pub(super) processes: BTreeMap<u32, Running>,
     last_pid: u32,
@@ -58,6 +63,8 @@ pub(super) struct Machine {
 #[derive(Clone, Debug, Default)]
 pub(super) struct PodDir {
     pub(super) attempts: BTreeMap<Name, Attempt>,
+    /// The client whose mount the pod was given, for each volume that has one.
+    pub(super) links: BTreeMap<VolumeName, Name>,
 }
 
 /// An attempt, as a former agent may find it.
@@ -81,6 +88,8 @@ pub(super) struct Running {
     pub(super) attempt: u32,
     /// The volumes that it can write to: the name, the driver's handle, and the directory that it has open.
     pub(super) volumes: Vec<(VolumeName, Name, u64)>,
+    /// The clients that it writes through.
+    pub(super) clients: BTreeMap<VolumeName, Name>,
     pub(super) ready_at_ms: u64,
     pub(super) never_ready: bool,
     pub(super) is_stubborn: bool,
@@ -117,7 +126,10 @@ impl Machine {
     }
 
     pub(super) fn registration(&self) -> Registration {
+        let info =
+            [(driver::feature(DRIVER_CEPHFS), "on".into()), (KERNEL_BOOT.into(), self.boot_id().as_str().into())];
         Registration {
+            info: info.into_iter().filter(|_| self.has_blocklist).collect(),
             boot_id: self.boot_id(),
             machine_id: format!("machine-of-{}", self.node()).into(),
             directory_id: self.directory_id(),
@@ -190,6 +202,8 @@ impl World<'_> {
             slow_sync_ms: None,
             off_ms: None,
             pods: BTreeMap::new(),
+            mounts: BTreeMap::new(),
+            has_blocklist: self.setup.has_blocklist,
             processes: BTreeMap::new(),
             last_pid: 1_000,
         };
@@ -218,6 +232,7 @@ impl World<'_> {
         machine.life += 1;
         machine.agent = None;
         machine.disk.crash(seed);
+        machine.mounts.clear();
         for (_, process) in std::mem::take(&mut machine.processes) {
             machine.note_end(&process, KILLED_CODE);
         }

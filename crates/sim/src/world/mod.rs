@@ -16,6 +16,7 @@ mod job_changes;
 mod late_changes;
 mod links;
 mod machine;
+mod mounts;
 mod object_changes;
 mod object_specs;
 mod options;
@@ -82,6 +83,8 @@ enum Event {
     Agent(u64, u64, AgentEvent),
     /// To a process of a pod, on a machine in one of its boots.
     Pod(u64, u64, u32, PodEvent),
+    /// Data leaves the cache of a mount.
+    Cache(mounts::Cached),
     /// On a connection between an agent and a server.
     Connection(u64, ConnectionEvent),
     Client(u64, ClientEvent),
@@ -131,6 +134,7 @@ pub struct World<'w> {
     connections: BTreeMap<u64, Connection>,
     last_number: u64,
     storage: Storage,
+    storage_clients: mounts::Clients,
     backups: backups::Backups,
     tokens: tokens::Tokens,
     clients: BTreeMap<u64, Client>,
@@ -190,6 +194,7 @@ impl<'w> World<'w> {
             connections: BTreeMap::new(),
             last_number: 0,
             storage: Storage::default(),
+            storage_clients: mounts::Clients::default(),
             backups: backups::Backups::default(),
             tokens: tokens::Tokens::default(),
             clients: BTreeMap::new(),
@@ -263,6 +268,7 @@ impl<'w> World<'w> {
             Event::Look => self.look(),
             Event::Server(number, life, event) => self.on_server(number, life, event),
             Event::Agent(node, life, event) => self.on_agent(node, life, event),
+            Event::Cache(cached) => self.on_cached(cached),
             Event::Pod(node, boot, pid, event) => self.on_pod(node, boot, pid, event),
             Event::Connection(number, event) => self.on_connection(number, event),
             Event::Client(number, event) => self.on_client(number, event),
@@ -327,6 +333,7 @@ fn concerned(event: &Event, connections: &BTreeMap<u64, Connection>) -> Option<P
         | Event::Calm
         | Event::Look
         | Event::Pod(..)
+        | Event::Cache(_)
         | Event::Client(..)
         | Event::Watcher(..)
         | Event::Supervise(_)

@@ -4,6 +4,7 @@
 
 use super::agent::{AgentEvent, PodAction, Task};
 use super::machine::{Attempt, KILLED_CODE, PodDir, Running};
+use super::mounts::has_clients;
 use super::{Event, World};
 use crate::history::What;
 use agent_core::{Failure, Input, Milestones, ProbeKind, ProbeResult};
@@ -47,7 +48,7 @@ impl World<'_> {
         self.go_on_with(node, uid);
     }
 
-    fn task(&mut self, node: u64, uid: Uid) -> Option<&mut Task> {
+    pub(super) fn task(&mut self, node: u64, uid: Uid) -> Option<&mut Task> {
         self.agent(node)?.tasks.get_mut(&uid)
     }
 
@@ -60,7 +61,7 @@ impl World<'_> {
             let duration = match &action {
                 PodAction::Attach { .. } | PodAction::Place { .. } | PodAction::Hook { .. } => ATTACH_MS,
                 PodAction::Start { .. } => START_MS,
-                PodAction::Release | PodAction::Clean => CLEAN_MS,
+                PodAction::Release | PodAction::Kill | PodAction::Clean => CLEAN_MS,
                 PodAction::Stop { container, grace_ms } => {
                     self.stop(node, uid, container, *grace_ms);
                     continue;
@@ -86,7 +87,8 @@ impl World<'_> {
                 self.give_agent(node, Input::AttachDone { uid, volume: volume.volume, result });
             }
             PodAction::Start { pod, container, attempt } => {
-                let begun = self.begin_process(node, &pod, &container, attempt);
+                let begun =
+                    self.prepare_mounts(node, &pod).and_then(|()| self.begin_process(node, &pod, &container, attempt));
                 let failed = |failure| Input::StartFailed { uid, container, failure };
                 self.give_agent(node, begun.unwrap_or_else(failed));
             }
@@ -95,7 +97,8 @@ impl World<'_> {
                 self.give_agent(node, Input::HookDone { uid, container, attempt, kind, result: Ok(()) });
             }
             PodAction::Release => self.release(node, uid),
-            PodAction::Clean => self.clean(node, uid),
+            PodAction::Kill => self.clean(node, uid, true),
+            PodAction::Clean => self.clean(node, uid, false),
             PodAction::Stop { .. } | PodAction::Probe { .. } => {}
         }
         self.go_on_with(node, uid);
@@ -112,7 +115,9 @@ impl World<'_> {
             let message = "the storage does not answer".to_owned();
             return Err(Failure { reason: Name::new("VolumeFailed"), message });
         }
-        if let Err(message) = self.storage.attach(&volume.handle, volume.fence) {
+        if has_clients(volume) {
+            self.mount(node, pod.uid, volume)?;
+        } else if let Err(message) = self.storage.attach(&volume.handle, volume.fence) {
             self.tally("stale fence refused");
             return Err(Failure { reason: Name::new("StaleFence"), message });
         }
@@ -156,7 +161,9 @@ impl World<'_> {
             volumes.push((volume.volume.clone(), volume.handle.clone(), generation));
             found.push((volume.volume.clone(), lines));
         }
-        let process = self.draw_process(pod, container, attempt, volumes);
+        let clients = self.machines.get(&node).and_then(|machine| machine.pods.get(&uid)).map(|dir| dir.links.clone());
+        let process =
+            Running { clients: clients.unwrap_or_default(), ..self.draw_process(pod, container, attempt, volumes) };
         let Some(pid) = self.put_process(node, process) else { return failed("the machine is down") };
         let Some(machine) = self.machines.get(&node) else { return failed("the machine is down") };
         let (name, boot) = (machine.name.clone(), machine.boot);
@@ -194,6 +201,7 @@ impl World<'_> {
             container: container.clone(),
             attempt,
             volumes,
+            clients: std::collections::BTreeMap::new(),
             ready_at_ms: self.now_ms + ready_ms,
             never_ready,
             is_stubborn,
@@ -245,8 +253,11 @@ impl World<'_> {
         match event {
             PodEvent::Write => {
                 let (name, uid, volumes) = (machine.name.clone(), process.uid, process.volumes.clone());
+                let clients = process.clients.clone();
                 for (volume, handle, generation) in volumes {
-                    if let Some(line) = self.storage.write(&handle, generation) {
+                    if clients.get(&volume).is_none_or(|client| self.write_through(node, &volume, client))
+                        && let Some(line) = self.storage.write(&handle, generation)
+                    {
                         self.tell(What::Wrote { node: name.clone(), uid, volume, line });
                     }
                 }
@@ -317,6 +328,7 @@ impl World<'_> {
     /// Only the directory of the pod is left on the node.
     fn release(&mut self, node: u64, uid: Uid) {
         self.kill_pod(node, uid);
+        self.unmount(node, uid, false);
         let Some(machine) = self.machines.get(&node) else { return };
         let (name, life) = (machine.name.clone(), machine.life);
         self.tell(What::Cleaned { node: name, uid });
@@ -324,8 +336,9 @@ impl World<'_> {
     }
 
     /// Nothing of the pod is left on the node.
-    fn clean(&mut self, node: u64, uid: Uid) {
+    fn clean(&mut self, node: u64, uid: Uid, is_leftover: bool) {
         self.kill_pod(node, uid);
+        self.unmount(node, uid, is_leftover);
         let Some(machine) = self.machines.get_mut(&node) else { return };
         machine.pods.remove(&uid);
         let (name, life) = (machine.name.clone(), machine.life);

@@ -24,17 +24,26 @@ struct Volume {
 impl Storage {
     /// Makes the volume usable under a fence, and makes it the first time.
     pub(crate) fn attach(&mut self, handle: &Name, fence: Fence) -> Result<(), String> {
-        let made = &mut self.made;
-        let volume = self.volumes.entry(handle.clone()).or_insert_with(|| {
-            *made += 1;
-            Volume { generation: *made, fence: Fence(0), lines: 0 }
-        });
+        let volume = self.find_or_make(handle);
         if fence < volume.fence && !is_on(Mutant::StaleFenceAccepted) {
             let highest = volume.fence;
             return Err(format!("volume {handle} has been attached under fence {highest}; fence {fence} is stale"));
         }
         volume.fence = fence.max(volume.fence);
         Ok(())
+    }
+
+    /// Makes a volume that has no fence, unless it is there.
+    pub(crate) fn make(&mut self, handle: &Name) {
+        self.find_or_make(handle);
+    }
+
+    fn find_or_make(&mut self, handle: &Name) -> &mut Volume {
+        let made = &mut self.made;
+        self.volumes.entry(handle.clone()).or_insert_with(|| {
+            *made += 1;
+            Volume { generation: *made, fence: Fence(0), lines: 0 }
+        })
     }
 
     /// The directory of a volume that a process opens, and how many lines are in it.

@@ -61,6 +61,15 @@ pub(super) fn question(
     Some(Question::Change(Arc::new(Request { actor: "user".into(), caller: "".into(), id, expected, command })))
 }
 
+/// Lets a class make its volumes on storage that can block its clients.
+pub(super) fn use_blocklist(question: &mut Question) {
+    if let Question::Change(request) = question
+        && let Command::ApplyClass { spec, .. } = &mut Arc::make_mut(request).command
+    {
+        spec.provisioner = domain::driver::DRIVER_CEPHFS.into();
+    }
+}
+
 fn counter(client: u64, count: u64) -> Command {
     let data = BTreeMap::from([("count".into(), count.to_string().into_bytes().into())]);
     Command::ApplyConfig {

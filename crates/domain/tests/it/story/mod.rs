@@ -165,8 +165,8 @@ impl Story {
                     status,
                     has_volumes: true,
                     is_gone,
-                    grown: Vec::new(),
                     is_released: pod.is_finished,
+                    ..PodReport::default()
                 }
             });
             let command = Command::Report {

@@ -1,6 +1,8 @@
 //! `down`: stops the local cluster, and removes its data if that is asked for.
 
-use std::path::PathBuf;
+mod subvolumes;
+
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::ClusterAddress;
@@ -26,7 +28,7 @@ pub(crate) async fn run(args: &Down, address: &ClusterAddress) -> Result<(), Cli
     let data_dir = data_dir(args.data_dir.as_ref(), address)?;
     // Stopping the cluster reports a description that cannot be read.
     let file = Layout::open(data_dir).ok().and_then(|layout| ClusterFile::read(&layout).ok().flatten());
-    let stopped = local_cluster::down(data_dir, args.purge).await?;
+    let stopped = if args.purge { purge(data_dir).await? } else { local_cluster::down(data_dir, false).await? };
     if args.purge
         && let Some(file) = file
         && let Err(error) = tokio::task::block_in_place(|| unmerge(&file.cluster_id))
@@ -41,4 +43,14 @@ pub(crate) async fn run(args: &Down, address: &ClusterAddress) -> Result<(), Cli
     let data = if args.purge { "its data is removed" } else { "its data is kept" };
     print::line(format!("{what}; {data}"));
     Ok(())
+}
+
+/// Stops a local cluster, and removes its data, also that in Ceph.
+pub async fn purge(data_dir: &Path) -> Result<Stopped, CliError> {
+    let file = Layout::open(data_dir).ok().and_then(|layout| ClusterFile::read(&layout).ok().flatten());
+    let Some(ceph) = file.and_then(|file| file.ceph) else { return Ok(local_cluster::down(data_dir, true).await?) };
+    let stopped = local_cluster::down(data_dir, false).await?;
+    tokio::task::block_in_place(|| subvolumes::remove(data_dir, &ceph))?;
+    local_cluster::down(data_dir, true).await?;
+    Ok(stopped)
 }

@@ -1,0 +1,256 @@
+//! Asks a Ceph cluster, through its program `ceph`. Every call has a time limit, and may be repeated.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use agent_core::{BLOCK_MS_MIN, is_lasting_block};
+use domain::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP};
+use domain::storage_client::{Blocked, FormerClient};
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use thiserror::Error;
+
+use crate::volume::{VolumeHandle, programs};
+
+/// The files in the directory of `--ceph`, with the names that they have in `/etc/ceph`.
+pub(super) const CONFIG_FILE: &str = "ceph.conf";
+pub(super) const KEYRING_FILE: &str = "ceph.client.holdfast.keyring";
+const USER: &str = "holdfast";
+
+const ANSWER_SECONDS_MAX: u32 = 20;
+/// Ten years.
+const BLOCK_SECONDS: u64 = 10 * 365 * 86_400;
+/// The time for which Ceph blocks a client that it evicts by itself. Such an entry cannot be prolonged.
+const EXPIRY_OPTION: &str = "mon_osd_blocklist_default_expire";
+/// The exit code of `ceph` for something that does not exist.
+const NOT_FOUND_CODE: i32 = 2;
+
+/// Why Ceph has not done something. The texts stay the same from one attempt to the next, because each change is reported.
+#[derive(Debug, Error)]
+pub enum CephError {
+    #[error("Ceph does not answer")]
+    Silent,
+    #[error("Ceph says: {said}")]
+    Refused { is_not_found: bool, said: String },
+    #[error("the answer to `ceph {command}` cannot be read: {reason}")]
+    Unreadable { command: String, reason: String },
+    #[error(
+        "Ceph forgets an evicted client after {seconds} s, and that client could write again; run: ceph config set mon \
+         {EXPIRY_OPTION} {BLOCK_SECONDS}"
+    )]
+    ShortExpiry { seconds: u64 },
+    #[error(
+        "Ceph blocks the client {address} only until {until}, and cannot prolong that; to go on at once, run: ceph osd blocklist \
+         rm {address}"
+    )]
+    ShortEntry { address: String, until: String },
+    #[error("the blocklist of Ceph lacks the client {address} after it was added")]
+    NotListed { address: String },
+    #[error("Ceph has no default file system; name one in the parameter {CEPHFS_FILE_SYSTEM} of the class")]
+    NoFileSystem,
+}
+
+/// A Ceph cluster, by the directory with its configuration and key.
+#[derive(Clone, Debug)]
+pub(super) struct Ceph {
+    dir: PathBuf,
+}
+
+/// The place of a subvolume.
+#[derive(Clone, Debug)]
+pub(super) struct Subvolume {
+    pub(super) file_system: String,
+    group: Option<String>,
+    name: String,
+}
+
+/// A subvolume that exists.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct Found {
+    /// Its directory in the file system.
+    pub(super) path: String,
+    /// A number, or the word `infinite`.
+    bytes_quota: Value,
+}
+
+#[derive(Debug, Deserialize)]
+struct Entry {
+    addr: String,
+    until: String,
+}
+
+impl Ceph {
+    pub(super) fn new(dir: &Path) -> Self {
+        Self { dir: dir.to_owned() }
+    }
+
+    /// The arguments by which Ceph's programs find the cluster.
+    pub(super) fn arguments(&self) -> [OsString; 6] {
+        let [config, keyring] = [CONFIG_FILE, KEYRING_FILE].map(|name| self.dir.join(name).into());
+        ["--conf".into(), config, "--keyring".into(), keyring, "--id".into(), USER.into()]
+    }
+
+    fn run(&self, words: &[&str]) -> Result<String, CephError> {
+        let limit = ["--signal=KILL".into(), ANSWER_SECONDS_MAX.to_string().into(), "ceph".into()];
+        let words = ["--format=json"].iter().chain(words).map(OsString::from);
+        let ended = programs::run("timeout", limit.into_iter().chain(self.arguments()).chain(words));
+        match ended.code {
+            Some(0) => Ok(ended.stdout),
+            // `timeout` kills itself with its group.
+            None => Err(CephError::Silent),
+            Some(code) => {
+                // Lines of its log, with their times, may come first.
+                let from = ["Error ", "[errno "].iter().filter_map(|mark| ended.last_line.find(mark)).min();
+                let said = ended.last_line[from.unwrap_or(0)..].to_owned();
+                Err(CephError::Refused { is_not_found: code == NOT_FOUND_CODE && said.contains("ENOENT"), said })
+            }
+        }
+    }
+
+    fn read<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T, CephError> {
+        first_value(&self.run(words)?).map_err(|reason| CephError::Unreadable { command: words.join(" "), reason })
+    }
+
+    /// Refuses a Ceph that would let an evicted client come back.
+    pub(super) fn check_expiry(&self) -> Result<(), CephError> {
+        let value: Value = self.read(&["config", "get", "mon", EXPIRY_OPTION])?;
+        let seconds = value.as_f64().or_else(|| value.as_str()?.parse().ok()).unwrap_or_default() as u64;
+        if seconds < BLOCK_MS_MIN / 1_000 { Err(CephError::ShortExpiry { seconds }) } else { Ok(()) }
+    }
+
+    pub(super) fn locate(&self, handle: &VolumeHandle) -> Result<Subvolume, CephError> {
+        let file_system = match handle.parameters.get(CEPHFS_FILE_SYSTEM) {
+            Some(name) => name.clone(),
+            None => {
+                let map: Value = self.read(&["fs", "dump"])?;
+                let mut all = map["filesystems"].as_array().into_iter().flatten();
+                let default = all.find(|one| one["id"] == map["default_fscid"]);
+                default.and_then(|one| one["mdsmap"]["fs_name"].as_str()).ok_or(CephError::NoFileSystem)?.to_owned()
+            }
+        };
+        Ok(Subvolume { file_system, group: handle.parameters.get(CEPHFS_GROUP).cloned(), name: handle.id.clone() })
+    }
+
+    pub(super) fn find(&self, subvolume: &Subvolume) -> Result<Option<Found>, CephError> {
+        match self.read(&subvolume.command("info", &[])) {
+            Err(CephError::Refused { is_not_found: true, .. }) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// The size is set apart from this: a late repeat would take a growth back.
+    pub(super) fn create(&self, subvolume: &Subvolume) -> Result<Found, CephError> {
+        if let Some(group) = &subvolume.group {
+            self.run(&["fs", "subvolumegroup", "create", &subvolume.file_system, group])?;
+        }
+        self.run(&subvolume.command("create", &["--mode", "777", "--namespace-isolated"]))?;
+        self.read(&subvolume.command("info", &[]))
+    }
+
+    /// Gives a subvolume a quota, unless it has a higher one.
+    pub(super) fn grow(&self, subvolume: &Subvolume, found: &Found, bytes: u64) -> Result<(), CephError> {
+        if found.bytes_quota.as_u64().is_some_and(|quota| bytes <= quota) {
+            return Ok(());
+        }
+        self.run(&subvolume.command("resize", &[&bytes.to_string()])).map(drop)
+    }
+
+    pub(super) fn delete(&self, subvolume: &Subvolume) -> Result<(), CephError> {
+        self.run(&subvolume.command("rm", &["--force"])).map(drop)
+    }
+
+    /// Has these clients on the blocklist for years, and reads that back. Returns the entries that the log does not know.
+    pub(super) fn block(&self, clients: &[&FormerClient]) -> Result<Vec<Blocked>, CephError> {
+        if clients.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut list = self.blocklist()?;
+        let missing: Vec<_> = clients.iter().filter(|client| !list.contains_key(client.address.as_str())).collect();
+        for client in &missing {
+            self.run(&["osd", "blocklist", "add", client.address.as_str(), &BLOCK_SECONDS.to_string()])?;
+        }
+        if !missing.is_empty() {
+            list = self.blocklist()?;
+        }
+        let mut new = Vec::new();
+        for client in clients {
+            let address = client.address.to_string();
+            let Some(until) = list.get(&address) else { return Err(CephError::NotListed { address }) };
+            let until = lasting_day(&address, until, Timestamp::now())?;
+            new.extend((!client.is_fenced).then(|| Blocked { address: client.address.clone(), until: until.into() }));
+        }
+        Ok(new)
+    }
+
+    pub(super) fn unblock(&self, address: &str) -> Result<(), CephError> {
+        self.run(&["osd", "blocklist", "rm", address]).map(drop)
+    }
+
+    /// The time at which each entry expires.
+    fn blocklist(&self) -> Result<BTreeMap<String, String>, CephError> {
+        let entries: Vec<Entry> = self.read(&["osd", "blocklist", "ls"])?;
+        Ok(entries.into_iter().map(|entry| (plain_address(&entry.addr).to_owned(), entry.until)).collect())
+    }
+}
+
+impl Subvolume {
+    fn command<'a>(&'a self, verb: &'a str, more: &[&'a str]) -> Vec<&'a str> {
+        let group = self.group.iter().flat_map(|group| ["--group_name", group]);
+        ["fs", "subvolume", verb, &self.file_system, &self.name]
+            .into_iter()
+            .chain(more.iter().copied())
+            .chain(group)
+            .collect()
+    }
+}
+
+/// Some answers are several documents, such as the blocklist with its ranges.
+fn first_value<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let first = serde_json::Deserializer::from_str(text).into_iter().next();
+    first.ok_or("it is empty")?.map_err(|error| error.to_string())
+}
+
+/// An address without the version of its protocol.
+pub(super) fn plain_address(address: &str) -> &str {
+    ["v1:", "v2:", "any:"].iter().find_map(|kind| address.strip_prefix(kind)).unwrap_or(address)
+}
+
+/// The day on which an entry expires, if that is late enough.
+fn lasting_day(address: &str, until: &str, now: Timestamp) -> Result<String, CephError> {
+    let unreadable = |error: jiff::Error| CephError::Unreadable {
+        command: "osd blocklist ls".to_owned(),
+        reason: error.to_string(),
+    };
+    let end: Timestamp = until.parse().map_err(unreadable)?;
+    if !is_lasting_block(u64::try_from(end.as_millisecond() - now.as_millisecond()).unwrap_or(0)) {
+        return Err(CephError::ShortEntry { address: address.to_owned(), until: format!("{end:.0}") });
+    }
+    Ok(end.strftime("%F").to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_entry_that_lasts_for_a_year_is_a_fence() {
+        let day = |until| lasting_day("a", until, "2026-12-28T08:00:00Z".parse().unwrap());
+        assert_eq!(day("2036-12-25T08:17:58.280053+0000").unwrap(), "2036-12-25");
+        for short in
+            ["2026-12-28T09:00:00.000000+0000", "2027-12-01T00:00:00.000000+0100", "2020-01-01T00:00:00.0+0000"]
+        {
+            assert!(matches!(day(short), Err(CephError::ShortEntry { .. })), "{short}");
+        }
+        assert!(matches!(day("soon"), Err(CephError::Unreadable { .. })));
+    }
+
+    #[test]
+    fn the_blocklist_is_read_without_its_ranges() {
+        let entries: Vec<Entry> = first_value(r#"[{"addr":"v1:10.0.0.1:0/123","until":"u"}][]"#).unwrap();
+        assert_eq!(plain_address(&entries[0].addr), "10.0.0.1:0/123");
+        assert!(first_value::<Vec<Entry>>("").is_err());
+    }
+}

@@ -1,0 +1,200 @@
+//! The `cephfs` driver: a volume is a subvolume of a CephFS, with a quota. Ceph refuses a writer that was left behind, because
+//! the next holder puts its [client](domain::storage_client) on the blocklist.
+//!
+//! It is no [`super::VolumeDriver`]: those fence by a number that the storage keeps, and this one by the clients in the log.
+
+mod ceph;
+mod mount;
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use container_runtime::files;
+use container_runtime::processes::Identity;
+use domain::driver::DRIVER_CEPHFS;
+use domain::storage_client::{FormerClient, MountReport};
+
+pub use self::ceph::CephError;
+use self::ceph::{CONFIG_FILE, Ceph, KEYRING_FILE};
+use self::mount::{Closed, Mount};
+use super::node_volumes::staging_of;
+use super::{Use, VolumeError, VolumeHandle, VolumeStats, programs};
+use crate::layout;
+
+/// What a node says of the driver if it was given no Ceph.
+pub const NO_CEPH: &str = "off: the agent has no --ceph";
+
+/// The volumes in one Ceph cluster.
+#[derive(Debug)]
+pub struct CephDriver {
+    ceph: Ceph,
+    /// The mounts that are being measured. That lasts for as long as Ceph is away.
+    measured: Mutex<BTreeSet<PathBuf>>,
+}
+
+impl CephDriver {
+    /// The driver for the cluster whose configuration and key are in `dir`.
+    pub fn new(dir: &Path) -> Self {
+        Self { ceph: Ceph::new(dir), measured: Mutex::default() }
+    }
+
+    /// Why this machine cannot mount such volumes, if it cannot. Ceph is not asked.
+    pub fn check_machine(dir: &Path) -> Result<(), String> {
+        if !rustix::process::geteuid().is_root() {
+            return Err("it needs root".to_owned());
+        }
+        if let Some(program) = ["ceph", mount::PROGRAM].into_iter().find(|name| programs::find(name).is_none()) {
+            return Err(format!("{program} is not installed; Debian has it in ceph-common and ceph-fuse"));
+        }
+        let needed = [dir.join(CONFIG_FILE), dir.join(KEYRING_FILE), "/dev/fuse".into()];
+        needed
+            .iter()
+            .try_for_each(|path| File::open(path).map(drop).map_err(|error| format!("{}: {error}", path.display())))
+    }
+
+    /// Refuses a Ceph whose settings would let an evicted client write again.
+    pub fn check_settings(&self) -> Result<(), CephError> {
+        self.ceph.check_expiry()
+    }
+
+    /// Fences the former clients of a volume, makes it if `stored_fence` is 0, gives it its size, and mounts it unless it has a live mount.
+    /// Returns the path of its content.
+    pub(super) fn attach(
+        &self,
+        wanted: &Use,
+        stored_fence: u64,
+        staging: &Path,
+        node_dir: &Path,
+    ) -> Result<(PathBuf, MountReport), VolumeError> {
+        let id = wanted.handle.id.as_str();
+        let failed = |doing| move |source| VolumeError::Ceph { handle: id.to_owned(), doing, source };
+        let live = keep_live_mount(staging, &wanted.former_clients).map_err(VolumeError::io(id, "unmounting"))?;
+        if live.is_none() {
+            self.ceph.check_expiry().map_err(failed("mounting"))?;
+        }
+        let (ended, former): (Vec<_>, Vec<_>) = wanted.former_clients.iter().partition(|one| one.is_to_be_unblocked());
+        let fenced =
+            self.ceph.block(&former).map_err(|source| VolumeError::NotFenced { handle: id.to_owned(), source })?;
+        let subvolume = self.ceph.locate(&wanted.handle).map_err(failed("finding"))?;
+        let found = match self.ceph.find(&subvolume).map_err(failed("finding"))? {
+            Some(found) => found,
+            None if stored_fence == 0 => {
+                self.ceph.create(&subvolume).map_err(|source| VolumeError::NotMade { handle: id.to_owned(), source })?
+            }
+            None => return Err(VolumeError::NotInCeph { volume: wanted.volume.clone(), stored_fence }),
+        };
+        self.ceph.grow(&subvolume, &found, wanted.capacity_bytes).map_err(failed("setting the size of"))?;
+        let (mount, address) = match live {
+            Some(live) => live,
+            None => Mount::open(&self.ceph, (&subvolume.file_system, &found.path), staging, node_dir)
+                .map_err(VolumeError::io(id, "mounting"))?
+                .map_err(failed("mounting"))?,
+        };
+        ended
+            .iter()
+            .try_for_each(|one| self.ceph.unblock(one.address.as_str()))
+            .map_err(failed("unblocking a client of"))?;
+        let unblocked = ended.into_iter().map(|one| one.address.clone()).collect();
+        Ok((
+            mount.path(),
+            MountReport { volume: wanted.volume.as_str().into(), client: address.into(), fenced, unblocked },
+        ))
+    }
+
+    /// Deletes a subvolume with its content.
+    pub fn delete(&self, handle: &VolumeHandle) -> Result<(), VolumeError> {
+        let deleted = self.ceph.locate(handle).and_then(|subvolume| self.ceph.delete(&subvolume));
+        deleted.map_err(|source| VolumeError::Ceph { handle: handle.id.clone(), doing: "deleting", source })
+    }
+
+    pub(super) fn stats(&self, id: &str, staging: &Path) -> Result<VolumeStats, VolumeError> {
+        let is_live = |mount: &Mount| mount.live_address().is_ok_and(|address| address.is_some());
+        let path = Mount::all(staging).into_iter().find(is_live).map(|mount| mount.path());
+        let path = path.ok_or_else(|| VolumeError::NotAttached { handle: id.to_owned() })?;
+        let measured = || self.measured.lock().unwrap_or_else(PoisonError::into_inner);
+        if !measured().insert(path.clone()) {
+            return Err(VolumeError::Ceph { handle: id.to_owned(), doing: "measuring", source: CephError::Silent });
+        }
+        let found = rustix::fs::statvfs(&path);
+        measured().remove(&path);
+        let found = found.map_err(|errno| VolumeError::io(id, "measuring")(errno.into()))?;
+        Ok(VolumeStats {
+            capacity_bytes: found.f_blocks * found.f_frsize,
+            used_bytes: found.f_blocks.saturating_sub(found.f_bfree) * found.f_frsize,
+            available_bytes: found.f_bavail * found.f_frsize,
+        })
+    }
+}
+
+/// Aborts the mounts of a volume that are dead or given up. Returns the one that is left, with its address.
+fn keep_live_mount(staging: &Path, former: &[FormerClient]) -> io::Result<Option<(Mount, String)>> {
+    let mut live = None;
+    for mount in Mount::all(staging) {
+        match mount.live_address()?.filter(|address| former.iter().all(|one| one.address.as_str() != address)) {
+            Some(address) if live.is_none() => live = Some((mount, address)),
+            Some(_) | None => mount.abort()?,
+        }
+    }
+    Ok(live)
+}
+
+/// The address of the live client whose content is at this path.
+pub(super) fn client_at(content: &Path) -> io::Result<Option<String>> {
+    Mount::at(content).map_or(Ok(None), |mount| mount.live_address())
+}
+
+/// Unmounts a volume. Returns the address of its client if that has written all its data.
+pub(super) fn unmount(id: &str, staging: &Path) -> Result<Option<String>, VolumeError> {
+    let mut closed = None;
+    for mount in Mount::all(staging) {
+        match mount.close().map_err(VolumeError::io(id, "unmounting"))? {
+            Closed::InOrder(address) => closed = Some(address),
+            Closed::Dead => {}
+            Closed::NotYet => {
+                return Err(VolumeError::Ceph {
+                    handle: id.to_owned(),
+                    doing: "writing the last data of",
+                    source: CephError::Silent,
+                });
+            }
+        }
+    }
+    files::remove_empty_dirs(staging).map_err(VolumeError::io(id, "unmounting"))?;
+    Ok(closed)
+}
+
+/// Ends the mounts of a volume at once, with the data that they have not written.
+pub(super) fn abort(staging: &Path) -> io::Result<()> {
+    Mount::all(staging).iter().try_for_each(Mount::abort)
+}
+
+/// The staging directories of the volumes of the node with this data directory.
+fn stagings(node_dir: &Path) -> Vec<PathBuf> {
+    let root = staging_of(&fs::canonicalize(node_dir).unwrap_or_else(|_| node_dir.to_owned())).join(DRIVER_CEPHFS);
+    layout::names(&root).into_iter().map(|name| root.join(name)).collect()
+}
+
+/// Whether the node with this data directory has such volumes mounted.
+pub fn has_ceph_mounts(node_dir: &Path) -> bool {
+    stagings(node_dir).iter().any(|staging| !Mount::all(staging).is_empty())
+}
+
+/// Whether a process serves the mount of a volume.
+pub fn is_ceph_client(process: Identity) -> bool {
+    mount::mount_point_of(process).is_some()
+}
+
+/// Lets the mounts of a node write their data, for as long as Ceph takes it. No pod of the node may run.
+pub fn close_ceph_mounts(node_dir: &Path) -> Result<(), VolumeError> {
+    let close =
+        |staging: &PathBuf| unmount(&staging.file_name().unwrap_or_default().to_string_lossy(), staging).map(drop);
+    stagings(node_dir).iter().try_for_each(close)
+}
+
+/// Ends all mounts of a node at once.
+pub(super) fn abort_all(node_dir: &Path) -> io::Result<()> {
+    stagings(node_dir).iter().try_for_each(|staging| abort(staging))
+}

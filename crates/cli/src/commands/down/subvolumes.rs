@@ -1,0 +1,40 @@
+//! Removes the subvolumes of a local cluster from its Ceph, before the data directory that names them is removed.
+
+use std::path::Path;
+
+use agent::volume::{CephDriver, VolumeHandle};
+use container_runtime::errors::with_causes;
+use domain::driver::DRIVER_CEPHFS;
+use domain::spec::Reclaim;
+
+use crate::error::CliError;
+use crate::output::print;
+use crate::past::logs::newest_state;
+
+/// Deletes those that the cluster has provisioned with the policy `Delete`, and lists the others. The cluster must be stopped.
+pub(super) fn remove(data_dir: &Path, ceph: &Path) -> Result<(), CliError> {
+    let state = newest_state(data_dir)?;
+    let (driver, absence) = (CephDriver::new(ceph), CephDriver::check_machine(ceph).err());
+    for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {
+        let spec = &volume.spec;
+        let kept = match &absence {
+            _ if !state.has_provisioned(&spec.handle) => "this cluster has not made it",
+            _ if spec.reclaim == Reclaim::Retain => "its reclaim policy is Retain",
+            Some(absence) => absence,
+            None => {
+                driver.delete(&VolumeHandle::of(&spec.handle, &spec.parameters)).map_err(|error| {
+                    let hint = format!(
+                        "try again when Ceph answers; to leave the subvolumes there, move {} away",
+                        ceph.display()
+                    );
+                    CliError::refused(format!("the cluster is stopped, and its data is kept: {}", with_causes(&error)))
+                        .hint(hint)
+                })?;
+                continue;
+            }
+        };
+        let place: String = spec.parameters.iter().map(|(key, value)| format!(" ({key} {value})")).collect();
+        print::note(format!("subvolume {}{place} stays in Ceph: {kept}", spec.handle));
+    }
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! A Ceph that is away, full or set up wrongly, and mounts that die.
+
+use super::*;
+
+fn restarts(cluster: &Cluster, pod: &str) -> u64 {
+    cluster.field("pod", pod, "/status/containerStatuses/0/restartCount").and_then(|count| count.as_u64()).unwrap_or(0)
+}
+
+fn wait_why(cluster: &Cluster, pod: &str, words: &str) {
+    cluster.wait(words, || cluster.run(&["why", pod]).stdout.contains(words));
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    cluster.wait_ready(&["web-0"]);
+    shell_ok(&cluster, "web-0", "echo kept > /data/file && sync /data/file");
+    let (first, process) = (clients(&cluster, "n1"), cluster.process_of("web-0"));
+    ok(&cluster, "fault restart n1");
+    cluster.wait("the agent is back", || shell(&cluster, "web-0", "cat /data/file").stdout == "kept\n");
+    assert_eq!((clients(&cluster, "n1"), cluster.process_of("web-0")), (first, process));
+
+    let crash = || send(clients(&cluster, "n1")[0], Signal::KILL);
+    let evict = || drop(ceph.ok("tell mds.a client evict auth_name=holdfast"));
+    let crash_without_agent = || {
+        ok(&cluster, "fault kill n1");
+        crash();
+        ok(&cluster, "fault restart n1");
+    };
+    for (count, kill) in (1..).zip::<[&dyn Fn(); 3]>([&crash, &evict, &crash_without_agent]) {
+        kill();
+        cluster.wait("the container is started again", || {
+            restarts(&cluster, "web-0") == count && cluster.is_ready("web-0")
+        });
+        assert_eq!(
+            shell_ok(&cluster, "web-0", "cat /data/file; echo more > /data/other && sync /data/other"),
+            "kept\n"
+        );
+        assert_eq!((ceph.ok("osd blocklist ls").lines().count() as u64, clients(&cluster, "n1").len()), (count, 1));
+    }
+
+    // The successor of a client whose entry expires soon has to wait.
+    let address = ceph.ok("tell mds.a client ls auth_name=holdfast");
+    let address = serde_json::from_str::<Value>(&address).unwrap()[0]["inst"]
+        .as_str()
+        .unwrap()
+        .split(' ')
+        .nth(1)
+        .unwrap()
+        .to_owned();
+    let address = address.trim_start_matches("v1:");
+    ceph.ok(&format!("osd blocklist add {address} 3600"));
+    wait_why(&cluster, "web-0", &format!("run: ceph osd blocklist rm {address}"));
+    ceph.ok(&format!("osd blocklist rm {address}"));
+    cluster.wait_ready(&["web-0"]);
+
+    ceph.ok("config set mon mon_osd_blocklist_default_expire 3600");
+    let mend = "ceph config set mon mon_osd_blocklist_default_expire 315360000";
+    ok(&cluster, "delete pod web-0");
+    wait_why(&cluster, "web-0", mend);
+    ok(&cluster, "fault restart n1");
+    cluster.wait("the node says so", || ok(&cluster, "describe node n1").contains("off: Ceph forgets"));
+    ceph.ok(mend.trim_start_matches("ceph "));
+    cluster.wait_ready(&["web-0"]);
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn pods_wait_while_ceph_is_away_or_full_and_the_agent_goes_on() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    apply(&cluster, &format!("{}---\n{}", idle_set("web", "csi-fs-sc"), idle_set("old", "csi-fs-sc")));
+    cluster.wait_ready(&["web-0", "old-0"]);
+    let uid = cluster.uid("web-0");
+    ok(&cluster, "delete sts old");
+    cluster.wait("the pod is gone", || cluster.get("pod", "old-0").is_none());
+    shell_ok(&cluster, "web-0", "echo cached > /data/file");
+
+    ceph.signal(Signal::STOP);
+    ok(&cluster, "delete pod web-0 --wait=false");
+    ok(&cluster, "delete pvc data-old-0");
+    apply(&cluster, &format!("{}---\n{}", idle_set("new", "csi-fs-sc"), idle_set("plain", "standard")));
+    cluster.wait_ready(&["plain-0"]);
+    wait_why(&cluster, "new-0", "Ceph does not answer");
+    wait_why(&cluster, "web-0", "writing the last data");
+    ok(&cluster, "fault restart n1");
+    let plain = cluster.uid("plain-0");
+    ok(&cluster, "delete pod plain-0");
+    cluster.wait("the agent does its other work", || cluster.is_replaced("plain-0", &plain));
+    assert_eq!(cluster.list("pv").len(), 4, "no volume counts as deleted");
+
+    ceph.signal(Signal::CONT);
+    ok(&cluster, "rollout status sts/new --timeout=180s");
+    cluster.wait("the pod is back", || cluster.is_replaced("web-0", &uid));
+    assert_eq!(shell_ok(&cluster, "web-0", "cat /data/file"), "cached\n");
+    let mut wanted = ["data-web-0", "data-new-0"].map(|claim| volume_name(&cluster, claim));
+    wanted.sort();
+    cluster.wait("each subvolume is there once", || ceph.subvolumes("") == wanted);
+
+    ceph.ok("osd pool set-quota data max_bytes 1");
+    cluster.wait("a write fails", || {
+        shell(&cluster, "web-0", "dd if=/dev/zero of=/data/big bs=4k count=1 conv=fsync")
+            .stderr
+            .contains("No space left")
+    });
+    apply(&cluster, &idle_set("late", "csi-fs-sc"));
+    wait_why(&cluster, "late-0", "cannot be made");
+    ceph.ok("osd pool set-quota data max_bytes 0");
+    ok(&cluster, "rollout status sts/late --timeout=180s");
+    assert_eq!((ceph.subvolumes("").len(), restarts(&cluster, "web-0")), (3, 0));
+}
