@@ -17,6 +17,8 @@ use crate::Refused;
 /// How long processes may take to end after SIGKILL. One that waits for a busy disk ends when the disk answers; one
 /// that waits for a dead disk may never end.
 pub(crate) const KILL_MS_MAX: u64 = 20_000;
+/// How long the pause of a process is waited for. One that waits for a mount whose program is paused, too, never gets there.
+const PAUSE_MS_MAX: u64 = 2_000;
 const POLL_MS: u64 = 5;
 
 /// All processes of this host that this user can see.
@@ -86,7 +88,7 @@ pub(crate) fn kill_families(fits: impl Fn(Identity) -> bool) -> anyhow::Result<b
     let deadline = Instant::now() + Duration::from_millis(KILL_MS_MAX);
     let mut is_any = false;
     loop {
-        let frozen = freeze(&fits, deadline)?;
+        let frozen = freeze(&fits)?;
         if frozen.is_empty() {
             return Ok(is_any);
         }
@@ -100,10 +102,11 @@ pub(crate) fn kill_families(fits: impl Fn(Identity) -> bool) -> anyhow::Result<b
 
 /// Pauses the processes that `fits` selects and all their descendants.
 pub(crate) fn pause_families(fits: impl Fn(Identity) -> bool) -> anyhow::Result<()> {
-    freeze(fits, Instant::now() + Duration::from_millis(KILL_MS_MAX)).map(drop)
+    freeze(fits).map(drop)
 }
 
-fn freeze(fits: impl Fn(Identity) -> bool, deadline: Instant) -> anyhow::Result<BTreeSet<Identity>> {
+fn freeze(fits: impl Fn(Identity) -> bool) -> anyhow::Result<BTreeSet<Identity>> {
+    let deadline = Instant::now() + Duration::from_millis(PAUSE_MS_MAX);
     let mut frozen = BTreeSet::new();
     loop {
         let table = Table::read();

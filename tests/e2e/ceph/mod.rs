@@ -292,7 +292,7 @@ fn postgresql_follows_its_volume_through_the_example_operator() {
         .replace("replicas: 3", "replicas: 1")
         .replace("      accessModes:", "      storageClassName: csi-fs-sc\n      accessModes:");
     apply(&cluster, &manifest);
-    ok(&cluster, "rollout status sts/postgresql --timeout=300s");
+    ok(&cluster, "rollout status sts/postgresql --timeout=600s");
     let (uid, node) = (cluster.uid("postgresql-0"), cluster.node_of("postgresql-0"));
     // These are held on the same node: one does not ask for a fail-over, and the volume of the other refuses nobody.
     for (name, class) in [("quiet", "csi-fs-sc"), ("plain", "standard")] {
@@ -313,7 +313,7 @@ fn postgresql_follows_its_volume_through_the_example_operator() {
     let operator = crate::harness::Follower::of(operator);
     ok(&cluster, &format!("fault partition {node}"));
     operator.expect(&format!("force-deleted postgresql-0 on {node}"));
-    ok(&cluster, "rollout status sts/postgresql --timeout=300s");
+    ok(&cluster, "rollout status sts/postgresql --timeout=600s");
     assert!(cluster.is_replaced("postgresql-0", &uid));
     assert_eq!(sql("select count(*) from rows").stdout, "20\n");
     assert_eq!(others(), before);

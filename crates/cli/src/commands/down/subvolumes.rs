@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use agent::volume::{CephDriver, VolumeHandle};
+use agent::volume::{CephDriver, CephError, VolumeError, VolumeHandle};
 use container_runtime::errors::with_causes;
 use domain::driver::DRIVER_CEPHFS;
 use domain::spec::Reclaim;
@@ -10,6 +10,9 @@ use domain::spec::Reclaim;
 use crate::error::CliError;
 use crate::output::print;
 use crate::past::logs::newest_state;
+
+/// Ceph waits a minute for a client that was killed, before it deletes that client's files. That takes several tries.
+const TRIES_MAX: u32 = 6;
 
 /// Deletes those that the cluster has provisioned with the policy `Delete`, and lists the others. The cluster must be stopped.
 pub(super) fn remove(data_dir: &Path, ceph: &Path) -> Result<(), CliError> {
@@ -22,7 +25,7 @@ pub(super) fn remove(data_dir: &Path, ceph: &Path) -> Result<(), CliError> {
             _ if spec.reclaim == Reclaim::Retain => "its reclaim policy is Retain",
             Some(absence) => absence,
             None => {
-                driver.delete(&VolumeHandle::of(&spec.handle, &spec.parameters)).map_err(|error| {
+                delete(&driver, &VolumeHandle::of(&spec.handle, &spec.parameters)).map_err(|error| {
                     let hint = format!(
                         "try again when Ceph answers; to leave the subvolumes there, move {} away",
                         ceph.display()
@@ -37,4 +40,18 @@ pub(super) fn remove(data_dir: &Path, ceph: &Path) -> Result<(), CliError> {
         print::note(format!("subvolume {}{place} stays in Ceph: {kept}", spec.handle));
     }
     Ok(())
+}
+
+fn delete(driver: &CephDriver, handle: &VolumeHandle) -> Result<(), VolumeError> {
+    for _ in 1..TRIES_MAX {
+        match driver.delete(handle) {
+            Err(VolumeError::Ceph { source: CephError::Silent, .. })
+                if !matches!(driver.check_settings(), Err(CephError::Silent)) =>
+            {
+                print::note(format!("waiting for Ceph to delete subvolume {}", handle.id));
+            }
+            done => return done,
+        }
+    }
+    driver.delete(handle)
 }
