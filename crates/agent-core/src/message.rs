@@ -208,7 +208,7 @@ pub enum Input {
     PodCleaned { uid: Uid },
     /// The result of [`Output::ReleasePod`].
     PodReleased { uid: Uid },
-    /// The pod has no process any more, and something of it cannot be removed yet. This is tried again.
+    /// Something of a pod that is to end cannot be removed yet, or a killed process does not end. This is tried again.
     CleanFailed { uid: Uid, failure: Failure },
     /// The machine is shutting down: the pods must end within this time, and the control plane must receive that. If
     /// only the agent is being stopped, this input is not sent, and the pods keep running.

@@ -58,8 +58,8 @@ enum Stage {
     Waiting,
     /// Some volumes may be attached; attaching starts again at this time.
     Retrying { at_ms: u64 },
-    /// The volumes are being attached.
-    Attaching { missing: BTreeSet<VolumeName> },
+    /// The volumes are being attached. After a failure the next attempt waits for the other results, or attempts would pile up.
+    Attaching { missing: BTreeSet<VolumeName>, has_failed: bool },
     /// The containers are kept running, or are being stopped.
     Active,
     /// The pod has finished, and gives up its volumes and its network.
@@ -188,20 +188,24 @@ impl Pod {
             (_, Input::Mounted { mount, .. }) => self.mounts.on_mounted(mount),
             (_, Input::MountLost { volume, .. }) => self.mounts.on_lost(volume),
             (_, Input::Unmounted { client, .. }) => self.mounts.on_unmounted(&client),
-            (Stage::Attaching { missing }, Input::AttachDone { volume, result, .. }) => match result {
-                Ok(size_bytes) => {
-                    self.sizes.on_attached(&volume, size_bytes);
-                    missing.remove(&volume);
-                    if missing.is_empty() {
-                        self.stage = Stage::Active;
-                        self.failure = Failure::default();
-                    }
+            (Stage::Attaching { missing, has_failed }, Input::AttachDone { volume, result, .. }) => {
+                missing.remove(&volume);
+                match result {
+                    Ok(size_bytes) => self.sizes.on_attached(&volume, size_bytes),
+                    Err(_) if *has_failed => {}
+                    Err(failure) => (self.failure, *has_failed) = (failure, true),
                 }
-                Err(failure) => {
+                if missing.is_empty() && *has_failed {
                     self.stage = Stage::Retrying { at_ms: now_ms + ATTACH_RETRY_MS };
+                } else if missing.is_empty() {
+                    (self.stage, self.failure) = (Stage::Active, Failure::default());
+                }
+            }
+            (Stage::Active, Input::CleanFailed { failure, .. }) => {
+                if self.assigned.as_ref().is_some_and(|pod| pod.stop_within_ms.is_some()) {
                     self.failure = failure;
                 }
-            },
+            }
             (Stage::Active, Input::VolumePlaced { volume, result, .. }) => {
                 self.local_volumes.on_placed(now_ms, &volume, result);
             }
@@ -430,7 +434,7 @@ impl Pod {
         self.stage = if missing.is_empty() || is_on(Mutant::StartBeforeAttach) {
             Stage::Active
         } else {
-            Stage::Attaching { missing }
+            Stage::Attaching { missing, has_failed: false }
         };
         self.sizes = Sizes::of(pod);
         out.extend(pod.volumes.iter().map(|volume| Output::AttachVolume {
@@ -516,7 +520,7 @@ impl Pod {
             || self.stage == Stage::Releasing
             || self.containers.iter().any(is_settling)
             || self.stage == Stage::Active && self.limits.is_settling();
-        let cannot_end = self.stage == Stage::Cleaning && self.failure != Failure::default();
+        let cannot_end = matches!(self.stage, Stage::Active | Stage::Cleaning) && self.failure != Failure::default();
         if is_on_its_way && !is_gone && !cannot_end {
             return None;
         }

@@ -105,7 +105,9 @@ pub(crate) async fn find_ceph(
         tokio::time::timeout(CEPH_WAIT_MAX, tokio::task::spawn_blocking(move || asked.check_settings())).await;
     let description = match checked {
         Ok(Ok(Ok(()))) => "on".to_owned(),
-        Ok(Ok(Err(error @ CephError::ShortExpiry { .. }))) => format!("off: {error}; then start the agent again"),
+        Ok(Ok(Err(error @ (CephError::ShortExpiry { .. } | CephError::NotBlocking { .. })))) => {
+            format!("off: {error}; then start the agent again")
+        }
         // Each mount checks the settings again.
         Ok(Ok(Err(error))) => format!("on, but at the start of the agent: {error}"),
         Ok(Err(error)) => return Err(AgentError::Runtime { source: io::Error::other(error) }),

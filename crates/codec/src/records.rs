@@ -183,6 +183,7 @@ variants! {
         181: ClientFenced { 1: volume, 2: address, 3: until } since 2,
         182: ClientEnded { 1: volume, 2: address } since 2,
         183: ClientRemoved { 1: volume, 2: address } since 2,
+        184: ClientGivenUp { 1: volume, 2: address } since 2,
     }
 
     Step {

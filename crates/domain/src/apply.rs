@@ -82,6 +82,7 @@ impl State {
             Event::ClusterFormed { cluster } => self.cluster = cluster.clone(),
             Event::ClientMounted { .. }
             | Event::ClientFenced { .. }
+            | Event::ClientGivenUp { .. }
             | Event::ClientEnded { .. }
             | Event::ClientRemoved { .. } => self.apply_client(event),
             Event::ClusterIdentified { identity } => self.identity = identity.clone(),

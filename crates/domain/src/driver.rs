@@ -4,6 +4,7 @@
 use crate::id::{Fence, Name};
 use crate::object::{Attachment, Node, Volume};
 use crate::spec::AccessModes;
+use crate::state::State;
 
 /// The driver of volumes that are directories under a root that all nodes share. It cannot refuse a writer that was
 /// left behind.
@@ -124,8 +125,11 @@ pub fn not_made(handle: &str, why: &str) -> String {
 }
 
 /// The fence that the storage of a volume must have seen before a node may use it; 0 if the node may make the storage.
-pub(crate) fn required_fence(volume: &Volume, attachment: &Attachment) -> Fence {
+pub(crate) fn required_fence(state: &State, volume: &Volume, attachment: &Attachment) -> Fence {
+    // A person who names a subvolume means one that exists.
+    let must_exist = DriverInfo::of(&volume.spec.driver).has_clients && !state.has_provisioned(&volume.spec.handle);
+    let required = attachment.stored_fence.max(Fence(must_exist.into()));
     let accepted = volume.meta.annotations.iter().find(|(key, _)| key.as_str() == ACCEPT_LOSS);
-    let is_accepted = accepted.is_some_and(|(_, fence)| fence.as_str().parse() == Ok(attachment.stored_fence.0));
-    if is_accepted { Fence::default() } else { attachment.stored_fence }
+    let is_accepted = accepted.is_some_and(|(_, fence)| fence.as_str().parse() == Ok(required.0));
+    if is_accepted { Fence::default() } else { required }
 }

@@ -188,6 +188,8 @@ pub enum Event {
     VolumeStorageKept { volume: VolumeName, fence: Fence },
     /// A node has mounted a volume as this client of the storage. The node's earlier client may not write any more.
     ClientMounted { volume: VolumeName, node: NodeName, address: Name },
+    /// A pod that may still write through this client was given up, while others on its node keep the volume.
+    ClientGivenUp { volume: VolumeName, address: Name },
     /// The storage blocks a former client until this day, and that was read back.
     ClientFenced { volume: VolumeName, address: Name, until: Name },
     /// The boot of a client has ended.
@@ -508,6 +510,7 @@ impl Event {
             | Self::VolumeStorageKept { volume, .. }
             | Self::ClientMounted { volume, .. }
             | Self::ClientFenced { volume, .. }
+            | Self::ClientGivenUp { volume, .. }
             | Self::ClientEnded { volume, .. }
             | Self::ClientRemoved { volume, .. }
             | Self::VolumeReleased { volume }

@@ -21,7 +21,8 @@ pub struct StorageClient {
     pub node: NodeName,
     /// The boot of that node's kernel; empty if it is not known.
     pub boot: Name,
-    /// Whether no pod may write through it any more: its node has lost the volume, or has mounted it again.
+    /// Whether no pod may write through it any more: one of its pods was given up, or its node has lost the volume, or has
+    /// mounted it again.
     pub is_former: bool,
     /// The revision that recorded that the storage blocks it; 0 before that.
     pub fenced_since: Revision,

@@ -63,6 +63,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::VolumeStorageKept { volume, .. }
         | Event::ClientMounted { volume, .. }
         | Event::ClientFenced { volume, .. }
+        | Event::ClientGivenUp { volume, .. }
         | Event::ClientEnded { volume, .. }
         | Event::ClientRemoved { volume, .. }
         | Event::AttachmentReleased { volume, .. }

@@ -240,8 +240,11 @@ pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) 
 
 /// Kills the pods of a node whose agent has ended, and leaves the programs that serve its mounts.
 pub(crate) fn kill_pods(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
+    /// A process that takes longer waits for its mount, and ends only with that.
+    const WITHIN_MS: u64 = 6_000;
     let is_of_node = of_node(layout, file, name);
-    procfs::kill_families(|process| !agent::volume::is_ceph_client(process) && is_of_node(process)).map(drop)
+    procfs::kill_families_within(WITHIN_MS, |process| !agent::volume::is_ceph_client(process) && is_of_node(process))
+        .map(drop)
 }
 
 /// Pauses every process of these nodes, and returns when none of them runs.

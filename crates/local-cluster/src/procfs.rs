@@ -85,7 +85,12 @@ pub(crate) fn removed_files(process: Identity) -> Vec<PathBuf> {
 /// All are paused before the first is killed: a running parent could start more processes, and the children of a dead
 /// parent can no longer be attributed to it.
 pub(crate) fn kill_families(fits: impl Fn(Identity) -> bool) -> anyhow::Result<bool> {
-    let deadline = Instant::now() + Duration::from_millis(KILL_MS_MAX);
+    kill_families_within(KILL_MS_MAX, fits)
+}
+
+/// The same with another limit for the time.
+pub(crate) fn kill_families_within(within_ms: u64, fits: impl Fn(Identity) -> bool) -> anyhow::Result<bool> {
+    let deadline = Instant::now() + Duration::from_millis(within_ms);
     let mut is_any = false;
     loop {
         let frozen = freeze(&fits)?;

@@ -177,11 +177,11 @@ fn remove(path: &Path) -> anyhow::Result<()> {
 /// Ends everything that is left of all nodes, as if they were switched off, and gives them new boot ids. Their agents
 /// must have ended.
 pub(crate) fn end_nodes(layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<()> {
+    // The cluster is stopped all the same, and without waiting for Ceph once more for each node.
+    if let Err(error) = file.nodes.keys().try_for_each(|&name| close_mounts(layout, file, name)) {
+        writeln!(io::stderr(), "warning: data in Ceph that pods have not synced may be lost: {error:#}")?;
+    }
     for &name in file.nodes.keys() {
-        if let Err(error) = save_cached_data(layout, file, name) {
-            // The cluster is stopped all the same.
-            writeln!(io::stderr(), "warning: data that the pods of {name} have not synced may be lost: {error:#}")?;
-        }
         process::kill_node(layout, file, name)?;
         remove_cgroups_of_node(&layout.process_dir(name)).context("removing control groups")?;
     }
@@ -194,8 +194,8 @@ pub(crate) fn end_nodes(layout: &Layout, file: &mut ClusterFile) -> anyhow::Resu
     Ok(())
 }
 
-/// Lets the mounts of Ceph write what they have cached, as the kernel would for other volumes.
-fn save_cached_data(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
+/// Unmounts the volumes of Ceph in order, so that mapped files are written, and Ceph need not wait for their clients.
+fn close_mounts(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
     let dir = layout.process_dir(name);
     if has_ceph_mounts(&dir) {
         process::kill_pods(layout, file, name)?;

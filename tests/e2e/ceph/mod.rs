@@ -191,7 +191,7 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     let size = || shell_ok(&cluster, "web-0", "df --output=size -m /data | tail -n 1").trim().to_owned();
     assert_eq!(size(), "16");
     let fill = "dd if=/dev/zero of=/data/big bs=1M count=24 conv=fsync";
-    assert!(shell(&cluster, "web-0", fill).stderr.contains("quota exceeded"));
+    cluster.wait("the volume is full", || shell(&cluster, "web-0", fill).stderr.contains("quota exceeded"));
     ok(&cluster, r#"patch pvc data-web-0 -p {"spec":{"resources":{"requests":{"storage":"64Mi"}}}}"#);
     cluster.wait("the volume has grown", || {
         size() == "64" && cluster.field("pvc", "data-web-0", "/status/capacity/storage") == Some("64Mi".into())

@@ -31,9 +31,10 @@ fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
         ok(&cluster, "fault restart n1");
     };
     for (count, kill) in (1..).zip::<[&dyn Fn(); 3]>([&crash, &evict, &crash_without_agent]) {
+        let before = restarts(&cluster, "web-0");
         kill();
         cluster.wait("the container is started again", || {
-            restarts(&cluster, "web-0") == count && cluster.is_ready("web-0")
+            before < restarts(&cluster, "web-0") && cluster.is_ready("web-0")
         });
         assert_eq!(
             shell_ok(&cluster, "web-0", "cat /data/file; echo more > /data/other && sync /data/other"),
@@ -63,8 +64,67 @@ fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
     wait_why(&cluster, "web-0", mend);
     ok(&cluster, "fault restart n1");
     cluster.wait("the node says so", || ok(&cluster, "describe node n1").contains("off: Ceph forgets"));
+    ceph.ok("config set mds mds_session_blocklist_on_evict false");
     ceph.ok(mend.trim_start_matches("ceph "));
+    wait_why(&cluster, "web-0", "run: ceph config rm mds mds_session_blocklist_on_evict");
+    ceph.ok("config rm mds mds_session_blocklist_on_evict");
     cluster.wait_ready(&["web-0"]);
+}
+
+/// A pod on this node that writes to a claim all the time.
+fn busy_pod(name: &str, node: &str, claim: &str) -> String {
+    format!(
+        "---
+apiVersion: v1
+kind: Pod
+metadata: {{name: {name}}}
+spec:
+  nodeSelector: {{kubernetes.io/hostname: {node}}}
+  terminationGracePeriodSeconds: 1
+  containers:
+  - name: main
+    image: busybox
+    command: [sh, -c, 'while :; do dd if=/dev/zero of=/data/{name} bs=4k count=1 conv=fsync status=none; sleep 0.05; done']
+    volumeMounts: [{{name: data, mountPath: /data}}]
+  volumes: [{{name: data, persistentVolumeClaim: {{claimName: {claim}}}}}]
+"
+    )
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn writers_that_wait_for_ceph_block_neither_their_node_nor_down() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=2"]);
+    let claim = |name: &str, more: &str| {
+        format!(
+            "---\n{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: {name}}}, spec: {{{more}\
+             storageClassName: csi-fs-sc, accessModes: [ReadWriteMany], resources: {{requests: {{storage: 16Mi}}}}}}}}\n"
+        )
+    };
+    let mistyped = "---\n{apiVersion: v1, kind: PersistentVolume, metadata: {name: typo}, spec: {storageClassName: csi-fs-sc, \
+                    claimRef: {name: typo, namespace: default}, capacity: {storage: 16Mi}, accessModes: [ReadWriteMany], \
+                    csi: {driver: cephfs.holdfast.dev, volumeHandle: typo}}}\n";
+    let pods = [("a", "n1", "shared"), ("b", "n1", "shared"), ("c", "n2", "shared"), ("d", "n2", "typo")];
+    let pods = pods.map(|(name, node, claim)| busy_pod(name, node, claim)).concat();
+    apply(&cluster, &[mistyped, &claim("shared", ""), &claim("typo", "volumeName: typo, "), &pods].concat());
+    cluster.wait_ready(&["a", "b", "c"]);
+    wait_why(&cluster, "d", "Ceph does not have volume typo");
+
+    ceph.signal(Signal::STOP);
+    ok(&cluster, "fault partition n1");
+    ok(&cluster, "wait pod/a pod/b --for=condition=Held --timeout=60s");
+    ok(&cluster, "delete pod a b --force");
+    ok(&cluster, "fault heal");
+    cluster.wait("their mount has ended", || clients(&cluster, "n1").is_empty());
+    let place = "      nodeSelector: {kubernetes.io/hostname: n1}\n      containers:";
+    apply(&cluster, &idle_set("plain", "standard").replace("      containers:", place));
+    cluster.wait_ready(&["plain-0"]);
+
+    ok(&cluster, "delete pod c --wait=false");
+    wait_why(&cluster, "c", "it may be waiting for Ceph");
+    assert_eq!(ok(&cluster, "down"), "the cluster is stopped; its data is kept\n");
+    assert_nothing_left(Path::new(&cluster.data_dir()));
 }
 
 #[test]

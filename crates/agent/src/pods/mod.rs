@@ -19,7 +19,7 @@ pub(crate) mod tokens;
 pub mod used_images;
 pub(crate) mod user_dirs;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -241,11 +241,15 @@ impl PodTask {
         let mut signer = self.context.signer.clone();
         let mut checks = tokio::time::interval(mounts::CHECK_PAUSE);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut queued = VecDeque::new();
         loop {
             let action = tokio::select! {
-                action = inbox.recv() => action,
+                action = next_action(&mut inbox, &mut queued) => action,
                 _ = checks.tick(), if !self.mounts.is_empty() => {
                     self.mounts.check(&self.context, self.uid).await;
+                    if let Some(failure) = self.mounts.overdue().filter(|_| containers::is_any_running(&self.dir)) {
+                        self.context.send_input(Input::CleanFailed { uid: self.uid, failure }).await;
+                    }
                     continue;
                 }
                 Ok(()) = signer.changed() => {
@@ -267,6 +271,7 @@ impl PodTask {
                 PodAction::Stop { container, grace } => {
                     if let Some(container) = self.containers.get(&container) {
                         container.stop(grace);
+                        self.mounts.note_stop(grace);
                     }
                 }
                 PodAction::Probe { container, attempt, kind, probe } => self.probe(container, attempt, kind, probe),
@@ -607,6 +612,21 @@ impl PodTask {
             tokio::spawn(tunnel::delete_removed_pod(removed));
         }
         Ok(())
+    }
+}
+
+/// Leaves out the attachments of a pod that is to leave the node: each may take long, and the core ignores their results.
+async fn next_action(
+    inbox: &mut mpsc::UnboundedReceiver<PodAction>,
+    queued: &mut VecDeque<PodAction>,
+) -> Option<PodAction> {
+    queued.extend(std::iter::from_fn(|| inbox.try_recv().ok()));
+    if queued.iter().any(|action| matches!(action, PodAction::Kill | PodAction::Clean | PodAction::Release)) {
+        queued.retain(|action| !matches!(action, PodAction::Attach { .. }));
+    }
+    match queued.pop_front() {
+        None => inbox.recv().await,
+        action => action,
     }
 }
 

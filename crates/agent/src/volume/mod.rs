@@ -86,7 +86,7 @@ pub enum VolumeError {
     NotFenced { handle: String, source: CephError },
     #[error("{}", not_made(handle, &source.to_string()))]
     NotMade { handle: String, source: CephError },
-    #[error("{}", lacks("Ceph does not have", volume, "check that --ceph names the right cluster", *stored_fence))]
+    #[error("{}", lacks(&format!("Ceph does not have volume {volume}"), volume, "check --ceph, and the handle and the class of the volume", *stored_fence))]
     NotInCeph { volume: String, stored_fence: u64 },
     #[error("removing {}", dir.display())]
     RemovePod { dir: PathBuf, source: io::Error },
@@ -96,13 +96,18 @@ pub enum VolumeError {
 
 fn missing(volume: &str, root: &Path, found: Option<u64>, stored_fence: u64) -> String {
     let lack = if found.is_some() { "has only an older copy of" } else { "does not have" };
-    lacks(&format!("{} {lack}", root.display()), volume, "mount the storage that has it", stored_fence)
+    lacks(
+        &format!("{} {lack} volume {volume}, which was in use before", root.display()),
+        volume,
+        "mount the storage that has it",
+        stored_fence,
+    )
 }
 
-fn lacks(storage_lacks: &str, volume: &str, remedy: &str, stored_fence: u64) -> String {
+fn lacks(fact: &str, volume: &str, remedy: &str, stored_fence: u64) -> String {
     format!(
-        "{storage_lacks} volume {volume}, which was in use before: {remedy}. To go on without its data, delete the pod after: \
-         holdfast annotate pv {volume} {ACCEPT_LOSS}={stored_fence} --overwrite"
+        "{fact}: {remedy}. To go on without its data, delete the pod after: holdfast annotate pv {volume} \
+         {ACCEPT_LOSS}={stored_fence} --overwrite"
     )
 }
 

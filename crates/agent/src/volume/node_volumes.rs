@@ -3,7 +3,7 @@
 //! Each use of a volume is recorded in the node's directory before the first step, and the record is deleted after the
 //! last step is undone. So if an agent is killed between two steps, the next one can continue or undo them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -73,6 +73,8 @@ pub struct NodeVolumes {
     storage_root: PathBuf,
     drivers: BTreeMap<String, Arc<dyn VolumeDriver>>,
     ceph: Option<Arc<CephDriver>>,
+    /// The pods that are being killed, and still use a mount of Ceph.
+    killed: Arc<Mutex<BTreeSet<Uid>>>,
     /// One lock for each volume, which is held during a call for it.
     turns: Arc<Mutex<BTreeMap<PathBuf, Arc<Mutex<()>>>>>,
 }
@@ -138,7 +140,7 @@ impl NodeVolumes {
     /// The volumes of the node with this `data_dir`.
     pub fn new(data_dir: PathBuf, storage_root: PathBuf, drivers: Vec<Arc<dyn VolumeDriver>>) -> Self {
         let drivers = drivers.into_iter().map(|driver| (driver.name().to_owned(), driver)).collect();
-        Self { data_dir, storage_root, drivers, ceph: None, turns: Arc::default() }
+        Self { data_dir, storage_root, drivers, ceph: None, killed: Arc::default(), turns: Arc::default() }
     }
 
     /// The same with the drivers that work here.
@@ -267,12 +269,19 @@ impl NodeVolumes {
         }
     }
 
-    /// Ends the mounts of Ceph that only this pod uses, with the data that they have not written. Its processes can then be killed
-    /// even while Ceph is away, and its successor may have the volume already.
+    /// Ends the mounts of Ceph that only this pod and other killed ones use, with the data that they have not written. Its processes
+    /// can then be killed even while Ceph is away, and its successor may have the volume already.
     pub(crate) fn abort_mounts(&self, pod: Uid) -> Result<(), VolumeError> {
         for (driver, id) in self.used_by(pod).into_iter().filter(|(driver, _)| driver == DRIVER_CEPHFS) {
             let uses = self.uses_dir(&driver, &id);
-            let abort = || if pods_in(&uses) == [pod] { cephfs::abort(&self.staging(&driver, &id)) } else { Ok(()) };
+            let abort = || {
+                let mut killed = self.killed.lock().unwrap_or_else(PoisonError::into_inner);
+                killed.retain(|other| layout::pod_dir(&self.data_dir, *other).exists());
+                killed.insert(pod);
+                let is_unwanted = pods_in(&uses).iter().all(|user| killed.contains(user));
+                drop(killed);
+                if is_unwanted { cephfs::abort(&self.staging(&driver, &id)) } else { Ok(()) }
+            };
             self.in_turn(&uses, abort).map_err(VolumeError::io(&id, "unmounting"))?;
         }
         Ok(())

@@ -144,6 +144,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::AttachmentReleased { .. }
         | Event::ClientMounted { .. }
         | Event::ClientFenced { .. }
+        | Event::ClientGivenUp { .. }
         | Event::ClientEnded { .. }
         | Event::ClientRemoved { .. }
         | Event::ClassApplied { .. }
@@ -299,6 +300,7 @@ fn storage_sentence(name: &str, event: &Event) -> String {
         Event::ClientFenced { address, until, .. } => {
             format!("volume {name} refuses its client {address} until {until}")
         }
+        Event::ClientGivenUp { address, .. } => format!("the client {address} of volume {name} is to be fenced"),
         Event::ClientEnded { address, .. } => format!("the client {address} of volume {name} has ended with its boot"),
         Event::ClientRemoved { address, .. } => {
             format!("the client {address} of volume {name} needs no record any more")
@@ -469,6 +471,7 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::VolumeAttached { .. }
         | Event::ClientMounted { .. }
         | Event::ClientFenced { .. }
+        | Event::ClientGivenUp { .. }
         | Event::ClientEnded { .. }
         | Event::ClientRemoved { .. }
         | Event::AttachmentReleased { .. } => volume_details(event),
@@ -545,7 +548,9 @@ fn volume_details(event: &Event) -> Vec<(&'static str, String)> {
         Event::ClientFenced { address, until, .. } => {
             vec![("address", address.to_string()), ("until", until.to_string())]
         }
-        Event::ClientEnded { address, .. } | Event::ClientRemoved { address, .. } => {
+        Event::ClientGivenUp { address, .. }
+        | Event::ClientEnded { address, .. }
+        | Event::ClientRemoved { address, .. } => {
             vec![("address", address.to_string())]
         }
         _ => unreachable!("details sends only events of volumes here"),

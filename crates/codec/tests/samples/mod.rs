@@ -485,6 +485,7 @@ fn client_events() -> Vec<Event> {
     vec![
         Event::ClientMounted { volume: volume(), node: "n1".into(), address: address() },
         Event::ClientFenced { volume: volume(), address: address(), until: "2036-12-23".into() },
+        Event::ClientGivenUp { volume: volume(), address: address() },
         Event::ClientEnded { volume: volume(), address: address() },
         Event::ClientRemoved { volume: volume(), address: address() },
     ]

@@ -29,6 +29,9 @@ impl State {
             Event::ClientFenced { volume, address, until } => self.client_mut(volume, address, |client| {
                 (client.fenced_since, client.fenced_until) = (revision, until.clone());
             }),
+            Event::ClientGivenUp { volume, address } => {
+                self.client_mut(volume, address, |client| client.is_former = true)
+            }
             Event::ClientEnded { volume, address } => {
                 self.client_mut(volume, address, |client| client.has_ended = true)
             }

@@ -310,6 +310,13 @@ fn detachments(state: &State, leaving: &[(&Key, &Pod)], cause: &RemovalCause) ->
             let stays = |other: &Key| !keys.contains(other);
             let is_here = |pod: &Pod| pod.binding.as_ref().is_some_and(|b| b.node == binding.node);
             if state.users(&claim.claim).any(|(other, pod)| stays(other) && is_here(pod)) {
+                // The pods of a node share their client, and the one that leaves may still run.
+                let client = state.volumes.get(volume).and_then(|v| v.client_of(&binding.node));
+                if let Some(client) =
+                    client.filter(|_| cause.is_assertion() && released.insert((volume, &binding.node)))
+                {
+                    releases.push(Event::ClientGivenUp { volume: volume.clone(), address: client.address.clone() });
+                }
                 continue;
             }
             if released.insert((volume, &binding.node)) {

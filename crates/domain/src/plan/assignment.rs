@@ -171,7 +171,7 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
                 fence: attachment.fence,
                 capacity_bytes: volume.spec.capacity_bytes,
                 is_growing: volume.growth.is_some(),
-                stored_fence: driver::required_fence(volume, attachment),
+                stored_fence: driver::required_fence(state, volume, attachment),
                 parameters: volume.spec.parameters.clone(),
                 client: volume.client_of(node).map(|client| client.address.clone()).unwrap_or_default(),
                 former_clients: former_clients(volume),

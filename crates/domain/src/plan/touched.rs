@@ -115,6 +115,7 @@ impl Touched {
             }
             Event::ClientMounted { volume, .. }
             | Event::ClientFenced { volume, .. }
+            | Event::ClientGivenUp { volume, .. }
             | Event::ClientEnded { volume, .. }
             | Event::ClientRemoved { volume, .. } => self.note_users_everywhere(state, volume),
             Event::NodeShutdownBegan { node, .. } | Event::NodeShutdownEnded { node } => drop(self.note_node(node)),

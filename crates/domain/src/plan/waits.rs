@@ -151,6 +151,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         // Agents wait for these.
         | Event::ClientMounted { .. }
         | Event::ClientFenced { .. }
+        | Event::ClientGivenUp { .. }
         | Event::ClientEnded { .. }
         | Event::ClientRemoved { .. }
         // The claim of such a volume does not exist any more, so nothing waits for the volume.

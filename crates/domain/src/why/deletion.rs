@@ -35,7 +35,11 @@ pub(super) fn explain(state: &State, kind: ObjectKind, key: &Key) -> Explanation
 pub(super) fn explain_storage(volume: &Key) -> Explanation {
     let sentence =
         format!("persistentvolume {} is being deleted, and stays until a node has removed its storage", volume.name);
-    Explanation { reason: Reason::Finalizing, sentence, ..Explanation::default() }
+    let evidence = vec![
+        "if that fails, the log of the node's agent has the reason, such as a snapshot of a subvolume in Ceph"
+            .to_owned(),
+    ];
+    Explanation { reason: Reason::Finalizing, sentence, evidence, ..Explanation::default() }
 }
 
 /// An object that waits for no other.

@@ -162,17 +162,35 @@ fn a_mount_that_crashes_again_and_again_leaves_a_bounded_record() {
     assert!(volume(&story).clients.len() <= 20);
 }
 
-#[test]
-fn of_a_shared_volume_only_the_client_of_the_node_that_was_given_up_is_fenced() {
+/// The set `both`, whose pods share one volume.
+fn sharing(replicas: u32) -> Story {
     let mut story = with_driver(DRIVER_CEPHFS, set(0));
     let access = AccessModes { read_write_many: true, ..AccessModes::default() };
     let spec = ClaimSpec { access, request_bytes: 1 << 20, ..ClaimSpec::default() };
     let (labels, annotations) = (Labels::new(), Labels::new());
     story.ask(Command::ApplyClaim { claim: key("shared"), labels, annotations, spec, finalizers: Vec::new() });
-    let mut spec = SetSpec { claim_templates: Vec::new(), ..set(2) };
+    let mut spec = SetSpec { claim_templates: Vec::new(), ..set(replicas) };
     Arc::make_mut(&mut spec.template).volumes = vec![NamedClaim { volume: "www".into(), claim: "shared".into() }];
     story.apply("both", spec);
     story.settle();
+    story
+}
+
+#[test]
+fn a_forced_exit_gives_the_client_up_although_another_pod_of_the_node_keeps_the_volume() {
+    let mut story = sharing(3);
+    let home = story.node_of("both-0");
+    assert_eq!(story.node_of("both-2"), home);
+    mounts(&mut story, "both-0", "a", &[]);
+    story.partition(&home);
+    story.force_delete("both-2");
+    assert_eq!(former(&story, "both-1"), ["a"]);
+    assert_eq!((told(&story, "both-0").client, former(&story, "both-0")), (Name::default(), vec!["a".to_owned()]));
+}
+
+#[test]
+fn of_a_shared_volume_only_the_client_of_the_node_that_was_given_up_is_fenced() {
+    let mut story = sharing(2);
     mounts(&mut story, "both-0", "a", &[]);
     mounts(&mut story, "both-1", "b", &[]);
     assert_eq!(former(&story, "both-0"), [""; 0]);

@@ -25,6 +25,8 @@ const ANSWER_SECONDS_MAX: u32 = 20;
 const BLOCK_SECONDS: u64 = 10 * 365 * 86_400;
 /// The time for which Ceph blocks a client that it evicts by itself. Such an entry cannot be prolonged.
 const EXPIRY_OPTION: &str = "mon_osd_blocklist_default_expire";
+/// Without these, Ceph evicts a client and does not block it. Its mount then hangs, and looks alive.
+const BLOCKING_OPTIONS: [&str; 2] = ["mds_session_blocklist_on_evict", "mds_session_blocklist_on_timeout"];
 /// The exit code of `ceph` for something that does not exist.
 const NOT_FOUND_CODE: i32 = 2;
 
@@ -42,6 +44,8 @@ pub enum CephError {
          {EXPIRY_OPTION} {BLOCK_SECONDS}"
     )]
     ShortExpiry { seconds: u64 },
+    #[error("Ceph does not block the clients that it evicts; run: ceph config rm {section} {name}")]
+    NotBlocking { section: String, name: String },
     #[error(
         "Ceph blocks the client {address} only until {until}, and cannot prolong that; to go on at once, run: ceph osd blocklist \
          rm {address}"
@@ -74,6 +78,13 @@ pub(super) struct Found {
     pub(super) path: String,
     /// A number, or the word `infinite`.
     bytes_quota: Value,
+}
+
+#[derive(Debug, Deserialize)]
+struct Setting {
+    section: String,
+    name: String,
+    value: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -115,10 +126,15 @@ impl Ceph {
     }
 
     /// Refuses a Ceph that would let an evicted client come back.
-    pub(super) fn check_expiry(&self) -> Result<(), CephError> {
+    pub(super) fn check_settings(&self) -> Result<(), CephError> {
         let value: Value = self.read(&["config", "get", "mon", EXPIRY_OPTION])?;
         let seconds = value.as_f64().or_else(|| value.as_str()?.parse().ok()).unwrap_or_default() as u64;
-        if seconds < BLOCK_MS_MIN / 1_000 { Err(CephError::ShortExpiry { seconds }) } else { Ok(()) }
+        if seconds < BLOCK_MS_MIN / 1_000 {
+            return Err(CephError::ShortExpiry { seconds });
+        }
+        let is_off = |one: &Setting| BLOCKING_OPTIONS.contains(&one.name.as_str()) && one.value == "false";
+        let off = self.read::<Vec<Setting>>(&["config", "dump"])?.into_iter().find(is_off);
+        off.map_or(Ok(()), |Setting { section, name, .. }| Err(CephError::NotBlocking { section, name }))
     }
 
     pub(super) fn locate(&self, handle: &VolumeHandle) -> Result<Subvolume, CephError> {

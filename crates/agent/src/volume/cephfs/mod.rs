@@ -57,7 +57,7 @@ impl CephDriver {
 
     /// Refuses a Ceph whose settings would let an evicted client write again.
     pub fn check_settings(&self) -> Result<(), CephError> {
-        self.ceph.check_expiry()
+        self.ceph.check_settings()
     }
 
     /// Fences the former clients of a volume, makes it if `stored_fence` is 0, gives it its size, and mounts it unless it has a live mount.
@@ -73,7 +73,7 @@ impl CephDriver {
         let failed = |doing| move |source| VolumeError::Ceph { handle: id.to_owned(), doing, source };
         let live = keep_live_mount(staging, &wanted.former_clients).map_err(VolumeError::io(id, "unmounting"))?;
         if live.is_none() {
-            self.ceph.check_expiry().map_err(failed("mounting"))?;
+            self.ceph.check_settings().map_err(failed("mounting"))?;
         }
         let (ended, former): (Vec<_>, Vec<_>) = wanted.former_clients.iter().partition(|one| one.is_to_be_unblocked());
         let fenced =

@@ -18,28 +18,34 @@ const TRIES_MAX: u32 = 6;
 pub(super) fn remove(data_dir: &Path, ceph: &Path) -> Result<(), CliError> {
     let state = newest_state(data_dir)?;
     let (driver, absence) = (CephDriver::new(ceph), CephDriver::check_machine(ceph).err());
+    let mut errors = Vec::new();
     for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {
         let spec = &volume.spec;
         let kept = match &absence {
             _ if !state.has_provisioned(&spec.handle) => "this cluster has not made it",
             _ if spec.reclaim == Reclaim::Retain => "its reclaim policy is Retain",
             Some(absence) => absence,
-            None => {
-                delete(&driver, &VolumeHandle::of(&spec.handle, &spec.parameters)).map_err(|error| {
-                    let hint = format!(
-                        "try again when Ceph answers; to leave the subvolumes there, move {} away",
-                        ceph.display()
-                    );
-                    CliError::refused(format!("the cluster is stopped, and its data is kept: {}", with_causes(&error)))
-                        .hint(hint)
-                })?;
-                continue;
-            }
+            None => match delete(&driver, &VolumeHandle::of(&spec.handle, &spec.parameters)) {
+                Ok(()) => continue,
+                Err(error @ VolumeError::Ceph { source: CephError::Silent, .. }) => {
+                    return Err(refusal(&[error], ceph));
+                }
+                Err(error) => {
+                    errors.push(error);
+                    continue;
+                }
+            },
         };
         let place: String = spec.parameters.iter().map(|(key, value)| format!(" ({key} {value})")).collect();
         print::note(format!("subvolume {}{place} stays in Ceph: {kept}", spec.handle));
     }
-    Ok(())
+    if errors.is_empty() { Ok(()) } else { Err(refusal(&errors, ceph)) }
+}
+
+fn refusal(errors: &[VolumeError], ceph: &Path) -> CliError {
+    let causes: Vec<String> = errors.iter().map(|error| with_causes(error)).collect();
+    CliError::refused(format!("the cluster is stopped, and its data is kept: {}", causes.join("; ")))
+        .hint(format!("mend that and try again; to leave the subvolumes in Ceph, move {} away", ceph.display()))
 }
 
 fn delete(driver: &CephDriver, handle: &VolumeHandle) -> Result<(), VolumeError> {
