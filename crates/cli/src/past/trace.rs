@@ -252,6 +252,13 @@ pub(crate) fn longest(logs: &[(u64, Recording)]) -> Recording {
     longest
 }
 
+impl Facts {
+    /// Ends a run at this time, or with its last batch. The time of a batch is an estimate, and may be a little late.
+    pub fn end_at(&mut self, at_ms: u64) {
+        self.ended_ms = self.commits.last().map_or(at_ms, |last_ms| at_ms.max(*last_ms));
+    }
+}
+
 /// The stamps of batches, corrected by the differences that the leaders have recorded.
 fn commit_times(batches: &[Arc<Batch>], observations: &[Observation]) -> Vec<u64> {
     let correction = |observation: &Observation| match *observation {
@@ -340,5 +347,17 @@ mod tests {
         ];
         let ends: Vec<_> = processes(&seen).iter().map(|process| process.until_ms).collect();
         assert_eq!(ends, [Some(50), Some(30), None]);
+    }
+
+    #[test]
+    fn a_run_does_not_end_before_a_batch_that_it_has_seen() {
+        // One slow commit makes all later ones seem late, until the difference is recorded again.
+        let slow = Observation::Committed { at_ms: 1_040, revision: 0, stamp_ms: 1_000 };
+        let last = Arc::new(Batch { at_ms: 2_000, ..Batch::default() });
+        let mut facts = Facts { commits: commit_times(&[last], &[slow]), ..Facts::default() };
+        for (at_ms, ended_ms) in [(2_010, 2_040), (3_000, 3_000)] {
+            facts.end_at(at_ms);
+            assert_eq!(facts.ended_ms, ended_ms);
+        }
     }
 }

@@ -202,7 +202,8 @@ impl Experiment<'_> {
         let outcome = outcome.inspect_err(|_| container_logs::print_ends(&container_logs));
         let (failure, logs) = (outcome?.err().or(load_failure), logs?);
         let mut trace = Trace::of_cluster(&self.dir, &logs)?.since(prepared_ms);
-        (trace.facts.began_ms, trace.facts.ended_ms, trace.facts.changes) = (began_ms, ended_ms, changes);
+        (trace.facts.began_ms, trace.facts.changes) = (began_ms, changes);
+        trace.facts.end_at(ended_ms);
         trace.facts = Facts { steps: steps.take_done(), setup, histories, container_logs, ..trace.facts };
         let checked = judge_except(&logs, &Expectation::excused(&scenario.expectations))
             .map(|judged| verdict(&judged, known.revision));
