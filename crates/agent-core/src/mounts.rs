@@ -3,7 +3,7 @@
 
 use crate::message::{Failure, Output};
 use domain::agent::{AssignedPod, AssignedVolume};
-use domain::driver::{DriverInfo, REASON_FENCE_PENDING};
+use domain::driver::REASON_FENCE_PENDING;
 use domain::id::{Name, Uid, VolumeName};
 use domain::storage_client::{FormerClient, MountReport};
 use mutants::{Mutant, is_on};
@@ -33,7 +33,7 @@ pub(crate) struct Mounts {
 }
 
 fn with_clients(pod: &AssignedPod) -> impl Iterator<Item = &AssignedVolume> {
-    pod.volumes.iter().filter(|volume| DriverInfo::of(&volume.driver).has_clients)
+    pod.volumes.iter().filter(|volume| volume.has_clients())
 }
 
 fn of_client(volume: &VolumeName, client: Name) -> MountReport {

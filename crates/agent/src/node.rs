@@ -19,7 +19,6 @@ use container_runtime::files;
 use container_runtime::marks::node_mark;
 use domain::agent::{AssignedVolume, ToAgent};
 use domain::api_access;
-use domain::driver::DriverInfo;
 use domain::event::Registration;
 use domain::id::NodeName;
 use journal::{DirDisk, Options};
@@ -440,7 +439,7 @@ async fn reconcile_volumes(context: &NodeContext, assigned: Vec<AssignedVolume>)
             volumes.expand(v.driver.as_str(), &VolumeHandle::new(v.handle.as_str()), v.capacity_bytes)
         };
         // The agent does not wait for Ceph here. The core lets such volumes grow.
-        let local = assigned.iter().filter(|volume| !DriverInfo::of(&volume.driver).has_clients);
+        let local = assigned.iter().filter(|volume| !volume.has_clients());
         for failed in local.map(expand).chain([released]).filter_map(Result::err) {
             tracing::warn!(error = with_causes(&failed), "settling volumes of a former agent");
         }

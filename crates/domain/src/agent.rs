@@ -235,6 +235,14 @@ pub struct AssignedVolume {
     pub former_clients: Vec<FormerClient>,
 }
 
+impl AssignedVolume {
+    /// Whether its storage knows each mount as a [client](crate::storage_client).
+    #[must_use]
+    pub fn has_clients(&self) -> bool {
+        crate::driver::DriverInfo::of(&self.driver).has_clients
+    }
+}
+
 /// A volume whose storage is to be removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeRemoval {

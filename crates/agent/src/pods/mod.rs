@@ -406,7 +406,7 @@ impl PodTask {
     /// Attaches the volumes again that are not mounted any more: the machine may have been restarted, or a person may
     /// have unmounted them. A container must never start with an empty directory in place of its volume.
     async fn attach_again(&self, pod: &Arc<AssignedPod>) -> Result<(), Failure> {
-        for volume in pod.volumes.iter().filter(|volume| !mounts::has_clients(volume)) {
+        for volume in pod.volumes.iter().filter(|volume| !volume.has_clients()) {
             let (name, handle) = (volume.name.as_str(), volume.handle.as_str());
             if self.context.volumes.published(self.uid, name, handle).is_err() {
                 attach_and_link(&self.context, &self.dir, pod, volume).await?;
@@ -640,7 +640,7 @@ async fn attach_and_link(
     let (volumes, wanted) = (context.volumes.clone(), use_of(pod, volume));
     let is_sandboxed = context.sandbox.is_some();
     // A volume with clients is changed only through a mount that the servers have recorded.
-    let group = group_of_volumes(context, pod).filter(|_| !mounts::has_clients(volume));
+    let group = group_of_volumes(context, pod).filter(|_| !volume.has_clients());
     blocking(move || {
         let attached = volumes.attach(&wanted)?;
         let content = &attached.content;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use agent_core::{Failure, Input};
 use domain::agent::{AssignedPod, AssignedVolume};
-use domain::driver::{DriverInfo, REASON_FENCE_PENDING, REASON_NOT_CLEANED};
+use domain::driver::{REASON_FENCE_PENDING, REASON_NOT_CLEANED};
 use domain::id::{Name, Uid, VolumeName};
 use tokio::task::JoinHandle;
 
@@ -38,10 +38,6 @@ struct Given {
     is_prepared: bool,
     /// The work of that, if a start has not waited for its end.
     preparing: Option<JoinHandle<Result<(), Failure>>>,
-}
-
-pub(super) fn has_clients(volume: &AssignedVolume) -> bool {
-    DriverInfo::of(&volume.driver).has_clients
 }
 
 impl Mounts {
@@ -107,7 +103,7 @@ impl Mounts {
     pub(super) async fn prepare(&mut self, context: &NodeContext, pod: &AssignedPod) -> Result<(), Failure> {
         self.stop_due_at = None;
         self.check(context, pod.uid).await;
-        for volume in pod.volumes.iter().filter(|volume| has_clients(volume)) {
+        for volume in pod.volumes.iter().filter(|volume| volume.has_clients()) {
             let Some(given) = self.given.get_mut(&volume.volume).filter(|given| given.client == volume.client) else {
                 return Err(failure(REASON_FENCE_PENDING, format!("the mount of volume {} has died", volume.volume)));
             };

@@ -95,7 +95,7 @@ pub(super) fn mend(volume: &UsedVolume) -> io::Result<()> {
     }
     let boot_id = processes::boot_id()?;
     for dir in volume.pods().into_iter().flat_map(|pod| attempt_dirs(&pod_dir(&volume.node_dir, pod))) {
-        if let Some(file) = ShimFile::read(&dir)?.filter(|file| file.boot_id == boot_id) {
+        if let Some(file) = ShimFile::read_of_boot(&dir, &boot_id)? {
             file.container.signal(Signal::KILL)?;
         }
     }

@@ -6,7 +6,7 @@ use super::{Event, World};
 use crate::history::What;
 use agent_core::{BLOCK_MS_MIN, Failure, Input, is_lasting_block};
 use domain::agent::{AssignedPod, AssignedVolume};
-use domain::driver::{DriverInfo, REASON_FENCE_PENDING};
+use domain::driver::REASON_FENCE_PENDING;
 use domain::id::{Name, Uid, VolumeName};
 use domain::storage_client::{Blocked, MountReport};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,10 +44,6 @@ pub(super) struct Cached {
     boot: u64,
     volume: VolumeName,
     client: Name,
-}
-
-pub(super) fn has_clients(volume: &AssignedVolume) -> bool {
-    DriverInfo::of(&volume.driver).has_clients
 }
 
 fn pending(message: String) -> Failure {
@@ -178,7 +174,7 @@ impl World<'_> {
         let is_usable = |volume: &AssignedVolume| {
             given.get(&volume.volume).is_some_and(|client| *client == volume.client || volume.client == Name::default())
         };
-        let dead = pod.volumes.iter().find(|volume| has_clients(volume) && !is_usable(volume));
+        let dead = pod.volumes.iter().find(|volume| volume.has_clients() && !is_usable(volume));
         dead.map_or(Ok(()), |volume| Err(pending(format!("the mount of volume {} has died", volume.volume))))
     }
 

@@ -4,7 +4,6 @@
 
 use super::agent::{AgentEvent, PodAction, Task};
 use super::machine::{Attempt, KILLED_CODE, PodDir, Running};
-use super::mounts::has_clients;
 use super::{Event, World};
 use crate::history::What;
 use agent_core::{Failure, Input, Milestones, ProbeKind, ProbeResult};
@@ -115,7 +114,7 @@ impl World<'_> {
             let message = "the storage does not answer".to_owned();
             return Err(Failure { reason: Name::new("VolumeFailed"), message });
         }
-        if has_clients(volume) {
+        if volume.has_clients() {
             self.mount(node, pod.uid, volume)?;
         } else if let Err(message) = self.storage.attach(&volume.handle, volume.fence) {
             self.tally("stale fence refused");
