@@ -173,6 +173,16 @@ impl Trace {
         Ok(Self { log, facts })
     }
 
+    /// Corrects the estimated times of the batches up to a revision, which was seen before this time.
+    #[must_use]
+    pub fn with_commit_before(mut self, revision: Revision, at_ms: u64) -> Self {
+        let count = self.log.batches.partition_point(|batch| batch.revision() <= revision);
+        for commit_ms in self.facts.commits.iter_mut().take(count) {
+            *commit_ms = at_ms.saturating_sub(1).min(*commit_ms);
+        }
+        self
+    }
+
     /// Drops everything that was over before this time.
     pub fn since(mut self, from_ms: u64) -> Self {
         let Facts { commits, faults, leads, processes, .. } = &mut self.facts;
@@ -347,6 +357,14 @@ mod tests {
         ];
         let ends: Vec<_> = processes(&seen).iter().map(|process| process.until_ms).collect();
         assert_eq!(ends, [Some(50), Some(30), None]);
+    }
+
+    #[test]
+    fn a_run_does_not_begin_before_a_batch_that_it_has_seen() {
+        let batches = [1, 2, 3].map(|base| Arc::new(Batch { base: Revision(base), ..Batch::default() })).into();
+        let facts = Facts { commits: vec![900, 1_040, 1_050], ..Facts::default() };
+        let trace = Trace { log: Recording { batches, ..Recording::default() }, facts };
+        assert_eq!(trace.with_commit_before(Revision(2), 1_000).facts.commits, [900, 999, 1_050]);
     }
 
     #[test]

@@ -172,8 +172,10 @@ impl Experiment<'_> {
         let known = tokio::task::block_in_place(|| newest_state(&self.dir))?;
         let (prepared_ms, mut clients) = (duration::now_ms(), Clients::default());
         let mut began_ms = prepared_ms;
+        let mut began_after = known.revision;
         let outcome = unless_interrupted(interrupt, async {
             let steady = self.begin(&client, &containers, &scenario, &mut clients).await?;
+            began_after = tokio::task::block_in_place(|| newest_state(&self.dir))?.revision;
             (steps.began, began_ms) = (Instant::now(), duration::now_ms());
             local_cluster::record::note(&self.layout()?, &Observation::RunBegan { at_ms: began_ms });
             let done = if steady.is_ok() { steps.run(self.parse(&picked)?.steps).await } else { steady };
@@ -201,7 +203,8 @@ impl Experiment<'_> {
         }
         let outcome = outcome.inspect_err(|_| container_logs::print_ends(&container_logs));
         let (failure, logs) = (outcome?.err().or(load_failure), logs?);
-        let mut trace = Trace::of_cluster(&self.dir, &logs)?.since(prepared_ms);
+        let mut trace =
+            Trace::of_cluster(&self.dir, &logs)?.with_commit_before(began_after, began_ms).since(prepared_ms);
         (trace.facts.began_ms, trace.facts.changes) = (began_ms, changes);
         trace.facts.end_at(ended_ms);
         trace.facts = Facts { steps: steps.take_done(), setup, histories, container_logs, ..trace.facts };
