@@ -99,9 +99,12 @@ impl Succession {
         node.raft.become_follower(node.raft.term, INVALID_ID);
         (self.lost_leader, self.is_deferring, self.has_withdrawn) = (member, false, false);
         self.wait_ticks = position(node, &[member]);
-        if let Some((request, _)) = self.early_request.take() {
+        match self.early_request.take() {
+            // The request may be an old one, and raft would count its refusal against the sender's next request.
+            Some((request, _)) if is_behind(node, &request) => self.wait_ticks = 0,
             // raft returns no errors for a pre-vote request.
-            let _ = self.on_pre_vote(node, request);
+            Some((request, _)) => drop(self.on_pre_vote(node, request)),
+            None => {}
         }
         self.campaign_if_due(node);
     }
@@ -202,6 +205,11 @@ fn own_rank(node: &RawNode<Store>) -> Rank {
 
 fn rank_of(request: &Message) -> Rank {
     (request.log_term, request.index, Reverse(request.from))
+}
+
+/// Whether raft would refuse a pre-vote request for its term or its log.
+fn is_behind(node: &RawNode<Store>, request: &Message) -> bool {
+    request.term <= node.raft.term || !node.raft.raft_log.is_up_to_date(request.index, request.log_term)
 }
 
 fn has_leader(node: &RawNode<Store>) -> bool {

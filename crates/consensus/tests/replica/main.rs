@@ -107,6 +107,23 @@ fn no_time_passes_until_a_leader_is_followed_whoever_sees_its_end_first_and_hold
     }
 }
 
+/// A follower that has just started asks for pre-votes in the same way.
+#[test]
+fn an_old_request_for_pre_votes_does_not_delay_the_next_election() {
+    for seed in 0..40 {
+        let mut network = Network::new(seed, 100);
+        let old = network.elect();
+        network.converge();
+        network.input((old + seed % 2) % 3 + 1, Input::Disconnected(old));
+        network.deliver_all();
+        network.propose(old, &["after the request"]);
+        network.deliver_all();
+        network.end(old);
+        network.deliver_all();
+        assert!(network.leader().is_some(), "seed {seed}\n{}", network.trace.join("\n"));
+    }
+}
+
 #[test]
 fn a_leader_is_followed_where_only_one_of_the_others_reaches_a_majority() {
     for seed in 0..40 {
