@@ -81,7 +81,7 @@ impl TestCluster {
         Command::ApplyService { service, labels: Labels::new(), annotations, spec, address: None }
     }
 
-    /// Makes a pod unready, or ready again, which makes its set check all its pods.
+    /// Makes a pod unready, or ready again.
     pub fn toggle_readiness(&mut self) {
         self.changes += 1;
         self.submit(self.next_readiness_report());

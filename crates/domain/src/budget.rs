@@ -1,11 +1,12 @@
 //! Disruption budgets: which pods they cover, and how many of these may go now. Never ends a pod.
 
-use crate::id::{Key, Name};
+use crate::id::{Key, Name, Uid};
 use crate::names::in_namespace;
 use crate::object::{Budget, Pod};
+use crate::object_kind::ObjectKind;
 use crate::spec::{Amount, BudgetBound, BudgetSpec};
 use crate::state::State;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How a budget stands.
@@ -19,14 +20,6 @@ pub struct BudgetState {
     pub desired: u32,
     /// How many may go now.
     pub allowed: u32,
-}
-
-impl BudgetState {
-    /// The same with another number of healthy pods.
-    pub(crate) fn with_healthy(self, budget: &BudgetSpec, healthy: u32) -> Self {
-        let allowed = if budget.bound == BudgetBound::Unset { 0 } else { healthy.saturating_sub(self.desired) };
-        Self { healthy, allowed, ..self }
-    }
 }
 
 /// Whether a pod is ready and stays.
@@ -49,31 +42,83 @@ pub(crate) fn covers(budget: &BudgetSpec, pod: &Pod) -> bool {
         && budget.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
 }
 
-/// How a budget stands now.
+/// How a budget stands now. Looks at all pods of its namespace.
 #[must_use]
 pub fn budget_state(state: &State, key: &Key, budget: &Budget) -> BudgetState {
-    let pods: Vec<_> = in_namespace(&state.pods, &key.namespace).filter(|(_, pod)| covers(&budget.spec, pod)).collect();
-    let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    let healthy = count(pods.iter().filter(|(_, pod)| is_healthy(pod)).count());
-    // The expected number is that of the wanted pods of their sets, so pods that are missing for a moment count, too.
-    let sets: BTreeSet<Key> =
-        pods.iter().filter(|(_, pod)| pod.owner.is_some()).map(|(pod_key, pod)| pod.set_key(pod_key)).collect();
-    let workload_of = |(key, pod): &(&Key, &Arc<Pod>)| {
-        let (set_key, set) = state.replica_set_of(key, pod)?;
-        let workload = state.deployment_of(set_key, set).map_or(set, |(_, deployment)| deployment);
-        Some((workload.meta.uid, workload.spec.replicas))
-    };
-    let workloads: BTreeMap<_, _> = pods.iter().filter_map(workload_of).collect();
-    let of_sets = sets.iter().filter_map(|set| state.sets.get(set)).map(|set| set.spec.replicas);
-    let wanted: u32 = of_sets.chain(workloads.into_values()).sum();
-    let orphans = count(pods.iter().filter(|entry| entry.1.owner.is_none() && workload_of(entry).is_none()).count());
-    let (expected, desired) = match budget.spec.bound {
-        BudgetBound::Unset => (0, 0),
-        BudgetBound::MinAvailable(Amount::Count(desired)) => (count(pods.len()), desired),
-        BudgetBound::MinAvailable(share) => (wanted + orphans, share.rounded_up(wanted + orphans)),
-        BudgetBound::MaxUnavailable(share) => {
-            (wanted + orphans, (wanted + orphans).saturating_sub(share.rounded_up(wanted + orphans)))
+    Coverage::of(state, key, budget).state(state, key, budget)
+}
+
+/// The numbers of the pods that a budget covers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Coverage {
+    healthy: u32,
+    pods: BTreeMap<Manager, u32>,
+}
+
+/// The object that says how many pods there should be. It may be gone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Manager {
+    Set(Name),
+    ReplicaSet(Name, Uid),
+    None,
+}
+
+impl Coverage {
+    pub(crate) fn of(state: &State, key: &Key, budget: &Budget) -> Self {
+        let mut coverage = Self::default();
+        let pods = in_namespace(&state.pods, &key.namespace).filter(|(_, pod)| covers(&budget.spec, pod));
+        pods.for_each(|(_, pod)| coverage.count(pod, 1));
+        coverage
+    }
+
+    /// Adds a pod, or takes it away.
+    pub(crate) fn count(&mut self, pod: &Pod, sign: i32) {
+        let manager = match pod.meta.controller() {
+            _ if pod.owner.is_some() => Manager::Set(pod.set.clone()),
+            Some(owner) if pod.is_bare() && owner.known == Some(ObjectKind::ReplicaSet) => {
+                Manager::ReplicaSet(owner.name.clone(), owner.uid)
+            }
+            _ => Manager::None,
+        };
+        self.healthy = self.healthy.saturating_add_signed(sign * i32::from(is_healthy(pod)));
+        let count = self.pods.remove(&manager).unwrap_or(0).saturating_add_signed(sign);
+        if count > 0 {
+            self.pods.insert(manager, count);
         }
-    };
-    BudgetState { expected, desired, ..BudgetState::default() }.with_healthy(&budget.spec, healthy)
+    }
+
+    /// How the budget stands with these pods.
+    pub(crate) fn state(&self, state: &State, key: &Key, budget: &Budget) -> BudgetState {
+        let wanted = self.wanted(state, &key.namespace);
+        let (expected, desired) = match budget.spec.bound {
+            BudgetBound::Unset => return BudgetState { healthy: self.healthy, ..BudgetState::default() },
+            BudgetBound::MinAvailable(Amount::Count(desired)) => (self.pods.values().sum(), desired),
+            BudgetBound::MinAvailable(share) => (wanted, share.rounded_up(wanted)),
+            BudgetBound::MaxUnavailable(share) => (wanted, wanted.saturating_sub(share.rounded_up(wanted))),
+        };
+        BudgetState { expected, healthy: self.healthy, desired, allowed: self.healthy.saturating_sub(desired) }
+    }
+
+    /// The replicas of the sets and workloads of the pods, so that pods that are missing for a moment count, too.
+    fn wanted(&self, state: &State, namespace: &Name) -> u32 {
+        let key_of = |name: &Name| Key { namespace: namespace.clone(), name: name.clone() };
+        let mut replicas = BTreeMap::new();
+        let mut orphans = 0;
+        for (manager, count) in &self.pods {
+            match manager {
+                Manager::Set(name) => {
+                    replicas.extend(state.sets.get(&key_of(name)).map(|set| (set.meta.uid, set.spec.replicas)));
+                }
+                Manager::ReplicaSet(name, uid) => match state.replica_sets.get_key_value(&key_of(name)) {
+                    Some((key, set)) if set.meta.uid == *uid => {
+                        let workload = state.deployment_of(key, set).map_or(set, |(_, deployment)| deployment);
+                        replicas.insert(workload.meta.uid, workload.spec.replicas);
+                    }
+                    _ => orphans += count,
+                },
+                Manager::None => orphans += count,
+            }
+        }
+        orphans + replicas.into_values().sum::<u32>()
+    }
 }

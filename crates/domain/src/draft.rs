@@ -7,14 +7,13 @@ use crate::event::{Batch, Event};
 use crate::id::{ClassName, Key, Name, Revision, VolumeName};
 use crate::plan::notes::Unnoted;
 use crate::plan::placement::Memo;
-use crate::plan::stateful_set::Creating;
-use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, Share, TURNS, Turn};
+use crate::plan::rosters::Rosters;
+use crate::plan::turn::{CALL_WORK, EVENT_WORK, Planner, ROSTER_WORK, Share, TURNS, Turn};
 use crate::plan::{self, Awaited, Dirty};
 use crate::roll_call::ROLL_CALLS_SINCE;
 use crate::state::State;
 use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
-use std::collections::BTreeMap;
 
 /// While objects are postponed, those that wait for time are marked at most so often. Otherwise many of them would never all be
 /// planned.
@@ -47,7 +46,7 @@ pub struct Draft {
     turn: usize,
     pub(crate) share: Share,
     pub(crate) memo: Memo,
-    pub(crate) creating: BTreeMap<Key, Creating>,
+    rosters: Rosters,
     /// When the objects that wait for time were last marked.
     time_passed_at_ms: u64,
 }
@@ -101,6 +100,17 @@ impl Draft {
     #[must_use]
     pub const fn state(&self) -> &State {
         &self.state
+    }
+
+    /// The state, and the summaries of its pods.
+    pub(crate) const fn with_rosters(&mut self) -> (&State, &mut Rosters) {
+        (&self.state, &mut self.rosters)
+    }
+
+    /// Whether the indexes and the summaries match the objects. Checks all objects; for tests.
+    #[must_use]
+    pub fn is_indexed(&self) -> bool {
+        self.state.is_indexed() && self.rosters.agree_with(&self.state)
     }
 
     /// Decides a request, and all that follows from it. The batch is already applied to the draft.
@@ -174,7 +184,7 @@ impl Draft {
         self.memo.note(&event);
         self.unnoted.see(&self.state, &event);
         self.count_work(EVENT_WORK);
-        self.state.apply(&event);
+        self.rosters.apply(&mut self.state, &event);
         for changed in self.changes.drain(..) {
             let is_room = changed == Awaited::Nodes;
             if !(is_room && self.are_unplaced_awake) {
@@ -191,7 +201,8 @@ impl Draft {
 
     /// Ends a batch with its notes. No planner waits for them.
     fn note(&mut self) {
-        for event in std::mem::take(&mut self.unnoted).into_events(&self.state) {
+        self.rosters.update_sets(&self.state);
+        for event in std::mem::take(&mut self.unnoted).into_events(&self.state, &mut self.rosters) {
             self.state.apply(&event);
             self.events.push(event);
         }
@@ -203,6 +214,7 @@ impl Draft {
     #[must_use]
     pub fn overlooked(&self) -> Vec<Event> {
         let mut again = self.clone();
+        again.rosters = Rosters::default();
         again.unnoted = Unnoted::everything();
         again.note();
         again.dirty = Dirty::all(&self.state);
@@ -244,6 +256,8 @@ impl Draft {
             self.are_unplaced_awake = false;
             self.count_work(CALL_WORK);
             plan(self, &key);
+            let summarised = self.rosters.take_work();
+            self.count_work(ROSTER_WORK * summarised);
             last[turn] = Some(key);
         }
         for ((waiting, _), (turn, last)) in self.dirty.by_turn().into_iter().zip(self.turns.iter_mut().zip(last)) {

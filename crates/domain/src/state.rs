@@ -142,28 +142,36 @@ pub(crate) struct Index {
 /// The index keys of a pod that may change; those for its set and its claims never do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PodKeys {
+    place: PodPlace,
+    is_ready_unavailable: bool,
+    is_failing: bool,
+    is_counted_held: bool,
+}
+
+/// Those of them that no report about its health changes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct PodPlace {
     set: Name,
     group: Name,
     revision: RevisionName,
     node: Option<(NodeName, u32)>,
     released_on: Option<NodeName>,
-    is_ready_unavailable: bool,
-    is_failing: bool,
     is_zone_bound: bool,
-    is_counted_held: bool,
 }
 
 impl PodKeys {
     pub(crate) fn of(pod: &Pod) -> Self {
         Self {
-            set: pod.set.clone(),
-            group: pod.group().clone(),
-            revision: pod.revision.clone(),
-            node: pod.binding.as_ref().map(|binding| (binding.node.clone(), binding.address)),
-            released_on: pod.released.as_ref().map(|binding| binding.node.clone()),
+            place: PodPlace {
+                set: pod.set.clone(),
+                group: pod.group().clone(),
+                revision: pod.revision.clone(),
+                node: pod.binding.as_ref().map(|binding| (binding.node.clone(), binding.address)),
+                released_on: pod.released.as_ref().map(|binding| binding.node.clone()),
+                is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none()),
+            },
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),
-            is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none()),
             is_counted_held: pod.hold.is_some() && pod.is_replica() && pod.meta.controller().is_some(),
         }
     }
@@ -243,6 +251,11 @@ impl State {
     /// Whether all pods of a set are at this revision.
     pub(crate) fn are_all_at(&self, set: &Key, revision: &RevisionName) -> bool {
         self.index.revisions.get(set).is_none_or(|counts| counts.keys().all(|at| at == revision))
+    }
+
+    /// Whether a pod with a name of the set is at this revision.
+    pub(crate) fn is_any_at(&self, set: &Key, revision: &RevisionName) -> bool {
+        self.index.revisions.get(set).is_some_and(|counts| counts.contains_key(revision))
     }
 
     /// The pods bound to a node, in key order.
@@ -512,10 +525,22 @@ impl Index {
             index_add(&mut self.pods_by_config, &config, key);
         }
         self.add_dependent(ObjectKind::Pod, key, &pod.meta);
-        self.add_pod_keys(key, &PodKeys::of(pod));
+        let keys = PodKeys::of(pod);
+        self.add_place(key, &keys.place);
+        self.by_health(&keys).for_each(|pods| drop(pods.insert(key.clone())));
     }
 
-    fn add_pod_keys(&mut self, key: &Key, keys: &PodKeys) {
+    /// The indexes that have a pod because of its health.
+    fn by_health(&mut self, keys: &PodKeys) -> impl Iterator<Item = &mut OrdSet<Key>> {
+        let indexes = [
+            keys.is_ready_unavailable.then_some(&mut self.ready_unavailable),
+            keys.is_failing.then_some(&mut self.failing),
+            keys.is_counted_held.then_some(&mut self.counted_held),
+        ];
+        indexes.into_iter().flatten()
+    }
+
+    fn add_place(&mut self, key: &Key, keys: &PodPlace) {
         let set = Key { namespace: key.namespace.clone(), name: keys.set.clone() };
         count_add(&mut self.revisions, &set, &keys.revision);
         match (&keys.node, &keys.released_on) {
@@ -532,21 +557,12 @@ impl Index {
                 }
             }
         }
-        if keys.is_ready_unavailable {
-            self.ready_unavailable.insert(key.clone());
-        }
-        if keys.is_failing {
-            self.failing.insert(key.clone());
-        }
-        if keys.is_counted_held {
-            self.counted_held.insert(key.clone());
-        }
         if keys.group.as_str().is_empty() {
             self.unmanaged.insert(key.clone());
         }
     }
 
-    fn drop_pod_keys(&mut self, key: &Key, keys: &PodKeys) {
+    fn drop_place(&mut self, key: &Key, keys: &PodPlace) {
         let set = Key { namespace: key.namespace.clone(), name: keys.set.clone() };
         count_drop(&mut self.revisions, &set, &keys.revision);
         match (&keys.node, &keys.released_on) {
@@ -560,15 +576,6 @@ impl Index {
                 self.unplaced.remove(key);
                 self.zone_bound.remove(key);
             }
-        }
-        if keys.is_ready_unavailable {
-            self.ready_unavailable.remove(key);
-        }
-        if keys.is_failing {
-            self.failing.remove(key);
-        }
-        if keys.is_counted_held {
-            self.counted_held.remove(key);
         }
         if keys.group.as_str().is_empty() {
             self.unmanaged.remove(key);
@@ -601,8 +608,12 @@ impl Index {
     /// Updates the index after a pod may have changed; its set and its claims never do.
     pub(crate) fn move_pod(&mut self, key: &Key, before: &PodKeys, after: &PodKeys) {
         if before != after {
-            self.drop_pod_keys(key, before);
-            self.add_pod_keys(key, after);
+            self.by_health(before).for_each(|pods| drop(pods.remove(key)));
+            self.by_health(after).for_each(|pods| drop(pods.insert(key.clone())));
+        }
+        if before.place != after.place {
+            self.drop_place(key, &before.place);
+            self.add_place(key, &after.place);
         }
     }
 
@@ -616,6 +627,8 @@ impl Index {
             index_drop(&mut self.pods_by_config, &config, key);
         }
         self.drop_dependent(ObjectKind::Pod, key, &pod.meta);
-        self.drop_pod_keys(key, &PodKeys::of(pod));
+        let keys = PodKeys::of(pod);
+        self.drop_place(key, &keys.place);
+        self.by_health(&keys).for_each(|pods| drop(pods.remove(key)));
     }
 }

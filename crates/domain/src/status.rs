@@ -10,6 +10,7 @@ use crate::id::{Key, Name, NodeName, Revision, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::{Budget, Claim, Growth, LeftBehind, Meta, Namespace, Node, Pod, Set, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
+use crate::plan::rosters::Rosters;
 use crate::spec::AccessModes;
 use crate::state::State;
 use crate::why::storage_refusal;
@@ -220,8 +221,20 @@ impl Volume {
 }
 
 impl State {
+    /// The numbers of the pods of a set, between two batches.
+    #[must_use]
+    pub fn set_status(&self, key: &Key, set: &Set) -> SetStatus {
+        if self.event_level >= NOTED_SINCE { set.noted() } else { SetStatus::of(self, key, set) }
+    }
+
+    /// How a budget stands, between two batches.
+    #[must_use]
+    pub fn budget_status(&self, key: &Key, budget: &Budget) -> BudgetState {
+        if self.event_level >= NOTED_SINCE { budget.noted() } else { budget_state(self, key, budget) }
+    }
+
     /// The present status of an object, if it is not the noted one.
-    pub(crate) fn unnoted_status(&self, kind: ObjectKind, key: &Key) -> Option<Status> {
+    pub(crate) fn unnoted_status(&self, rosters: &mut Rosters, kind: ObjectKind, key: &Key) -> Option<Status> {
         fn changed<T: PartialEq>(now: T, noted: &T, status: fn(T) -> Status) -> Option<Status> {
             (now != *noted).then(|| status(now))
         }
@@ -232,7 +245,7 @@ impl State {
             }
             ObjectKind::PodDisruptionBudget => {
                 let budget = self.budgets.get(key)?;
-                changed(budget_state(self, key, budget), &budget.noted(), Status::Budget)
+                changed(rosters.of_budget(self, key, budget).state(self, key, budget), &budget.noted(), Status::Budget)
             }
             ObjectKind::PersistentVolumeClaim => {
                 let claim = self.claims.get(key)?;
@@ -255,11 +268,15 @@ impl State {
             }
             ObjectKind::Deployment => {
                 let deployment = self.deployments.get(key)?;
-                changed(WorkloadStatus::of_deployment(self, key, deployment), &deployment.noted(), Status::Deployment)
+                changed(
+                    WorkloadStatus::of_deployment(self, rosters, key, deployment),
+                    &deployment.noted(),
+                    Status::Deployment,
+                )
             }
             ObjectKind::ReplicaSet => {
                 let set = self.replica_sets.get(key)?;
-                changed(WorkloadStatus::of_replica_set(self, key, set), &set.noted(), Status::ReplicaSet)
+                changed(WorkloadStatus::of_replica_set(self, rosters, key, set), &set.noted(), Status::ReplicaSet)
             }
             ObjectKind::DaemonSet => {
                 let set = self.daemon_sets.get(key)?;

@@ -194,6 +194,10 @@ pub struct Census {
     pub held: u32,
     /// Held ones that are to go, and keep their places until they are gone.
     pub blocking: u32,
+    /// Held ones with claims.
+    pub held_with_claims: u32,
+    /// Those that may have processes. Finalizers may keep the object of one that has none.
+    pub unended: u32,
     /// All.
     pub total: u32,
 }
@@ -312,23 +316,6 @@ impl State {
             let is_stray = key.namespace == *namespace && had_set && self.replica_set_of(key, pod).is_none();
             is_stray && (recreates || !pod.claims.is_empty()) && spec.selects(&pod.meta.labels)
         })
-    }
-
-    /// Counts the pods of a replica set.
-    #[must_use]
-    pub fn census(&self, key: &Key, set: &Workload) -> Census {
-        let mut census = Census::default();
-        for (pod_key, pod) in self.pods_of(key, set) {
-            let counts = pod.is_replica();
-            let keeps_place = || matches!(self.stand_in(pod_key, pod), Some(StandIn::HasClaim | StandIn::Recreates));
-            census.replicas += u32::from(counts);
-            census.ready += u32::from(counts && pod.is_ready());
-            census.available += u32::from(counts && pod.is_ready() && pod.is_available);
-            census.held += u32::from(pod.hold.is_some());
-            census.blocking += u32::from(!counts && keeps_place());
-            census.total += 1;
-        }
-        census
     }
 }
 

@@ -43,7 +43,7 @@ fn amount_from_wire(text: &str, at: At<'_>) -> Result<Amount, FieldError> {
 /// Writes a budget, with how it stands.
 #[must_use]
 pub fn budget_to_wire(state: &State, key: &Key, budget: &Budget) -> v1::PodDisruptionBudget {
-    let now = domain::budget_state(state, key, budget);
+    let now = state.budget_status(key, budget);
     let (min_available, max_unavailable) = match budget.spec.bound {
         BudgetBound::MinAvailable(amount) => (Some(amount_text(amount)), None),
         BudgetBound::MaxUnavailable(amount) => (None, Some(amount_text(amount))),

@@ -15,7 +15,6 @@ use domain::object::Set;
 use domain::spec::{
     Amount, ClaimRetention, ClaimTemplate, Labels, PodManagement, Retention, SetSpec, Template, UpdateStrategy,
 };
-use domain::status::SetStatus;
 use domain::uid_text;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -270,7 +269,7 @@ fn update_to_wire(update: UpdateStrategy) -> v1::StatefulSetUpdateStrategy {
 }
 
 fn status_to_wire(state: &State, key: &Key, set: &Set) -> v1::StatefulSetStatus {
-    let counts = SetStatus::of(state, key, set);
+    let counts = state.set_status(key, set);
     v1::StatefulSetStatus {
         observed_generation: i64::try_from(set.meta.generation.0).unwrap_or(i64::MAX),
         replicas: number(counts.replicas),
@@ -281,7 +280,7 @@ fn status_to_wire(state: &State, key: &Key, set: &Set) -> v1::StatefulSetStatus 
         current_revision: set.current_revision.to_string(),
         update_revision: set.update_revision.to_string(),
         collision_count: Some(number(set.collision_count)),
-        conditions: held_condition(state, key).into_iter().collect(),
+        conditions: (counts.held > 0).then(|| held_condition(state, key)).flatten().into_iter().collect(),
     }
 }
 

@@ -37,7 +37,6 @@ impl Leader {
         for (session, (node, pods_max)) in (1..).zip(NODES) {
             leader.register(session, node, pods_max);
         }
-        // Small ones: the planner of a set looks at all of its pods.
         for number in 0..NODES.iter().map(|(_, pods_max)| pods_max).sum::<u32>() / PODS_OF_SET {
             leader.ask(set_of(number, PODS_OF_SET));
         }

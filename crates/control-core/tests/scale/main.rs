@@ -1,6 +1,7 @@
 //! The cost of a state with many pods: bytes for each pod, and the allocations of a change. They are counted, so the
 //! results are the same on every machine. `holdfast bench state` measures times.
 
+mod large_sets;
 mod leader;
 
 use allocation_counter::{AllocationInfo, measure};

@@ -1,7 +1,7 @@
 //! Decides the commands of users about pods: bare pods, deletion, eviction, labels, annotations and finalizers.
 
 use super::{Decision, not_found, removal};
-use crate::budget::{budget_state, budgets_of};
+use crate::budget::budgets_of;
 use crate::command::Rejection;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
@@ -120,7 +120,7 @@ fn check_budget(state: &State, key: &Key, pod: &Pod) -> Result<(), Rejection> {
         let budgets = format!("{} and {}", budget_key.name, others.join(" and "));
         return Err(Rejection::BudgetsOverlap { pod: key.name.to_string(), budgets });
     }
-    let now = budget_state(state, budget_key, budget);
+    let now = state.budget_status(budget_key, budget);
     let may_go =
         if pod.is_ready() { 0 < now.allowed } else { budget.spec.evicts_unready || now.desired <= now.healthy };
     if may_go {

@@ -51,7 +51,8 @@ pub(super) fn apply(state: &State, key: &Key, labels: &Labels, annotations: &Lab
     if set.spec == spec && set.meta.labels == *labels && set.meta.annotations == *annotations {
         return Ok(Vec::new());
     }
-    let mut events = no_longer_available(state, key, &spec);
+    let waits_longer = spec.min_ready_ms > set.spec.min_ready_ms;
+    let mut events = if waits_longer { no_longer_available(state, key, &spec) } else { Vec::new() };
     let claims = claims_without_pods(state, key, set, &spec);
     let (labels, annotations) = (labels.clone(), annotations.clone());
     events.push(Event::SetUpdated { set: key.clone(), labels, annotations, spec });
@@ -73,11 +74,15 @@ fn no_longer_available(state: &State, key: &Key, spec: &SetSpec) -> Vec<Event> {
 /// Deletes the claims of ordinals that leave the range and have no pod at the moment, if the retention policy says so. All
 /// other claims are deleted with their pods.
 fn claims_without_pods(state: &State, key: &Key, set: &Set, spec: &SetSpec) -> Vec<Event> {
+    if spec.retention.when_scaled == Retention::Retain {
+        return Vec::new();
+    }
     let after = Set { spec: spec.clone(), ..set.clone() };
-    let leaves = |ordinal: &&Ordinal| set.spec.keeps(**ordinal) && !spec.keeps(**ordinal);
-    let ordinals =
-        set.incarnations.keys().filter(leaves).filter(|ordinal| !state.pods.contains_key(&key.pod(**ordinal)));
-    ordinals.flat_map(|ordinal| claims_after_scale_down(state, key, &after, *ordinal)).collect()
+    let below = set.incarnations.range(set.spec.start..).take_while(|(ordinal, _)| **ordinal < spec.start);
+    let above = set.incarnations.range(Ordinal(spec.start.0 + spec.replicas).max(set.spec.start)..);
+    let leaving = below.chain(above).map(|(ordinal, _)| *ordinal).take_while(|ordinal| set.spec.keeps(*ordinal));
+    let ordinals = leaving.filter(|ordinal| !state.pods.contains_key(&key.pod(*ordinal)));
+    ordinals.flat_map(|ordinal| claims_after_scale_down(state, key, &after, ordinal)).collect()
 }
 
 /// Whether claim templates differ only in their size, which may grow.
@@ -216,6 +221,7 @@ pub(super) fn pause(state: &State, key: &Key, is_paused: bool) -> Decision {
 fn claims_of_deleted(state: &State, key: &Key, set: &Set) -> Vec<Event> {
     match set.spec.retention.when_deleted {
         Retention::Delete => set.incarnations.keys().flat_map(|at| claim_deletions(state, key, set, *at)).collect(),
+        Retention::Retain if set.spec.retention.when_scaled == Retention::Retain => Vec::new(),
         Retention::Retain => {
             let surplus = state.members(key).filter(|(_, pod)| !set.spec.keeps(pod.ordinal));
             surplus.flat_map(|(_, pod)| claims_after_scale_down(state, key, set, pod.ordinal)).collect()
@@ -223,10 +229,15 @@ fn claims_of_deleted(state: &State, key: &Key, set: &Set) -> Vec<Event> {
     }
 }
 
+/// The removal of a set deletes so many of its pods itself. The planner of pods deletes the rest, batch by batch.
+const DELETED_WITH_SET_MAX: usize = 64;
+
 /// Removes a set. With `orphan`, its pods and claims stay.
 pub(crate) fn removal(state: &State, key: &Key, set: &Set, orphan: bool) -> Vec<Event> {
     let mut events = Vec::new();
-    for (pod_key, pod) in state.members(key) {
+    // An older server that becomes the leader would not delete the rest.
+    let pods_max = if orphan || state.event_level < NOTED_SINCE { usize::MAX } else { DELETED_WITH_SET_MAX };
+    for (pod_key, pod) in state.members(key).take(pods_max) {
         if orphan {
             events.push(Event::PodOrphaned { pod: pod_key.clone(), uid: pod.meta.uid });
         } else if pod.deletion.is_none() {

@@ -18,7 +18,8 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     };
     let (slots, revision, pods_max) =
         (state.slots(key, set), set.revision_label(), STEP_PODS_MAX / draft.share.divisor());
-    let mut events = ownership(state, WorkloadKind::DaemonSet, key, set);
+    let pods = state.pods_managed_by(WorkloadKind::DaemonSet, key, set).map(|(pod, _)| pod);
+    let mut events = ownership(state, WorkloadKind::DaemonSet, key, set, pods);
     if events.is_empty() {
         events.extend(slots.iter().flat_map(surplus).chain(outdated(set, &slots)));
     }

@@ -1,8 +1,9 @@
 //! The last planner of each batch: it notes the statuses that the batch has changed, and makes the namespaces that its objects are
 //! in, with their accounts and built-in objects. It is never postponed, so every state has true statuses. A report about a pod changes the noted numbers by its difference: all
-//! pods of a set are counted only when its revisions change, and those of a budget when it covers other pods.
+//! pods of a set are counted only when its revisions change.
 
-use crate::budget::{covers, is_healthy};
+use super::rosters::Rosters;
+use crate::budget::covers;
 use crate::driver::REASON_NOT_MADE;
 use crate::event::Event;
 use crate::id::{Key, Name, NodeName, Uid, VolumeName};
@@ -28,8 +29,8 @@ pub(crate) struct Unnoted {
     pods: BTreeMap<Key, Option<Arc<Pod>>>,
     /// The objects whose statuses are found anew.
     objects: BTreeSet<(ObjectKind, Key)>,
-    /// The sets that may want another number of pods.
-    resized: Vec<Key>,
+    /// The namespaces in which a set or a workload may want another number of pods, which budgets count.
+    resized: BTreeSet<Name>,
     volumes: Vec<VolumeName>,
     /// The force-deleted pods before the batch, if it may have changed which of them can still run.
     left_behind: Option<OrdMap<(Key, Uid), LeftBehind>>,
@@ -69,11 +70,12 @@ impl Unnoted {
                 self.pods.entry(key).or_insert_with_key(|key| state.pods.get(key).cloned());
             }
             (_, Event::SetScaled { .. } | Event::SetUpdated { .. } | Event::SetRemoved { .. }) => {
-                self.resized.push(key);
+                self.resized.insert(key.namespace);
             }
+            (ObjectKind::StatefulSet, Event::DetailsChanged { .. }) => {}
             // Budgets count the pods of a removed set for a new one of the same name, until they are gone.
             (_, Event::SetCreated { .. }) => {
-                self.resized.push(key.clone());
+                self.resized.insert(key.namespace.clone());
                 self.objects.insert((kind, key));
             }
             (ObjectKind::PersistentVolume, _) => {
@@ -92,9 +94,7 @@ impl Unnoted {
                 self.objects.insert((kind, key));
             }
             (ObjectKind::Deployment | ObjectKind::ReplicaSet, _) => {
-                // Budgets count the pods that these want.
-                let budgets = in_namespace(&state.budgets, &key.namespace);
-                self.objects.extend(budgets.map(|(key, _)| (ObjectKind::PodDisruptionBudget, key.clone())));
+                self.resized.insert(key.namespace.clone());
                 self.objects.extend(state.meta(kind, &key).and_then(|meta| meta.controller()?.place(&key)));
                 self.objects.insert((kind, key));
             }
@@ -123,7 +123,7 @@ impl Unnoted {
     }
 
     /// The events that follow the batch. `state` is the one after it.
-    pub(crate) fn into_events(mut self, state: &State) -> Vec<Event> {
+    pub(crate) fn into_events(mut self, state: &State, rosters: &mut Rosters) -> Vec<Event> {
         if state.event_level < NOTED_SINCE {
             return Vec::new();
         }
@@ -131,7 +131,7 @@ impl Unnoted {
             self.add_everything(state);
         }
         self.add_dependents(state);
-        let budgets = self.counted_budgets(state);
+        self.count_for_budgets(state, rosters);
         let made = self.namespaces.iter().filter(|name| !state.namespaces.contains_key(*name));
         let mut events: Vec<Event> = made.map(|name| Event::NamespaceCreated { namespace: name.clone() }).collect();
         let lacks_account = |name: &&Name| {
@@ -141,9 +141,11 @@ impl Unnoted {
             self.namespaces.iter().filter(lacks_account).map(|name| Event::AccountCreated { namespace: name.clone() }),
         );
         events.extend(self.namespaces.iter().flat_map(|name| state.missing_built_ins(name)));
-        let changed =
-            self.objects.iter().filter_map(|(kind, key)| Some((key.clone(), state.unnoted_status(*kind, key)?)));
-        let noted = changed.chain(self.counted_sets(state)).chain(budgets).chain(self.changed_endpoints(state));
+        let changed = self
+            .objects
+            .iter()
+            .filter_map(|(kind, key)| Some((key.clone(), state.unnoted_status(rosters, *kind, key)?)));
+        let noted = changed.chain(self.counted_sets(state)).chain(self.changed_endpoints(state));
         events.extend(noted.map(|(object, status)| Event::StatusNoted { object, status }));
         events
     }
@@ -197,11 +199,8 @@ impl Unnoted {
         let deployments = sets.filter_map(|(_, key)| state.deployment_of(key, state.replica_sets.get(key)?));
         let deployments: Vec<_> = deployments.map(|(key, _)| (ObjectKind::Deployment, key.clone())).collect();
         objects.extend(deployments);
-        for set in &self.resized {
-            let covering = in_namespace(&state.budgets, &set.namespace)
-                .filter(|(_, budget)| state.pods_named_by(set).any(|(_, pod)| covers(&budget.spec, pod)));
-            objects.extend(covering.map(|(key, _)| (ObjectKind::PodDisruptionBudget, key.clone())));
-        }
+        let budgets = self.resized.iter().flat_map(|namespace| in_namespace(&state.budgets, namespace));
+        objects.extend(budgets.map(|(key, _)| (ObjectKind::PodDisruptionBudget, key.clone())));
         for name in &self.volumes {
             objects.insert((ObjectKind::PersistentVolume, Key { name: name.shared().into(), ..Key::default() }));
         }
@@ -226,34 +225,18 @@ impl Unnoted {
         changed.map(|(key, status)| (key, Status::Set(status)))
     }
 
-    /// The changed statuses of the budgets that cover the same pods as before. Those that cover others are counted anew.
-    fn counted_budgets(&mut self, state: &State) -> Vec<(Key, Status)> {
-        let mut gains: BTreeMap<&Key, i32> = BTreeMap::new();
+    /// Counts the differences of the touched pods for the budgets that cover them, and adds these budgets.
+    fn count_for_budgets(&mut self, state: &State, rosters: &mut Rosters) {
         for (key, before) in &self.pods {
             for (budget_key, budget) in in_namespace(&state.budgets, &key.namespace) {
-                let [before, after] =
-                    [before.as_ref(), state.pods.get(key)].map(|pod| pod.filter(|pod| covers(&budget.spec, pod)));
-                match (before, after) {
-                    (None, None) => {}
-                    (Some(before), Some(after))
-                        if (before.owner, before.meta.owners()) == (after.owner, after.meta.owners()) =>
-                    {
-                        let gain = i32::from(is_healthy(after)) - i32::from(is_healthy(before));
-                        *gains.entry(budget_key).or_default() += gain;
+                for (pod, sign) in [(before.as_ref(), -1), (state.pods.get(key), 1)] {
+                    if let Some(pod) = pod.filter(|pod| covers(&budget.spec, pod)) {
+                        rosters.count_covered(budget_key, pod, sign);
+                        self.objects.insert((ObjectKind::PodDisruptionBudget, budget_key.clone()));
                     }
-                    _ => drop(self.objects.insert((ObjectKind::PodDisruptionBudget, budget_key.clone()))),
                 }
             }
         }
-        gains.retain(|key, gain| {
-            *gain != 0 && !self.objects.contains(&(ObjectKind::PodDisruptionBudget, (*key).clone()))
-        });
-        let counted = |(key, gain): (&Key, i32)| {
-            let budget = &state.budgets[key];
-            let noted = budget.noted();
-            (key.clone(), Status::Budget(noted.with_healthy(&budget.spec, noted.healthy.saturating_add_signed(gain))))
-        };
-        gains.into_iter().map(counted).collect()
     }
 
     /// The services behind which a touched pod has come, gone or changed.

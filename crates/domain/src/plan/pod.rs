@@ -1,4 +1,5 @@
-//! Pods: binds them to nodes, removes deleted ones that have no node, and updates whether they are available.
+//! Pods: binds them to nodes, deletes those of deleted sets, removes deleted ones that have no node, and
+//! updates whether they are available.
 
 use crate::address;
 use crate::decide::removal;
@@ -6,7 +7,7 @@ use crate::draft::Draft;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Fence, Key, NodeName};
 use crate::object::{Pod, Volume};
-use crate::plan::{claim, placement};
+use crate::plan::{claim, placement, stateful_set};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 
@@ -29,7 +30,9 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         return;
     }
     let uid = pod.meta.uid;
-    if pod.last_binding().is_none() {
+    if has_lost_its_set(state, key, &pod) {
+        draft.record(stateful_set::deletion(key, &pod));
+    } else if pod.last_binding().is_none() {
         bind(draft, key, &pod);
     } else if pod.is_ready() && pod.is_available != is_ready_long_enough(state, key, &pod) {
         let pod_key = key.clone();
@@ -38,6 +41,11 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
             true => Event::PodBecameUnavailable { pod: pod_key, uid },
         }]);
     }
+}
+
+/// Whether the set that owns a pod was deleted. Another one may have its name by now.
+fn has_lost_its_set(state: &State, key: &Key, pod: &Pod) -> bool {
+    pod.owner.is_some_and(|owner| state.sets.get(&pod.set_key(key)).is_none_or(|set| set.meta.uid != owner))
 }
 
 fn is_ready_long_enough(state: &State, key: &Key, pod: &Pod) -> bool {

@@ -11,8 +11,10 @@ use std::ops::Bound;
 const WORK_MAX: u64 = 1 << 19;
 /// Recording an event takes as long as looking at so many pods.
 pub(crate) const EVENT_WORK: u64 = 64;
-/// The same for a call of a planner, and for each pod of a set that its planner checks.
+/// The same for a call of a planner, and for each object that it checks.
 pub(crate) const CALL_WORK: u64 = 8;
+/// The same for each pod of a new [roster](super::rosters).
+pub(crate) const ROSTER_WORK: u64 = 16;
 
 /// The number of shares in a batch.
 pub(crate) const TURNS: usize = 10;
@@ -100,7 +102,7 @@ impl Dirty {
             (&mut self.collected, plan::collector::reconcile),
             (&mut self.sets, plan::stateful_set::reconcile),
             (&mut self.pods, plan::pod::reconcile),
-            // These count all their pods, so they come after them.
+            // These decide by the numbers of their pods, so they come after them.
             (&mut self.replica_sets, plan::replica_set::reconcile),
             (&mut self.deployments, plan::deployment::reconcile),
             (&mut self.daemon_sets, plan::daemon_set::reconcile),
@@ -130,7 +132,11 @@ impl Dirty {
     /// Adds everything in `other`, and leaves nothing there.
     pub(crate) fn append(&mut self, other: &mut Self) {
         for ((objects, _), (others, _)) in self.by_turn().into_iter().zip(other.by_turn()) {
-            objects.append(others);
+            // `BTreeSet::append` takes time for both sets, and one of them may stay large for many batches.
+            if objects.len() < others.len() {
+                std::mem::swap(objects, others);
+            }
+            objects.extend(std::mem::take(others));
         }
     }
 

@@ -21,8 +21,10 @@ use std::sync::Arc;
 pub(crate) enum Awaited {
     /// The spec of a set, its revisions, or one of its pods.
     Set(Key),
-    /// How long the pods of a set must be ready to be available.
+    /// Whether a set exists, and how long its pods must be ready to be available.
     ReadyTime(Key),
+    /// That time for the pods of a workload.
+    WorkloadReadyTime(WorkloadKind, Key),
     /// A pod's own record, which its set looks at, too.
     Pod(Key),
     /// Whether a pod is ready, available or held. Only some sets wait for it.
@@ -61,8 +63,8 @@ pub(crate) enum Awaited {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Dirty {
     pub(crate) sets: BTreeSet<Key>,
-    /// Pods that are to be deleted and never had a node. They are removed before the planner of their set runs, because
-    /// it checks all pods of the set.
+    /// Pods that are to be deleted and never had a node. They are removed before the planner of their set runs, so that
+    /// it replaces them in one step.
     pub(crate) never_placed: BTreeSet<Key>,
     pub(crate) pods: BTreeSet<Key>,
     pub(crate) claims: BTreeSet<Key>,
@@ -267,7 +269,10 @@ impl Dirty {
         match changed {
             Awaited::Set(set) => drop(self.sets.insert(set)),
             // This includes pods that the set does not own: it may adopt them.
-            Awaited::ReadyTime(set) => self.pods.extend(state.pods_named_by(&set).map(|(pod, _)| pod.clone())),
+            Awaited::ReadyTime(set) => {
+                self.pods.extend(state.index.pods_by_set.get(&set).into_iter().flatten().cloned())
+            }
+            Awaited::WorkloadReadyTime(kind, key) => self.wake_for_ready_time(state, kind, &key),
             Awaited::Pod(pod) => self.wake_pod_and_set(state, &pod, |_| true),
             Awaited::Health(pod) => self.wake_pod_and_set(state, &pod, |record| waits_for_health(state, &pod, record)),
             Awaited::Labels(pod) => {
@@ -323,12 +328,7 @@ impl Dirty {
     fn wake_pod_and_set(&mut self, state: &State, key: &Key, does_set_wait: impl Fn(&Pod) -> bool) {
         let Some(pod) = state.pods.get(key) else { return };
         let set = pod.set_key(key);
-        let is_set_concerned = match state.sets.contains_key(&set) {
-            true => does_set_wait(pod),
-            // The remaining pods of a deleted set only have to be deleted.
-            false => pod.owner.is_some() && pod.deletion.is_none(),
-        };
-        if is_set_concerned {
+        if state.sets.contains_key(&set) && does_set_wait(pod) {
             self.sets.insert(set);
         }
         self.wake_pod(state, key);
@@ -346,8 +346,7 @@ impl Dirty {
     }
 }
 
-/// Whether the set of a pod waits for it to get ready, available, or reachable. The planner of a set checks all of its pods,
-/// and a lost node has pods of many sets: among a thousand nodes, it may have pods of all sets.
+/// Whether the set of a pod waits for it to get ready, available, or reachable.
 fn waits_for_health(state: &State, key: &Key, pod: &Pod) -> bool {
     let set = pod.set_key(key);
     let Some(record) = state.sets.get(&set) else { return false };

@@ -8,12 +8,17 @@ use crate::lookup::DEFINITION;
 use crate::names::in_namespace;
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
-use crate::workload::{Workload, WorkloadKind};
+use crate::workload::WorkloadKind;
 
 /// Adds the changes of an event for owners and dependents. `state` is the state before it.
 pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
     if !state.daemon_sets.is_empty() && event.object().0 == ObjectKind::Node {
         changes.push(Awaited::NodeFacts);
+    }
+    if let Event::WorkloadApplied { kind, workload, spec, .. } = event
+        && state.workloads(*kind).get(workload).is_some_and(|known| known.spec.min_ready_ms != spec.min_ready_ms)
+    {
+        changes.push(Awaited::WorkloadReadyTime(*kind, workload.clone()));
     }
     let concerns_deletion = event.is_removal()
         || matches!(
@@ -91,12 +96,7 @@ impl Dirty {
             }
             ObjectKind::Pod => self.wake_for_pod(state, key, owners != former),
             ObjectKind::ReplicaSet => self.wake_for_replica_set(state, key),
-            ObjectKind::DaemonSet => {
-                self.daemon_sets.insert(key.clone());
-                if let Some(set) = state.daemon_sets.get(key) {
-                    self.wake_for_ready_time(state, WorkloadKind::DaemonSet, key, set);
-                }
-            }
+            ObjectKind::DaemonSet => drop(self.daemon_sets.insert(key.clone())),
             ObjectKind::Job => drop(self.jobs.insert(key.clone())),
             ObjectKind::CronJob => drop(self.cron_jobs.insert(key.clone())),
             ObjectKind::Deployment => {
@@ -153,8 +153,9 @@ impl Dirty {
         }
     }
 
-    /// A changed workload may ask for another time of readiness.
-    fn wake_for_ready_time(&mut self, state: &State, kind: WorkloadKind, key: &Key, set: &Workload) {
+    /// Wakes the pods whose availability another time of readiness changes.
+    pub(super) fn wake_for_ready_time(&mut self, state: &State, kind: WorkloadKind, key: &Key) {
+        let Some(set) = state.workloads(kind).get(key) else { return };
         let is_long_enough = |since_ms: u64| since_ms.saturating_add(set.spec.min_ready_ms) <= state.at_ms;
         let changed = state
             .pods_managed_by(kind, key, set)
@@ -165,7 +166,6 @@ impl Dirty {
     fn wake_for_replica_set(&mut self, state: &State, key: &Key) {
         let Some(set) = state.replica_sets.get(key) else { return };
         self.replica_sets.insert(key.clone());
-        self.wake_for_ready_time(state, WorkloadKind::ReplicaSet, key, set);
         if set.meta.controller().is_none() {
             let adopting =
                 in_namespace(&state.deployments, &key.namespace).filter(|(_, one)| one.spec.selects(&set.meta.labels));

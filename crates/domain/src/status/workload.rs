@@ -1,6 +1,7 @@
 //! The status of deployments and replica sets.
 
 use crate::id::{Generation, Key, Name};
+use crate::plan::rosters::Rosters;
 use crate::state::State;
 use crate::workload::{Census, Workload};
 
@@ -59,17 +60,17 @@ impl WorkloadStatus {
         self.held += census.held;
     }
 
-    pub(super) fn of_replica_set(state: &State, key: &Key, set: &Workload) -> Self {
+    pub(super) fn of_replica_set(state: &State, rosters: &mut Rosters, key: &Key, set: &Workload) -> Self {
         let mut status = Self::new(set);
-        status.add(state.census(key, set));
+        status.add(rosters.census(state, key, set));
         status
     }
 
     /// Its times change only together with another field, so the passing of time alone makes no other status.
-    pub(super) fn of_deployment(state: &State, key: &Key, deployment: &Workload) -> Self {
+    pub(super) fn of_deployment(state: &State, rosters: &mut Rosters, key: &Key, deployment: &Workload) -> Self {
         let (mut now, before) = (Self::new(deployment), deployment.noted());
         for (set_key, set) in state.replica_sets_of(key, deployment) {
-            let census = state.census(set_key, set);
+            let census = rosters.census(state, set_key, set);
             now.add(census);
             now.wanted = now.wanted.saturating_add(set.spec.replicas);
             if now.newest.as_str().is_empty() && set.has_template_of(deployment) {

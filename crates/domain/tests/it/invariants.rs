@@ -593,6 +593,7 @@ impl World {
         self.check_processes();
         self.check_reasons();
         objects::check_reasons(state);
+        assert!(self.draft.is_indexed(), "an index or a roster is wrong");
         assert_eq!(self.draft.overlooked(), [], "something waits for what is there");
     }
 

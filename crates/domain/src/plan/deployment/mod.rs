@@ -4,6 +4,7 @@ mod history;
 mod scaling;
 
 use super::replica_set::with_controller;
+use super::rosters::Rosters;
 use super::turn::CALL_WORK;
 use crate::draft::Draft;
 use crate::event::Event;
@@ -34,30 +35,30 @@ struct Member<'a> {
 
 /// Takes the next step for a deployment. Its events wake it again.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
-    let state = draft.state();
+    let (state, rosters) = draft.with_rosters();
     let Some(deployment) = state.deployments.get(key).filter(|deployment| !deployment.meta.is_deleting()) else {
         return;
     };
     if state.is_ending(&key.namespace) {
         return;
     }
-    let family = Family::of(state, key, deployment);
+    let family = Family::of(state, rosters, key, deployment);
     let steps = [Family::ownership, Family::renew_newest, Family::resize, Family::roll_out, Family::forget_old];
     let events = steps.into_iter().map(|step| step(&family)).find(|events| !events.is_empty()).unwrap_or_default();
-    let pods: u64 = family.members.iter().map(|member| u64::from(member.census.total) + 1).sum();
+    let pods: u64 = family.members.iter().map(|member| u64::from(member.census.held) + 1).sum();
     draft.count_work(CALL_WORK * pods);
     draft.record_all(events);
 }
 
 impl<'a> Family<'a> {
-    fn of(state: &'a State, key: &'a Key, deployment: &'a Workload) -> Self {
+    fn of(state: &'a State, rosters: &mut Rosters, key: &'a Key, deployment: &'a Workload) -> Self {
         let sets = state.replica_sets_of(key, deployment);
         let newest = sets.iter().position(|(_, set)| set.has_template_of(deployment));
         let members = sets.into_iter().enumerate();
         let members = members.map(|(at, (key, set))| Member {
             key,
             set,
-            census: state.census(key, set),
+            census: rosters.census(state, key, set),
             is_newest: newest == Some(at),
         });
         Self { state, key, deployment, members: members.collect() }

@@ -2,7 +2,7 @@
 
 use super::{Family, Member};
 use crate::event::Event;
-use crate::workload::{ANNOTATION_DESIRED, StandIn};
+use crate::workload::ANNOTATION_DESIRED;
 use std::cmp::Reverse;
 
 impl Member<'_> {
@@ -22,16 +22,9 @@ impl Member<'_> {
 }
 
 impl Family<'_> {
-    /// Whether a replica set has a pod that may have processes. Finalizers may keep the object of one that has none.
-    fn may_run(&self, member: &Member<'_>) -> bool {
-        self.state.pods_of(member.key, member.set).any(|(_, pod)| pod.end.is_none())
-    }
-
     /// The held pods with claims that the other replica sets have.
     fn held_elsewhere(&self, member: &Member<'_>) -> u32 {
-        let others = self.members.iter().filter(|other| other.key != member.key && 0 < other.census.held);
-        let pods = others.flat_map(|other| self.state.pods_of(other.key, other.set));
-        pods.map(|(key, pod)| u32::from(self.state.stand_in(key, pod) == Some(StandIn::HasClaim))).sum()
+        self.members.iter().filter(|other| other.key != member.key).map(|other| other.census.held_with_claims).sum()
     }
 
     /// Scales a replica set, but not up beyond the room that the others leave.
@@ -40,7 +33,7 @@ impl Family<'_> {
         let mut others = self.members.iter().filter(|other| other.key != member.key);
         let room = match spec.rollout.rolling {
             Some(_) => spec.total_max().saturating_sub(others.map(Member::occupied).sum()),
-            None if others.any(|other| 0 < other.replicas() || self.may_run(other)) => 0,
+            None if others.any(|other| 0 < other.replicas() || 0 < other.census.unended) => 0,
             None => spec.replicas,
         };
         // Not even a surge gives the place of a held pod with a claim to another replica set.

@@ -1,8 +1,8 @@
 //! The claims of a set: created before their pods, enlarged with their template, and deleted if the retention policy
 //! says so. Does not look at volumes, except to enlarge them.
 
-use super::STEP_EVENTS_MAX;
 use super::revision::revision_for;
+use super::{Step, ordinals};
 use crate::draft::{class_of, class_or_default};
 use crate::event::Event;
 use crate::extra::Owner;
@@ -50,52 +50,51 @@ fn claim_creation(state: &State, set: &Set, template: &ClaimTemplate, claim: &Ke
 }
 
 /// Creates claims again that were deleted while their pod had no node yet.
-pub(super) fn missing(state: &State, key: &Key, set: &Set) -> Vec<Event> {
-    if state.unplaced().next().is_none() {
-        return Vec::new();
-    }
-    let waiting = state.members(key).filter(|(_, pod)| pod.binding.is_none() && pod.deletion.is_none());
-    let mut events = Vec::new();
-    for (_, pod) in waiting.filter(|(_, pod)| set.spec.keeps(pod.ordinal)) {
-        if STEP_EVENTS_MAX <= events.len() {
-            break;
-        }
-        for template in &set.spec.claim_templates {
-            let claim = key.claim(&template.name, pod.ordinal);
-            if !state.claims.contains_key(&claim) {
-                events.push(claim_creation(state, set, template, &claim));
-            }
-        }
-    }
-    events
+pub(super) fn missing(step: Step<'_>) -> Vec<Event> {
+    let Step { state, key, set, roster, .. } = step;
+    step.limited(roster.lacking_claims.within(step.kept()).map(|ordinal| missing_at(state, key, set, ordinal)))
 }
 
-/// Enlarges the claims that are smaller than their templates request, highest ordinal first.
-pub(super) fn growth(state: &State, key: &Key, set: &Set) -> Vec<Event> {
-    let claims = set.incarnations.keys().rev().flat_map(|ordinal| {
-        set.spec
-            .claim_templates
-            .iter()
-            .map(|template| (key.claim(&template.name, *ordinal), template.spec.request_bytes))
-    });
-    let mut events = Vec::new();
-    for (claim_key, request_bytes) in claims {
-        if STEP_EVENTS_MAX <= events.len() {
-            break;
-        }
-        let Some(claim) = state.claims.get(&claim_key) else { continue };
-        let may_grow = claim.deleting_at_ms.is_none() && claim.volume.is_some() && is_expandable(state, &claim.spec);
-        if claim.spec.request_bytes < request_bytes && may_grow {
-            events.push(Event::ClaimUpdated {
-                claim: claim_key.clone(),
-                labels: claim.meta.labels.clone(),
-                annotations: claim.meta.annotations.clone(),
-                spec: ClaimSpec { request_bytes, ..claim.spec.clone() },
-            });
-            events.extend(volume_growth(state, claim, request_bytes));
-        }
-    }
-    events
+/// Creates the claims that an ordinal lacks.
+pub(super) fn missing_at(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Vec<Event> {
+    let claims = set.spec.claim_templates.iter().map(|template| (template, key.claim(&template.name, ordinal)));
+    let missing = claims.filter(|(_, claim)| !state.claims.contains_key(claim));
+    missing.map(|(template, claim)| claim_creation(state, set, template, &claim)).collect()
+}
+
+/// The bound claims of an ordinal that are smaller than their templates request, each with the requested size.
+pub(super) fn too_small<'a>(
+    state: &'a State,
+    key: &'a Key,
+    set: &'a Set,
+    ordinal: Ordinal,
+) -> impl Iterator<Item = (&'a Key, &'a Claim, u64)> {
+    set.spec.claim_templates.iter().filter_map(move |template| {
+        let (claim_key, claim) = state.claims.get_key_value(&key.claim(&template.name, ordinal))?;
+        let is_too_small = claim.spec.request_bytes < template.spec.request_bytes
+            && claim.deleting_at_ms.is_none()
+            && claim.volume.is_some()
+            && set.incarnations.contains_key(&ordinal);
+        is_too_small.then_some((claim_key, &**claim, template.spec.request_bytes))
+    })
+}
+
+/// Enlarges these claims, highest ordinal first.
+pub(super) fn growth(step: Step<'_>) -> Vec<Event> {
+    let Step { state, key, set, roster, .. } = step;
+    let grow = |(claim_key, claim, request_bytes): (&Key, &Claim, u64)| {
+        let mut events = vec![Event::ClaimUpdated {
+            claim: claim_key.clone(),
+            labels: claim.meta.labels.clone(),
+            annotations: claim.meta.annotations.clone(),
+            spec: ClaimSpec { request_bytes, ..claim.spec.clone() },
+        }];
+        events.extend(volume_growth(state, claim, request_bytes));
+        events
+    };
+    let claims =
+        roster.small_claims.within(ordinals::ALL).rev().flat_map(|ordinal| too_small(state, key, set, ordinal));
+    step.limited(claims.filter(|(_, claim, _)| is_expandable(state, &claim.spec)).map(grow))
 }
 
 /// Whether the class of a claim allows volumes to grow. A claim that a user created for the set may have another class,
@@ -106,12 +105,10 @@ fn is_expandable(state: &State, spec: &ClaimSpec) -> bool {
 
 /// Deletes the claims of surplus pods that are being deleted for any reason, if the retention policy says so: the next
 /// pod of the same name must not find old data.
-pub(super) fn leaving(state: &State, key: &Key, set: &Set) -> Vec<Event> {
-    if set.spec.retention.when_scaled == Retention::Retain || is_on(Mutant::SurplusClaimKept) {
-        return Vec::new();
-    }
-    let surplus = state.members(key).filter(|(_, pod)| pod.deletion.is_some() && !set.spec.keeps(pod.ordinal));
-    surplus.flat_map(|(_, pod)| claims_after_scale_down(state, key, set, pod.ordinal)).take(STEP_EVENTS_MAX).collect()
+pub(super) fn leaving(step: Step<'_>) -> Vec<Event> {
+    let Step { state, key, set, roster, .. } = step;
+    let surplus = roster.leaving_claims.outside(step.kept()).filter(|_| !is_on(Mutant::SurplusClaimKept));
+    step.limited(surplus.map(|ordinal| claims_after_scale_down(state, key, set, ordinal)))
 }
 
 /// The same for a pod that is removed without a deletion, because its processes are known to be dead.

@@ -1,28 +1,27 @@
 //! The ownership of pods: a set adopts matching pods, releases others, and restores the labels that identify a pod.
 //! Never creates or deletes a pod.
 
+use super::{Step, ordinals};
 use crate::apply::{LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION};
 use crate::event::Event;
 use crate::id::Key;
 use crate::object::{Pod, Set};
-use crate::state::State;
 
-/// The pods that a set adopts, or else those that it releases, or else those that it relabels. A single pass checks all three
-/// cases, because sets can be large.
-pub(super) fn step(state: &State, key: &Key, set: &Set) -> Vec<Event> {
-    let (mut adopted, mut released, mut relabelled) = (Vec::new(), Vec::new(), Vec::new());
-    for (pod_key, pod) in state.pods_named_by(key) {
-        if pod.owner == Some(set.meta.uid) {
-            if pod.deletion.is_none() && !matches(set, pod) {
-                released.push(release(pod_key, pod));
-            } else if !has_own_labels(pod_key, pod) {
-                relabelled.push(relabelling(pod_key, pod));
-            }
-        } else if pod.owner.is_none() && pod.deletion.is_none() && matches(set, pod) {
-            adopted.push(adoption(set, pod_key, pod));
-        }
+/// Adopts, releases and relabels pods.
+pub(super) fn step(Step { state, key, set, roster, events_max }: Step<'_>) -> Vec<Event> {
+    let pods = roster.misowned.within(ordinals::ALL).filter_map(|ordinal| state.pods.get_key_value(&key.pod(ordinal)));
+    pods.filter_map(|(pod_key, pod)| correction(set, pod_key, pod)).take(events_max).collect()
+}
+
+/// The adoption, the release or the labels that a pod with a name of the set needs.
+pub(super) fn correction(set: &Set, pod_key: &Key, pod: &Pod) -> Option<Event> {
+    let stays = pod.deletion.is_none();
+    match pod.owner {
+        None => (stays && matches(set, pod)).then(|| adoption(set, pod_key, pod)),
+        Some(owner) if owner != set.meta.uid => None,
+        Some(_) if stays && !matches(set, pod) => Some(release(pod_key, pod)),
+        Some(_) => (!has_own_labels(pod_key, pod)).then(|| relabelling(pod_key, pod)),
     }
-    [adopted, released, relabelled].into_iter().find(|events| !events.is_empty()).unwrap_or_default()
 }
 
 fn matches(set: &Set, pod: &Pod) -> bool {

@@ -1,12 +1,11 @@
 //! The revisions of a set: chooses the target and the revision of a new pod, ends rollouts, and removes old revisions.
 //! Never changes a pod.
 
-use super::is_available;
+use super::Step;
 use crate::event::Event;
 use crate::id::{Key, Ordinal, RevisionName};
 use crate::object::Set;
 use crate::spec::UpdateStrategy;
-use crate::state::State;
 use mutants::{Mutant, is_on};
 
 /// Makes the revision of the current template the target. If an old revision has an equal template, it is used again.
@@ -47,26 +46,23 @@ pub(super) fn revision_for(set: &Set, ordinal: Ordinal) -> &RevisionName {
 
 /// Ends the rollout once every wanted pod is available at the target revision, and no other pod is left. It does not
 /// matter whether the set or its users replaced the pods: a later rollout must not go back behind this revision.
-pub(super) fn finish_rollout(state: &State, key: &Key, set: &Set) -> Vec<Event> {
+pub(super) fn finish_rollout(step: Step<'_>) -> Vec<Event> {
+    let Step { key, set, roster, .. } = step;
     let may_end = match set.spec.update {
         // A set without pods says nothing about those below its partition.
         UpdateStrategy::RollingUpdate { partition, .. } => partition <= set.spec.start || 0 < set.spec.replicas,
         UpdateStrategy::OnDelete => !is_on(Mutant::OnDeleteNeverEnds),
     };
-    if set.current_revision != set.update_revision {
-        let mut count = 0;
-        let is_done = state.members(key).all(|(_, pod)| {
-            count += 1;
-            set.spec.keeps(pod.ordinal) && pod.revision == set.update_revision && is_available(pod)
-        });
-        if may_end && is_done && count == set.spec.replicas {
-            return vec![Event::RolloutCompleted { set: key.clone(), revision: set.update_revision.clone() }];
-        }
+    let is_done = roster.outdated.is_empty()
+        && roster.available.missing(step.kept()).next().is_none()
+        && roster.members.outside(step.kept()).next().is_none();
+    if set.current_revision != set.update_revision && may_end && is_done {
+        return vec![Event::RolloutCompleted { set: key.clone(), revision: set.update_revision.clone() }];
     }
-    forget_revisions(state, key, set)
+    forget_revisions(step)
 }
 
-fn forget_revisions(state: &State, key: &Key, set: &Set) -> Vec<Event> {
+fn forget_revisions(Step { state, key, set, roster, .. }: Step<'_>) -> Vec<Event> {
     let excess = set.revisions.len().saturating_sub(set.spec.revision_history_max as usize);
     if excess == 0 {
         return Vec::new();
@@ -74,7 +70,8 @@ fn forget_revisions(state: &State, key: &Key, set: &Set) -> Vec<Event> {
     let is_live = |name: &RevisionName| {
         *name == set.current_revision
             || *name == set.update_revision
-            || state.members(key).any(|(_, pod)| pod.revision == *name)
+            || state.is_any_at(key, name)
+                && (roster.named == roster.members || state.members(key).any(|(_, pod)| pod.revision == *name))
     };
     let dead: Vec<_> = set.revisions.iter().filter(|r| !is_live(&r.name)).collect();
     let excess = dead.len().saturating_sub(set.spec.revision_history_max as usize);
