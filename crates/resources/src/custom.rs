@@ -31,12 +31,13 @@ impl Definitions {
     /// The custom resource that a path names.
     #[must_use]
     pub fn find(&self, state: &State, api_version: &str, plural: &str) -> Option<Arc<Resource>> {
-        let (group, _) = api_version.split_once('/')?;
-        let versions = self.0.get(state, DEFINITION, &Key::cluster_wide(&format!("{plural}.{group}")))?;
-        versions
-            .iter()
-            .find(|resource| resource.row.api_version == api_version && resource.row.plural == plural)
-            .cloned()
+        find_version(api_version, plural, |definition| self.0.get(state, DEFINITION, definition))
+    }
+
+    /// The same, only if its definition is parsed already.
+    #[must_use]
+    pub fn cached(&self, state: &State, api_version: &str, plural: &str) -> Option<Arc<Resource>> {
+        find_version(api_version, plural, |definition| self.0.cached(state, DEFINITION, definition))
     }
 
     /// The custom resource of a kind.
@@ -52,6 +53,16 @@ impl Definitions {
         let custom = self.0.all(state, DEFINITION, "");
         Resource::all().iter().chain(custom.iter().flat_map(|versions| versions.iter())).cloned().collect()
     }
+}
+
+fn find_version(
+    api_version: &str,
+    plural: &str,
+    versions_of: impl FnOnce(&Key) -> Option<Arc<Vec<Arc<Resource>>>>,
+) -> Option<Arc<Resource>> {
+    let (group, _) = api_version.split_once('/')?;
+    let versions = versions_of(&Key::cluster_wide(&format!("{plural}.{group}")))?;
+    versions.iter().find(|resource| resource.row.api_version == api_version && resource.row.plural == plural).cloned()
 }
 
 fn resources_of(_: &Key, stored: &Stored) -> Vec<Arc<Resource>> {

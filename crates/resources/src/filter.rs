@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// How many conditions a field selector can have.
 const TERMS_MAX: usize = 32;
+/// The length of both selectors of a [cheap](Filter::is_cheap) filter.
+const CHEAP_BYTES_MAX: usize = 512;
 
 /// A namespace and two selectors.
 #[derive(Clone, Debug)]
@@ -24,6 +26,7 @@ pub struct Filter {
     namespace: Option<String>,
     labels: Selector,
     fields: Vec<Term>,
+    is_short: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +42,7 @@ impl Filter {
     /// # Errors
     /// A sentence about the first mistake.
     pub fn new(resource: &Arc<Resource>, namespace: Option<&str>, labels: &str, fields: &str) -> Result<Self, String> {
+        let is_short = labels.len() + fields.len() <= CHEAP_BYTES_MAX;
         let labels = Selector::parse(labels).map_err(|why| format!("invalid label selector: {why}"))?;
         let fields = parse(fields).map_err(|why| format!("invalid field selector: {why}"))?;
         let namespace_field = resource.is_namespaced().then_some("metadata.namespace");
@@ -53,7 +57,7 @@ impl Filter {
                 known.join(", ")
             ));
         }
-        Ok(Self { resource: Arc::clone(resource), namespace: namespace.map(str::to_owned), labels, fields })
+        Ok(Self { resource: Arc::clone(resource), namespace: namespace.map(str::to_owned), labels, fields, is_short })
     }
 
     /// Selects only the object with this name.
@@ -81,6 +85,13 @@ impl Filter {
     #[must_use]
     pub fn has_selector(&self) -> bool {
         !self.labels.is_empty() || !self.fields.is_empty()
+    }
+
+    /// Whether it decides at once, however large an object is. The fields of stored kinds have to be parsed.
+    #[must_use]
+    pub fn is_cheap(&self) -> bool {
+        let is_typed = !matches!(self.resource.row.store, Store::Stored(_));
+        self.is_short && (is_typed || self.fields.iter().all(|term| term.field.starts_with("metadata.")))
     }
 
     /// Whether an object is asked for.

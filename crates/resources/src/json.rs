@@ -41,9 +41,15 @@ pub(crate) fn body(object: &Value) -> Value {
     fields.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>().into()
 }
 
+/// A value as compact JSON. `to_string` gives the same, more slowly, through a formatter.
+#[must_use]
+pub fn to_text(value: &Value) -> String {
+    serde_json::to_string(value).expect("invariant: every value can be written")
+}
+
 /// The stored form of a value. Null has no bytes.
 pub(crate) fn to_blob(value: &Value) -> Blob {
-    if value.is_null() { Blob::default() } else { value.to_string().into() }
+    if value.is_null() { Blob::default() } else { to_text(value).into() }
 }
 
 pub(crate) fn from_blob(blob: &Blob) -> Value {

@@ -28,6 +28,7 @@ pub mod write;
 pub use custom::Definitions;
 pub use events::Notice;
 pub use filter::Filter;
+pub use json::to_text;
 pub use resource::{Item, Resource, untyped_rows};
 pub use view::{Form, RowObject, View};
 

@@ -31,13 +31,24 @@ impl<T> Parsed<T> {
         Self { parse, cache: Mutex::new(Cache { entries: BTreeMap::new(), sweep_at: SLACK }) }
     }
 
-    /// One object as a state has it.
-    pub(crate) fn get(&self, state: &State, kind: StoredKind, key: &Key) -> Option<Arc<T>> {
+    /// One object as a state has it, if that version is parsed already.
+    pub(crate) fn cached(&self, state: &State, kind: StoredKind, key: &Key) -> Option<Arc<T>> {
         let place = (kind, key.clone());
         let stored = state.stored.get(&place)?;
-        if let Some((_, parsed)) = self.lock().entries.get(&place).filter(|(known, _)| Arc::ptr_eq(known, stored)) {
-            return Some(Arc::clone(parsed));
+        self.lock()
+            .entries
+            .get(&place)
+            .filter(|(known, _)| Arc::ptr_eq(known, stored))
+            .map(|(_, parsed)| Arc::clone(parsed))
+    }
+
+    /// One object as a state has it.
+    pub(crate) fn get(&self, state: &State, kind: StoredKind, key: &Key) -> Option<Arc<T>> {
+        if let Some(parsed) = self.cached(state, kind, key) {
+            return Some(parsed);
         }
+        let place = (kind, key.clone());
+        let stored = state.stored.get(&place)?;
         let parsed = Arc::new((self.parse)(key, stored));
         let mut cache = self.lock();
         cache.entries.insert(place, (Arc::clone(stored), Arc::clone(&parsed)));

@@ -62,7 +62,7 @@ pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
             object["metadata"]["deletionGracePeriodSeconds"] = 0.into();
         }
     }
-    let mut template = json!({"spec": object["spec"].take()});
+    let mut template = Value::from_iter([("spec", object["spec"].take())]);
     defaults::of_pod_spec(&mut template["spec"]);
     spelling::restore(&mut template, &pod.template.spelling);
     object["spec"] = template["spec"].take();
@@ -87,11 +87,16 @@ pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
 
 /// Adds the volume that the agent gives to the pod.
 fn add_token_volume(spec: &mut Value, name: &str) {
-    let append = |map: &mut Value, list: &str, last: Value| map[list] = [elements(&map[list]), &[last]].concat().into();
-    let namespace = json!({"path": "namespace", "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}});
-    let sources = json!([{"serviceAccountToken": {"expirationSeconds": TOKEN_SECONDS, "path": "token"}},
-        {"configMap": {"name": ROOT_CONFIG, "items": [{"key": ROOT_FILE, "path": ROOT_FILE}]}}, {"downwardAPI": {"items": [namespace]}}]);
-    append(spec, "volumes", json!({"name": name, "projected": {"sources": sources, "defaultMode": 0o644}}));
+    let append = |map: &mut Value, list: &str, last: Value| match &mut map[list] {
+        Value::Array(known) => known.push(last),
+        absent => *absent = vec![last].into(),
+    };
+    let volume = json!({"name": name, "projected": {"defaultMode": 0o644, "sources": [
+        {"serviceAccountToken": {"expirationSeconds": TOKEN_SECONDS, "path": "token"}},
+        {"configMap": {"name": ROOT_CONFIG, "items": [{"key": ROOT_FILE, "path": ROOT_FILE}]}},
+        {"downwardAPI": {"items": [{"path": "namespace", "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}}]}},
+    ]}});
+    append(spec, "volumes", volume);
     for list in ["initContainers", "containers"] {
         for container in each(spec, list) {
             if elements(&container["volumeMounts"]).iter().all(|mount| mount["mountPath"] != MOUNT_PATH) {

@@ -6,21 +6,23 @@ use serde_json::{Map, Value, json};
 /// Removes the fields that the type lacks, and adds required ones with their zeros: typed clients refuse a whole list if one of
 /// its objects lacks such a field. Times lose their fractions of a second.
 pub fn conform(value: &mut Value, message: &Message) {
-    let mut given = if let Value::Object(fields) = value.take() { fields } else { Map::new() };
-    let mut fields = Map::new();
-    for field in &message.fields {
-        let (name, mut value) = match given.remove_entry(field.name) {
-            Some((name, value)) if !value.is_null() => (name, value),
-            _ if field.is_required => (field.name.to_owned(), zero(field.shape, field.kind)),
-            _ => continue,
+    let mut fields = if let Value::Object(fields) = value.take() { fields } else { Map::new() };
+    for field in message.fields.iter().filter(|field| field.is_required) {
+        if fields.get(field.name).is_none_or(Value::is_null) {
+            fields.insert(field.name.to_owned(), zero(field.shape, field.kind));
+        }
+    }
+    fields.retain(|name, value| {
+        let Some(field) = message.field(name).filter(|field| field.is_required || !value.is_null()) else {
+            return false;
         };
-        match (field.shape, &mut value) {
+        match (field.shape, value) {
             (Shape::List, Value::Array(items)) => items.iter_mut().for_each(|item| conform_one(item, field.kind)),
             (Shape::Map, Value::Object(items)) => items.values_mut().for_each(|item| conform_one(item, field.kind)),
             (_, one) => conform_one(one, field.kind),
         }
-        fields.insert(name, value);
-    }
+        true
+    });
     *value = fields.into();
 }
 

@@ -17,7 +17,7 @@ pub(crate) mod tests;
 mod typed;
 
 use crate::custom::DEFINITION;
-use crate::json::{body, put, text};
+use crate::json::{body, put, text, to_text};
 use crate::objects;
 use crate::resource::{Item, Resource};
 use api::patch::PatchKind;
@@ -122,6 +122,8 @@ pub struct Plan {
     pub before: Option<Record>,
     /// `None` if nothing changes.
     pub command: Option<Command>,
+    /// The size of the JSON of the object, if the command writes one.
+    pub json_bytes: Option<usize>,
     /// Sentences for the client.
     pub warnings: Vec<String>,
 }
@@ -187,14 +189,14 @@ impl Write {
         if let Content::Delete(how) | Content::Evict(how) = &self.content {
             let record = before.ok_or_else(|| Refusal::not_found(&self.resource, &key.name))?;
             let (command, warnings) = deletion::plan(self, how, state, kind, &record)?;
-            return Ok(Plan { kind, key, before: Some(record), command: Some(command), warnings });
+            return Ok(Plan { kind, key, before: Some(record), command: Some(command), json_bytes: None, warnings });
         }
         let (planning, mut warnings) = (self.planning(state, (kind, key, before.clone()), mutated), Vec::new());
-        let command = planning.command(now_ms, &mut warnings)?;
+        let (command, json_bytes) = planning.command(now_ms, &mut warnings)?.unzip();
         if planning.live.is_none() && before.is_some() {
             return Err(Refusal::exists(&self.resource, &planning.key, state.is_deleting(kind, &planning.key)));
         }
-        Ok(Plan { kind, key: planning.key, before, command, warnings })
+        Ok(Plan { kind, key: planning.key, before, command, json_bytes, warnings })
     }
 
     /// The object before and after the write, which is not validated yet.
@@ -276,7 +278,8 @@ impl Planning<'_> {
         Refusal::invalid(Subject::kind(&self.write.resource, &self.key.name), causes)
     }
 
-    fn command(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Option<Command>, Refusal> {
+    /// The command, and the size of the JSON of its object.
+    fn command(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Option<(Command, usize)>, Refusal> {
         let object = self.wanted(now_ms, warnings)?;
         if self.former() == Some(&object) {
             return Ok(None);
@@ -290,7 +293,8 @@ impl Planning<'_> {
         }
         let bytes_max =
             if self.kind == ObjectKind::Stored(StoredKind::Event) { EVENT_BYTES_MAX } else { OBJECT_BYTES_MAX };
-        if bytes_max < object.to_string().len() {
+        let json_bytes = to_text(&object).len();
+        if json_bytes > bytes_max {
             return Err(Refusal::new(Class::TooLarge, format!("such an object may have {bytes_max} bytes")));
         }
         let commands = self.commands(&object, warnings)?;
@@ -299,7 +303,7 @@ impl Planning<'_> {
             warnings.extend(advice::of_content(self.kind, &object));
             warnings.extend(advice::of_selector(self.state, self.kind, &self.key, &object));
         }
-        Ok(Some(Command::Put { kind: self.kind, object: self.key.clone(), commands }))
+        Ok(Some((Command::Put { kind: self.kind, object: self.key.clone(), commands }, json_bytes)))
     }
 
     /// Refuses a new object whose namespace or account is missing.

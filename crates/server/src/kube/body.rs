@@ -115,6 +115,10 @@ pub(super) async fn discard(request: Request, deadline: Instant) {
 }
 
 impl Body {
+    pub(super) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.bytes.is_empty()
     }

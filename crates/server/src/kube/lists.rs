@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use domain::id::{Key, Revision};
 use monitoring::clock::wall_ms;
-use resources::{Filter, Form, Item, View};
+use resources::{Filter, Form, Item, View, to_text};
 use serde_json::{Value, json};
 
 /// One object, or its scale.
@@ -46,7 +46,7 @@ pub(super) fn texts(view: View, metadata: Value, items: Vec<Item>) -> impl Itera
         format!("{},\"{}\":[", head.strip_suffix('}').expect("invariant: a list is an object"), view.list_field());
     let now_ms = wall_ms();
     let elements = items.into_iter().enumerate().map(move |(index, item)| {
-        let mut text = view.element(&item, now_ms).to_string();
+        let mut text = to_text(&view.element(&item, now_ms));
         if 0 < index {
             text.insert(0, ',');
         }
@@ -55,8 +55,15 @@ pub(super) fn texts(view: View, metadata: Value, items: Vec<Item>) -> impl Itera
     std::iter::once(head).chain(elements).chain(["]}\n".to_owned()])
 }
 
-/// The state that a list is of, and its first key.
-fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), Failure> {
+/// Where a page begins.
+struct Position {
+    key: Key,
+    /// The number of objects from there on, if an earlier page has counted them.
+    remaining: Option<usize>,
+}
+
+/// The state that a list is of, and its beginning.
+fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Position), Failure> {
     const MATCH: &str = "resourceVersionMatch";
     if query.choice("sendInitialEvents").is_some() {
         let mut fields = vec![("sendInitialEvents", "is for watches only")];
@@ -69,10 +76,11 @@ fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), F
         (At::NotOlderThan(revision), "", "") if has_limit => At::Exactly(revision),
         (at, "", "") => at,
         (At::Present | At::Any, "", token) => {
-            let (revision, next) =
+            let (revision, Position { key: next, remaining }) =
                 parse_token(token).ok_or_else(|| Failure::bad_request("continue: is no token of this server"))?;
             let namespace = if target.resource.is_namespaced() { next.namespace.as_str() } else { "" };
-            return Ok((At::Exactly(revision), Key::new(namespace, next.name.as_str()).max(target.key())));
+            let key = Key::new(namespace, next.name.as_str()).max(target.key());
+            return Ok((At::Exactly(revision), Position { key, remaining }));
         }
         (_, "", _) => return Err(Failure::bad_request("resourceVersion: must not be given together with continue")),
         (At::Present, ..) => return Err(conflicting(MATCH, "needs a resourceVersion")),
@@ -84,7 +92,7 @@ fn start(query: &Query, target: &Target, has_limit: bool) -> Result<(At, Key), F
         }
         _ => return Err(conflicting(MATCH, "must not be given together with continue")),
     };
-    Ok((at, target.key()))
+    Ok((at, Position { key: target.key(), remaining: None }))
 }
 
 /// The objects that a filter selects, from `first` on.
@@ -98,26 +106,29 @@ pub(super) fn select<'a>(
 }
 
 /// The metadata of a page, and its objects.
-fn page(snapshot: &Snapshot, filter: &Filter, first: &Key, limit: usize) -> (Value, Vec<Item>) {
-    let mut rest = select(snapshot, filter, first);
+fn page(snapshot: &Snapshot, filter: &Filter, first: &Position, limit: usize) -> (Value, Vec<Item>) {
+    let mut rest = select(snapshot, filter, &first.key);
     let items = rest.by_ref().take(limit).collect();
     let mut metadata = json!({"resourceVersion": snapshot.revision.to_string()});
     if let Some(next) = rest.next() {
-        metadata["continue"] = token(snapshot.revision, next.key()).into();
-        if !filter.has_selector() {
-            metadata["remainingItemCount"] = (1 + rest.count()).into();
+        let count = || first.remaining.map_or_else(|| 1 + rest.count(), |before| before.saturating_sub(limit));
+        let remaining = (!filter.has_selector()).then(count);
+        metadata["continue"] = token(snapshot.revision, &Position { key: next.key().clone(), remaining }).into();
+        if let Some(remaining) = remaining {
+            metadata["remainingItemCount"] = remaining.into();
         }
     }
     (metadata, items)
 }
 
-fn token(revision: Revision, next: &Key) -> String {
-    BASE64_URL_SAFE_NO_PAD.encode(format!("{revision}/{}/{}", next.namespace, next.name))
+fn token(revision: Revision, Position { key, remaining }: &Position) -> String {
+    let remaining = remaining.map(|count| count.to_string()).unwrap_or_default();
+    BASE64_URL_SAFE_NO_PAD.encode(format!("{revision}/{remaining}/{key}"))
 }
 
-fn parse_token(token: &str) -> Option<(Revision, Key)> {
+fn parse_token(token: &str) -> Option<(Revision, Position)> {
     let text = String::from_utf8(BASE64_URL_SAFE_NO_PAD.decode(token).ok()?).ok()?;
-    let (revision, key) = text.split_once('/')?;
-    let (namespace, name) = key.split_once('/')?;
-    Some((Revision(revision.parse().ok()?), Key::new(namespace, name)))
+    let [revision, remaining, namespace, name] = text.splitn(4, '/').collect::<Vec<_>>()[..] else { return None };
+    let remaining = if remaining.is_empty() { None } else { Some(remaining.parse().ok()?) };
+    Some((Revision(revision.parse().ok()?), Position { key: Key::new(namespace, name), remaining }))
 }

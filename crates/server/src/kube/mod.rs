@@ -8,6 +8,7 @@ mod body;
 mod callers;
 mod deletes;
 mod failure;
+mod lines;
 mod lists;
 mod logs;
 mod media;
@@ -31,6 +32,7 @@ mod writes;
 use crate::access::{Guard, of_role};
 use crate::agents::containers::Container;
 use crate::agents::tunnels::Tunnels;
+use crate::engine::long_work::make_room;
 use crate::net::connections::Origin;
 use crate::registry::{At, Context, Registry, check_role};
 use access::{Caller, Right, Role};
@@ -53,7 +55,7 @@ use resources::write::Refusal;
 use resources::{Definitions, Resource, discovery};
 use route::{Path, Route, Target};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -91,6 +93,7 @@ struct Shared {
     webhooks: Webhooks,
     events: Rate,
     renderer: Renderer,
+    lines: Arc<Mutex<lines::Cache>>,
     reads: Limit,
     writes: Limit,
     watches: Limit,
@@ -140,6 +143,7 @@ impl Kube {
             webhooks: Webhooks::default(),
             events: Rate::new(EVENTS_MAX),
             renderer: Renderer::new(),
+            lines: Arc::default(),
             reads: Limit::new(READS_MAX, "gets, lists and reviews"),
             writes: Limit::new(WRITES_MAX, "writes"),
             watches: Limit::new(WATCHES_MAX, "watches"),
@@ -209,7 +213,11 @@ impl Call {
         self.authorize(&path, &method).await?;
         let route = match path.route() {
             None if path.api_version.contains('/') => {
-                let find = |all: &Definitions, state: &State| all.find(state, &path.api_version, path.rest[0]);
+                let find = |all: &Definitions, state: &State| {
+                    let (api_version, plural) = (&path.api_version, path.rest[0]);
+                    all.cached(state, api_version, plural)
+                        .or_else(|| make_room(|| all.find(state, api_version, plural)))
+                };
                 let custom = self.kube.registry.custom(method != Method::GET, self.context.deadline, find).await?;
                 custom.and_then(|resource| path.route_in(resource))
             }

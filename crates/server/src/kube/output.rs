@@ -120,18 +120,12 @@ impl Renderer {
         Self(Arc::new(Semaphore::new(std::thread::available_parallelism().map_or(1, NonZero::get).div_ceil(2))))
     }
 
+    pub(super) async fn turn(&self) -> Turn {
+        Turn(Arc::clone(&self.0).acquire_owned().await.expect("invariant: the semaphore is never closed"))
+    }
+
     pub(super) async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let turn = Arc::clone(&self.0).acquire_owned().await.expect("invariant: the semaphore is never closed");
-        let working = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            work()
-        });
-        match working.await.map_err(tokio::task::JoinError::try_into_panic) {
-            Ok(result) => result,
-            Err(Ok(panic)) => std::panic::resume_unwind(panic),
-            // The runtime ends, and drops this task.
-            Err(Err(_)) => std::future::pending().await,
-        }
+        self.turn().await.run(work).await
     }
 
     /// Writes texts that are made when the iterator is asked for them.
@@ -142,17 +136,7 @@ impl Renderer {
     ) -> Result<(), Gone> {
         loop {
             let piece;
-            (piece, texts) = self
-                .run(move || {
-                    let mut piece = String::new();
-                    while piece.len() < PIECE_BYTES
-                        && let Some(text) = texts.next()
-                    {
-                        piece.push_str(&text);
-                    }
-                    (piece, texts)
-                })
-                .await;
+            (piece, texts) = self.run(move || (next_piece(&mut texts), texts)).await;
             let is_last = piece.len() < PIECE_BYTES;
             if !piece.is_empty() {
                 writer.write(piece).await?;
@@ -162,4 +146,34 @@ impl Renderer {
             }
         }
     }
+}
+
+/// The right to use one of the renderer's processors.
+#[derive(Debug)]
+pub(super) struct Turn(OwnedSemaphorePermit);
+
+impl Turn {
+    pub(super) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let working = tokio::task::spawn_blocking(move || {
+            let _permit = self.0;
+            work()
+        });
+        match working.await.map_err(tokio::task::JoinError::try_into_panic) {
+            Ok(result) => result,
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            // The runtime ends, and drops this task.
+            Err(Err(_)) => std::future::pending().await,
+        }
+    }
+}
+
+/// Joins as many texts as make one piece.
+pub(super) fn next_piece(mut texts: impl Iterator<Item = impl AsRef<str>>) -> String {
+    let mut piece = String::new();
+    while piece.len() < PIECE_BYTES
+        && let Some(text) = texts.next()
+    {
+        piece.push_str(text.as_ref());
+    }
+    piece
 }

@@ -1,7 +1,8 @@
 //! Watches: every change of the selected objects, once and in order, as one line of JSON each.
 
 use super::failure::Failure;
-use super::output::{self, Gone, Renderer, Writer};
+use super::lines::{Lines, Sight, line};
+use super::output::{self, Gone, Renderer, Writer, next_piece};
 use super::query::{Query, conflicting};
 use super::route::Target;
 use super::{Call, Response, lists, media};
@@ -12,11 +13,11 @@ use api::kinds::Verb;
 use api::{ApiError, reason};
 use domain::change::Seen;
 use domain::id::{Key, Revision};
-use monitoring::clock::wall_ms;
-use resources::{Filter, Form, Item, View};
+use resources::{Filter, Form, Item};
 use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::iter::from_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -58,9 +59,9 @@ pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Re
     };
     let follower = kube.registry.follow(context, resource, after)?;
     let (writer, response) = output::streamed(media::JSON, Some(Arc::clone(&call.origin.hang_up)));
-    let view = View::new(resource, form, &kube.registry.cluster());
     let watch = Watch {
-        lines: Arc::new(Lines { view, filter, has_sent_columns: AtomicBool::new(false) }),
+        lines: Arc::new(Lines::new(resource, form, &kube.registry.cluster(), Arc::clone(&kube.lines))),
+        filter: Arc::new(filter),
         renderer: kube.renderer.clone(),
         hang_up: Arc::clone(&call.origin.hang_up),
         has_bookmarks: query.flag("allowWatchBookmarks"),
@@ -104,38 +105,10 @@ enum Start {
     Lost { present: Revision },
 }
 
-/// Makes the lines of a watch.
-struct Lines {
-    view: View,
-    filter: Filter,
-    has_sent_columns: AtomicBool,
-}
-
-impl Lines {
-    fn of(&self, seen: Seen, item: &Item, version: Revision) -> String {
-        let mut object = self.view.single(item, version, wall_ms());
-        // Only the first table has them.
-        if let Some(columns) = object.get_mut("columnDefinitions")
-            && self.has_sent_columns.swap(true, Ordering::Relaxed)
-        {
-            *columns = Value::Null;
-        }
-        let kind = match seen {
-            Seen::Added => "ADDED",
-            Seen::Modified => "MODIFIED",
-            Seen::Deleted => "DELETED",
-        };
-        line(kind, &object)
-    }
-}
-
-fn line(kind: &str, object: &Value) -> String {
-    format!("{{\"type\":\"{kind}\",\"object\":{object}}}\n")
-}
-
 struct Watch {
     core: Core,
     follower: Follower,
+    filter: Arc<Filter>,
     lines: Arc<Lines>,
     renderer: Renderer,
     writer: Writer,
@@ -181,13 +154,14 @@ impl Watch {
 
     /// Sends the oldest version first, because some clients go on from the version of the last line.
     async fn send_objects(&self, snapshot: Snapshot, first: Key) -> Result<(), Gone> {
-        let [selecting, showing] = [&self.lines; 2].map(Arc::clone);
+        let filter = Arc::clone(&self.filter);
+        let lines = Arc::clone(&self.lines);
         let items = self.renderer.run(move || {
-            let mut items: Vec<Item> = lists::select(&snapshot, &selecting.filter, &first).collect();
+            let mut items: Vec<Item> = lists::select(&snapshot, &filter, &first).collect();
             items.sort_by_key(Item::version);
             items
         });
-        let texts = items.await.into_iter().map(move |item| showing.of(Seen::Added, &item, item.version()));
+        let texts = items.await.into_iter().map(move |item| lines.render(Seen::Added, &item, item.version()));
         self.renderer.write(&self.writer, texts).await
     }
 
@@ -235,11 +209,28 @@ impl Watch {
         if updates.is_empty() {
             return Ok(());
         }
-        let lines = Arc::clone(&self.lines);
-        let show = move |update: Update| {
-            update.seen_by(&lines.filter).map(|(seen, item, version)| lines.of(seen, &item, version))
-        };
-        self.renderer.write(&self.writer, updates.into_iter().filter_map(show)).await
+        let filter = Arc::clone(&self.filter);
+        let select = move || updates.into_iter().filter_map(|update| update.seen_by(&filter)).collect();
+        let mut sights: VecDeque<Sight> =
+            if self.filter.is_cheap() { select() } else { self.renderer.run(select).await };
+        while let Some(first) = sights.front() {
+            let is_new = || self.lines.cached(first).is_none();
+            // Another watch may render the line while this one waits for its turn.
+            let turn = if is_new() { Some(self.renderer.turn().await).filter(|_| is_new()) } else { None };
+            let piece;
+            if let Some(turn) = turn {
+                let lines = Arc::clone(&self.lines);
+                let render = move || (next_piece(from_fn(|| Some(lines.of_change(&sights.pop_front()?)))), sights);
+                (piece, sights) = turn.run(render).await;
+            } else {
+                piece =
+                    next_piece(from_fn(|| self.lines.cached(sights.front()?).inspect(|_| drop(sights.pop_front()))));
+            }
+            if !piece.is_empty() {
+                self.writer.write(piece).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Tells a client that wants it up to which revision it has all changes.
@@ -251,7 +242,7 @@ impl Watch {
         if let Some(annotations) = annotations {
             metadata["annotations"] = annotations;
         }
-        self.writer.write(line("BOOKMARK", &self.lines.view.bookmark(metadata))).await
+        self.writer.write(self.lines.bookmark(metadata)).await
     }
 }
 

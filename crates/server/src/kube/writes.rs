@@ -4,7 +4,7 @@ use super::body::{self, Format};
 use super::failure::Failure;
 use super::options::{WriteOptions, refuse};
 use super::route::Target;
-use super::{Call, Request, Response, media};
+use super::{Call, Request, Response, media, output};
 use crate::registry::Written;
 use api::ApiError;
 use api::patch::PatchKind;
@@ -12,7 +12,7 @@ use hyper::header::{HeaderValue, WARNING};
 use hyper::{Method, StatusCode};
 use monitoring::clock::wall_ms;
 use resources::write::{Content, Part, Write};
-use resources::{Form, Item, View};
+use resources::{Form, Item, View, to_text};
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
@@ -26,6 +26,8 @@ const PATCHES: [(&str, PatchKind); 3] = [
 /// The size of all warnings of an answer, and of each. Clients limit the size of headers.
 const WARNINGS_BYTES_MAX: usize = 6 << 10;
 const WARNING_CHARS_MAX: usize = 1_000;
+/// An object up to this size is parsed and shown on the thread of its connection, which takes less time than to wake another.
+const SMALL_BYTES_MAX: usize = 4 << 10;
 
 /// Makes the content of a write of its body.
 type Reading = Box<dyn FnOnce(&body::Body) -> Result<Content, Failure> + Send>;
@@ -36,7 +38,10 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
     let options = WriteOptions::of(kind, &call.query, request.headers())?;
     let place = call.kube.writes.take(1)?;
     let body = body::read(&call, request).await?;
-    let (content, _body) = call.kube.renderer.run(move || (reading(&body), body)).await;
+    // The aliases of YAML can make much of a short text.
+    let is_small = body.len() <= SMALL_BYTES_MAX && !body::media_type(request.headers()).ends_with("yaml");
+    let parse = move || (reading(&body), body);
+    let (content, _body) = if is_small { parse() } else { call.kube.renderer.run(parse).await };
     let part = match target.subresource {
         Some("status") => Part::Status,
         Some("scale") => Part::Scale,
@@ -53,7 +58,7 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         expected: None,
     };
     let written = call.carry_out(&call.context, write, options.is_dry_run).await;
-    let Written { record, former_version, warnings, .. } =
+    let Written { record, former_version, json_bytes, warnings, .. } =
         written.map_err(|error| Failure::of_write(error, resource))?;
     let item = Item::Record(
         record.ok_or_else(|| Failure::unknown("the write was carried out, and its object is gone already"))?,
@@ -67,6 +72,11 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         (_, None) => view.single(&item, item.version(), wall_ms()),
     };
     let code = if former_version.is_some() { StatusCode::OK } else { StatusCode::CREATED };
+    if form == Form::Object && json_bytes.is_some_and(|bytes| bytes <= SMALL_BYTES_MAX) {
+        let mut response = output::whole(code, media::JSON, to_text(&show()));
+        warn(&mut response, &warnings);
+        return Ok(response);
+    }
     Ok(respond(&call, code, place, &warnings, show))
 }
 
@@ -111,7 +121,7 @@ pub(super) fn respond(
     warnings: &[String],
     show: impl FnOnce() -> Value + Send + 'static,
 ) -> Response {
-    let mut response = call.send(media::JSON, place, std::iter::once_with(move || show().to_string()));
+    let mut response = call.send(media::JSON, place, std::iter::once_with(move || to_text(&show())));
     *response.status_mut() = code;
     warn(&mut response, warnings);
     response

@@ -1,7 +1,6 @@
 //! Finds resources, also those that definitions add.
 
 use super::Registry;
-use crate::engine::long_work::make_room;
 use api::ApiError;
 use domain::State;
 use resources::{Definitions, Resource};
@@ -21,7 +20,7 @@ impl Registry {
         deadline: Instant,
         find: impl Fn(&Definitions, &State) -> Option<Arc<Resource>>,
     ) -> Result<Option<Arc<Resource>>, ApiError> {
-        let find = |state: Arc<State>| make_room(|| find(&self.definitions, &state));
+        let find = |state: Arc<State>| find(&self.definitions, &state);
         match (!is_for_write).then(|| find(self.forward.core().state())).flatten() {
             None => Ok(find(self.forward.read(false, deadline).await?)),
             known => Ok(known),

@@ -32,6 +32,8 @@ pub(crate) struct Written {
     pub(crate) is_removed: bool,
     /// Whether the object is gone by now.
     pub(crate) is_gone: bool,
+    /// About the size of the JSON of the record, if it is known.
+    pub(crate) json_bytes: Option<usize>,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -161,11 +163,21 @@ impl Registry {
         })?;
         let before = Revision(reply.revision.0.saturating_sub(1));
         let applied = self.forward.core().ring().between(before, reply.revision).pop().filter(|_| reply.changed);
-        let answer = move |attempt: &Attempt| {
-            let written = attempt.written(plan, applied.as_ref().map(|applied| &applied.batch), &state);
-            Written { revision: reply.revision, is_changed: reply.changed, ..written }
+        // The batch is applied again only if the state does not have the object as the write has left it.
+        let is_as_written = plan.json_bytes.is_some()
+            && applied.as_ref().is_some_and(|applied| applied.batch.planned == 0)
+            && attempt.write.resource.row.store.find(&state, &plan.key).is_some_and(|now| {
+                now.version() <= reply.revision
+                    && plan.before.as_ref().is_none_or(|before| before.identity() == now.identity())
+            });
+        let written = if is_as_written {
+            attempt.written(plan, None, &state)
+        } else {
+            let replay =
+                move |attempt: &Attempt| attempt.written(plan, applied.as_ref().map(|applied| &applied.batch), &state);
+            attempt.run(replay).await.map_err(|error| WriteError::Unknown(error.into()))?
         };
-        attempt.run(answer).await.map_err(|error| WriteError::Unknown(error.into()))
+        Ok(Written { revision: reply.revision, is_changed: reply.changed, ..written })
     }
 }
 
@@ -208,6 +220,7 @@ impl Attempt {
             is_changed: true,
             is_removed: is_gone,
             is_gone,
+            json_bytes: None,
             warnings: Vec::new(),
         })
     }
@@ -249,6 +262,7 @@ impl Attempt {
             is_changed: batch.is_some(),
             is_removed,
             is_gone,
+            json_bytes: plan.json_bytes,
             warnings: plan.warnings,
         }
     }

@@ -7,6 +7,7 @@ mod write;
 
 use super::stream::Replies;
 use super::{Api, context};
+use crate::engine::long_work::make_room;
 use crate::registry::{Context, Registry, key_of};
 use api::ApiError;
 use api::kinds::Verb;
@@ -65,8 +66,9 @@ async fn resource_of(
     if let Some(resource) = Resource::of_kind(api_version, kind) {
         return Ok(Arc::clone(resource));
     }
-    let custom =
-        registry.custom(!verb.is_read_only(), context.deadline, |all, state| all.of_kind(state, api_version, kind));
+    let custom = registry.custom(!verb.is_read_only(), context.deadline, |all, state| {
+        make_room(|| all.of_kind(state, api_version, kind))
+    });
     custom
         .await?
         .ok_or_else(|| ApiError::invalid("kind", &format!("the cluster does not serve {kind:?} of {api_version:?}")))
