@@ -22,6 +22,8 @@ use super::report::{Cell, Report, Rows};
 
 /// The duration of the load before and after a kill.
 const STRETCH: Duration = Duration::from_millis(500);
+/// Each kill with a longer pause is listed.
+const SLOW: Duration = Duration::from_millis(100);
 
 /// The flags of `bench failover`.
 #[derive(Debug, Args)]
@@ -90,8 +92,20 @@ pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
     }
     let calm = stay_calm(&local, &load, args.calm).await?;
     let mut gaps = Latencies::default();
-    for _ in 0..args.kills {
-        gaps.add(kill_leader(&local, &load).await?);
+    let mut slow = Rows::new("slow", &["SLOW KILL", "LEADER", "TERM", "MS"]);
+    for number in 1..=args.kills {
+        tokio::time::sleep(STRETCH).await;
+        let (leader, term) = local.leader().await?;
+        let gap = kill(&local, &load, leader).await?;
+        gaps.add(gap);
+        if gap > SLOW {
+            slow.push(vec![
+                Cell::count(number),
+                Cell::word(leader.to_string()),
+                Cell::count(term),
+                Cell::count(gap.as_millis()),
+            ]);
+        }
     }
     load.is_over.store(true, Ordering::Release);
     while let Some(done) = clients.join_next().await {
@@ -109,7 +123,7 @@ pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
             Cell::count(load.count.load(Ordering::Acquire)),
         ]);
     }
-    Ok(Report::new("failover", machine).with(calm).with(rows).with(of_etcd(args).await?))
+    Ok(Report::new("failover", machine).with(calm).with(rows).with(slow).with(of_etcd(args).await?))
 }
 
 /// The time from the kill of etcd's leader until the others acknowledge a change, without other load.
@@ -142,9 +156,7 @@ async fn stay_calm(local: &Local, load: &Load, seconds: u64) -> Result<Rows, Cli
 }
 
 /// Kills the leader, waits for the first acknowledgement of a later change, and starts the server again.
-async fn kill_leader(local: &Local, load: &Load) -> Result<Duration, CliError> {
-    tokio::time::sleep(STRETCH).await;
-    let (target, _) = local.leader().await?;
+async fn kill(local: &Local, load: &Load, target: ProcessName) -> Result<Duration, CliError> {
     local.fault(&Request::Kill { target }).await?;
     let killed_us = load.now_us();
     load.asked_after_us.store(killed_us, Ordering::Release);

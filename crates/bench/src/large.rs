@@ -20,6 +20,7 @@ use super::client::Client;
 use super::cluster::Cluster;
 use super::etcd::{self, Etcd};
 use super::load::Latencies;
+use super::local::Events;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Workload, fill};
@@ -60,6 +61,10 @@ pub struct Large {
 enum Case {
     /// A parallel set with claims is applied, and becomes ready on simulated nodes.
     Set,
+    /// Such a set is scaled down to no pods.
+    ScaleDown,
+    /// Such a set is deleted.
+    Deletion,
     /// A follower receives a snapshot.
     Snapshot,
     /// A config map of 1 MiB is changed again as soon as the last change is answered.
@@ -71,11 +76,16 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
     let mut rows =
         Rows::new("large", &["BESIDE", "COUNT", "SECONDS", "ALONE P99 MS", "P50 MS", "P99 MS", "ADDED MS", "MAX MS"]);
     let long = Duration::from_secs(args.seconds);
+    let workload = Workload { pods: args.set_pods, sets: 1, claims: 1, ordered: false };
     for case in &args.cases {
-        let agents = if *case == Case::Set { args.set_pods.div_ceil(PODS_OF_NODE) } else { 0 };
+        let is_removal = matches!(case, Case::ScaleDown | Case::Deletion);
+        let agents = if *case == Case::Set || is_removal { args.set_pods.div_ceil(PODS_OF_NODE) } else { 0 };
         let mut cluster = Cluster::get(&args.common, None, agents).await?;
         if *case == Case::Snapshot {
             (cluster, _) = cluster.restored(args.snapshot_pods, true).await?;
+        }
+        if is_removal {
+            Box::pin(fill(&cluster, &workload)).await?;
         }
         cluster.wait_until_quiet().await;
         let channels = cluster.connections(2, false).await?;
@@ -86,7 +96,6 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
         };
         rows.push(match case {
             Case::Set => {
-                let workload = Workload { pods: args.set_pods, sets: 1, claims: 1, ordered: false };
                 measure(
                     "pods of a set",
                     long,
@@ -94,6 +103,10 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
                     Box::pin(async { fill(&cluster, &workload).await.map(|_| workload.pods) }),
                 )
                 .await?
+            }
+            Case::ScaleDown | Case::Deletion => {
+                let name = if *case == Case::Deletion { "pods of a deleted set" } else { "pods of a scale-down" };
+                measure(name, long, small, Box::pin(remove_pods(&cluster, *case, workload.pods))).await?
             }
             Case::Snapshot => {
                 let receiving = async { cluster.start_late_server().await.map(|_| args.snapshot_pods) };
@@ -117,6 +130,22 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
         rows.push(measure("etcd: changes of 1 MiB", long, small, changing).await?);
     }
     Ok(Report::new("large", machine).with(rows))
+}
+
+/// Deletes the set or scales it down, and waits until its pods are gone.
+async fn remove_pods(cluster: &Cluster, case: Case, pods: u32) -> Result<u32, CliError> {
+    let client = cluster.client();
+    let mut events = Events::start(client, &["Pod"]).await?;
+    if case == Case::Deletion {
+        client.delete::<v1::StatefulSet>("default", "load-0").await?;
+    } else {
+        client.set("default", "load-0").scale(0).await?;
+    }
+    let mut removed = 0;
+    while removed < pods as usize {
+        removed += events.next().await?.1.iter().filter(|event| event.r#type == "PodRemoved").count();
+    }
+    Ok(pods)
 }
 
 /// Measures small changes alone, and then beside the work, which returns how much it has done.

@@ -47,7 +47,7 @@ const OPEN_FILES_OF_LINK: u64 = 5;
 const NOTICES_MAX: usize = 1_024;
 /// How many requests are buffered; further ones wait.
 const ASKED_MAX: usize = 16;
-const READY_POLL_MS: u64 = 50;
+const READY_POLL_MS: u64 = 15;
 /// How much of the launcher's log is shown when it fails to start.
 const LOG_LINES_SHOWN: usize = 20;
 /// How much of the end of a log is searched for the error that has ended its process.
