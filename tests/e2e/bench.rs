@@ -1,11 +1,16 @@
 //! The measurements run, and count what they should; how fast is nobody's business here.
 
-use crate::harness::{SMALL, Turn, without_cluster};
+use crate::harness::{Cluster, Follower, SMALL, Turn, without_cluster};
 use crate::sandbox::sandboxes_with;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 fn measured(arguments: &[&str]) -> Value {
     let _turn = Turn::take();
+    measured_in_this_turn(arguments)
+}
+
+fn measured_in_this_turn(arguments: &[&str]) -> Value {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let scratch_dir = scratch.path().display().to_string();
     let said = without_cluster(&[&["bench"], arguments, &["--scratch", &scratch_dir, "-o", "json"]].concat());
@@ -83,4 +88,47 @@ fn watchers_hear_of_the_changes_to_their_objects() {
     let found = measured(&["watch", "--watchers", "20", "--objects", "10", "--rate", "50", "--seconds", "1"]);
     let delivered = found.pointer("/watch/0/delivered").and_then(Value::as_u64);
     assert!(delivered.is_some_and(|delivered| 0 < delivered), "{found}");
+}
+
+fn has_objects_of_a_measurement(cluster: &Cluster) -> bool {
+    ["namespaces", "customresourcedefinitions"].iter().any(|kind| cluster.ok(&["get", kind]).contains("holdfast-bench"))
+}
+
+#[test]
+fn two_clusters_are_compared_through_the_kubernetes_api() {
+    let cluster = Cluster::up_with(&SMALL);
+    let against = format!("--against={}", cluster.path("kubeconfig").display());
+    let pids = format!("--against-pids={}", std::process::id());
+    let sizes = "--rounds=1 --clients=2 --writes=4 --pods=5 --page=2 --watchers=5 --objects=2 --rate=3 --seconds=1";
+    let arguments: Vec<&str> = ["kubernetes", &against, &pids].into_iter().chain(sizes.split(' ')).collect();
+    let found = measured_in_this_turn(&arguments);
+    let rows = found["kubernetes"].as_array().unwrap();
+    assert_eq!(rows.len(), 12, "2 of memory, 4 of lists, 4 of writes, 2 of watches: {found}");
+    assert!(rows.iter().all(|row| row["ratio"].as_f64().is_some_and(|ratio| ratio > 0.0)), "{found}");
+    assert!(!has_objects_of_a_measurement(&cluster));
+}
+
+#[test]
+fn an_interrupted_measurement_deletes_its_objects() {
+    let cluster = Cluster::up_with(&SMALL);
+    let kubeconfig = format!("--kubeconfig={}", cluster.path("kubeconfig").display());
+    let endless = ["bench", "kubernetes", &kubeconfig, "--cases=patch", "--serial-writes=1", "--rounds=100000"];
+    let bench = Follower::start(&cluster, &endless);
+    cluster.wait("the definition", || cluster.ok(&["get", "customresourcedefinitions"]).contains("holdfast-bench"));
+    kill_process(Pid::from_raw(bench.id()).unwrap(), Signal::INT).unwrap();
+    let said = bench.end(&cluster);
+    assert_eq!(said.code, Some(1), "{said:#?}");
+    assert!(!has_objects_of_a_measurement(&cluster), "{said:#?}");
+}
+
+#[test]
+fn each_day_of_a_week_has_its_writes_and_its_peaks() {
+    let found = measured(&["week", "--days=2", "--day-minutes=1", "--restarts=1", "--leases=2", "--job-history=1"]);
+    // 60 statuses, 12 renewals and a Job. The second day also deletes a Job.
+    for (day, writes) in [73, 74].into_iter().enumerate() {
+        assert_eq!(found["week"][day]["writes"], writes, "{found}");
+        for peak in ["memory_peak_mib", "disk_peak_mib", "restart_peak_ms"] {
+            assert!(found["week"][day][peak].as_f64().is_some_and(|peak| peak > 0.0), "{found}");
+        }
+    }
 }

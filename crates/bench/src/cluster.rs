@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use access::token::NoToken;
 use access::{Authority, Dialer, Grant, Role, private_file};
 use api::v1;
 use cli::error::CliError;
@@ -22,6 +22,7 @@ use tokio::process::Child;
 use tonic::transport::Endpoint;
 
 use super::Common;
+use super::kube;
 use super::machine::{Usage, wait_until_idle};
 use super::report::{Cell, Rows};
 
@@ -91,11 +92,11 @@ impl Own {
         Ok(started.pid.unsigned_abs())
     }
 
-    /// Connections for an administrator of this cluster.
-    fn dialer(&self) -> Result<Dialer, NoToken> {
+    /// The token of an administrator of this cluster.
+    fn token(&self) -> String {
         let grant =
             Grant { role: Role::Admin, name: domain::access::ADMINISTRATOR.to_owned(), number: 0, expires_at_s: 0 };
-        Dialer::new(Some(&grant.sign(&self.authority.fingerprint(), self.authority.token_key())))
+        grant.sign(&self.authority.fingerprint(), self.authority.token_key())
     }
 }
 
@@ -116,7 +117,7 @@ impl Cluster {
     pub(super) async fn get(common: &Common, given: Option<&str>, agents: u32) -> Result<Self, CliError> {
         match given {
             Some(_) => Self::join(given).await,
-            None => Self::start(common, agents).await,
+            None => Self::start(common, SERVERS, agents).await,
         }
     }
 
@@ -133,7 +134,8 @@ impl Cluster {
         Self::ready(Client::new(&address), pids, None, 0).await
     }
 
-    async fn start(common: &Common, agents: u32) -> Result<Self, CliError> {
+    /// Starts a new cluster with these numbers of servers and simulated agents.
+    pub(super) async fn start(common: &Common, servers: u64, agents: u32) -> Result<Self, CliError> {
         let root = common.scratch.join(format!("holdfast-bench-{}", std::process::id()));
         let authority = Authority::generate();
         let authority = authority.map_err(|error| CliError::refused(format!("making an authority: {error}")))?;
@@ -145,7 +147,7 @@ impl Cluster {
         private_file::save(&path, own.authority.to_pem()).map_err(io)?;
         let mut file = ClusterFile::new(&layout)?;
         let mut held = Vec::new();
-        for id in 1..=SERVERS {
+        for id in 1..=servers {
             let port = HeldPort::take(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).map_err(io)?;
             file.servers.insert(id, port.address());
             held.push(port);
@@ -228,7 +230,8 @@ impl Cluster {
     /// The same over TLS, which calls of one machine use only if they are asked to.
     pub(super) async fn tls_connections(&self, count: usize, to_all: bool) -> Result<Vec<Channel>, CliError> {
         let own = self.own.as_ref().ok_or_else(|| CliError::refused("TLS is measured only without --cluster"))?;
-        let dialer = own.dialer().map_err(|error| CliError::refused(format!("making a token: {error}")))?;
+        let dialer =
+            Dialer::new(Some(&own.token())).map_err(|error| CliError::refused(format!("making a token: {error}")))?;
         let mut channels = Vec::with_capacity(count);
         for address in self.targets(to_all).into_iter().cycle().take(count) {
             let failed = |error| CliError::unreachable(format!("connecting to {address}: {error}"));
@@ -236,6 +239,24 @@ impl Cluster {
             channels.push(dialer.to(endpoint).connect().await.map_err(failed)?);
         }
         Ok(channels)
+    }
+
+    /// The Kubernetes API of the leader of a new cluster, for an administrator.
+    pub(super) fn kubernetes(&self) -> Result<Arc<kube::Endpoint>, CliError> {
+        let (own, address) = self.own.as_ref().zip(self.addresses.get(&self.leader)).ok_or_else(not_own)?;
+        Ok(kube::Endpoint::new(kube::Config {
+            server: format!("https://{address}"),
+            server_name: Some(access::authority::SERVER_NAME.to_owned()),
+            authority: own.authority.certificate_pem().into(),
+            token: Some(own.token()),
+            identity: None,
+        })?)
+    }
+
+    /// The process id and the data directory of the leader of a new cluster.
+    pub(super) fn leader_process(&self) -> Result<(u32, PathBuf), CliError> {
+        let (own, watched) = self.own.as_ref().zip(self.watched.get(&self.leader)).ok_or_else(not_own)?;
+        Ok((watched.pid, own.root.join(&self.leader)))
     }
 
     /// The addresses of the leader, or of all servers.
@@ -335,7 +356,7 @@ impl Cluster {
     }
 
     fn own(&mut self) -> Result<&mut Own, CliError> {
-        self.own.as_mut().ok_or_else(|| CliError::refused("expected a cluster that this measurement started"))
+        self.own.as_mut().ok_or_else(not_own)
     }
 
     async fn start_server(&mut self, follower: String) -> Result<Duration, CliError> {
@@ -376,8 +397,7 @@ impl Cluster {
         });
         let [state, empty] =
             making.await.map_err(|error| CliError::refused(format!("generating the state: {error}")))?;
-        let mut own =
-            self.own.take().ok_or_else(|| CliError::refused("expected a cluster that this measurement started"))?;
+        let mut own = self.own.take().ok_or_else(not_own)?;
         for mut child in own.children.drain(..) {
             // Waited for: the next one needs its directory.
             let _ = child.kill().await;
@@ -433,4 +453,8 @@ impl Cluster {
             let _ = child.kill().await;
         }
     }
+}
+
+fn not_own() -> CliError {
+    CliError::refused("expected a cluster that this measurement started")
 }

@@ -9,6 +9,8 @@ mod etcd;
 mod exit;
 mod failover;
 mod floor;
+mod kube;
+mod kubernetes;
 mod large;
 mod list;
 mod load;
@@ -25,6 +27,7 @@ mod start;
 mod state;
 mod up;
 mod watch;
+mod week;
 
 use clap::{Args, Subcommand};
 use cli::error::CliError;
@@ -64,12 +67,16 @@ pub enum Bench {
     Up(up::Up),
     /// Measure how fast many watchers receive changes.
     Watch(watch::Watch),
+    /// Measure writes, lists, watches and memory through the Kubernetes API, of one cluster or of two in turns.
+    Kubernetes(kubernetes::Kubernetes),
+    /// Measure memory, disk and restarts during a week's writes of leases, statuses and Jobs.
+    Week(week::Week),
     /// Measure the speed of the simulator with three servers, five nodes, twenty pods and faults.
     Sim(sim::Sim),
 }
 
 /// The flags of all benchmarks.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct Common {
     /// Directory for temporary data, on the disk to measure; the data is removed at the end.
     #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
@@ -85,6 +92,12 @@ pub(crate) struct Common {
     output: Option<Form>,
 }
 
+impl Common {
+    fn is_json(&self) -> bool {
+        self.output == Some(Form::Json)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Form {
     Json,
@@ -92,11 +105,18 @@ enum Form {
 
 /// Runs a benchmark, on the given cluster or on one of its own.
 pub async fn run(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
+    let measuring = Box::pin(measure(bench, cluster));
+    // This benchmark handles signals itself, because it must still delete its objects after one.
+    if matches!(bench, Bench::Kubernetes(_)) { measuring.await } else { until_signal(measuring).await }
+}
+
+/// Cancels the work at SIGINT or SIGTERM.
+async fn until_signal<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let listen = |kind| signal(kind).map_err(|error| CliError::refused(format!("cannot listen for signals: {error}")));
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     // If a benchmark is cancelled, it ends the processes that it has started.
     tokio::select! {
-        measured = measure(bench, cluster) => measured,
+        done = work => done,
         _ = interrupt.recv() => Err(CliError::refused("interrupted")),
         _ = terminate.recv() => Err(CliError::refused("interrupted")),
     }
@@ -118,9 +138,11 @@ async fn measure(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
         Bench::Failover(args) => (&args.common, Box::pin(failover::run(args)).await?),
         Bench::Exit(args) => (&args.common, Box::pin(exit::run(args)).await?),
         Bench::Watch(args) => (&args.common, Box::pin(watch::run(args, cluster)).await?),
+        Bench::Kubernetes(args) => (&args.common, Box::pin(kubernetes::run(args)).await?),
+        Bench::Week(args) => (&args.common, Box::pin(week::run(args)).await?),
         Bench::Sim(args) => (&args.common, sim::run(args).await?),
         Bench::Up(args) => (&args.common, Box::pin(up::run(args)).await?),
     };
-    report.print(common.output == Some(Form::Json));
+    report.print(common.is_json());
     Ok(())
 }
