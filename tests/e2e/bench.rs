@@ -36,6 +36,8 @@ fn pods_of_simulated_agents_become_ready() {
 fn large_work_long_lists_many_services_and_elections_are_measured() {
     let found = measured(&["large", "--set-pods", "300", "--snapshot-pods", "300", "--seconds", "1"]);
     assert_eq!(found["large"].as_array().map(Vec::len), Some(3), "{found}");
+    let found = measured(&["large", "--cases", "scale-down,deletion", "--set-pods", "100", "--seconds", "1"]);
+    assert_eq!(found.pointer("/large/1/beside"), Some(&Value::from("pods of a deleted set")), "{found}");
     // Two pages, and one header.
     let found = measured(&["list", "--pods", "1100"]);
     assert_eq!(found.pointer("/list/0/lines"), Some(&Value::from(1_101)), "{found}");

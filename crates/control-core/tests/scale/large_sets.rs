@@ -139,8 +139,7 @@ fn assert_same_cost(apply: impl Fn(u32, u64) -> Command) {
     let rollouts = [SMALL, LARGE].map(|size| cluster.cost_of_rollout(apply(size, 2)));
     for (what, [small, large]) in [("eviction", evictions), ("rollout", rollouts)] {
         let factors = [ratio(large.count_total, small.count_total), ratio(large.bytes_total, small.bytes_total)];
-        println!("{what}: {factors:.2?} times the blocks and bytes");
-        assert!(factors.iter().all(|factor| *factor <= FACTOR_MAX), "{what}: {factors:.2?}");
+        assert!(factors.iter().all(|factor| *factor <= FACTOR_MAX), "{what}: {factors:.2?} times the blocks and bytes");
     }
     assert!(cluster.draft.is_indexed());
 }

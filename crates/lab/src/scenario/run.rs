@@ -26,7 +26,7 @@ use client::{Client, ClusterAddress};
 use domain::id::Revision;
 use instruments::Observation;
 use local_cluster::{Control, Layout, Status};
-use sim::recording::{Judged, judge_except};
+use sim::recording::{Judged, Recording, judge_except};
 use tokio::time::Instant;
 
 use super::container_logs::{self, Collector};
@@ -215,11 +215,7 @@ impl Experiment<'_> {
             picked,
             is_simulated: false,
             seed: self.seed,
-            logs: logs
-                .iter()
-                .map(|(server, log)| (*server, log.after(trace.log.start.revision)))
-                .filter(|(_, log)| trace.log.start.revision <= log.start.revision)
-                .collect(),
+            logs: logs_after(&logs, trace.log.start.revision),
             facts: trace.facts,
             failure: failure.as_ref().map(ToString::to_string),
         };
@@ -348,6 +344,12 @@ impl Experiment<'_> {
     fn in_file(&self, error: CliError) -> CliError {
         in_file(&self.source.path, error)
     }
+}
+
+/// The part of each server's log that follows a revision, if the server has reached it.
+fn logs_after(logs: &[(u64, Recording)], revision: Revision) -> Vec<(u64, Recording)> {
+    let parts = logs.iter().map(|(server, log)| (*server, log.after(revision)));
+    parts.filter(|(_, log)| revision <= log.start.revision).collect()
 }
 
 fn in_file(file: &Path, error: CliError) -> CliError {

@@ -72,7 +72,7 @@ const READS_MAX: usize = 256;
 /// How many writes may be under way.
 const WRITES_MAX: usize = 1_024;
 /// How many watches may be open.
-const WATCHES_MAX: usize = 4_096;
+const WATCHES_MAX: usize = 16_384;
 /// How many connections may be open for commands and ports.
 const STREAMS_MAX: usize = 1_024;
 /// How many bytes the bodies of all requests may have.
