@@ -168,7 +168,9 @@ fn probes_say_when_a_container_is_ready_and_when_it_must_start_again() {
     assert!(cluster.ok(&["get", "pod", "probed-0"]).contains("3/3"));
 
     let process = container(&cluster, "probed-0", "/containerID");
-    inside("rm $HOLDFAST_ROOT/alive");
+    let said = cluster.run(&["exec", "probed-0", "-c", "main", "--", "sh", "-c", "rm $HOLDFAST_ROOT/alive"]);
+    // The probe may end the container before the command has ended, which is then killed with it.
+    assert!(matches!(said.code, Some(0 | 137 | 143)), "{said:#?}");
     cluster.wait("main is started again", || container(&cluster, "probed-0", "/restartCount") == Some(1.into()));
     // In a sandbox, what the former one has written outside its volumes is gone with it.
     inside("touch $HOLDFAST_ROOT/ready");

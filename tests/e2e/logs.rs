@@ -126,7 +126,11 @@ fn logs_are_followed_from_run_to_run_and_of_many_containers_at_once() {
     let arguments = ["logs", "-f", "-l", "app=runner", "--all-containers", "--prefix"];
     let many = Follower::start(&cluster, &arguments);
     many.expect("[pod/runner-1/side] aside");
-    let end = |pod: &str| cluster.ok(&["exec", pod, "--", "touch", "go"]);
+    let end = |pod: &str| {
+        let said = cluster.run(&["exec", pod, "--", "touch", "go"]);
+        // The container may see the file and end before `touch` has, which is then killed with it.
+        assert!(matches!(said.code, Some(0 | 137)), "{said:#?}");
+    };
     end("runner-0");
     for line in ["end", "run of runner-0"] {
         one.expect(line);
