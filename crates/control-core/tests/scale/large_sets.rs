@@ -81,15 +81,13 @@ impl Cluster {
         }
     }
 
-    fn cost_of_evictions(&mut self, size: u32) -> AllocationInfo {
-        let pods = self.draft.state().pods.range(Key::new("default", &format!("load-{size}-"))..);
-        let pods: Vec<Key> = pods.take(ROUNDS).map(|(key, _)| key.clone()).collect();
+    fn cost_of_evictions(&mut self) -> AllocationInfo {
+        let pods: Vec<Key> = self.draft.state().pods.keys().take(ROUNDS).cloned().collect();
         measure(|| pods.into_iter().for_each(|pod| self.settle(Command::EvictPod { pod, grace_ms: None, uid: None })))
     }
 
     /// The beginning of a rollout looks at all pods once, and is not counted.
     fn cost_of_rollout(&mut self, update: Command) -> AllocationInfo {
-        while self.step() {}
         self.submit(update);
         self.remove_pods(2);
         measure(|| self.remove_pods(ROUNDS))
@@ -129,19 +127,20 @@ fn budget(size: u32) -> Command {
 }
 
 fn assert_same_cost(apply: impl Fn(u32, u64) -> Command) {
-    let mut cluster = Cluster::with_room_for(LARGE);
-    for size in [SMALL, LARGE] {
+    let [small, large] = [SMALL, LARGE].map(|size| {
+        let mut cluster = Cluster::with_room_for(LARGE);
         cluster.settle(apply(size, 1));
         cluster.settle(budget(size));
-    }
-    let evictions = [SMALL, LARGE].map(|size| cluster.cost_of_evictions(size));
-    assert_eq!((cluster.removed_count, cluster.draft.state().pods.len()), (2 * ROUNDS, (SMALL + LARGE) as usize));
-    let rollouts = [SMALL, LARGE].map(|size| cluster.cost_of_rollout(apply(size, 2)));
-    for (what, [small, large]) in [("eviction", evictions), ("rollout", rollouts)] {
+        let evictions = cluster.cost_of_evictions();
+        assert_eq!((cluster.removed_count, cluster.draft.state().pods.len()), (ROUNDS, size as usize));
+        let rollout = cluster.cost_of_rollout(apply(size, 2));
+        assert!(cluster.draft.is_indexed());
+        (evictions, rollout)
+    });
+    for (what, small, large) in [("eviction", small.0, large.0), ("rollout", small.1, large.1)] {
         let factors = [ratio(large.count_total, small.count_total), ratio(large.bytes_total, small.bytes_total)];
         assert!(factors.iter().all(|factor| *factor <= FACTOR_MAX), "{what}: {factors:.2?} times the blocks and bytes");
     }
-    assert!(cluster.draft.is_indexed());
 }
 
 #[test]

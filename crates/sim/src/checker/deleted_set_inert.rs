@@ -6,6 +6,9 @@ use crate::scene::Scene;
 use domain::id::Key;
 use domain::{Event, State};
 
+/// So many pods are deleted in the same batch as their set. Further ones may follow in later batches.
+const AT_ONCE_MIN: usize = 64;
+
 /// See the module.
 #[derive(Debug, Default)]
 pub struct DeletedSetInert {
@@ -58,8 +61,8 @@ impl DeletedSetInert {
     fn judge_end(&mut self, before: &State, after: &State, set: &Key) -> Result<(), String> {
         let Some(uid) = before.sets.get(set).map(|record| record.meta.uid) else { return Ok(()) };
         self.judged_count += 1;
-        let stays = after.pods_named_by(set).find(|(_, pod)| pod.owner == Some(uid) && pod.deletion.is_none());
-        match stays {
+        let stays = |pod: &Key| after.pods.get(pod).is_some_and(|pod| pod.owner == Some(uid) && pod.deletion.is_none());
+        match before.members(set).take(AT_ONCE_MIN).find(|(pod, _)| stays(pod)) {
             Some((pod, _)) => Err(format!("set {set} was deleted, and its pod {pod} was not asked to go")),
             None => Ok(()),
         }
@@ -101,6 +104,22 @@ mod tests {
         let mut story = story();
         story.commits("user", vec![Event::SetRemoved { set: key("web") }]);
         story.is_broken("was not asked to go");
+    }
+
+    #[test]
+    fn the_pods_of_a_large_set_may_go_in_several_batches() {
+        let mut story = Story::judged_by(DeletedSetInert::default());
+        story.applies("web", crate::checker::story::spec(70, domain::spec::PodManagement::Parallel));
+        assert_eq!(story.state().pods.len(), 70);
+        let first = story.state().pods.iter().take(AT_ONCE_MIN).map(|(pod, record)| Event::PodDeletionRequested {
+            pod: pod.clone(),
+            uid: record.meta.uid,
+            grace_ms: 0,
+            is_forced: false,
+        });
+        let events = first.chain([Event::SetRemoved { set: key("web") }]).collect();
+        story.commits("user", events);
+        story.holds();
     }
 
     #[test]
