@@ -97,6 +97,12 @@ fn has_objects_of_a_measurement(cluster: &Cluster) -> bool {
 }
 
 #[test]
+fn a_new_cluster_is_not_measured_in_place_of_a_named_one() {
+    let said = without_cluster(&["--cluster", "127.0.0.1:1", "bench", "kubernetes"]);
+    assert!(said.code == Some(2) && said.stderr.contains("--kubeconfig"), "{said:#?}");
+}
+
+#[test]
 fn two_clusters_are_compared_through_the_kubernetes_api() {
     let cluster = Cluster::up_with(&SMALL);
     let against = format!("--against={}", cluster.path("kubeconfig").display());

@@ -138,6 +138,11 @@ async fn measure(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
         Bench::Failover(args) => (&args.common, Box::pin(failover::run(args)).await?),
         Bench::Exit(args) => (&args.common, Box::pin(exit::run(args)).await?),
         Bench::Watch(args) => (&args.common, Box::pin(watch::run(args, cluster)).await?),
+        Bench::Kubernetes(args) if cluster.is_some() && args.kubeconfig.is_none() => {
+            return Err(CliError::usage(
+                "this benchmark takes a cluster by --kubeconfig, not by --cluster or HOLDFAST_CLUSTER",
+            ));
+        }
         Bench::Kubernetes(args) => (&args.common, Box::pin(kubernetes::run(args)).await?),
         Bench::Week(args) => (&args.common, Box::pin(week::run(args)).await?),
         Bench::Sim(args) => (&args.common, sim::run(args).await?),

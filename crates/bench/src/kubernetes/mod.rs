@@ -26,7 +26,7 @@ pub struct Kubernetes {
     pub(super) common: Common,
     /// Measure the current context of this kubeconfig [default: a new cluster with one server].
     #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    pub(super) kubeconfig: Option<PathBuf>,
     /// Processes of that cluster, whose memory is added up.
     #[arg(long, value_name = "PID,...", value_delimiter = ',', requires = "kubeconfig")]
     pids: Vec<u32>,
