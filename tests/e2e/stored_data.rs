@@ -1,5 +1,7 @@
 //! Data that a released program has stored opens in this one, whole. `tests/released` has it, with the scripts that made it.
 
+mod level_two;
+
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -125,6 +127,30 @@ fn has_every_object(cluster: &Cluster, release: &Path) {
     assert!(is_whole, "{}: {differences:#?}", release.display());
 }
 
+/// Checks every event that is still in a log. The first ones are in the snapshots.
+#[track_caller]
+fn has_every_event(cluster: &Cluster, release: &Path) {
+    let events = recorded(release, "events.json");
+    let found = values(&cluster.ok(&["events", "-A", "-o", "json"]));
+    let first = events.iter().position(|event| event["revision"] == found[0]["revision"]);
+    let expected = &events[first.expect("the log holds events of the released program")..];
+    for (index, expected) in expected.iter().enumerate() {
+        let found = found.get(index).unwrap_or(&Value::Null);
+        assert_eq!(differences_of("event", expected, found), [""; 0], "{}", release.display());
+    }
+}
+
+/// Replaces the data of all servers by the backup of a release, and starts the cluster.
+#[track_caller]
+fn restore(cluster: &Cluster, release: &Path) {
+    for server in SERVERS {
+        fs::remove_dir_all(cluster.path(server)).expect("the directory of a server can be removed");
+    }
+    let backup = release.join("cluster.backup").display().to_string();
+    cluster.ok(&["backup", "restore", &backup, "--data-dir", &cluster.data_dir()]);
+    cluster.up_again();
+}
+
 /// Checks every file, also of a volume whose claim is gone, and of one whose pod was scaled away.
 #[track_caller]
 fn has_every_file(cluster: &Cluster, release: &Path) {
@@ -180,17 +206,7 @@ fn data_of_every_released_program_opens_whole() {
         let (_lock, cluster) = unpacked(&release);
         cluster.up_again();
         has_every_object(&cluster, &release);
-
-        // Every event that is still in a log. The first ones are in the snapshots.
-        let events = recorded(&release, "events.json");
-        let found = values(&cluster.ok(&["events", "-A", "-o", "json"]));
-        let first = events.iter().position(|event| event["revision"] == found[0]["revision"]);
-        let expected = &events[first.expect("the log holds events of the released program")..];
-        for (index, expected) in expected.iter().enumerate() {
-            let found = found.get(index).unwrap_or(&Value::Null);
-            assert_eq!(differences_of("event", expected, found), [""; 0], "{}", release.display());
-        }
-
+        has_every_event(&cluster, &release);
         has_every_file(&cluster, &release);
 
         // A change that was carried out is not carried out again.
@@ -231,12 +247,7 @@ fn tokens_bare_pods_and_node_ports_of_74d3860_keep_their_effect() {
 fn a_backup_of_74d3860_is_restored() {
     let release = release("74d3860");
     let (_lock, cluster) = unpacked(&release);
-    for server in SERVERS {
-        fs::remove_dir_all(cluster.path(server)).expect("the directory of a server can be removed");
-    }
-    let backup = release.join("cluster.backup").display().to_string();
-    cluster.ok(&["backup", "restore", &backup, "--data-dir", &cluster.data_dir()]);
-    cluster.up_again();
+    restore(&cluster, &release);
     has_every_object(&cluster, &release);
     has_every_token(&cluster);
     has_every_file(&cluster, &release);

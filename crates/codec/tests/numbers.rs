@@ -1,8 +1,11 @@
-//! The numbers in `records.rs` are those of the released program, and all that were added since need an event level. The
+//! The numbers in `records.rs` are those of the closed event levels, and all that were added since need a later level. The
 //! test reads the source, because the macros keep no list.
 
 use domain::EventLevel;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The last level whose numbers stand in `golden/numbers.txt`. It gets no more events and fields.
+const CLOSED: u32 = 2;
 
 /// What agents and servers send each other, and what an agent stores. Each side skips fields that it does not know.
 const OF_AGENTS: [&str; 13] = [
@@ -74,28 +77,32 @@ fn numbers(source: &str) -> BTreeMap<String, Number> {
         .collect()
 }
 
+/// A line of the golden file: `NAME NUMBER`, or `NAME NUMBER since LEVEL`.
+fn pinned(line: &str) -> (&str, Number) {
+    let (field, since) = line.split_once(" since ").unwrap_or((line, "0"));
+    let (name, number) = field.split_once(' ').expect("a name and a number");
+    (name, Number { number: number.parse().expect("a number"), since: since.parse().expect("a level") })
+}
+
 #[test]
-fn numbers_are_those_of_the_released_program_or_need_an_event_level() {
+fn numbers_are_those_of_the_closed_levels_or_need_a_later_one() {
     let present = numbers(include_str!("../src/records.rs"));
-    let lines =
-        include_str!("golden/released.txt").lines().map(|line| line.split_once(' ').expect("a name and a number"));
-    let released: BTreeMap<&str, u32> = lines.map(|(name, number)| (name, number.parse().expect("a number"))).collect();
-    for (name, number) in &released {
-        let expected = Some(&Number { number: *number, since: 0 });
-        assert_eq!(present.get(*name), expected, "the released program writes {name} under this number");
+    let closed: BTreeMap<&str, Number> = include_str!("golden/numbers.txt").lines().map(pinned).collect();
+    for (name, number) in &closed {
+        assert_eq!(present.get(*name), Some(number), "stored data has {name} under this number");
     }
 
     let parent = |name: &str| name.rsplit_once('.').map_or(String::new(), |(parent, _)| parent.to_owned());
-    let released_parents: BTreeSet<String> = released.keys().map(|name| parent(name)).collect();
-    for (name, Number { since, .. }) in present.iter().filter(|(name, _)| !released.contains_key(name.as_str())) {
+    let closed_parents: BTreeSet<String> = closed.keys().map(|name| parent(name)).collect();
+    for (name, Number { since, .. }) in present.iter().filter(|(name, _)| !closed.contains_key(name.as_str())) {
         let is_of_agents = name.split('.').next().is_some_and(|kind| OF_AGENTS.contains(&kind));
         // A type or variant that is new itself is only reached through a field or variant with a level.
         let parent = parent(name);
-        let is_in_new_type = !released_parents.contains(&parent) && !released.contains_key(parent.as_str());
+        let is_in_new_type = !closed_parents.contains(&parent) && !closed.contains_key(parent.as_str());
         assert!(
-            is_of_agents || is_in_new_type || 0 < *since,
-            "the released program does not know {name}: write `since {}` after it in records.rs",
-            EventLevel::NEWEST.0
+            is_of_agents || is_in_new_type || CLOSED < *since,
+            "level {CLOSED} is closed, and does not have {name}: write `since {}` after it in records.rs",
+            CLOSED + 1
         );
         assert!(*since <= EventLevel::NEWEST.0, "{name} needs level {since}: add it to crates/domain/src/level.rs");
     }
