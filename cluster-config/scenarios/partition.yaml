@@ -1,8 +1,8 @@
 # A node of the sets of this cluster is cut off while a server is lost and people go on working:
 #   holdfast up -f cluster-config/examples/web.yaml --detach
-#   holdfast fault run cluster-config/scenarios/partition.yaml
+#   holdfast experiment run cluster-config/scenarios/partition.yaml
 # Each step is a command line. When all are done, their faults end, and the checkers judge the log of the servers.
-# The simulator takes the same file: holdfast sim --scenario cluster-config/scenarios/partition.yaml --trace
+# The simulator takes the same file: holdfast experiment simulate cluster-config/scenarios/partition.yaml --trace
 sets: {web: 3}
 steps:
 - at: 0s

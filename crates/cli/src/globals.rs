@@ -27,8 +27,9 @@ pub struct Globals {
     /// token itself) do the same.
     #[arg(long, global = true, help_heading = GLOBAL, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
-    /// Read a kept run, or a copy of a data directory, in place of a running cluster.
-    #[arg(long, global = true, help_heading = GLOBAL, value_name = "DIR")]
+    /// Read a kept run in place of a running cluster: `last`, its name, the name of its scenario (for the latest run of
+    /// that), or its directory. A copy of a data directory works, too.
+    #[arg(long = "run", alias = "past", global = true, help_heading = GLOBAL, value_name = "RUN")]
     pub past: Option<PathBuf>,
 }
 
@@ -45,28 +46,29 @@ impl Globals {
         }
     }
 
-    /// The cluster for most verbs, which find it from any directory below its own. Refuses `--past`.
+    /// The cluster for most verbs, which find it from any directory below its own. Refuses `--run`.
     pub fn find_cluster(&self) -> Result<ClusterAddress, CliError> {
         self.refuse_past()?;
         Ok(ClusterAddress::find(self.cluster.as_deref())?)
     }
 
-    /// The cluster exactly as it is given, without a search in parent directories. Refuses `--past`.
+    /// The cluster exactly as it is given, without a search in parent directories. Refuses `--run`.
     pub fn exact_cluster(&self) -> Result<ClusterAddress, CliError> {
         self.refuse_past()?;
         Ok(ClusterAddress::parse(self.cluster.as_deref()))
     }
 
-    /// The cluster for verbs that can also read the past. With `--past`, they need none.
+    /// The cluster for verbs that can also read the past. With `--run`, they need none.
     pub fn find_cluster_unless_past(&self) -> Result<ClusterAddress, CliError> {
         if self.past.is_some() { Ok(ClusterAddress::parse(None)) } else { self.find_cluster() }
     }
 
-    /// Fails if `--past` is given.
+    /// Fails if `--run` is given.
     pub fn refuse_past(&self) -> Result<(), CliError> {
         match self.past {
             Some(_) => Err(CliError::usage(
-                "the past can only be read: --past works with get, describe, why, events, changes, judge, compare and page",
+                "the past can only be read: --run works with get, describe, why and events, and with experiment changes, \
+                 judge, compare and page",
             )),
             None => Ok(()),
         }

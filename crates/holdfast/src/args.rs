@@ -7,7 +7,7 @@ use cli::commands::example::Example;
 use cli::commands::launcher::Launcher;
 use cli::commands::server::Server;
 use cli::globals::Globals;
-use lab::experiment::Experiment;
+use lab::experiment::LabVerb;
 use lab::sim::Sim;
 
 use crate::commands::complete::Complete;
@@ -21,10 +21,11 @@ Examples:
   holdfast fault partition n1                Cut a node off
   holdfast why pod/web-0                     Explain a held pod
   holdfast down --purge                      Remove the cluster
+  holdfast experiment run two-writers        Get the report of an experiment
 
 `holdfast help COMMAND` shows the arguments and options of a command.";
 
-/// Run StatefulSets, and never start a second copy of a pod while the first may still run.
+/// Run stateful programs on a cluster, and see what faults do to them.
 #[derive(Debug, Parser)]
 #[command(name = "holdfast", version, after_help = EXAMPLES, infer_long_args = false)]
 pub(crate) struct Cli {
@@ -34,20 +35,22 @@ pub(crate) struct Cli {
     pub(crate) verb: Verb,
 }
 
-/// The verbs. `help.rs` has their groups.
+/// The verbs. `help` has their groups.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     #[command(flatten)]
     Cluster(cli::verb::Verb),
     #[command(flatten)]
-    Experiment(Experiment),
+    Lab(LabVerb),
     /// Measure the speed of a cluster and its use of resources.
     ///
     /// Every measurement starts a cluster of its own. `commit`, `schedule` and `watch` can also measure a running one: name it
     /// with --cluster.
     #[command(subcommand)]
     Bench(Bench),
-    /// Run the control plane in a simulator with faults, and check it.
+    /// Test Holdfast itself in a simulator, with random faults.
+    ///
+    /// `holdfast experiment simulate` runs a scenario of yours there.
     Sim(Sim),
     /// Print an example manifest.
     ///

@@ -4,7 +4,7 @@
 //! * `lab` has scenarios, the front end of the simulator, and reports.
 //! * `bench` has the benchmarks.
 //!
-//! Here, `args.rs` lists the verbs and `help.rs` groups them. `commands/` has the verbs that describe the command line itself.
+//! Here, `args.rs` lists the verbs and `help/` describes them. `commands/` has the verbs that describe the command line itself.
 
 use std::ffi::OsString;
 use std::pin::Pin;
@@ -156,7 +156,7 @@ async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
     client::report_outages(|warning| print::note(format!("warning: {warning}")));
     match verb {
         Verb::Cluster(verb) => Box::pin(cli::verb::run(verb, &globals)).await,
-        Verb::Experiment(verb) => Box::pin(lab::experiment::run(&verb, &globals)).await.map(|()| 0),
+        Verb::Lab(verb) => Box::pin(lab::experiment::run(verb, &globals)).await.map(|()| 0),
         other => run_standalone(other, &globals).await.map(|()| 0),
     }
 }
@@ -180,7 +180,7 @@ async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
         Verb::Agent(args) => cli::commands::agent::run(&args).await,
         Verb::Launcher(args) => Box::pin(cli::commands::launcher::run(args)).await,
         Verb::Complete(args) => commands::complete::run(&args).await,
-        Verb::Cluster(_) | Verb::Experiment(_) => unreachable!("invariant: `run` executes these"),
+        Verb::Cluster(_) | Verb::Lab(_) => unreachable!("invariant: `run` executes these"),
     };
     done.map_err(|error| hint_if_unreachable(error, &address))
 }

@@ -8,93 +8,153 @@ use cli::commands::fault::{self, Fault};
 use cli::error::CliError;
 use cli::globals::Globals;
 use cli::local::hint_if_unreachable;
-use cli::past;
-use client::ClusterAddress;
+use cli::past::{self, runs};
 
 use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};
+use crate::commands::list;
 use crate::commands::page::{self, Page};
 use crate::scenario::{built_in, random, run};
+use crate::sim::{self, Simulate};
 
 const SELECTORS: &str = "\
 Wherever a server or a node can be named, so can: leader, followers, servers,
 nodes, all, stopped, any server, any 2 nodes, node of pod/web-1.";
 
-/// The verbs for experiments.
+/// The verbs `fault` and `experiment`. The hidden ones are released names of verbs of `experiment`.
 #[derive(Debug, Subcommand)]
-pub enum Experiment {
+pub enum LabVerb {
     /// Inject faults into the local cluster, and end them.
     #[command(subcommand)]
     Fault(FaultVerb),
-    /// Serve a live page of the cluster, with buttons for faults.
+    /// Run scenarios of faults, and look at the kept runs.
     ///
-    /// It listens on a free port of 127.0.0.1 until Ctrl-C. Anyone with its address, which has a key, can inject faults,
-    /// force-delete pods and remove nodes of a local cluster.
+    /// Each run is kept in holdfast-runs, with its report. --run names one, here and for get, describe, why and events.
+    /// Without --run, these commands read the local cluster.
+    #[command(subcommand)]
+    Experiment(Experiment),
+    /// The same as `experiment page`.
+    #[command(hide = true)]
     Page(Page),
-    /// Show what has changed between two moments of the past.
+    /// The same as `experiment changes`.
+    #[command(hide = true)]
     Changes(Changes),
-    /// Check a kept run, the log of a local cluster, or a history.
+    /// The same as `experiment judge`.
+    #[command(hide = true)]
     Judge(Judge),
-    /// Show when other schedulers would have started a second copy.
+    /// The same as `experiment compare`.
+    #[command(hide = true)]
     Compare(Compare),
 }
 
-/// The verbs of `fault`.
+/// The verbs of `fault`. The hidden ones are released names of verbs of `experiment`.
 #[derive(Debug, Subcommand)]
 #[command(after_help = SELECTORS)]
 pub enum FaultVerb {
     #[command(flatten)]
     Single(Fault),
-    #[command(flatten)]
-    Scenario(ScenarioVerb),
+    /// The same as `experiment run`.
+    #[command(hide = true)]
+    Run(run::Run),
+    /// The same as `experiment random`.
+    #[command(hide = true)]
+    Random(random::Random),
+    /// The same as `experiment scenarios`.
+    #[command(hide = true)]
+    Scenarios(built_in::Scenarios),
 }
 
-/// The verbs of `fault` that run and list scenarios.
+/// The verbs of `experiment`.
 #[derive(Debug, Subcommand)]
-pub enum ScenarioVerb {
+pub enum Experiment {
+    /// List the built-in scenarios, or print one.
+    Scenarios(built_in::Scenarios),
     /// Run a scenario, check its expectations, and write a report.
     ///
     /// Each step of the file is a command line: `- {at: 5s, do: fault partition n1 --for 10s}`. After the last step, faults
     /// with --for last as long as they should, and then all others end, except for those from before the run. After a pause,
     /// the checkers of the simulator check the logs of the servers. The exit code is 1 if anything was not as expected.
     Run(run::Run),
+    /// Run a scenario in the simulator, where pods run no programs.
+    ///
+    /// A single run is kept with its report. With --seeds or --minutes, the steps run in many orders of events, and each
+    /// failure is printed with the command that repeats it.
+    Simulate(Simulate),
     /// Run random faults that follow from a seed.
     Random(random::Random),
-    /// List the built-in scenarios, or print one.
-    Scenarios(built_in::Scenarios),
+    /// List the kept runs, the newest last.
+    List,
+    /// Check a kept run, the log of a local cluster, or a history.
+    Judge(Judge),
+    /// Show what has changed between two moments of the past.
+    Changes(Changes),
+    /// Show when other schedulers would have started a second copy.
+    Compare(Compare),
+    /// Serve a live page of the cluster, with buttons for faults.
+    ///
+    /// It listens on a free port of 127.0.0.1 until Ctrl-C. Anyone with its address, which has a key, can inject faults,
+    /// force-delete pods and remove nodes of a local cluster.
+    Page(Page),
 }
 
-/// Executes a verb for experiments.
-pub async fn run(experiment: &Experiment, globals: &Globals) -> Result<(), CliError> {
-    if let Experiment::Judge(args) = experiment
+impl LabVerb {
+    /// Replaces a released name by the verb of `experiment` that it stands for.
+    pub(crate) fn canonical(self) -> Self {
+        Self::Experiment(match self {
+            Self::Fault(FaultVerb::Single(_)) | Self::Experiment(_) => return self,
+            Self::Fault(FaultVerb::Run(args)) => Experiment::Run(args),
+            Self::Fault(FaultVerb::Random(args)) => Experiment::Random(args),
+            Self::Fault(FaultVerb::Scenarios(args)) => Experiment::Scenarios(args),
+            Self::Page(args) => Experiment::Page(args),
+            Self::Changes(args) => Experiment::Changes(args),
+            Self::Judge(args) => Experiment::Judge(args),
+            Self::Compare(args) => Experiment::Compare(args),
+        })
+    }
+}
+
+/// Executes `fault` or `experiment`.
+pub async fn run(verb: LabVerb, globals: &Globals) -> Result<(), CliError> {
+    match verb.canonical() {
+        LabVerb::Fault(FaultVerb::Single(verb)) => {
+            let address = globals.find_cluster()?;
+            fault::run(&address, &verb, globals.namespace()).await.map_err(|error| hint_if_unreachable(error, &address))
+        }
+        LabVerb::Experiment(verb) => run_experiment(&verb, globals).await,
+        other => unreachable!("invariant: {other:?} is not canonical"),
+    }
+}
+
+async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliError> {
+    if let Experiment::Judge(args) = verb
         && let Some((path, model)) = args.history()
     {
+        if globals.past.is_some() {
+            return Err(CliError::usage("expected --history or --run, not both"));
+        }
         return judge::run_history(path, model);
     }
-    let address = match experiment {
-        Experiment::Fault(_) => globals.find_cluster()?,
+    let address = match verb {
+        // These need no cluster, so an unusable one must not stop them.
+        Experiment::Scenarios(_) | Experiment::Simulate(_) | Experiment::List => globals.exact_cluster()?,
+        Experiment::Run(_) | Experiment::Random(_) => globals.find_cluster()?,
         _ => globals.find_cluster_unless_past()?,
     };
-    let past = globals.past.as_ref();
-    let dir = |named: Option<&PathBuf>| past::directory(named.or(past), &address);
-    let done = match experiment {
-        Experiment::Fault(FaultVerb::Single(verb)) => fault::run(&address, verb, globals.namespace()).await,
-        Experiment::Fault(FaultVerb::Scenario(verb)) => {
-            run_scenario_verb(&address, verb, globals.cluster.is_some()).await
-        }
-        Experiment::Page(args) => Box::pin(page::run(&address, past, args)).await,
-        Experiment::Changes(args) => changes::run(&dir(None)?, args),
+    let is_named = globals.cluster.is_some();
+    let dir = |named: Option<&PathBuf>| past::directory(named.or(globals.past.as_ref()), &address);
+    let done = match verb {
+        Experiment::Scenarios(args) => built_in::run(args),
+        Experiment::Run(args) => Box::pin(run::run(&address, args, is_named)).await,
+        Experiment::Simulate(args) => tokio::task::block_in_place(|| sim::run_scenario(args)),
+        Experiment::Random(args) => Box::pin(random::run(&address, args, is_named)).await,
+        Experiment::List => list::run(),
         Experiment::Judge(args) => judge::run(&dir(args.dir.as_ref())?),
+        Experiment::Changes(args) => changes::run(&dir(None)?, args),
         Experiment::Compare(args) => compare::run(&dir(args.dir.as_ref())?, args),
+        Experiment::Page(args) => {
+            let past = globals.past.as_deref().map(runs::find).transpose()?;
+            Box::pin(page::run(&address, past.as_ref(), args)).await
+        }
     };
     done.map_err(|error| hint_if_unreachable(error, &address))
-}
-
-/// `is_named`: whether the user has named the cluster.
-async fn run_scenario_verb(address: &ClusterAddress, verb: &ScenarioVerb, is_named: bool) -> Result<(), CliError> {
-    match verb {
-        ScenarioVerb::Run(args) => Box::pin(run::run(address, args, is_named)).await,
-        ScenarioVerb::Random(args) => Box::pin(random::run(address, args, is_named)).await,
-        ScenarioVerb::Scenarios(args) => built_in::run(args),
-    }
 }

@@ -5,7 +5,7 @@ use super::*;
 #[track_caller]
 fn passes(line: &str) -> Cluster {
     let place = Cluster::prepared(&[]);
-    let said = alone(&place, &format!("fault run {line}"));
+    let said = alone(&place, &format!("experiment run {line}"));
     assert_eq!(said.code, Some(0), "{said:#?}");
     let left: Vec<_> =
         std::fs::read_dir(place.working_dir()).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect();
@@ -76,12 +76,12 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
         result["again"]
             .as_str()
             .unwrap()
-            .starts_with("holdfast fault run two-writers --with patience=2s --with twice=1s")
+            .starts_with("holdfast experiment run two-writers --with patience=2s --with twice=1s")
     );
     assert_eq!(result["holds"][0]["exit"], "a person force-deleted it");
     let held = format!("+{}ms", result["holds"][0]["sinceMs"].as_u64().unwrap() + 1_000);
     let ask = |line: &str| {
-        let said = alone(&place, &format!("--past holdfast-runs/two-writers-1 {line}"));
+        let said = alone(&place, &format!("--run two-writers-1 {line}"));
         format!("{:?} {}{}", said.code, said.stdout, said.stderr)
     };
     let rules = "- {name: Hasty, lostAfter: 1s, replace: true, source: this test}";
@@ -117,7 +117,9 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
 #[test]
 fn the_scenario_with_a_bug_fails_at_the_same_expectation_as_in_the_simulator() {
     let place = Cluster::prepared(&[]);
-    for (number, line) in [(1, "fault run careless-force"), (2, "sim --scenario careless-force --out holdfast-runs")] {
+    for (number, line) in
+        [(1, "experiment run careless-force"), (2, "experiment simulate careless-force --out holdfast-runs")]
+    {
         assert_eq!(alone(&place, line).code, Some(1), "{line}");
         let result = result(&place, &format!("careless-force-{number}"));
         let missed = result["expectations"].as_array().unwrap().iter().filter(|one| one["isMet"] == false);

@@ -34,7 +34,7 @@ const FIRST_POD: &str = "in: pods -l statefulset.kubernetes.io/pod-name=store-0"
 fn run(rest: &str) -> (Cluster, Said) {
     let place = Cluster::prepared(&[]);
     place.file("mine.yaml", &format!("{STORE}{rest}"));
-    let said = alone(&place, "fault run mine.yaml");
+    let said = alone(&place, "experiment run mine.yaml");
     (place, said)
 }
 
@@ -187,7 +187,7 @@ fn a_partition_that_cannot_cut_the_clients_is_announced() {
     );
     let store = STORE.replace("nodes: 2}", "nodes: 2, network: host}");
     place.file("mine.yaml", &format!("{store}{load}\nsteps: [{{do: fault partition n1 --for 100ms}}]"));
-    let said = alone(&place, "fault run mine.yaml");
+    let said = alone(&place, "experiment run mine.yaml");
     assert!(said.stderr.contains("faults of links leave their traffic alone"), "{said:#?}");
 }
 

@@ -67,13 +67,43 @@ fn without_a_cluster_the_error_names_the_kept_run() {
         assert!(said.code == Some(1) && said.stderr.contains("there is no cluster"), "{line}: {said:#?}");
         said.stderr
     };
-    assert!(refusal("get nodes --at +0s").contains("--past DIR"));
+    assert!(refusal("get nodes --at +0s").contains("--run DIR"));
     place.file("short.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: get nodes}], rest: 0s}");
     let said = alone(&place, "fault run short.yaml");
     assert_eq!(said.code, Some(0), "{said:#?}");
     for line in ["get nodes --at +0s", "changes +0s..", "events --between +0s..", "judge", "compare"] {
-        assert!(refusal(line).contains("--past holdfast-runs/short-1"), "{line}");
+        assert!(refusal(line).contains("--run short-1"), "{line}");
         let said = alone(&place, &format!("{line} --past holdfast-runs/short-1"));
         assert_eq!(said.code, Some(0), "{line}: {said:#?}");
+    }
+}
+
+#[test]
+fn every_command_names_a_kept_run_in_the_same_way() {
+    let place = Cluster::prepared(&[]);
+    let ok = |line: &str| {
+        let said = alone(&place, line);
+        assert_eq!(said.code, Some(0), "{line}: {said:#?}");
+        said.stdout
+    };
+    assert_eq!(ok("experiment list"), "");
+    for (file, nodes) in [("small.yaml", 1), ("small.yaml", 2), ("large.yaml", 3)] {
+        place.file(file, &format!("{{cluster: {{servers: 1, nodes: {nodes}}}, steps: [{{do: get nodes}}]}}"));
+        ok(&format!("experiment simulate {file}"));
+    }
+    // The released form keeps no run.
+    ok("sim --scenario small.yaml");
+    let list = ok("experiment list");
+    let rows: Vec<Vec<&str>> = list.lines().skip(1).map(|row| row.split_whitespace().take(3).collect()).collect();
+    assert_eq!(rows, ["small-1", "small-2", "large-1"].map(|name| [name, "passed", "simulated"]));
+
+    for (run, nodes) in [("small-1", 1), ("holdfast-runs/small-1", 1), ("small", 2), ("last", 3)] {
+        assert_eq!(ok(&format!("get nodes -o name --run {run}")).lines().count(), nodes, "{run}");
+    }
+    let of_experiment = ["experiment judge", "experiment compare", "experiment changes +0s.."];
+    for line in ["describe node n1", "why node/n1", "events"].into_iter().chain(of_experiment) {
+        ok(&format!("{line} --run small"));
+        let said = alone(&place, &format!("{line} --run other"));
+        assert!(said.code == Some(1) && said.stderr.contains("holdfast experiment list"), "{line}: {said:#?}");
     }
 }

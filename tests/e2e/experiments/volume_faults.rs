@@ -125,7 +125,7 @@ fn a_scenario_records_the_faults_of_a_pod_and_ends_them() {
     ];
     let steps: Vec<String> = steps.iter().map(|step| format!("- do: {step}\n")).collect();
     cluster.file("faults.yaml", &format!("servers: 1\nnodes: 1\nrest: 0s\nsteps:\n{}", steps.concat()));
-    ok(&cluster, "fault run faults.yaml");
+    ok(&cluster, "experiment run faults.yaml");
     assert_eq!(active_faults(&cluster), [""; 0]);
     let report = read(&cluster, "holdfast-runs/faults-1/report.html");
     for text in ["is damaged by a lost end", "is full", "pod/web-0 is paused", "n1 is without power"] {

@@ -89,9 +89,14 @@ impl Run {
     }
 }
 
+/// The file that makes a directory a run. It is written last.
+pub(super) fn run_file(dir: &Path) -> PathBuf {
+    dir.join(DATA_DIR).join(RUN_FILE)
+}
+
 /// Reads the run in a directory, if it is one.
 pub fn read(dir: &Path) -> anyhow::Result<Option<Run>> {
-    let (data, path) = (dir.join(DATA_DIR), dir.join(DATA_DIR).join(RUN_FILE));
+    let (data, path) = (dir.join(DATA_DIR), run_file(dir));
     let failed = |path: &Path| format!("reading {}", path.display());
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -13,7 +13,7 @@ use journal::KEPT_DIR;
 use local_cluster::{ClusterFile, Layout};
 use sim::recording::{Files, Judged, Recording, ServerFiles, judge};
 
-use super::missing;
+use super::runs;
 use crate::output::print;
 
 /// The files of a running server may be read between two of its writes. Reading them again tells that from damage.
@@ -37,7 +37,7 @@ pub fn newest_state(data_dir: &Path) -> anyhow::Result<Arc<State>> {
 /// The log of each server. If it does not have the whole log any more, that begins with a state that was read earlier.
 pub fn read_logs(data_dir: &Path, known: Option<&Arc<State>>) -> anyhow::Result<Vec<(u64, Recording)>> {
     let layout = match Layout::open(data_dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(missing::refusal(data_dir).into()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(runs::missing(data_dir).into()),
         layout => layout.with_context(|| format!("reading {}", data_dir.display()))?,
     };
     // The file of a copied directory is refused.

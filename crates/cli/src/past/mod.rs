@@ -2,8 +2,8 @@
 
 pub mod kept;
 pub mod logs;
-mod missing;
 pub(crate) mod moment;
+pub mod runs;
 pub mod source;
 pub mod spans;
 pub mod summary;
@@ -17,12 +17,13 @@ use client::ClusterAddress;
 use crate::error::CliError;
 use trace::Trace;
 
-/// The directory whose past a command reads: that of `--past`, or else that of the cluster.
+/// The directory whose past a command reads: that of `--run`, or else that of the cluster.
 pub fn directory(past: Option<&PathBuf>, address: &ClusterAddress) -> Result<PathBuf, CliError> {
     match (past, address) {
-        (Some(dir), _) | (None, ClusterAddress::Directory(dir)) => Ok(dir.clone()),
+        (Some(run), _) => Ok(runs::find(run)?),
+        (None, ClusterAddress::Directory(dir)) => Ok(dir.clone()),
         (None, ClusterAddress::Servers(_)) => Err(CliError::usage(
-            "the past is read from files: expected a data directory in --cluster or --past, not servers",
+            "the past is read from files: expected a data directory in --cluster or --run, not servers",
         )),
     }
 }

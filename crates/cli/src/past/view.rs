@@ -40,7 +40,7 @@ impl View {
         Self { client: Client::new(address), is_past: false }
     }
 
-    /// The view that `--past` and `--at` ask for.
+    /// The view that `--run` and `--at` ask for.
     pub(crate) fn open(address: &ClusterAddress, past: Option<&PathBuf>, At { at }: At) -> Result<Self, CliError> {
         if past.is_none() && at.is_none() {
             return Ok(Self::present(address));

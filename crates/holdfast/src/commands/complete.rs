@@ -22,7 +22,6 @@ const ANSWER_MAX: Duration = Duration::from_millis(500);
 /// Stands for the word at the cursor while clap parses the line. Nobody types it.
 const CURSOR: &str = "\u{1}";
 
-/// The kinds that `all` means before names.
 /// The kinds that `all` means before a name.
 const ALL: [&str; 3] = ["pods", "services", "statefulsets"];
 

@@ -75,11 +75,15 @@ fn script(shell: Shell) -> String {
     }
 }
 
-/// The command line without the verbs that only the program itself calls.
+/// The command line without its hidden verbs, which clap would complete like any other.
 fn visible() -> Command {
-    let whole = Cli::command();
-    let verbs = whole.get_subcommands().filter(|verb| !verb.is_hide_set()).cloned();
-    Command::new("holdfast").version(env!("CARGO_PKG_VERSION")).args(whole.get_arguments().cloned()).subcommands(verbs)
+    let copy = |name: &'static str, command: &Command| {
+        let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set()).cloned();
+        let about = command.get_about().cloned().unwrap_or_default();
+        Command::new(name).about(about).args(command.get_arguments().cloned()).subcommands(verbs)
+    };
+    let whole = copy("holdfast", &Cli::command()).version(env!("CARGO_PKG_VERSION"));
+    whole.mut_subcommand("fault", |fault| copy("fault", &fault))
 }
 
 #[cfg(test)]

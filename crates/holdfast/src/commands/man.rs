@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use cli::error::CliError;
 
-use crate::args::Cli;
+use crate::help;
 
 /// The flags of `man`.
 #[derive(Debug, Args)]
@@ -18,7 +18,7 @@ pub(crate) struct Man {
 /// Writes a page for the program, and one for each verb.
 pub(crate) fn run(args: &Man) -> Result<(), CliError> {
     let written = std::fs::create_dir_all(&args.directory)
-        .and_then(|()| clap_mangen::generate_to(Cli::command(), &args.directory));
+        .and_then(|()| clap_mangen::generate_to(help::command(), &args.directory));
     written.map_err(|error| {
         CliError::refused(format!("cannot write the manual pages to {}: {error}", args.directory.display()))
     })
@@ -48,7 +48,7 @@ mod tests {
 
         let files = std::fs::read_dir(&directory).expect("the directory was created");
         let names = files.map(|entry| entry.expect("it can be listed").file_name().to_string_lossy().into_owned());
-        let command = Cli::command();
+        let command = help::command();
         let mut expected_names = BTreeSet::new();
         expected(&command, "holdfast", &mut expected_names);
         assert_eq!(names.collect::<BTreeSet<_>>(), expected_names);

@@ -16,8 +16,8 @@ const LENGTHS: [u64; 7] = [10, 30, 60, 300, 600, 3_600, 86_400];
 
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// A kept run, or the data directory of a local cluster [default: that of the cluster].
-    #[arg(value_name = "RUN")]
+    /// The same as --run.
+    #[arg(value_name = "RUN", hide = true)]
     pub(crate) dir: Option<PathBuf>,
     /// File with more rules: a list of {name, lostAfter, replace, source}; can be repeated.
     #[arg(long, value_name = "FILE")]

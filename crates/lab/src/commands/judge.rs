@@ -21,8 +21,8 @@ use crate::scenario::run::verdict;
 
 #[derive(Debug, Args)]
 pub struct Judge {
-    /// A kept run, or the data directory of a local cluster or a copy of it [default: that of the cluster].
-    #[arg(value_name = "DIR")]
+    /// The same as --run.
+    #[arg(value_name = "RUN", hide = true)]
     pub(crate) dir: Option<PathBuf>,
     /// Judge this history instead, or standard input for `-`: one JSON object on each line.
     ///

@@ -2,4 +2,5 @@
 
 pub(crate) mod compare;
 pub(crate) mod judge;
+pub(crate) mod list;
 pub(crate) mod page;

@@ -27,6 +27,9 @@ use self::secrets::Secrets;
 use crate::scenario::Scenario;
 use crate::scenario::evaluation::{Finding, evaluate};
 
+pub(crate) const PAGE_FILE: &str = "report.html";
+pub(crate) const RESULT_FILE: &str = "result.json";
+
 /// The result of the checkers: a sentence, or the promise that was broken.
 pub(crate) type Checked = Result<String, Violation>;
 
@@ -154,7 +157,7 @@ impl Outcome {
             until_ms: time(hold.span.end),
             exit: hold.exit,
         };
-        let verb = if run.is_simulated { "sim --scenario" } else { "fault run" };
+        let verb = if run.is_simulated { "experiment simulate" } else { "experiment run" };
         let (file, with) = (shell_word(&run.source.path), secrets.hide(&run.source.flags()));
         let until_ms = time(facts.ended_ms).max(1);
         // A little of the time before the first step shows how things were.
@@ -254,12 +257,12 @@ fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
 pub(crate) fn keep(run: &Run, outcome: &Outcome, below: Option<&Path>, logs: Option<&Path>) {
     let write = || -> std::io::Result<_> {
         let dir = kept::create_dir(below, &outcome.name)?;
-        std::fs::write(dir.join("report.html"), html::page(outcome))?;
-        std::fs::write(dir.join("result.json"), serde_json::to_vec(outcome)?)?;
+        std::fs::write(dir.join(PAGE_FILE), html::page(outcome))?;
+        std::fs::write(dir.join(RESULT_FILE), serde_json::to_vec(outcome)?)?;
         run.write(&dir, logs).map(|()| dir)
     };
     match write() {
-        Ok(dir) => print::command(format!("report: {}", dir.join("report.html").display())),
+        Ok(dir) => print::command(format!("report: {}", dir.join(PAGE_FILE).display())),
         Err(error) => print::note(format!(
             "warning: the run and its report could not be kept: {error}; --out names another directory"
         )),

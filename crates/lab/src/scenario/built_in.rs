@@ -55,7 +55,7 @@ const WITH_PROGRAMS: &[(&str, &str)] = scenarios![
     "tickets-sold-twice",
 ];
 
-/// The flags of `fault scenarios`.
+/// The flags of `experiment scenarios`.
 #[derive(Debug, Args)]
 pub struct Scenarios {
     /// Print this scenario, to change it or to read it.
@@ -68,8 +68,9 @@ pub(super) fn find(name: &Path) -> Option<&'static str> {
 
 pub(crate) fn run(args: &Scenarios) -> Result<(), CliError> {
     if let Some(name) = &args.name {
-        let missing =
-            || CliError::refused(format!("there is no built-in scenario {name:?}")).hint("holdfast fault scenarios");
+        let missing = || {
+            CliError::refused(format!("there is no built-in scenario {name:?}")).hint("holdfast experiment scenarios")
+        };
         print::data(find(Path::new(name)).ok_or_else(missing)?.as_bytes());
         return Ok(());
     }

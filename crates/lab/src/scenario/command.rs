@@ -20,7 +20,7 @@ use cli::selectors;
 use cli::verb::{self, Verb};
 
 use super::tools;
-use crate::experiment::{self, Experiment, FaultVerb, ScenarioVerb};
+use crate::experiment::{self, Experiment, FaultVerb, LabVerb};
 use crate::sim::Sim;
 
 /// The command line of a step or of a condition.
@@ -39,7 +39,7 @@ pub(crate) enum StepVerb {
     #[command(flatten)]
     Cluster(Verb),
     #[command(flatten)]
-    Experiment(Experiment),
+    Lab(LabVerb),
     Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
@@ -75,7 +75,10 @@ impl StepCommand {
         };
         let all = ["holdfast", "--cluster", cluster].into_iter().chain(words.iter().map(String::as_str));
         let command = parser.try_get_matches_from_mut(all).and_then(|mut found| Self::from_arg_matches_mut(&mut found));
-        command.map_err(|error| reason(&error))
+        Ok(match command.map_err(|error| reason(&error))? {
+            Self { globals, verb: StepVerb::Lab(verb) } => Self { globals, verb: StepVerb::Lab(verb.canonical()) },
+            other => other,
+        })
     }
 
     /// Whether it is a command line of another program.
@@ -94,7 +97,7 @@ impl StepCommand {
     /// The fault that the command injects or ends.
     pub(crate) const fn injection(&self) -> Option<&Injection> {
         match &self.verb {
-            StepVerb::Experiment(Experiment::Fault(FaultVerb::Single(Fault::Inject(injection)))) => Some(injection),
+            StepVerb::Lab(LabVerb::Fault(FaultVerb::Single(Fault::Inject(injection)))) => Some(injection),
             _ => None,
         }
     }
@@ -106,10 +109,11 @@ impl StepCommand {
                 verb,
                 Verb::Up(_) | Verb::Down(_) | Verb::Recover(_) | Verb::Backup(Backup::Restore { .. }) | Verb::Image(_)
             ),
-            StepVerb::Experiment(verb) => !matches!(
+            StepVerb::Lab(verb) => !matches!(
                 verb,
-                Experiment::Page(_)
-                    | Experiment::Fault(FaultVerb::Scenario(ScenarioVerb::Run(_) | ScenarioVerb::Random(_)))
+                LabVerb::Experiment(
+                    Experiment::Page(_) | Experiment::Run(_) | Experiment::Simulate(_) | Experiment::Random(_)
+                )
             ),
             StepVerb::Kubectl
             | StepVerb::Helm
@@ -132,7 +136,7 @@ impl StepCommand {
         globals.use_token_file();
         match self.verb {
             StepVerb::Cluster(verb) => Box::pin(verb::run(verb, globals)).await,
-            StepVerb::Experiment(verb) => Box::pin(experiment::run(&verb, globals)).await.map(|()| 0),
+            StepVerb::Lab(verb) => Box::pin(experiment::run(verb, globals)).await.map(|()| 0),
             StepVerb::Kubectl | StepVerb::Helm => {
                 Ok(tools::run(words, dirs.1, &up::write_kubeconfig(dirs.0).await?).await?)
             }

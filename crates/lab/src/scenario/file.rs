@@ -1,5 +1,5 @@
-//! The format of scenario files, which docs/reference/scenarios.md describes. `fault run` runs them on a local cluster, and `sim
-//! --scenario` in the simulator.
+//! The format of scenario files, which docs/reference/scenarios.md describes. `experiment run` runs them on a local cluster,
+//! and `experiment simulate` in the simulator.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -288,7 +288,10 @@ rest: 3s
             ("steps:\n- {at: 5s, do: fault brake n1}", "line 2: steps[0]: do: unrecognized subcommand 'brake'"),
             ("steps: [{at: soon, do: fault clear}]", "steps[0]: at: invalid duration"),
             ("steps: [{at: 0s, do: down}]", "cannot be a step"),
+            ("steps: [{at: 0s, do: experiment run other.yaml}]", "cannot be a step"),
             ("steps: [{at: 0s, do: fault run other.yaml}]", "cannot be a step"),
+            ("steps: [{at: 0s, do: experiment simulate other.yaml}]", "cannot be a step"),
+            ("steps: [{at: 0s, do: experiment page}]", "cannot be a step"),
             ("steps: [{at: 0s, do: ''}]", "do: expected a command"),
             ("steps: [{at: 0s, do: scale --help}]", "do: expected a command"),
             ("steps: [{at: 0s, do: \"exec web-0 -- sh -c 'echo\"}]", "a quote or a backslash is left open"),
@@ -329,8 +332,16 @@ rest: 3s
     #[test]
     fn only_verbs_that_work_beside_a_running_cluster_are_steps() {
         let step = |line: &str| parse(&format!("steps: [{{do: {line}}}]"), "data");
-        for line in ["judge", "compare", "fault list", "fault scenarios", "example web", "completion bash", "man pages"]
-        {
+        for line in [
+            "judge",
+            "experiment judge",
+            "compare",
+            "fault list",
+            "fault scenarios",
+            "example web",
+            "completion bash",
+            "man pages",
+        ] {
             assert!(step(line).is_ok(), "{line}");
         }
         for line in ["up", "page", "sim", "bench commit --clients 2", "image list"] {

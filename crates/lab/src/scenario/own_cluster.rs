@@ -85,7 +85,7 @@ impl OwnCluster {
 
     pub(super) async fn start(&self, scenario: &Scenario) -> Result<(), CliError> {
         let (servers, agents) = (scenario.servers, scenario.nodes);
-        print::note(format!("starting a cluster for this run, with {servers} servers and {agents} nodes"));
+        print::note(format!("starting a cluster for this run (servers: {servers}, nodes: {agents})"));
         let given = scenario.own_cluster.as_ref().expect("invariant: only such a scenario gets a cluster");
         let options = UpOptions { servers: Some(servers), agents: Some(agents), ..given.up.options(&self.dir) };
         let status = local_cluster::up_detached(options, |_| (), up::READY_MS_MAX).await?;

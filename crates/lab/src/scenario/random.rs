@@ -1,4 +1,4 @@
-//! `holdfast fault random`: makes a scenario of random faults from a seed, and runs it.
+//! `holdfast experiment random`: makes a scenario of random faults from a seed, and runs it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ const LASTS: std::ops::RangeInclusive<u64> = 5..=60;
 const PAUSE: std::ops::RangeInclusive<u64> = 5..=15;
 const FOR_MS_MAX: u64 = 3_600_000;
 
-/// The flags of `fault random`.
+/// The flags of `experiment random`.
 #[derive(Debug, Args)]
 pub struct Random {
     /// The same seed gives the same faults on a cluster with the same servers, nodes and sets [default: a random one].

@@ -1,4 +1,4 @@
-//! `holdfast fault run FILE`: runs a scenario on a local cluster, judges what has happened, and keeps it with a report.
+//! `holdfast experiment run FILE`: runs a scenario on a local cluster, judges what has happened, and keeps it with a report.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -42,10 +42,11 @@ use crate::report::{self, Checked};
 /// How long a condition of the steady state or of the end is waited for, unless it has a timeout.
 pub(crate) const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 
-/// The flags of `fault run`.
+/// The flags of `experiment run`.
 #[derive(Debug, Args)]
 pub struct Run {
     /// File with the scenario in YAML, or the name of a built-in one.
+    #[arg(value_name = "SCENARIO")]
     file: PathBuf,
     #[command(flatten)]
     parameters: Parameters,

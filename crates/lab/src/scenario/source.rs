@@ -36,7 +36,7 @@ pub(crate) fn open_source(path: &Path, parameters: &Parameters) -> Result<Source
         Some(text) => text.clone_into(&mut source.text),
         None => {
             let read = std::fs::File::open(path).and_then(|file| settings::read_text(file, FILE_BYTES_MAX >> 20));
-            source.text = read.map_err(|error| source.refusal(error).hint("holdfast fault scenarios"))?;
+            source.text = read.map_err(|error| source.refusal(error).hint("holdfast experiment scenarios"))?;
         }
     }
     Ok(source)

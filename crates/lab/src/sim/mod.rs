@@ -1,5 +1,5 @@
-//! `holdfast sim`: the command line of the deterministic simulator. It has the threads, the progress and the output;
-//! the crate `sim` has the runs and the checkers.
+//! `sim` and `experiment simulate`: the command line of the deterministic simulator. It has the threads, the progress and
+//! the output; the crate `sim` has the runs and the checkers.
 
 mod hunt;
 mod lookout;
@@ -17,6 +17,7 @@ use cli::output::duration;
 use cli::output::print;
 use cli::past::source;
 
+use crate::scenario::run::Out;
 use crate::scenario::{self, Parameters, writing};
 use clap::Args;
 use local_cluster::shell_word;
@@ -38,9 +39,41 @@ thread_local! {
     static IS_SIMULATING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The flags of `sim`.
+/// The flags of `sim`. The hidden ones are the released form of `experiment simulate`.
 #[derive(Debug, Args)]
+#[command(mut_arg("with", |arg| arg.hide(true)))]
 pub struct Sim {
+    #[command(flatten)]
+    runs: Runs,
+    /// Check the checkers: run each deliberate bug, or only these, until a checker finds it.
+    #[arg(long, value_name = "BUG", num_args = 0.., conflicts_with_all = ["seed", "minutes", "trace", "shrink"])]
+    mutants: Option<Vec<String>>,
+    /// Run the steps of this scenario instead of random ones.
+    #[arg(long, value_name = "FILE", hide = true)]
+    scenario: Option<PathBuf>,
+    #[command(flatten)]
+    parameters: Parameters,
+    /// Keep the run of a scenario, with a report, below this directory.
+    #[arg(long, value_name = "DIR", requires = "scenario", hide = true)]
+    out: Option<PathBuf>,
+}
+
+/// The flags of `experiment simulate`.
+#[derive(Debug, Args)]
+pub struct Simulate {
+    /// File with the scenario in YAML, or the name of a built-in one.
+    scenario: PathBuf,
+    #[command(flatten)]
+    parameters: Parameters,
+    #[command(flatten)]
+    runs: Runs,
+    #[command(flatten)]
+    out: Out,
+}
+
+/// Which seeds to run, and what to show of them.
+#[derive(Debug, Args)]
+struct Runs {
     /// Number of seeds to run; with --minutes, the maximum.
     #[arg(long, value_name = "COUNT")]
     seeds: Option<u64>,
@@ -50,32 +83,27 @@ pub struct Sim {
     /// Run seeds for this long.
     #[arg(long, value_name = "MINUTES", value_parser = parse_minutes)]
     minutes: Option<f64>,
-    /// Run the steps of this file or built-in scenario instead of random ones; with --seeds or --minutes, in many orders of events.
-    #[arg(long, value_name = "FILE")]
-    scenario: Option<PathBuf>,
-    #[command(flatten)]
-    parameters: Parameters,
-    /// Keep the run of a scenario, with a report, below this directory.
-    #[arg(long, value_name = "DIR", requires = "scenario")]
-    out: Option<PathBuf>,
-    /// Write the steps of the run to this file, which `fault run` can run; needs --seed, or --scenario with --shrink.
+    /// Write the steps of a single run to this file, for `experiment run`; a scenario needs --shrink for that.
     #[arg(long, value_name = "FILE")]
     save: Option<PathBuf>,
-    /// Print every step and event of the run; needs --seed or --scenario.
+    /// Print every step and event of a single run.
     #[arg(long)]
     trace: bool,
-    /// Find a shorter scenario that fails in the same way, and print it; needs --seed or --scenario.
+    /// Find a shorter scenario that fails as a single run does, and print it.
     #[arg(long)]
     shrink: bool,
     /// Continue after a failure, and list all failures at the end.
     #[arg(long)]
     keep_going: bool,
-    /// Check the checkers: run each deliberate bug, or only these, until a checker finds it.
-    #[arg(long, value_name = "BUG", num_args = 0.., conflicts_with_all = ["seed", "minutes", "trace", "shrink"])]
-    mutants: Option<Vec<String>>,
     /// Number of runs at the same time [default: the number of processors].
     #[arg(long, value_name = "COUNT")]
     jobs: Option<NonZeroUsize>,
+}
+
+impl Runs {
+    fn jobs(&self) -> usize {
+        self.jobs.or_else(|| std::thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get).min(JOBS_MAX)
+    }
 }
 
 /// Where the steps come from.
@@ -98,25 +126,21 @@ impl Source<'_> {
         match self {
             Self::Random => format!("holdfast sim --seed {seed} --trace"),
             Self::File(Script { source, .. }) => {
-                format!("holdfast sim --scenario {}{} --seed {seed} --trace", shell_word(&source.path), source.flags())
+                format!(
+                    "holdfast experiment simulate {}{} --seed {seed} --trace",
+                    shell_word(&source.path),
+                    source.flags()
+                )
             }
         }
     }
 }
 
-/// Runs the simulator. Fails if a promise was broken.
+/// Executes `sim`. Fails if a promise was broken.
 pub fn run(args: &Sim) -> Result<(), CliError> {
-    let report = std::panic::take_hook();
-    // A panic of a core is reported as a failure of the run, so its message is not printed here.
-    std::panic::set_hook(Box::new(move |panic| {
-        if !IS_SIMULATING.get() {
-            report(panic);
-        }
-    }));
-    let jobs =
-        args.jobs.or_else(|| std::thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get).min(JOBS_MAX);
+    silence_simulated_panics();
     if let Some(names) = &args.mutants {
-        return proof::prove(names, args.seeds, jobs);
+        return proof::prove(names, args.runs.seeds, args.runs.jobs());
     }
     if args.scenario.is_none() && !args.parameters.with.is_empty() {
         return Err(CliError::usage("--with needs --scenario"));
@@ -126,17 +150,35 @@ pub fn run(args: &Sim) -> Result<(), CliError> {
         .as_deref()
         .map(|path| Script::load(scenario::open_source(path, &args.parameters)?))
         .transpose()?;
-    let source = script.as_ref().map_or(Source::Random, Source::File);
-    let wants_one = args.trace || args.shrink || args.out.is_some() || args.save.is_some();
+    let keep = args.out.clone().map(|dir| Out { out: Some(dir) });
+    run_seeds(&args.runs, script.as_ref(), keep.as_ref())
+}
+
+/// Executes `experiment simulate`.
+pub(crate) fn run_scenario(args: &Simulate) -> Result<(), CliError> {
+    silence_simulated_panics();
+    let script = Script::load(scenario::open_source(&args.scenario, &args.parameters)?)?;
+    run_seeds(&args.runs, Some(&script), Some(&args.out))
+}
+
+/// A panic of a core is reported as a failure of the run, so its message is not printed as well.
+fn silence_simulated_panics() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        if !IS_SIMULATING.get() {
+            report(panic);
+        }
+    }));
+}
+
+/// `keep`: where a single run of a script is kept, if at all.
+fn run_seeds(args: &Runs, script: Option<&Script>, keep: Option<&Out>) -> Result<(), CliError> {
+    let source = script.map_or(Source::Random, Source::File);
+    let wants_one = args.trace || args.shrink || keep.is_some_and(|keep| keep.out.is_some()) || args.save.is_some();
     let (mut first, mut seeds) = (args.seed, args.seeds);
     if args.seeds.is_none() && args.minutes.is_none() {
-        match args
-            .seed
-            .map(|seed| seed..=seed)
-            .or_else(|| script.as_ref().map(Script::seeds))
-            .map(|range| range.into_inner())
-        {
-            Some((seed, last)) if seed == last || wants_one => return one(args, &source, seed),
+        match args.seed.map(|seed| seed..=seed).or_else(|| script.map(Script::seeds)).map(|range| range.into_inner()) {
+            Some((seed, last)) if seed == last || wants_one => return one(args, &source, seed, keep),
             Some((seed, last)) => (first, seeds) = (Some(seed), Some((last - seed).saturating_add(1))),
             None => {}
         }
@@ -148,7 +190,7 @@ pub fn run(args: &Sim) -> Result<(), CliError> {
     let time = args.minutes.map(|minutes| Duration::from_secs_f64(60.0 * minutes.clamp(0.0, 1e6)));
     let seeds = seeds.or_else(|| time.is_none().then_some(SEEDS_DEFAULT));
     let limit = hunt::Limit { seeds, time };
-    let hunt = hunt::hunt(&source, first, limit, jobs, args.keep_going);
+    let hunt = hunt::hunt(&source, first, limit, args.jobs(), args.keep_going);
     report::print(&source, &hunt);
     match hunt.failures.len() {
         0 => Ok(()),
@@ -169,11 +211,11 @@ fn quietly<T>(simulate: impl FnOnce() -> T) -> T {
     result
 }
 
-fn one(args: &Sim, source: &Source<'_>, seed: u64) -> Result<(), CliError> {
+fn one(args: &Runs, source: &Source<'_>, seed: u64, keep: Option<&Out>) -> Result<(), CliError> {
     let played = match source {
         Source::File(script) if args.shrink => shrunk_file(script, seed, args.save.as_deref())?.play(seed),
         Source::File(_) if args.save.is_some() => {
-            return Err(CliError::usage("with --scenario, --save needs --shrink"));
+            return Err(CliError::usage("with a scenario, --save needs --shrink"));
         }
         Source::Random if args.shrink => shrunk(source.play(seed).scenario)?.into(),
         _ => source.play(seed),
@@ -197,8 +239,8 @@ fn one(args: &Sim, source: &Source<'_>, seed: u64) -> Result<(), CliError> {
         let checked = broken.map_or_else(|| Ok(format!("{busy} checkers found no violation")), Err);
         let outcome = crate::report::Outcome::of(&run, &plan.scenario, &checked, "");
         outcome.print_findings();
-        if let Some(dir) = &args.out {
-            crate::report::keep(&run, &outcome, Some(dir), None);
+        if let Some(Out { out }) = keep {
+            crate::report::keep(&run, &outcome, out.as_deref(), None);
         }
     }
     if let (Source::Random, Some(path)) = (source, &args.save) {
@@ -232,7 +274,7 @@ fn save_seed(scenario: &Scenario, path: &Path, violation: Option<&sim::checker::
             }
         });
     }
-    print::command(format!("saved; to run it on a real cluster: holdfast fault run {}", shell_word(path)));
+    print::command(format!("saved; to run it on a real cluster: holdfast experiment run {}", shell_word(path)));
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Plays the steps of a scenario in the simulated cluster, as `fault run` carries them out on a real one: each begins at its
+//! Plays the steps of a scenario in the simulated cluster, as `experiment run` carries them out on a real one: each begins at its
 //! time, or when the one before it has ended.
 //!
 //! A simulated scenario has fixed times, and how long a step waits is known only when it has been simulated. So the steps

@@ -1,4 +1,4 @@
-//! `sim --scenario FILE`: the scenario of a file, with the part of each command line in the simulated cluster. Those that the
+//! `experiment simulate FILE`: the scenario of a file, with the part of each command line in the simulated cluster. Those that the
 //! simulator cannot carry out are refused before the run, as are names that do not exist.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ use client::Resource;
 use local_cluster::{AGENTS_MAX, FaultKind, ProcessName, SERVERS_MAX};
 use sim::scenario::Operation;
 
-use crate::experiment::{Experiment, FaultVerb};
+use crate::experiment::{Experiment, FaultVerb, LabVerb};
 use crate::scenario::command::{StepCommand, StepVerb};
 use crate::scenario::condition::{Awaited, Condition, Objects};
 use crate::scenario::{self, Inventory, Scenario};
@@ -187,10 +187,12 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
     };
     let verb = match &command.verb {
         StepVerb::Cluster(verb) => verb,
-        StepVerb::Experiment(Experiment::Fault(FaultVerb::Single(Fault::Inject(fault)))) => {
+        StepVerb::Lab(LabVerb::Fault(FaultVerb::Single(Fault::Inject(fault)))) => {
             return check_fault(fault).map(|()| (Action::Fault(fault.clone()), None));
         }
-        StepVerb::Experiment(Experiment::Fault(FaultVerb::Single(Fault::List(_))) | Experiment::Changes(_)) => {
+        StepVerb::Lab(
+            LabVerb::Fault(FaultVerb::Single(Fault::List(_))) | LabVerb::Experiment(Experiment::Changes(_)),
+        ) => {
             return Ok((Action::Look, None));
         }
         _ => return unsupported(),

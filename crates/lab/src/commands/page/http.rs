@@ -109,7 +109,7 @@ impl Site {
             return (
                 StatusCode::FORBIDDEN,
                 TEXT,
-                "open the whole address that `holdfast page` has printed\n".to_owned(),
+                "open the whole address that `holdfast experiment page` has printed\n".to_owned(),
             );
         };
         let (kind, body) = match (request.method(), path.as_str()) {

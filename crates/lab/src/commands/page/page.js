@@ -1,4 +1,4 @@
-// Draws the frames that `holdfast page` serves. Texts of the cluster become text nodes only, never markup.
+// Draws the frames that `holdfast experiment page` serves. Texts of the cluster become text nodes only, never markup.
 'use strict';
 
 const PAUSE_MS = 300;
@@ -219,7 +219,7 @@ async function refresh() {
     byId('form').hidden = !canInject;
     draw(frame);
   } catch (error) {
-    byId('problem').textContent = `The page is out of date; does "holdfast page" still run? (${error.message})`;
+    byId('problem').textContent = `The page is out of date; does "holdfast experiment page" still run? (${error.message})`;
   }
 }
 
@@ -237,7 +237,7 @@ async function post(path, body) {
     // An error stays until the reader clicks on it.
     if (response.ok) answerTimer = setTimeout(showAnswer, ANSWER_MS, '', '');
   } catch (error) {
-    showAnswer('bad', `No answer; does "holdfast page" still run? (${error.message})`);
+    showAnswer('bad', `No answer; does "holdfast experiment page" still run? (${error.message})`);
   }
 }
 

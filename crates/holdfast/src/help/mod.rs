@@ -1,7 +1,12 @@
-//! `holdfast --help`: lists the verbs in groups, the most used first. clap itself would list them in one group.
+//! The help: the verbs in groups, the most used first, and each verb with its examples and the global options that apply to it.
+
+mod examples;
+mod globals;
+#[cfg(test)]
+mod reference;
 
 use clap::builder::Styles;
-use clap::{Command, CommandFactory as _, FromArgMatches as _};
+use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _, Parser as _};
 use cli::globals::GLOBAL;
 
 use crate::args::Cli;
@@ -49,26 +54,36 @@ const GROUPS: [(&str, &[&str]); 6] = [
         ],
     ),
     ("Pods", &["logs", "exec", "cp", "port-forward", "attach", "run", "image"]),
-    ("Experiments", &["fault", "page", "changes", "compare", "judge", "sim"]),
+    ("Experiments", &["fault", "experiment"]),
     ("Servers and agents", &["server", "agent"]),
-    ("Measurements and tools", &["bench", "completion", "man"]),
+    ("Measurements and tools", &["bench", "sim", "completion", "man"]),
 ];
 
 /// The width of the column with the names of the verbs.
 const NAME_WIDTH: usize = 14;
 
-/// Parses a command line.
+/// Parses a command line. Most lines need no help, so it is put together only for one that ends with a text.
 pub(crate) fn parse(arguments: Vec<std::ffi::OsString>) -> Result<Cli, clap::Error> {
-    let mut command = command();
-    let mut matches = command.try_get_matches_from_mut(arguments)?;
-    Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+    Cli::try_parse_from(&arguments).or_else(|_| {
+        let mut command = command();
+        let mut matches = command.try_get_matches_from_mut(arguments)?;
+        Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+    })
 }
 
-/// The command line, with its own help.
-fn command() -> Command {
+/// The command line, with all of its help.
+pub(crate) fn command() -> Command {
     let command = Cli::command();
     let template = template(&command);
-    command.help_template(template)
+    let options: Vec<Arg> = command.get_arguments().cloned().collect();
+    command.help_template(template).mut_subcommands(|verb| describe(verb, "", &options))
+}
+
+/// Completes the help of a verb and of those below it. `above` are the words before it, and `options` the global ones.
+fn describe(verb: Command, above: &str, options: &[Arg]) -> Command {
+    let path = format!("{above}{}", verb.get_name());
+    let verb = examples::add(globals::add(verb, &path, options), &path);
+    verb.mut_subcommands(|inner| describe(inner, &format!("{path} "), options))
 }
 
 /// The template of the help. clap replaces the words in braces.
@@ -87,6 +102,13 @@ fn template(command: &Command) -> String {
     text.push_str(&format!("\n{header}{GLOBAL}:{header:#}\n"));
     text.push_str("{options}{after-help}");
     text
+}
+
+/// The verb with these words, such as `rollout undo`.
+#[cfg(test)]
+fn find<'a>(whole: &'a Command, path: &str) -> &'a Command {
+    let verb = path.split(' ').try_fold(whole, |above, word| above.find_subcommand(word));
+    verb.unwrap_or_else(|| panic!("there is no verb {path}"))
 }
 
 #[cfg(test)]
