@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::Command;
 
 const ALERTS: &str = include_str!("../../cluster-config/alerts.yaml");
-const GUIDE: &str = include_str!("../../docs/guide/monitoring.md");
+const REFERENCE: &str = include_str!("../../docs/reference/monitoring.md");
 
 /// Its container fails once.
 const SET: &str = "
@@ -91,7 +91,7 @@ fn checked_metrics(address: &str) -> String {
         assert_eq!(kind == "counter", name.ends_with("_total"), "{family}");
         let has_number = |line: &str| line.rsplit(' ').next().is_some_and(|value| value.parse::<f64>().is_ok());
         assert!(lines.all(|line| line.starts_with(name) && has_number(line)), "{family}");
-        assert!(GUIDE.contains(name), "the guide lacks {name}");
+        assert!(REFERENCE.contains(name), "the reference lacks {name}");
     }
     text
 }
@@ -118,7 +118,7 @@ fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     cluster.wait("both are ready", || is_ok(&server, "/readyz") && is_ok(&agent, "/readyz"));
     drop(idle);
     let all = checked_metrics(&server) + &checked_metrics(&agent);
-    let words = [ALERTS, GUIDE].into_iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
+    let words = [ALERTS, REFERENCE].into_iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'));
     for name in words.filter(|word| word.starts_with("holdfast_") || word.starts_with("process_")) {
         assert!(all.contains(name), "there is no metric {name}");
     }
