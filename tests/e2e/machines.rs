@@ -9,7 +9,7 @@ mod site;
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use self::page::{PAGE, Step, section, sections, steps};
+use self::page::{PAGES, Step, section, sections, steps};
 use self::promises::{Writes, items, lives, text, wait_whole};
 use self::site::{DESK, Site};
 use crate::harness::{PRESENT, Said};
@@ -378,7 +378,7 @@ fn start_first_release(site: &Site) {
 #[test]
 fn every_section_with_commands_is_followed() {
     let tests = include_str!("machines.rs");
-    for (heading, text) in sections(&read(PAGE)) {
+    for (heading, text) in PAGES.map(read).iter().flat_map(|page| sections(page)) {
         assert!(steps(text).is_empty() || tests.contains(&format!("({heading:?}, ")), "no test follows {heading:?}");
     }
 }

@@ -1,10 +1,10 @@
-//! Reads the commands of the page for operators, and types them on the machines of a site.
+//! Reads the commands of the pages for administrators, and types them on the machines of a site.
 
 use super::site::{DESK, Site};
 use crate::harness::{PATIENCE, eventually};
 use crate::transcripts::{fits, read};
 
-pub(super) const PAGE: &str = "docs/guide/machines.md";
+pub(super) const PAGES: [&str; 2] = ["docs/guide/machines.md", "docs/guide/upgrading.md"];
 /// All servers, as options name them. This list stays as it is when a section is followed for another server.
 const SERVER_LIST: &str = "[cp1:7000, cp2:7000, cp3:7000]";
 /// Commands that change nothing. The test repeats them until they print the lines of the page, as a person would.
@@ -26,11 +26,12 @@ pub(super) fn sections(page: &str) -> impl Iterator<Item = (&str, &str)> {
 /// The commands below a heading, with other words in the place of those of the example.
 #[track_caller]
 pub(super) fn section(heading: &str, replacements: &[(&str, &str)]) -> Vec<Step> {
-    let page = read(PAGE);
-    let text = sections(&page).find(|(found, _)| *found == heading).map_or("", |(_, text)| text);
+    let pages = PAGES.map(read);
+    let text =
+        pages.iter().flat_map(|page| sections(page)).find(|(found, _)| *found == heading).map_or("", |(_, text)| text);
     let replace = |part: &str| replacements.iter().fold(part.to_owned(), |text, (from, to)| text.replace(from, to));
     let found = steps(&text.split(SERVER_LIST).map(replace).collect::<Vec<_>>().join(SERVER_LIST));
-    assert!(!found.is_empty(), "{PAGE} has no commands below {heading:?}");
+    assert!(!found.is_empty(), "{PAGES:?} have no commands below {heading:?}");
     found
 }
 
