@@ -177,6 +177,21 @@ fn every_test_that_a_document_cites_is_there() {
 }
 
 #[test]
+fn pages_for_users_name_no_tests_and_no_source_files() {
+    let tests = tests();
+    let named = complaints(|document, line| {
+        if document == "ARCHITECTURE.md" || document.starts_with("docs/internals/") {
+            return Vec::new();
+        }
+        let is_test =
+            |text: &str| Citation::parse(text).is_some_and(|cited| tests.iter().any(|test| cited.is_met_by(test)));
+        let named = quoted(line).filter(|text| text.ends_with(".rs") || is_test(text));
+        named.map(|text| format!("`{text}` belongs in docs/internals")).collect()
+    });
+    assert!(named.is_empty(), "\n{named}");
+}
+
+#[test]
 fn every_path_that_a_document_names_exists() {
     let missing = complaints(|_, line| {
         let is_path = |text: &&str| {
@@ -253,7 +268,7 @@ fn every_step_of_a_command_through_the_code_is_there() {
 
 #[test]
 fn every_rule_of_statefulsets_names_a_test_or_a_checker() {
-    let text = read(&root().join("docs/reference/statefulset-rules.md"));
+    let text = read(&root().join("docs/internals/statefulset-rules.md"));
     let checkers = read(&root().join("docs/internals/checkers.md"));
     let rows: Vec<_> = text.lines().filter_map(cells).filter(|row| !["rule", "---"].contains(&row[0])).collect();
     assert!(!rows.is_empty());
