@@ -73,7 +73,7 @@ fn the_scenario_of_the_guide_passes_without_and_with_its_fault() {
     assert!(with_fault.contains("fault partition"));
     for text in [blocks[0], &with_fault] {
         place.file("mine.yaml", text);
-        let said = alone(&place, "fault run mine.yaml");
+        let said = alone(&place, "experiment run mine.yaml");
         assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
     }
 }

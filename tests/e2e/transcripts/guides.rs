@@ -1,0 +1,137 @@
+//! The guides, each typed from its first command to its last. A test first prepares the things that its guide presumes.
+
+use super::blocks::blocks;
+use super::terminal::Terminal;
+use super::{parts_of_readme, read};
+use crate::free_port::free_port;
+use crate::harness::Cluster;
+use crate::needs;
+
+const UP_SMALL: &str = "holdfast up --detach --servers=1 --agents=1";
+
+fn terminal(programs: &[&str]) -> Terminal {
+    programs.iter().copied().for_each(needs::program);
+    Terminal::with_bash(Cluster::prepared(&[]))
+}
+
+#[test]
+#[ignore = "needs bash, redis-server, user namespaces, and python3 with holdfast-client"]
+fn readme_with_redis_and_python() {
+    needs::success_of("python3 -c 'import holdfast_client'", "the package holdfast-client");
+    let text = read("README.md").replace("target/venv/bin/python", "python3");
+    let [.., others] = parts_of_readme(&text);
+    // The figures differ from run to run, and may have a single digit.
+    let verdict = others.lines().find(|line| line.contains("acknowledged writes are lost, from")).unwrap();
+    let others = others.replace(verdict, "    ✗ writes: … acknowledged … lost, from … by redis-0");
+    terminal(&["redis-server"]).follow(&blocks(&others));
+}
+
+#[test]
+#[ignore = "needs bash"]
+fn access() {
+    let mut terminal = terminal(&[]);
+    terminal.ok(UP_SMALL).follow_guide("access", &[]);
+    terminal.ok("grep 'BEGIN CERTIFICATE' ca.pem").ok("holdfast token list | grep my-program");
+}
+
+#[test]
+#[ignore = "needs bash"]
+fn backups() {
+    let mut terminal = terminal(&[]);
+    terminal.ok("holdfast example web | holdfast up --detach -f -").follow_guide("backups", &[]);
+    terminal.ok("holdfast rollout status sts/web");
+}
+
+#[test]
+#[ignore = "needs bash, ip, root, FUSE and Ceph"]
+fn ceph() {
+    needs::root();
+    let mut terminal = terminal(&["ceph-mon", "ceph-fuse", "ip"]);
+    terminal.cleanup =
+        Some("set +e; holdfast down --purge --data-dir .holdfast; cluster-config/ceph/small-ceph.sh down ceph");
+    let bridge = r#"$(sed -n 's/.*"network": *"\([0-9.]*\)\.0".*/\1.254/p' .holdfast/cluster.json)"#;
+    terminal.ok(&format!("export PORT={}", free_port()));
+    terminal.follow_guide("ceph", &[("/var/lib/small-ceph", "$PWD/ceph"), ("10.77.0.254", bridge)]);
+    terminal.ok("grep 'mon host = .*254:' ceph/ceph.conf");
+}
+
+#[test]
+#[ignore = "needs bash, and python3 with grpcio-tools"]
+fn clients() {
+    needs::success_of("python3 -c 'import grpc_tools'", "the package grpcio-tools");
+    let address = r"$(holdfast member list | tail -n 1 | grep -o '127\.0\.0\.1:[0-9]*')";
+    terminal(&[]).follow_guide("clients", &[("127.0.0.1:35077", address)]);
+}
+
+#[test]
+#[ignore = "needs bash and awk"]
+fn experiments() {
+    // All steps of a seed would take minutes.
+    let three_steps =
+        ("--save seed42.yaml", "--save all.yaml; awk '!/^- .at:/ || ++steps <= 3' all.yaml > seed42.yaml");
+    terminal(&["awk"])
+        .follow_guide("experiments", &[three_steps, ("--for 3m", "--for 10s"), ("--seeds 200", "--seeds 2")]);
+}
+
+#[test]
+#[ignore = "needs bash, curl and user namespaces"]
+fn faults() {
+    let any_user_and_leader = [("user/1000", "…"), ("(s1)\ns1 is", "(…)\n… is")];
+    terminal(&["curl"]).follow_guide("faults", &any_user_and_leader);
+}
+
+#[test]
+#[ignore = "needs bash, kubectl, helm-4 and user namespaces"]
+fn kubectl() {
+    let mut terminal = terminal(&["kubectl", "helm-4"]);
+    terminal.ok(r#"ln -s "$(command -v helm-4)" bin/helm; helm create my-chart"#);
+    terminal.follow_guide("kubectl", &[("(n1)\nn1 is", "(…)\n… is")]);
+}
+
+#[test]
+#[ignore = "needs bash"]
+fn monitoring() {
+    terminal(&[]).ok(UP_SMALL).follow_guide("monitoring", &[]);
+}
+
+#[test]
+#[ignore = "needs bash"]
+fn operating() {
+    // Other tests have clusters, too.
+    let own_cluster = ("$ holdfast clusters", r#"$ holdfast clusters | grep -F -e DIRECTORY -e "$PWD""#);
+    let varying = ["/home/ann/ab", "41        41", "follower   ", "leader     "].map(|words| (words, "… "));
+    terminal(&[]).follow_guide("operating", &[&varying[..], &[own_cluster]].concat());
+}
+
+#[test]
+#[ignore = "needs bash and kubectl"]
+fn operators() {
+    terminal(&["kubectl"]).follow_guide("operators", &[]);
+}
+
+#[test]
+#[ignore = "needs bash, redis-server and user namespaces"]
+fn own_program() {
+    terminal(&["redis-server"]).follow_guide("own-program", &[]);
+}
+
+#[test]
+#[ignore = "needs bash, redis-server and user namespaces"]
+fn own_sets() {
+    let files = "mkdir manifests conf; holdfast example redis > manifests/redis.yaml; echo debug > conf/level";
+    terminal(&["redis-server"]).ok(files).follow_guide("own-sets", &[]);
+}
+
+#[test]
+#[ignore = "needs bash"]
+fn troubleshooting() {
+    terminal(&[]).ok(UP_SMALL).ok("holdfast run db --image=example.com/db:1").follow_guide("troubleshooting", &[]);
+}
+
+/// The program stays the same here. The module `upgrades` replaces those of the releases.
+#[test]
+#[ignore = "needs bash"]
+fn upgrading() {
+    let no_build = ("cargo install --locked --path crates/holdfast", "true");
+    terminal(&[]).ok("holdfast up --detach --network=host").follow_guide("upgrading", &[no_build]);
+}
