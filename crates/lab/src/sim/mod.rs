@@ -281,10 +281,13 @@ fn save_seed(scenario: &Scenario, path: &Path, violation: Option<&sim::checker::
 /// A shorter file that fails in the same way. It is printed, or saved.
 fn shrunk_file(script: &Script, seed: u64, path: Option<&Path>) -> Result<Script, CliError> {
     let (text, count) = saving::shrink(script, seed)?;
-    print::note(format!("{count} of {} steps remain:", script.plan.actions.len()));
-    match path {
-        Some(path) => writing::save(path, &text)?,
-        None => text.lines().for_each(print::command),
+    let remain = format!("{count} of {} steps remain", script.plan.actions.len());
+    if let Some(path) = path {
+        writing::save(path, &text)?;
+        print::note(format!("{remain}: they are saved in {}", path.display()));
+    } else {
+        print::note(format!("{remain}:"));
+        text.lines().for_each(print::command);
     }
     Script::load(source::Source { text, ..script.source.clone() })
 }
