@@ -68,11 +68,13 @@ impl Filter {
     /// The one name that a field selector asks for, if it can be read and there is one.
     #[must_use]
     pub fn name_in(fields: &str) -> Option<String> {
-        parse(fields)
-            .ok()?
-            .into_iter()
-            .find(|term| term.is_equal && term.field == "metadata.name")
-            .map(|term| term.value)
+        required_name(&parse(fields).ok()?).map(str::to_owned)
+    }
+
+    /// The one name that is asked for, if there is one.
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        required_name(&self.fields)
     }
 
     /// The one namespace that is asked for, if there is one.
@@ -102,6 +104,10 @@ impl Filter {
             && self.fields.iter().all(|term| (field(&self.resource, item, &term.field) == term.value) == term.is_equal)
             && (self.labels.is_empty() || self.labels.selects(&labels(&self.resource, item)))
     }
+}
+
+fn required_name(terms: &[Term]) -> Option<&str> {
+    terms.iter().find(|term| term.is_equal && term.field == "metadata.name").map(|term| term.value.as_str())
 }
 
 /// The labels of an object.

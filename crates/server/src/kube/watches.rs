@@ -57,7 +57,7 @@ pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Re
             (snapshot.revision, Some(snapshot))
         }
     };
-    let follower = kube.registry.follow(context, resource, after)?;
+    let follower = kube.registry.follow(context, resource, &filter, after)?;
     let (writer, response) = output::streamed(media::JSON, Some(Arc::clone(&call.origin.hang_up)));
     let watch = Watch {
         lines: Arc::new(Lines::new(resource, form, &kube.registry.cluster(), Arc::clone(&kube.lines))),

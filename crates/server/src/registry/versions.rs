@@ -2,6 +2,7 @@
 //! server.
 
 use super::{Context, Registry, check_role};
+use crate::engine::changes::Subscription;
 use crate::engine::core::Core;
 use crate::engine::long_work::make_room;
 use api::kinds::Verb;
@@ -160,22 +161,25 @@ impl Registry {
         Ok((state.revision, resource.row.store.find(&state, key).map(Item::Record)))
     }
 
-    /// Follows the changes of a resource after a revision.
+    /// Follows the changes of a resource after a revision. Some that the filter does not select may be left out.
     pub(crate) fn follow(
         &self,
         context: &Context,
         resource: &Arc<Resource>,
+        filter: &Filter,
         after: Revision,
     ) -> Result<Follower, ApiError> {
         check_role(&context.caller, Verb::Watch, &resource.row)?;
         let core = self.forward.core().clone();
-        let definitions = resource.is_custom().then_some(Store::Stored(StoredKind::CustomResourceDefinition));
-        let signal = |store| match store {
-            Store::Log => Signal::Log(core.states()),
-            store => Signal::Store(core.changes().subscribe(store)),
+        let feed = |store, name| match store {
+            Store::Log => Feed::Log(core.states()),
+            store => Feed::Store(core.changes().subscribe(store, name)),
         };
-        let signals = [resource.row.store].into_iter().chain(resource.derived).chain(definitions).map(signal).collect();
-        Ok(Follower { core, resource: Arc::clone(resource), signals, cursor: after })
+        // Two feeds are merged, which takes back a part of a portion. A subscription to one name does not allow that.
+        let own = feed(resource.row.store, filter.name().filter(|_| resource.derived.is_none()));
+        let derived = resource.derived.map(|store| feed(store, None));
+        let definitions = resource.is_custom().then(|| feed(Store::Stored(StoredKind::CustomResourceDefinition), None));
+        Ok(Follower { core, resource: Arc::clone(resource), own, derived, definitions, cursor: after })
     }
 }
 
@@ -184,13 +188,16 @@ impl Registry {
 pub(crate) struct Follower {
     core: Core,
     resource: Arc<Resource>,
-    signals: Vec<Signal>,
+    own: Feed,
+    derived: Option<Feed>,
+    /// Only wakes the follower of a custom resource.
+    definitions: Option<Feed>,
     cursor: Revision,
 }
 
 #[derive(Debug)]
-enum Signal {
-    Store(watch::Receiver<()>),
+enum Feed {
+    Store(Subscription),
     Log(watch::Receiver<Arc<State>>),
 }
 
@@ -238,10 +245,10 @@ impl Follower {
 
     /// Takes the next updates. Returns `None` if there are no more for now.
     pub(crate) fn take(&mut self) -> Result<Option<Vec<Update>>, ApiError> {
-        let (mut until, mut updates) = self.next_in(self.resource.row.store)?;
+        let (mut until, mut updates) = self.next_in(&self.own)?;
         let mut has_more = !updates.is_empty();
-        if let Some(store) = self.resource.derived {
-            let (reached, derived) = self.next_in(store)?;
+        if let Some(feed) = &self.derived {
+            let (reached, derived) = self.next_in(feed)?;
             has_more = (has_more || !derived.is_empty() || reached < until) && self.cursor < reached.min(until);
             until = until.min(reached);
             updates.extend(derived);
@@ -252,11 +259,11 @@ impl Follower {
         Ok(has_more.then_some(updates))
     }
 
-    /// The next updates of one store, and the revision up to which they are all.
-    fn next_in(&self, store: Store) -> Result<(Revision, Vec<Update>), ApiError> {
+    /// The next updates of one feed, and the revision up to which they are all.
+    fn next_in(&self, feed: &Feed) -> Result<(Revision, Vec<Update>), ApiError> {
         let after = self.cursor;
-        if store != Store::Log {
-            let portion = self.core.changes().after(store, after).map_err(|why| expired(after, why))?;
+        if let Feed::Store(subscription) = feed {
+            let portion = subscription.after(after).map_err(|why| expired(after, why))?;
             return Ok((portion.revision, portion.changes.into_iter().map(Update::Change).collect()));
         }
         let poll = self.core.ring().poll(after);
@@ -272,11 +279,17 @@ impl Follower {
 
     /// Waits until there may be updates.
     pub(crate) async fn changed(&mut self) {
-        let waits = self.signals.iter_mut().map(|signal| match signal {
-            Signal::Store(signal) => signal.changed().boxed(),
-            Signal::Log(states) => states.changed().boxed(),
-        });
-        select_all(waits).await.0.expect("invariant: the handle on the core keeps the senders");
+        let feeds = [&mut self.own].into_iter().chain(&mut self.derived).chain(&mut self.definitions);
+        select_all(feeds.map(|feed| feed.changed().boxed())).await;
+    }
+}
+
+impl Feed {
+    async fn changed(&mut self) {
+        match self {
+            Self::Store(subscription) => subscription.changed().await,
+            Self::Log(states) => states.changed().await.expect("invariant: the handle on the core keeps the sender"),
+        }
     }
 }
 

@@ -43,7 +43,7 @@ pub(super) async fn start(
         return Err(Rejection::RevisionAhead { expected: since, actual: present }.into());
     }
     let permit = registry.watch_permit()?;
-    let mut follower = registry.follow(context, resource, since)?;
+    let mut follower = registry.follow(context, resource, &filter, since)?;
     // The call itself fails if the changes are compacted.
     let first = follower.take()?;
     let (replies, stream) = mpsc::channel(REPLIES_MAX);
