@@ -303,8 +303,8 @@ impl State {
         Some(patience_ms(&pod.template).map_or(StandIn::Tolerated, |ms| StandIn::At(hold.at_ms.saturating_add(ms))))
     }
 
-    /// The held pods whose replica set is gone, and whose places a workload with this spec must not fill. Otherwise the deletion of a
-    /// replica set would be an exit.
+    /// The held pods whose replica set is gone or has orphaned them, and whose places a workload with this spec must not fill. Otherwise
+    /// the deletion of a replica set would be an exit.
     pub(crate) fn held_strays<'a>(
         &'a self,
         namespace: &'a Name,
@@ -313,8 +313,11 @@ impl State {
     ) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
         self.held().filter(move |(key, pod)| {
             let had_set = pod.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::ReplicaSet));
-            let is_stray = key.namespace == *namespace && had_set && self.replica_set_of(key, pod).is_none();
-            is_stray && (recreates || !pod.claims.is_empty()) && spec.selects(&pod.meta.labels)
+            let is_stray = self.index.unmanaged.contains(*key) || had_set && self.replica_set_of(key, pod).is_none();
+            key.namespace == *namespace
+                && is_stray
+                && (recreates || !pod.claims.is_empty())
+                && spec.selects(&pod.meta.labels)
         })
     }
 }

@@ -59,6 +59,13 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
     }
     let (kind, key) = event.object();
     let before = state.meta(kind, &key);
+    // A held orphan may have kept a place of any replica set.
+    if kind == ObjectKind::Pod && state.index.unmanaged.contains(&key) && state.pods[&key].hold.is_some() {
+        let sets = in_namespace(&state.replica_sets, &key.namespace);
+        changes.extend(
+            sets.map(|(key, set)| Awaited::Object(ObjectKind::ReplicaSet, key.clone(), set.meta.extra.clone())),
+        );
+    }
     changes.extend(before.filter(|_| concerns_deletion).map(|meta| Awaited::Owner(meta.uid)));
     changes.push(Awaited::Object(kind, key, before.and_then(|meta| meta.extra.clone())));
 }

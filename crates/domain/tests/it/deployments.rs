@@ -223,3 +223,12 @@ fn a_surge_makes_at_most_twice_the_replicas() {
     story.deploy(workload(3, "b", bounds(300, 0)));
     assert_eq!(story.sizes(), [("a", 3), ("b", 3)]);
 }
+
+#[test]
+fn a_new_replica_set_keeps_the_pods_that_the_former_one_has_orphaned() {
+    let mut story = Story::deployed(workload(3, "a", bounds(1, 0)));
+    let (pods, set) = (story.names(), story.draft.state().keys(ObjectKind::ReplicaSet, None).next().unwrap());
+    story.delete(&(ObjectKind::ReplicaSet, set), Propagation::Orphan);
+    story.rest();
+    assert_eq!((story.names(), story.status().available), (pods, 3));
+}

@@ -148,3 +148,35 @@ fn the_deletion_of_a_replica_set_or_a_deployment_is_no_exit() {
         assert!(story.pod(&pod).is_none() && story.status().available == 1);
     }
 }
+
+#[test]
+fn orphaning_a_held_pod_is_no_exit() {
+    for ((spec, _), is_deleted) in irreplaceable().into_iter().flat_map(|case| [(case.clone(), false), (case, true)]) {
+        let (mut story, pod, node) = held(spec);
+        if is_deleted {
+            story.delete_pod(&pod);
+        }
+        let set = story.draft.state().keys(ObjectKind::ReplicaSet, None).next().unwrap();
+        story.delete(&(ObjectKind::ReplicaSet, set), Propagation::Orphan);
+        story.rest();
+        assert_eq!(story.names(), [pod.as_str()]);
+        assert_eq!(story.pod(&pod).unwrap().deletion.is_some(), is_deleted);
+        story.change(Command::RemoveNode { node: node.into() });
+        story.rest();
+        assert!(story.pod(&pod).is_none() && story.status().available == 1);
+    }
+}
+
+#[test]
+fn a_held_pod_with_other_labels_is_released_only_when_its_hold_ends() {
+    for (spec, _) in irreplaceable() {
+        let (mut story, pod, node) = held(spec);
+        let (labels, annotations) = Default::default();
+        story.change(Command::MarkPod { pod: crate::story::key(&pod), labels, annotations, finalizers: Vec::new() });
+        story.rest();
+        assert_eq!(story.names(), [pod.as_str()]);
+        story.heal(&node, &[story.uid(&pod)]);
+        story.rest();
+        assert!(story.pod(&pod).unwrap().meta.controller().is_none() && story.names().len() == 2);
+    }
+}

@@ -83,14 +83,17 @@ fn places(state: &State, key: &Key, set: &Workload) -> u32 {
     count(state, key, set, |pod| is_counted(pod) || pod.hold.is_some() && (recreates || !pod.claims.is_empty()))
 }
 
-/// The number of held pods of replica sets that are gone, whose places this one must leave empty.
+/// The number of held pods without a replica set, whose places this one must leave empty.
 fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
     let spec = state.deployment_of(key, set).map_or(&set.spec, |(_, deployment)| &deployment.spec);
     let recreates = recreates(state, key, set);
     let is_stray = |(own, pod): (&Key, &Arc<Pod>)| {
         let had_set = pod.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::ReplicaSet));
         let is_selected = own.namespace == key.namespace && spec.selects(&pod.meta.labels);
-        had_set && is_selected && state.replica_set_of(own, pod).is_none() && (recreates || !pod.claims.is_empty())
+        let is_orphan = pod.is_bare() && pod.meta.controller().is_none();
+        (is_orphan || had_set && state.replica_set_of(own, pod).is_none())
+            && is_selected
+            && (recreates || !pod.claims.is_empty())
     };
     state.held().map(|held| u32::from(is_stray(held))).sum()
 }

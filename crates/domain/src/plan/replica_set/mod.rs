@@ -13,7 +13,7 @@ use crate::id::{Key, Name, fnv1a};
 use crate::object::{Meta, Pod};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
-use crate::workload::{StandIn, Workload, WorkloadKind};
+use crate::workload::{ANNOTATION_DESIRED, StandIn, Workload, WorkloadKind};
 
 /// One step makes or deletes no more pods than this.
 pub(super) const STEP_PODS_MAX: usize = 4_096;
@@ -27,7 +27,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let Some(set) = state.replica_sets.get(key).filter(|set| !set.meta.is_deleting()).cloned() else { return };
     let roster = rosters.of_replica_set(state, key, &set);
     let census = roster.census(state);
-    let mut events = ownership(state, WorkloadKind::ReplicaSet, key, &set, roster.strays.iter());
+    let mut events = adoptions_and_releases(state, key, &set, roster);
     if events.is_empty() {
         events = discounts(state, roster);
     }
@@ -54,6 +54,20 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     for _ in (0..missing).take(pods_max) {
         draft.record(Event::OwnedPodCreated { pod: free_name(draft.state(), key, ""), owner: key.name.clone() });
     }
+}
+
+fn adoptions_and_releases(state: &State, key: &Key, set: &Workload, roster: &Roster) -> Vec<Event> {
+    let deployment = state.deployment_of(key, set).map(|(_, deployment)| &deployment.spec);
+    // A deployment makes its replica set empty, and scales it afterwards. Until then, each adopted pod would be one too many.
+    let is_unscaled = set.spec.replicas == 0 && set.number(ANNOTATION_DESIRED).is_none();
+    if is_unscaled && deployment.is_some_and(|spec| 0 < spec.replicas) && roster.strays.is_empty() {
+        return Vec::new();
+    }
+    // Other labels are no exit: such a pod is released when its hold ends.
+    let recreates = deployment.is_some_and(|spec| spec.rollout.rolling.is_none());
+    let keeps_place = |pod: &Pod| pod.hold.is_some() && (recreates || !pod.claims.is_empty());
+    let released = roster.strays.iter().filter(|pod| !keeps_place(&state.pods[*pod]));
+    ownership(state, WorkloadKind::ReplicaSet, key, set, released)
 }
 
 /// The places that held pods of former replica sets keep. With `Recreate`, one of another template keeps them all.
