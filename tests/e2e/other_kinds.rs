@@ -300,4 +300,5 @@ fn released_scripts_create_and_delete_accounts_and_namespaces_more_than_once() {
     ok(&cluster, "apply -f ending.yaml");
     ok(&cluster, "delete ns ending --wait=false");
     fails(&cluster, "create ns ending", "is being deleted");
+    fails(&cluster, "create -f ending.yaml", "ending");
 }

@@ -143,6 +143,7 @@ impl Draft {
                 self.dirty.sets.extend(self.state.sets_with_stuck_pods());
                 self.dirty.jobs.extend(plan::due::workloads(&self.state, WorkloadKind::Job).cloned());
                 self.dirty.cron_jobs.extend(plan::due::workloads(&self.state, WorkloadKind::CronJob).cloned());
+                self.dirty.collected.extend(plan::namespace::waiting(&self.state));
                 let due = plan::due::timed(&self.state).filter(|(at_ms, _)| *at_ms <= self.state.at_ms);
                 self.record_all(due.map(|(_, event)| event).collect());
             }

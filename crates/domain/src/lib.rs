@@ -58,6 +58,7 @@ pub use level::EventLevel;
 pub use lookup::DEFAULT_ACCOUNT;
 pub use names::Names;
 pub use object_kind::{ObjectKind, StoredKind};
+pub use plan::namespace::NAMESPACE_GRACE_MS;
 pub use plan::notes::FIRST_NAMESPACES;
 pub use plan::turn::Share;
 pub use plan::{Assignments, Touch, Touched, assignment};

@@ -22,6 +22,14 @@ def ends_with_its_contents(t):
 
 
 @case
+def contents_can_be_deleted_after_their_namespace(t):
+    t.make(cm("a"))
+    t.must("DELETE", OWN)
+    t.delete(CM + "/a")
+    t.gone(OWN, slow=3)
+
+
+@case
 def takes_nothing_new_while_ending(t):
     t.make(cm("a", "metadata: {finalizers: [example.com/hold]}"))
     t.must("DELETE", OWN)

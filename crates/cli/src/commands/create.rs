@@ -185,7 +185,8 @@ async fn without_repeated<'a>(client: &Client, given: Vec<Entry<'a>>) -> Result<
     for entry in given {
         let (kind, name) = (&entry.kind, entry.object.name());
         if entry.manifest.is_needless()
-            && any_object::find(client, kind, entry.object.namespace(), name).await?.is_some()
+            && let Some(known) = any_object::find(client, kind, entry.object.namespace(), name).await?
+            && known.metadata().is_none_or(|metadata| metadata.deletion_timestamp.is_empty())
         {
             print::note(format!("warning: {} exists already, and stays as it is", entry.output_name()));
         } else {

@@ -1,6 +1,7 @@
 //! The collector: deletes the objects whose owners are gone and the contents of ending namespaces and definitions, and ends the deletions that have
 //! waited. It deletes as a user would, and never by force: a held pod stays held, and keeps whatever waits for it.
 
+use super::namespace;
 use super::turn::CALL_WORK;
 use super::waits::templates_of;
 use crate::decide::{deletion, finalizers_changed, removal, set_removal};
@@ -16,17 +17,6 @@ use mutants::{Mutant, is_on};
 
 /// One step deletes or orphans no more objects than this.
 const STEP_OBJECTS_MAX: usize = 4_096;
-
-/// The kinds that leave a namespace first, in order. The others follow when no pod is left that may need them.
-const RUNNING: [ObjectKind; 7] = [
-    ObjectKind::CronJob,
-    ObjectKind::Job,
-    ObjectKind::DaemonSet,
-    ObjectKind::Deployment,
-    ObjectKind::ReplicaSet,
-    ObjectKind::StatefulSet,
-    ObjectKind::Pod,
-];
 
 /// Takes the next step for the objects of all kinds that have this key.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
@@ -45,7 +35,10 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
             draft.record_all(events);
             draft.dirty.collected.insert(key.clone());
         } else if kind == ObjectKind::Namespace {
-            empty(draft, key);
+            if !namespace::is_spared(state, &key.name) {
+                let kinds = namespace::next_kinds(state, &key.name);
+                delete_all(draft, key, &kinds, Some(&key.name));
+            }
         } else if let Some(defined) = state.defined_by(kind, key) {
             delete_all(draft, key, &[defined], None);
         }
@@ -146,15 +139,6 @@ fn finalize(state: &State, kind: ObjectKind, key: &Key, meta: &Meta, objects_max
         return if state.blockers(kind, key).next().is_some() { events } else { without(FOREGROUND) };
     }
     if finalizers.is_empty() { deletion::removal(state, kind, key) } else { Vec::new() }
-}
-
-/// Deletes the next objects of an ending namespace.
-fn empty(draft: &mut Draft, key: &Key) {
-    let (state, namespace) = (draft.state(), Some(&key.name));
-    let has_pods = state.keys(ObjectKind::Pod, namespace).next().is_some();
-    let others = state.kinds().filter(|kind| kind.is_namespaced() && !RUNNING.contains(kind) && !has_pods);
-    let kinds: Vec<_> = RUNNING.into_iter().chain(others).collect();
-    delete_all(draft, key, &kinds, namespace);
 }
 
 /// Deletes the next objects of some kinds, for the namespace or the definition with this key.

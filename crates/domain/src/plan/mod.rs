@@ -9,6 +9,7 @@ mod daemon_set;
 mod deployment;
 pub(crate) mod due;
 mod job;
+pub(crate) mod namespace;
 pub(crate) mod notes;
 pub(crate) mod placement;
 pub(crate) mod pod;

@@ -241,9 +241,10 @@ fn note_end(state: &State, key: &Key, changes: &mut Vec<Awaited>) {
 }
 
 impl Dirty {
-    /// Every object that a planner looks at, except for pods and sets that wait for time to pass, and workloads whose time has come.
+    /// Every object that a planner looks at, except for pods, sets and namespaces that wait for time to pass, and workloads whose time has come.
     pub(crate) fn all(state: &State) -> Self {
         let patient = state.sets_with_failing_pods();
+        let spared: BTreeSet<Key> = super::namespace::waiting(state).collect();
         let undue = |kind| {
             let due: BTreeSet<&Key> = super::due::workloads(state, kind).collect();
             state.workloads(kind).keys().filter(|key| !due.contains(key)).cloned().collect()
@@ -251,7 +252,7 @@ impl Dirty {
         let mut all = Self {
             sets: state.sets.keys().filter(|set| !patient.contains(*set)).cloned().collect(),
             claims: state.claims.keys().cloned().collect(),
-            collected: state.owned_or_deleting().collect(),
+            collected: state.owned_or_deleting().filter(|key| !spared.contains(key)).collect(),
             replica_sets: state.replica_sets.keys().cloned().collect(),
             deployments: state.deployments.keys().cloned().collect(),
             daemon_sets: state.daemon_sets.keys().cloned().collect(),

@@ -49,6 +49,7 @@ fn a_custom_object_goes_with_its_namespace() {
     let (inner, shop) = ((widgets().into(), Key::new("shop", "a")), object(ObjectKind::Namespace, "shop"));
     story.change(apply_stored(&inner, "{}"));
     story.delete(&shop, Propagation::Unsaid);
+    story.pass(domain::NAMESPACE_GRACE_MS);
     story.rest();
     assert!(!story.has(&inner) && !story.has(&shop));
 }

@@ -890,7 +890,8 @@ impl World {
             self.release_all();
             self.release_objects();
             self.agents_act();
-            self.now_ms += 1_000;
+            let has_ending_namespace = self.state().namespaces.values().any(|namespace| namespace.meta.is_deleting());
+            self.now_ms += if has_ending_namespace { domain::NAMESPACE_GRACE_MS } else { 1_000 };
             self.submit(Command::PassTime);
             if before == self.state().revision {
                 break;

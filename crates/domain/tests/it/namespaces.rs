@@ -7,7 +7,7 @@ use domain::id::{Key, Name};
 use domain::spec::Labels;
 use domain::why::Exit;
 use domain::workload::WorkloadKind;
-use domain::{Command, ObjectKind, Reason, Rejection, StoredKind, problems};
+use domain::{Command, NAMESPACE_GRACE_MS, ObjectKind, Reason, Rejection, StoredKind, problems};
 
 fn in_shop(kind: StoredKind, name: &str) -> Object {
     (ObjectKind::Stored(kind), Key::new("shop", name))
@@ -48,6 +48,7 @@ fn the_pods_of_a_deleted_namespace_end_before_its_other_objects_go() {
     let (mut story, shop) = with_shop();
     story.apply("web", set(1));
     story.delete(&shop, Propagation::Background);
+    story.pass(NAMESPACE_GRACE_MS);
     assert!(story.draft.state().deployments.is_empty() && story.has(&in_shop(StoredKind::Role, "reader")));
     story.rest();
     assert!(!story.has(&shop) && story.draft.state().kinds_in(&"shop".into()).next().is_none());
@@ -55,10 +56,28 @@ fn the_pods_of_a_deleted_namespace_end_before_its_other_objects_go() {
 }
 
 #[test]
+fn a_client_that_deletes_the_namespace_first_still_finds_its_objects() {
+    let (mut story, shop) = with_shop();
+    story.delete(&shop, Propagation::Background);
+    story.rest();
+    assert!(story.draft.state().waits_for_time(), "the clock would not wake the collector");
+    let workloads = [(ObjectKind::StatefulSet, "db"), (ObjectKind::Deployment, "web")];
+    let named = workloads.map(|(kind, name)| (kind, Key::new("shop", name)));
+    let claim = (ObjectKind::PersistentVolumeClaim, Key::new("shop", "www-db-0"));
+    for object in named.into_iter().chain([in_shop(StoredKind::Role, "reader"), claim]) {
+        assert!(story.has(&object), "{object:?}");
+        story.delete(&object, Propagation::Background);
+    }
+    story.rest();
+    assert!(!story.has(&shop), "nothing is left to wait for");
+}
+
+#[test]
 fn an_ending_namespace_takes_changes_and_no_new_objects() {
     let (mut story, shop) = with_shop();
     let (known, new) = (in_shop(StoredKind::Role, "reader"), in_shop(StoredKind::Role, "writer"));
     story.delete(&shop, Propagation::Background);
+    story.pass(NAMESPACE_GRACE_MS);
     story.change(apply_stored(&known, "[]"));
     assert_eq!(story.submit(apply_stored(&new, "{}")), Err(Rejection::NamespaceEnding { namespace: "shop".into() }));
     story.rest();
@@ -72,6 +91,7 @@ fn a_held_pod_keeps_its_namespace_until_an_exit() {
     let node = story.draft.state().pods[&pod].binding.clone().unwrap().node;
     story.partition(node.as_str());
     story.delete(&shop, Propagation::Background);
+    story.pass(NAMESPACE_GRACE_MS);
     story.rest();
     story.pass(3_600_000);
     let remains = story.draft.state().namespaces[&Name::new("shop")].noted();
@@ -90,6 +110,7 @@ fn finalizers_in_a_namespace_and_of_it_keep_it() {
     story.set_finalizers(&role, &[FINALIZER]);
     story.set_finalizers(&shop, &[FINALIZER]);
     story.delete(&shop, Propagation::Background);
+    story.pass(NAMESPACE_GRACE_MS);
     story.rest();
     assert_eq!(story.why(&shop).exits, [Exit::RemoveFinalizers("role", role.1.clone())]);
     story.set_finalizers(&role, &[]);

@@ -11,7 +11,7 @@ use domain::event::RemovalCause;
 use domain::extra::{ORPHAN, Owner};
 use domain::id::Key;
 use domain::object::Meta;
-use domain::{Event, ObjectKind, State};
+use domain::{Event, NAMESPACE_GRACE_MS, ObjectKind, State};
 use std::collections::BTreeMap;
 
 const DEFINITION: ObjectKind = ObjectKind::Stored(StoredKind::CustomResourceDefinition);
@@ -36,7 +36,7 @@ impl Checker for Collection {
 
     fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
         let What::Rest = &fact.what else { return Ok(()) };
-        outstanding(scene.log.state()).into_values().next().map_or(Ok(()), Err)
+        outstanding(scene.log.state(), u64::MAX).into_values().next().map_or(Ok(()), Err)
     }
 
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
@@ -46,7 +46,7 @@ impl Checker for Collection {
             self.judge(step, kind, &key).map_err(|why| format!("{} {key} {why}", kind.word()))?;
         }
         match self.has_work {
-            true => self.outstanding.judge(committed.after.at_ms, outstanding(committed.after)),
+            true => self.outstanding.judge(committed.after.at_ms, outstanding(committed.after, committed.after.at_ms)),
             false => Ok(()),
         }
     }
@@ -133,23 +133,26 @@ fn contents<'a>(state: &'a State, namespace: &'a Key) -> impl Iterator<Item = (O
 }
 
 /// The objects for which the collector has a next step.
-fn outstanding(state: &State) -> BTreeMap<(ObjectKind, Key), String> {
+fn outstanding(state: &State, now_ms: u64) -> BTreeMap<(ObjectKind, Key), String> {
     let all = state.kinds().flat_map(|kind| state.keys(kind, None).map(move |key| (kind, key)));
     let complain = |(kind, key): (ObjectKind, Key)| {
-        let why = next_step(state, kind, &key, state.meta(kind, &key)?)?;
+        let why = next_step(state, now_ms, kind, &key, state.meta(kind, &key)?)?;
         let complaint = format!("{} {key} {why}", kind.word());
         Some(((kind, key), complaint))
     };
     all.filter_map(complain).collect()
 }
 
-fn next_step(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Option<&'static str> {
+fn next_step(state: &State, now_ms: u64, kind: ObjectKind, key: &Key, meta: &Meta) -> Option<&'static str> {
     if !state.is_deleting(kind, key) {
         let has_pods = || state.keys(ObjectKind::Pod, Some(&key.namespace)).next().is_some();
         if has_ending_definition(state, kind) {
             return Some("stays, and its definition is being deleted");
         }
-        if state.is_ending(&key.namespace) && (kind == ObjectKind::Pod || !has_pods()) {
+        let since_ms = state.namespaces.get(&key.namespace).and_then(|record| record.meta.extra().deleting_at_ms);
+        if since_ms.is_some_and(|since_ms| since_ms + NAMESPACE_GRACE_MS <= now_ms)
+            && (kind == ObjectKind::Pod || !has_pods())
+        {
             return Some("stays, and its namespace is being deleted");
         }
         return is_abandoned(state, key, meta).then_some("stays, and all its owners are gone");

@@ -61,6 +61,7 @@ impl State {
             || self.failing_outdated().next().is_some()
             || crate::plan::due::timed(self).next().is_some()
             || !self.index.timers.is_empty()
+            || crate::plan::namespace::waiting(self).next().is_some()
     }
 
     /// The pods that were ready, fail now, and are to be replaced by a rollout, each with its set.
