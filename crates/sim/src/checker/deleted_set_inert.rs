@@ -1,10 +1,13 @@
 //! `deleted-set-inert`: nothing is created or deleted for a set that does not exist any more, its pods are deleted with
-//! it, and the owner of a pod is a set that exists.
+//! it or soon afterwards, and the owner of a pod is a set that exists.
 
+use super::lasting::Lasting;
 use super::{Checker, Committed};
+use crate::history::{Fact, What};
 use crate::scene::Scene;
 use domain::id::Key;
 use domain::{Event, State};
+use std::collections::BTreeMap;
 
 /// So many pods are deleted in the same batch as their set. Further ones may follow in later batches.
 const AT_ONCE_MIN: usize = 64;
@@ -13,6 +16,9 @@ const AT_ONCE_MIN: usize = 64;
 #[derive(Debug, Default)]
 pub struct DeletedSetInert {
     judged_count: u64,
+    /// Whether a set was deleted, and some of its pods may not be yet.
+    has_work: bool,
+    outstanding: Lasting<Key>,
 }
 
 impl Checker for DeletedSetInert {
@@ -22,6 +28,11 @@ impl Checker for DeletedSetInert {
 
     fn judged_count(&self) -> u64 {
         self.judged_count
+    }
+
+    fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
+        let What::Rest = &fact.what else { return Ok(()) };
+        left_behind(scene.log.state()).into_values().next().map_or(Ok(()), Err)
     }
 
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
@@ -45,8 +56,17 @@ impl Checker for DeletedSetInert {
                 _ => {}
             }
         }
-        Ok(())
+        let left = if self.has_work { left_behind(committed.after) } else { BTreeMap::new() };
+        self.has_work = !left.is_empty();
+        self.outstanding.judge(committed.after.at_ms, left)
     }
+}
+
+/// The pods whose set is gone, and that were not asked to go.
+fn left_behind(state: &State) -> BTreeMap<Key, String> {
+    let owned = state.pods.iter().filter(|(_, pod)| pod.owner.is_some() && pod.deletion.is_none());
+    let left = owned.filter(|(key, pod)| super::owner(state, key, pod).is_none());
+    left.map(|(key, _)| (key.clone(), format!("pod {key} stays, and its set is gone"))).collect()
 }
 
 impl DeletedSetInert {
@@ -61,6 +81,7 @@ impl DeletedSetInert {
     fn judge_end(&mut self, before: &State, after: &State, set: &Key) -> Result<(), String> {
         let Some(uid) = before.sets.get(set).map(|record| record.meta.uid) else { return Ok(()) };
         self.judged_count += 1;
+        self.has_work = true;
         let stays = |pod: &Key| after.pods.get(pod).is_some_and(|pod| pod.owner == Some(uid) && pod.deletion.is_none());
         match before.members(set).take(AT_ONCE_MIN).find(|(pod, _)| stays(pod)) {
             Some((pod, _)) => Err(format!("set {set} was deleted, and its pod {pod} was not asked to go")),
@@ -106,8 +127,8 @@ mod tests {
         story.is_broken("was not asked to go");
     }
 
-    #[test]
-    fn the_pods_of_a_large_set_may_go_in_several_batches() {
+    /// A set of 70 pods is deleted with its first pods.
+    fn story_of_a_large_set() -> Story {
         let mut story = Story::judged_by(DeletedSetInert::default());
         story.applies("web", crate::checker::story::spec(70, domain::spec::PodManagement::Parallel));
         assert_eq!(story.state().pods.len(), 70);
@@ -119,7 +140,24 @@ mod tests {
         });
         let events = first.chain([Event::SetRemoved { set: key("web") }]).collect();
         story.commits("user", events);
+        story
+    }
+
+    #[test]
+    fn the_pods_of_a_large_set_may_go_in_several_batches() {
+        let mut story = story_of_a_large_set();
+        let rest = story.state().pods.keys().skip(AT_ONCE_MIN).map(|pod| story.deletion(pod.name.as_str())).collect();
+        story.plans(rest);
+        story.fact(What::Rest);
         story.holds();
+    }
+
+    #[test]
+    fn later_pods_that_never_follow_are_noticed() {
+        let mut story = story_of_a_large_set();
+        story.holds();
+        story.fact(What::Rest);
+        story.is_broken("stays, and its set is gone");
     }
 
     #[test]
