@@ -7,7 +7,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -58,6 +58,8 @@ pub struct Watched<S> {
     sent: Frames,
     /// The rest of a sign of life that is being sent. It is empty while only the flush is missing.
     owed: Option<&'static [u8]>,
+    /// Whether the other end gets no signs of life.
+    is_quiet: Arc<AtomicBool>,
     /// What was read while a write waited.
     ahead: Vec<u8>,
     /// All bytes that have arrived.
@@ -75,12 +77,12 @@ pub struct Watched<S> {
 impl<S> Watched<S> {
     /// The end of a client. It counts the bytes that arrive in `received`.
     pub(crate) fn of_client(stream: S, keep_alive: KeepAlive, received: Arc<AtomicU64>) -> Self {
-        let server = Self::of_server(stream, keep_alive);
+        let server = Self::of_server(stream, keep_alive, Arc::default());
         Self { preface: Some(&[]), sent: Frames::of_client(), received, passed_at: None, ..server }
     }
 
-    /// The end of a server.
-    pub fn of_server(stream: S, keep_alive: KeepAlive) -> Self {
+    /// The end of a server. It sends no signs of life once `is_quiet` is set.
+    pub fn of_server(stream: S, keep_alive: KeepAlive, is_quiet: Arc<AtomicBool>) -> Self {
         let now = Instant::now();
         Self {
             stream,
@@ -88,6 +90,7 @@ impl<S> Watched<S> {
             preface: Some(PREFACE),
             sent: Frames::default(),
             owed: None,
+            is_quiet,
             ahead: Vec::new(),
             received: Arc::default(),
             heard_at: now,
@@ -111,7 +114,8 @@ impl<S> Watched<S> {
         (self.heard_at, self.has_pinged) = (Instant::now(), false);
         self.spoke.1 += bytes.len() as u64;
         let is_due = SIGN_AFTER.0 <= self.spoke.1 && self.spoke.0 + SIGN_AFTER.1 <= self.heard_at;
-        if is_due && self.is_http2() && self.owed.is_none() && self.sent.is_between_frames() {
+        let is_wanted = self.is_http2() && !self.is_quiet.load(Ordering::Relaxed);
+        if is_due && is_wanted && self.owed.is_none() && self.sent.is_between_frames() {
             (self.owed, self.spoke) = (Some(&SIGN_OF_LIFE[..]), (self.heard_at, 0));
         }
     }
@@ -237,7 +241,7 @@ mod tests {
     /// The end of a server, and that of its client, after each has sent these bytes.
     async fn connected(of_client: &[u8], of_server: &[u8]) -> (Watched<DuplexStream>, DuplexStream) {
         let (server, mut client) = duplex(8 << 20);
-        let mut server = Watched::of_server(server, KEEP_ALIVE);
+        let mut server = Watched::of_server(server, KEEP_ALIVE, Arc::default());
         client.write_all(of_client).await.unwrap();
         server.read_exact(&mut vec![0; of_client.len()]).await.unwrap();
         server.write_all(of_server).await.unwrap();
@@ -274,9 +278,17 @@ mod tests {
     async fn a_trickle_keeps_a_connection_and_is_answered_between_frames_alone() {
         let (half_a_frame, open_block) =
             ([SETTINGS, &[0, 0, 2, 0, 0, 0, 0, 0, 1, 7]].concat(), [0, 0, 0, 1, 0, 0, 0, 0, 1]);
-        let table = [(SETTINGS, 60), (&[], 0), (&half_a_frame, 0), (&SETTINGS[..5], 0), (&open_block, 0)];
-        for (sent, sign_count) in table {
+        let table = [
+            (SETTINGS, false, 60),
+            (SETTINGS, true, 0),
+            (&[], false, 0),
+            (&half_a_frame, false, 0),
+            (&SETTINGS[..5], false, 0),
+            (&open_block, false, 0),
+        ];
+        for (sent, is_quiet, sign_count) in table {
             let (mut server, mut client) = connected(PREFACE, sent).await;
+            server.is_quiet.store(is_quiet, Ordering::Relaxed);
             let trickle = async {
                 for _ in 0..60 {
                     sleep(Duration::from_secs(1)).await;

@@ -174,6 +174,7 @@ impl Kube {
     async fn answer(self, request: Request) -> Result<Response, Failure> {
         let (kube, headers) = (self.0, request.headers());
         let origin: Origin = request.extensions().get().cloned().unwrap_or_default();
+        origin.is_of_kubernetes.store(true, std::sync::atomic::Ordering::Relaxed);
         let deadline = Instant::now() + PATIENCE;
         let (credentials, caller, user) = callers::find(&kube, headers, &origin, deadline).await?;
         let query = Query::parse(request.uri().query().unwrap_or_default());

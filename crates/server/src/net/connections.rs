@@ -72,6 +72,8 @@ pub(crate) struct Origin {
     /// Whether it is encrypted.
     pub(crate) encryption: Encryption,
     pub(crate) hang_up: Arc<HangUp>,
+    /// Whether it has carried a request of the Kubernetes API. Clients in Go log each sign of life, so it then gets none.
+    pub(crate) is_of_kubernetes: Arc<AtomicBool>,
 }
 
 /// The ways in which a route can end the connection of its request.
@@ -198,7 +200,7 @@ impl Connections {
         let stream = Transport::new(stream, self.certificates.clone());
         let origin = Origin { encryption: stream.encryption(), ..origin };
         Connection {
-            stream: Watched::of_server(stream, KEEP_ALIVE),
+            stream: Watched::of_server(stream, KEEP_ALIVE, Arc::clone(&origin.is_of_kubernetes)),
             origin,
             lists: AddressLists::default(),
             intake: Intake::default(),
