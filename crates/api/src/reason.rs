@@ -32,6 +32,8 @@ reasons! {
         NO_LINE = "NoLine",
         /// The connection to the node broke.
         TUNNEL_BROKE = "TunnelBroke",
+        /// Other changes of the object came first until the deadline, so nothing was done.
+        CONTENDED = "Contended",
     }
     DeadlineExceeded {
         /// The change is committed, and this server has not applied it in time.

@@ -237,7 +237,11 @@ impl Inner {
             };
             let has_own_precondition = self.expected.is_none() && request.expected.is_some();
             match commit(forward, request, deadline).await {
-                Err(error) if has_own_precondition && is_lost_race(&error) && Instant::now() < deadline => {}
+                Err(error) if has_own_precondition && is_lost_race(&error) => {
+                    if deadline <= Instant::now() {
+                        return Err(super::turns::contended(&self.key));
+                    }
+                }
                 result => return result,
             }
         }

@@ -56,21 +56,24 @@ impl Turns {
         let queue =
             Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(object.clone()).or_default());
         let place = Place { turns: self.clone(), object, queue: Some(Arc::clone(&queue)) };
-        let busy = || {
-            ApiError::new(reason::OVERLOADED, format!("too many changes of {} wait: this one was not made", key.name))
-        };
         // Each change has two references.
         if 2 * WAITING_MAX < Arc::strong_count(&queue) {
             drop(queue);
-            return Err(busy());
+            let text = format!("too many changes of {} wait: this one was not made", key.name);
+            return Err(ApiError::new(reason::OVERLOADED, text));
         }
-        let mut run = tokio::time::timeout_at(deadline, queue.lock_owned()).await.map_err(|_| busy())?;
+        let mut run = tokio::time::timeout_at(deadline, queue.lock_owned()).await.map_err(|_| contended(key))?;
         run.count = run.count.wrapping_add(1);
         if run.count % CHANGES_BETWEEN_RESTS == 0 {
             tokio::time::sleep((run.last * REST_CHANGES).min(REST_MAX)).await;
         }
         Ok(Turn { run, began: Instant::now(), _place: place })
     }
+}
+
+/// The error for a change whose time ran out behind other changes of its object. Clients repeat it.
+pub(super) fn contended(key: &Key) -> ApiError {
+    ApiError::new(reason::CONTENDED, format!("other changes of {} came first: this one was not made", key.name))
 }
 
 impl Drop for Turn {
@@ -98,7 +101,7 @@ mod tests {
         let (turns, [one, other]) = (Turns::default(), ["a", "b"].map(|name| Key::new("default", name)));
         let first = turns.take(Store::Pods, &one, Instant::now()).await.unwrap();
         drop(turns.take(Store::Pods, &other, Instant::now()).await.unwrap());
-        assert_eq!(turns.take(Store::Pods, &one, Instant::now()).await.unwrap_err().reason(), reason::OVERLOADED);
+        assert_eq!(turns.take(Store::Pods, &one, Instant::now()).await.unwrap_err().reason(), reason::CONTENDED);
         drop(first);
         drop(turns.take(Store::Pods, &one, Instant::now()).await.unwrap());
         assert!(turns.0.lock().unwrap().is_empty());

@@ -1,6 +1,7 @@
 //! Writes of objects as JSON: plans one on a state, commits its command, and plans it again if another change came first.
 
 use super::change::{is_lost_race, now_ms, request_id_of};
+use super::turns::contended;
 use super::{At, Context, Registry, check_role};
 use api::kinds::Verb;
 use api::{ApiError, reason};
@@ -78,6 +79,11 @@ struct Attempt {
     id: Option<RequestId>,
 }
 
+/// Fails if there is no time to plan a write again.
+fn check_time(key: &Key, deadline: Instant) -> Result<(), WriteError> {
+    if Instant::now() < deadline { Ok(()) } else { Err(WriteError::Failed(contended(key), key.clone())) }
+}
+
 impl Registry {
     /// Carries a write out. With a request id, a repetition of it is carried out once.
     pub(crate) async fn write(
@@ -115,7 +121,7 @@ impl Registry {
                         return attempt.run(|attempt| attempt.dry_run(plan)).await?;
                     }
                     Ok(plan) if plan.command.is_some() => match self.commit_plan(&attempt, plan, deadline).await {
-                        Err(WriteError::Failed(error, _)) if is_lost_race(&error) && Instant::now() < deadline => {}
+                        Err(WriteError::Failed(error, _)) if is_lost_race(&error) => check_time(&key, deadline)?,
                         result => return result,
                     },
                     Ok(_) | Err(_) => {}
@@ -144,7 +150,7 @@ impl Registry {
                 return attempt.run(|attempt| attempt.dry_run(plan)).await?;
             }
             match self.commit_plan(&attempt, plan, deadline.max(Instant::now() + AFTER_ADMISSION)).await {
-                Err(WriteError::Failed(error, _)) if is_lost_race(&error) && Instant::now() < deadline => {}
+                Err(WriteError::Failed(error, _)) if is_lost_race(&error) => check_time(&write.key, deadline)?,
                 result => return result,
             }
         }

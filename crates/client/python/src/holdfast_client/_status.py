@@ -37,5 +37,5 @@ def is_worth_another_try(error: HoldfastError) -> bool:
 def had_no_effect(error: HoldfastError) -> bool:
     """Whether a change that failed so was certainly not carried out."""
     if error.reason:
-        return error.reason in ("NoLeader", "NotLeader", "NoQuorum", "OtherCluster")
+        return error.reason in ("NoLeader", "NotLeader", "NoQuorum", "OtherCluster", "Contended")
     return error.code == StatusCode.UNAVAILABLE and any(words in str(error) for words in NOT_SENT)
