@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 /// The wait before the second restart; the first restart is immediate. The wait doubles with each restart.
 pub const BACK_OFF_MS_FIRST: u64 = 1_000;
+/// The same with the policy `OnFailure`. It is that of Kubernetes, because a Job counts restarts: its `backoffLimit` must last as long.
+const BACK_OFF_MS_FIRST_ON_FAILURE: u64 = 10_000;
 /// The maximum wait.
 pub const BACK_OFF_MS_MAX: u64 = 300_000;
 /// A container that has run for this long is restarted without a wait when it ends.
@@ -299,6 +301,9 @@ impl ContainerRun {
         }
         let delay_ms = self.back_off_ms;
         self.back_off_ms = doubled(delay_ms);
+        if self.restart == RestartPolicy::OnFailure {
+            self.back_off_ms = self.back_off_ms.max(BACK_OFF_MS_FIRST_ON_FAILURE);
+        }
         self.attempt += 1;
         self.pid = 0;
         self.last_exit = Some(exit);

@@ -401,6 +401,22 @@ fn init_containers_run_one_after_another_each_until_it_succeeds() {
 }
 
 #[test]
+fn a_pod_that_runs_to_its_end_is_restarted_after_the_pauses_of_kubernetes() {
+    let restart = domain::spec::RestartPolicy::OnFailure;
+    let pod = pod_of(Template { restart, containers: vec![named("main")], ..Template::default() });
+    let mut agent = Agent::new();
+    agent.assign(&pod, &[]);
+    agent.started("main");
+    assert_eq!(agent.exited("main", 1), [start(&pod, "main", 1)]);
+    for (attempt, pause_ms) in [(2, 10_000), (3, 20_000)] {
+        agent.started("main");
+        assert_eq!(agent.exited("main", 1), []);
+        assert_eq!(agent.after(pause_ms - 1), []);
+        assert_eq!(agent.after(1), [start(&pod, "main", attempt)]);
+    }
+}
+
+#[test]
 fn a_sidecar_starts_before_the_others_and_ends_after_them() {
     let mut proxy = named("proxy");
     proxy.is_sidecar = true;
