@@ -86,7 +86,9 @@ pub fn parse(text: &str) -> Result<Schedule, ScheduleError> {
 impl Field {
     fn bits(&self, text: &str) -> Result<u64, ScheduleError> {
         let Self { name: field, min, max, .. } = *self;
-        text.split(',').try_fold(0, |bits, part| {
+        // As in Kubernetes, a comma may be doubled, or stand at an end.
+        let mut parts = text.split(',').filter(|part| !part.is_empty() || text.bytes().all(|byte| byte == b','));
+        parts.try_fold(0, |bits, part| {
             let own = self.part(part).ok_or_else(|| ScheduleError::Part { field, part: part.to_owned(), min, max })?;
             Ok(bits | own)
         })
@@ -137,6 +139,7 @@ mod tests {
             ("0 0 */10 * 5", Some("2024-05-03T00:00:00Z")),
             ("0 0 13 * */1", Some("2024-05-13T00:00:00Z")),
             ("0 0 29 feb *", Some("2028-02-29T00:00:00Z")),
+            ("0 0 1,,2, 1 *", Some("2025-01-01T00:00:00Z")),
             ("0 0 30 2 *", None),
         ] {
             assert_eq!(parse(text).unwrap().next_after(now_ms).map(format_ms).as_deref(), next, "{text}");
@@ -152,6 +155,7 @@ mod tests {
             ("@every 1h", "@every"),
             ("60 * * * *", "minute \"60\""),
             ("* 5-3 * * *", "hour \"5-3\""),
+            ("* * , * *", "day \"\""),
             ("* * 0 * *", "day \"0\""),
             ("* * * */0 *", "month \"*/0\""),
             ("* * * * 7", "weekday \"7\""),

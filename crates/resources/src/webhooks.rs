@@ -18,6 +18,8 @@ use std::time::Duration;
 
 const MUTATING: StoredKind = StoredKind::MutatingWebhookConfiguration;
 const VALIDATING: StoredKind = StoredKind::ValidatingWebhookConfiguration;
+/// The group and the resource of the faults of a local cluster.
+const FAULTS: (&str, &str) = ("holdfast.dev", "faults");
 /// The kinds of which Holdfast itself makes objects.
 const MADE_HERE: [&str; 5] = ["pods", "persistentvolumeclaims", "persistentvolumes", "replicasets", "jobs"];
 
@@ -27,10 +29,11 @@ pub struct Webhooks(Parsed<Value>);
 
 impl Webhooks {
     /// The hooks with a rule for the resource of a write, the mutating ones first. None sees a configuration, so one that is dead can
-    /// always be removed.
+    /// always be removed. None sees a `Fault`, which may be what has cut it off.
     #[must_use]
     pub fn of(&self, state: &State, write: &Write) -> Vec<Hook> {
-        if matches!(write.resource.row.store, Store::Stored(MUTATING | VALIDATING)) {
+        let row = &write.resource.row;
+        if matches!(row.store, Store::Stored(MUTATING | VALIDATING)) || (row.group(), &*row.plural) == FAULTS {
             return Vec::new();
         }
         let mut hooks = Vec::new();

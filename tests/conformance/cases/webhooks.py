@@ -3,7 +3,7 @@
 import base64
 import json
 
-from kit import JSON_PATCH, SA, SECRET, case, cm, labelled, overlay, parsed, pick, pod, sa, secret
+from kit import JSON_PATCH, SA, SECRET, STS, case, cm, labelled, overlay, parsed, pick, pod, sa, secret, sts
 
 CONFIG = "/apis/admissionregistration.k8s.io/v1/%swebhookconfigurations"
 
@@ -95,6 +95,21 @@ def what_a_hook_is_sent(t):
             "kind resource name namespace dryRun options.kind object.type object.metadata.labels oldObject.metadata.labels",
         )
     t.note("names the user", bool(pick(requests, "[0].userInfo.username")))
+
+
+@case
+def only_a_validating_hook_sees_the_next_generation(t):
+    sent = {kind: install(t, kind, allow, "[CREATE, UPDATE]", "[statefulsets]") for kind in ("mutating", "validating")}
+    t.make(sts("a", "spec: {replicas: 0}"))
+    t.change(STS + "/a", "spec: {minReadySeconds: 1}")
+    t.change(STS + "/a", labelled("{x: '1'}"))
+    for kind, requests in sent.items():
+        # A write that meets the controller's is admitted again.
+        generations = {
+            f"{one['operation']} {pick(one, 'oldObject.metadata.generation')} {pick(one, 'object.metadata.generation')}"
+            for one in requests
+        }
+        t.note(kind, sorted(generations))
 
 
 @case

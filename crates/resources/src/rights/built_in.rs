@@ -1,4 +1,4 @@
-//! The cluster roles that bindings can name in every cluster. They are no objects, and cannot be changed.
+//! The roles that bindings can name in every cluster. They are no objects, and cannot be changed.
 
 use super::AUTHENTICATED;
 use serde_json::{Value, json};
@@ -80,6 +80,14 @@ static ROLES: LazyLock<BTreeMap<&str, Arc<Value>>> = LazyLock::new(|| {
 
 pub(super) fn role(name: &str) -> Option<Arc<Value>> {
     ROLES.get(name).cloned()
+}
+
+/// Programs that let the API server check their own callers bind this role, and end if they may not look for its config map.
+pub(super) fn namespaced_role(namespace: &str, name: &str) -> Option<Arc<Value>> {
+    ((namespace, name) == ("kube-system", "extension-apiserver-authentication-reader")).then(|| {
+        Arc::new(json!({"rules": [{"verbs": ["get", "list", "watch"], "apiGroups": [""], "resources": ["configmaps"],
+            "resourceNames": ["extension-apiserver-authentication"]}]}))
+    })
 }
 
 /// The role whose rights another one has, too.

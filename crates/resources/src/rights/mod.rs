@@ -203,7 +203,8 @@ impl Roles {
     fn referred(&self, state: &State, reference: &Value, namespace: &str) -> Vec<Arc<Value>> {
         let name = text(&reference["name"]);
         if reference["kind"] == "Role" {
-            return self.0.get(state, StoredKind::Role, &Key::new(namespace, name)).into_iter().collect();
+            let stored = self.0.get(state, StoredKind::Role, &Key::new(namespace, name));
+            return built_in::namespaced_role(namespace, name).into_iter().chain(stored).collect();
         }
         let (mut roles, mut seen, mut waiting) = (Vec::new(), BTreeSet::new(), vec![name]);
         while let Some(name) = waiting.pop() {
@@ -211,6 +212,9 @@ impl Roles {
                 continue;
             }
             let stored = self.0.get(state, StoredKind::ClusterRole, &Key::cluster_wide(name));
+            // Kubernetes overwrites the rules that are written into an aggregating role.
+            roles.extend(stored.clone().filter(|role| !role["aggregationRule"].is_object()));
+            roles.extend(built_in::role(name));
             for role in built_in::role(name).into_iter().chain(stored) {
                 for selector in elements(&role["aggregationRule"]["clusterRoleSelectors"]) {
                     let parts = state
@@ -218,7 +222,6 @@ impl Roles {
                         .filter(|(_, part)| selects(selector, &part.meta.labels));
                     waiting.extend(parts.map(|(key, _)| key.name.as_str()));
                 }
-                roles.push(role);
             }
             waiting.extend(built_in::part_of(name));
         }

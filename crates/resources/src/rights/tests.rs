@@ -11,12 +11,16 @@ const ROLES: &str = "
 {kind: RoleBinding, metadata: {name: own}, roleRef: {apiGroup: '', kind: Role, name: own}, subjects: [{kind: ServiceAccount, name: db}]}
 ---
 {kind: ClusterRole, metadata: {name: widgets, labels: {rbac.authorization.k8s.io/aggregate-to-view: 'true', in: ring}},
-  aggregationRule: {clusterRoleSelectors: [{matchLabels: {in: ring}}]}}
+  aggregationRule: {clusterRoleSelectors: [{matchLabels: {in: ring}}]},
+  rules: [{apiGroups: [a.test], resources: [gadgets], verbs: [get]}]}
 ---
 {kind: ClusterRole, metadata: {name: part, labels: {in: ring}},
   rules: [{apiGroups: [a.test], resources: [widgets], verbs: [get]}, {nonResourceURLs: ['/logs/*'], verbs: [get]}]}
 ---
 {kind: RoleBinding, metadata: {name: admins}, roleRef: {kind: ClusterRole, name: admin}, subjects: [{kind: User, name: anna}]}
+---
+{kind: RoleBinding, metadata: {name: reader, namespace: kube-system}, subjects: [{kind: User, name: anna}],
+  roleRef: {kind: Role, name: extension-apiserver-authentication-reader}}
 ---
 {kind: ClusterRoleBinding, metadata: {name: all}, roleRef: {kind: ClusterRole, name: part},
   subjects: [{kind: Group, name: 'system:serviceaccounts:shop'}]}
@@ -50,8 +54,11 @@ fn a_user_has_the_rights_of_its_bindings_and_no_others() {
         (shop, "get,,,,,/logs/a", true),
         (shop, "get,a.test,widgets,,default,a", true),
         ("anna", "get,a.test,widgets,,default,a", true),
+        ("anna", "get,a.test,gadgets,,default,a", false),
         ("anna", "create,,pods,exec,default,a", true),
         ("anna", "get,,,,,/logs/a", false),
+        ("anna", "get,,configmaps,,kube-system,extension-apiserver-authentication", true),
+        ("anna", "get,,configmaps,,kube-system,a", false),
         ("anna", "delete,,nodes,,,a", false),
     ];
     for (user, asked, expected) in table {

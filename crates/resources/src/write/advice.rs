@@ -61,8 +61,29 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
         ObjectKind::Stored(StoredKind::EndpointSlice) if object["addressType"] != "IPv4" => {
             vec!["this EndpointSlice is stored, and has no effect: services lead only to addresses of IPv4".to_owned()]
         }
+        ObjectKind::Pod => repeated_variables(object),
+        ObjectKind::CronJob => repeated_variables(&object["spec"]["jobTemplate"]["spec"]["template"]),
+        ObjectKind::DaemonSet
+        | ObjectKind::Deployment
+        | ObjectKind::Job
+        | ObjectKind::ReplicaSet
+        | ObjectKind::StatefulSet => repeated_variables(&object["spec"]["template"]),
         _ => Vec::new(),
     }
+}
+
+/// Patches merge the variables of a container by name, so the removal of one entry removes both.
+fn repeated_variables(pod: &Value) -> Vec<String> {
+    let containers = ["initContainers", "containers"].into_iter().flat_map(|list| elements(&pod["spec"][list]));
+    let warn = |container: &Value| {
+        let mut seen = std::collections::BTreeSet::new();
+        let repeated = elements(&container["env"]).iter().find(|variable| !seen.insert(variable["name"].as_str()))?;
+        Some(format!(
+            "container {} sets the variable {} twice: the last entry counts, and a later apply may drop both",
+            container["name"], repeated["name"]
+        ))
+    };
+    containers.filter_map(warn).collect()
 }
 
 /// The warnings for the written objects that a service replaces when it gets a selector.
@@ -127,4 +148,20 @@ fn storage(state: &State, pod: &Pod) -> String {
     };
     let volumes: Vec<String> = state.volumes_of(pod).take(PODS_MAX).filter_map(sentence).collect();
     if volumes.is_empty() { "it has no volume that it could write to".to_owned() } else { volumes.join("; ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_variable_that_is_set_twice_gets_a_warning() {
+        for (names, count) in [(["A", "B", "C"], 0), (["A", "B", "A"], 1)] {
+            let pod =
+                json!({"spec": {"containers": [{"name": "main", "env": names.map(|name| json!({"name": name}))}]}});
+            assert_eq!(of_content(ObjectKind::Pod, &pod).len(), count);
+            assert_eq!(of_content(ObjectKind::Deployment, &json!({"spec": {"template": pod}})).len(), count);
+        }
+    }
 }

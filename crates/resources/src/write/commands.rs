@@ -94,6 +94,16 @@ impl Planning<'_> {
 
     /// The body and the status of an object of a stored kind. A change of the body raises its generation.
     fn stored(&self, object: &Value) -> Result<(Blob, Blob), Vec<Cause>> {
+        // A newer definition may prune the stored body, or add defaults to it. That is no change by this write.
+        if let Some(Typed::Stored(StoredKind::Custom(_), known)) = self.live.as_ref().map(|live| &live.record.value)
+            && !self.is_new_generation(object)
+        {
+            return Ok((known.body.clone(), self.split(object)?.1));
+        }
+        self.split(object)
+    }
+
+    fn split(&self, object: &Value) -> Result<(Blob, Blob), Vec<Cause>> {
         let mut object = object.clone();
         if let Some(custom) = self.write.resource.custom() {
             custom

@@ -147,6 +147,17 @@ pub struct Proposal {
     pub object: Option<Value>,
     /// Sentences for the client.
     pub warnings: Vec<String>,
+    /// The generation after the write, if the object has one.
+    generation: Option<u64>,
+}
+
+impl Proposal {
+    /// Gives the object its next generation. As in Kubernetes, validating webhooks see that one, and mutating webhooks the former.
+    pub fn raise_generation(&mut self) {
+        if let (Some(object), Some(generation)) = (&mut self.object, self.generation) {
+            object["metadata"]["generation"] = generation.into();
+        }
+    }
 }
 
 /// An object that exists.
@@ -210,8 +221,13 @@ impl Write {
             _ => Some(planning.wanted(now_ms, &mut warnings)?),
         };
         let part = |whole: Value| if self.part == Part::Scale { objects::scale(&self.resource, &whole) } else { whole };
+        let counted = object.as_ref().filter(|_| self.resource.has_generation() && self.part != Part::Scale);
+        let generation = counted.map(|object| {
+            let former = planning.live.as_ref().map_or(0, |live| live.record.meta().generation.0);
+            former + u64::from(planning.is_new_generation(object))
+        });
         let former = planning.live.map(|live| part(live.shown));
-        Ok(Proposal { key: planning.key, former, object: object.map(part), warnings })
+        Ok(Proposal { key: planning.key, former, object: object.map(part), warnings, generation })
     }
 
     /// The kind, the key and the record of the object.
@@ -272,6 +288,14 @@ impl Live {
 impl Planning<'_> {
     fn former(&self) -> Option<&Value> {
         self.live.as_ref().map(|live| &live.normal)
+    }
+
+    /// Whether the object is new, or differs in more than its metadata and the subresource `status`.
+    fn is_new_generation(&self, object: &Value) -> bool {
+        self.former().is_none_or(|former| match self.write.resource.custom() {
+            Some(custom) => custom.version().is_new_generation(object, former),
+            None => body(former) != body(object),
+        })
     }
 
     fn invalid(&self, causes: Vec<Cause>) -> Refusal {

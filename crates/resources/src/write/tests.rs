@@ -160,7 +160,8 @@ impl Cluster {
 
 fn place(object: &Value) -> (&'static Arc<Resource>, Key) {
     let resource = Resource::of_kind(text(&object["apiVersion"]), text(&object["kind"])).unwrap();
-    (resource, Key::new(if resource.is_namespaced() { "default" } else { "" }, text(&object["metadata"]["name"])))
+    let namespace = object["metadata"]["namespace"].as_str().unwrap_or("default");
+    (resource, Key::new(if resource.is_namespaced() { namespace } else { "" }, text(&object["metadata"]["name"])))
 }
 
 /// The first part in which an object is not as it was written. Only the server's own fields may be added.

@@ -268,10 +268,7 @@ fn the_subresource_status_is_written_and_owned_apart() {
     let former = widget(&json!({"spec": 1, "status": 1}));
     let written = widget(&json!({"metadata": {"labels": {"a": "b"}}, "spec": 2, "status": 2}));
 
-    let mut object = written.clone();
-    version.keep_status(&mut object, Some(&former));
-    assert_eq!(object, overlay(written.clone(), &json!({"status": 1})));
-    assert!(version.is_new_generation(&object, &former));
+    assert!(version.is_new_generation(&written, &former));
 
     let manager = Manager { name: "one", api_version: "example.com/v1", subresource: "status", time: TIME };
     let mut object = managed::apply(Some(&former), &written, version, &manager, true).unwrap();

@@ -4,13 +4,6 @@ use super::definition::Version;
 use serde_json::Value;
 
 impl Version {
-    /// Undoes the change of `status` in a write of the object itself, if the status is a subresource.
-    pub fn keep_status(&self, object: &mut Value, former: Option<&Value>) {
-        if self.has_status {
-            copy_field(former.unwrap_or(&Value::Null), object, "status");
-        }
-    }
-
     /// Whether a write raises `metadata.generation`: it changes more than the metadata and the subresource `status`.
     #[must_use]
     pub fn is_new_generation(&self, object: &Value, former: &Value) -> bool {

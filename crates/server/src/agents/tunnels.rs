@@ -447,7 +447,9 @@ impl Tunnels {
             Ok(Ok(response)) => Ok(Ends { outgoing, incoming: response.into_inner() }),
             Ok(Err(why)) if api::reason::of(&why).is_empty() => Err(lost()),
             Ok(Err(why)) => Err(ApiError::from_status(&why)),
-            Err(_) => Err(lost()),
+            Err(_) => {
+                Err(ApiError::new(NO_LINE, format!("its agent, or the leader, server {leader}, does not answer")))
+            }
         }
     }
 

@@ -102,6 +102,7 @@ impl Attempt<'_> {
             checked.map_err(|why| WriteError::Refused(Refusal::forbidden(&write.resource, &proposal.key, &why)))?;
         }
         let mut plan = self.run(mutated, Write::plan_mutated).await?;
+        proposal.raise_generation();
         for answer in join_all(validating.iter().map(|hook| self.ask(hook, &proposal))).await {
             warnings.extend(answer?.1);
         }
@@ -125,7 +126,7 @@ impl Attempt<'_> {
             let (changed, said) = self.ask(hook, proposal).await?;
             warnings.extend(said);
             if changed.is_some() {
-                proposal.object = self.run(changed.clone(), Write::propose).await?.object;
+                *proposal = self.run(changed.clone(), Write::propose).await?;
                 (mutated, before_change) = (changed, turn);
             }
         }

@@ -79,6 +79,42 @@ async fn a_watch_ends_after_its_last_change_when_the_definition_changes_or_goes(
 }
 
 #[tokio::test]
+async fn a_new_default_of_the_definition_is_no_new_generation_of_its_objects() {
+    let (kube, path) = (start().await, "/apis/a.test/v1/namespaces/default/widgets");
+    let mut stored = kube.define(&widgets()).await;
+    kube.write("POST", path, &json!({"metadata": {"name": "a"}})).await;
+    stored["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] =
+        json!({"size": {"type": "integer", "default": 3}});
+    kube.write("PUT", &format!("{DEFINITIONS}/widgets.a.test"), &stored).await;
+    for (part, field, generation) in [("/status", "status", 1), ("", "spec", 2)] {
+        let mut object = kube.get(&format!("{path}/a")).await;
+        object[field] = json!({"size": 1});
+        let written = kube.write("PUT", &format!("{path}/a{part}"), &object).await;
+        assert_eq!((&written[field], &written["size"]), (&object[field], &json!(3)));
+        assert_eq!(written["metadata"]["generation"], generation, "{field}");
+    }
+}
+
+#[tokio::test]
+async fn a_dead_webhook_for_everything_lets_faults_pass() {
+    let (kube, mut faults) = (start().await, definition("Fault"));
+    (faults["metadata"]["name"], faults["spec"]["group"]) = ("faults.holdfast.dev".into(), "holdfast.dev".into());
+    for definition in [faults, definition("Fault")] {
+        kube.define(&definition).await;
+    }
+    let hook = json!({"name": "all.a.test", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+        "clientConfig": {"service": {"namespace": "default", "name": "absent"}},
+        "rules": [{"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"]}]});
+    let configurations = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
+    kube.write("POST", configurations, &json!({"metadata": {"name": "all"}, "webhooks": [hook]})).await;
+    for (group, code) in [("holdfast.dev", 201), ("a.test", 500)] {
+        let path = format!("/apis/{group}/v1/namespaces/default/faults");
+        let response = kube.send(Role::Admin, request("POST", &path, r#"{"metadata": {"name": "a"}}"#)).await;
+        assert_eq!(response.status(), code, "{group}");
+    }
+}
+
+#[tokio::test]
 async fn a_watch_has_derived_and_written_endpoints_in_the_order_of_their_revisions() {
     let (kube, path) = (start().await, "/api/v1/namespaces/default/endpoints");
     let from = format!("{path}?watch=1&resourceVersion={}", kube.revision());
