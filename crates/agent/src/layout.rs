@@ -51,6 +51,11 @@ pub fn memory_probe_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("memory-probe")
 }
 
+/// The content of all `hostPath` volumes. It exists once a pod has mounted one.
+pub fn host_paths_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join("host-paths")
+}
+
 /// The directory with the records of the volumes that pods use.
 pub fn volume_uses_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("volumes")

@@ -242,8 +242,12 @@ impl Reader {
             (operation.key, operation.values) = (operation.key.max(key), values);
         }
         if entry.kind == Kind::Ok && function != Function::Read && !entry.value.is_null() {
-            let (_, values) = self.arguments(entry)?;
-            if values != self.history.operations[index].values {
+            let (key, values) = self.arguments(entry)?;
+            let operation = &self.history.operations[index];
+            if key != NULL && key != operation.key {
+                return Err(format!("key: the process has written another one in line {}", began.1));
+            }
+            if values != operation.values {
                 return Err(format!("value: the process has written another one in line {}", began.1));
             }
         }

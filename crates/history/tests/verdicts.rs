@@ -135,6 +135,11 @@ fn a_history_that_does_not_fit_is_refused_with_its_line() {
             "line 2: time: either all",
         ),
         (Model::Register, lines("0 invoke write 1; 0 ok write 2"), "line 2: value: the process has written another"),
+        (
+            Model::Register,
+            lines("0 invoke write [1,3]; 0 ok write [2,3]"),
+            "line 2: key: the process has written another",
+        ),
         (Model::Set, lines("0 invoke add 18446744073709551617"), "line 1: value: the number is too large"),
         (Model::Register, lines("0 invoke cas 1"), "line 1: value: expected [OLD, NEW]"),
         (Model::Register, lines("0 invoke write {}"), "line 1: value: expected a number"),

@@ -80,6 +80,13 @@ fn a_running_program_follows_the_wrong_clock_of_its_pod() {
     let said = cluster.run(&["exec", "web-0", "--", "sh", "-c", &line]);
     assert_eq!(said.code, Some(0), "a monotonic deadline is kept: {said:#?}");
 
+    let forgets = "#include <stdlib.h>
+        #include <time.h>
+        int main() { time_t before = time(0); clearenv(); return 60 < labs(time(0) - before); }";
+    let line = format!("echo '{forgets}' | cc -xc -o /tmp/forgets - && /tmp/forgets");
+    let said = cluster.run(&["exec", "web-0", "--", "sh", "-c", &line]);
+    assert_eq!(said.code, Some(0), "a program that clears its environment keeps the wrong time: {said:#?}");
+
     let uid = cluster.uid("web-0");
     ok(&cluster, "delete pod web-0");
     cluster.wait("the next pod is behind, too", || cluster.is_replaced("web-0", &uid) && is_ahead_by(-1));

@@ -61,6 +61,19 @@ fn a_power_loss_is_refused_for_a_node_with_a_directory_as_a_volume() {
 }
 
 #[test]
+#[ignore = "needs root"]
+fn a_power_loss_is_refused_for_a_node_whose_data_is_in_a_host_path() {
+    crate::needs::root();
+    let cluster = Cluster::up_with(&SMALL);
+    let pod =
+        "{apiVersion: v1, kind: Pod, metadata: {name: db}, spec: {volumes: [{name: data, hostPath: {path: /data}}],
+        containers: [{name: main, image: pause, volumeMounts: [{name: data, mountPath: /data}]}]}}";
+    cluster.apply(&cluster.file("pod.yaml", pod));
+    cluster.wait_ready(&["db"]);
+    assert!(cluster.refused(&["fault", "power-loss", "n1"]).contains("only hostPath volumes"));
+}
+
+#[test]
 fn a_power_loss_is_refused_without_root_and_for_a_server() {
     let cluster = Cluster::prepared(&SMALL).of_ordinary_user();
     cluster.up_again();

@@ -20,6 +20,8 @@ pub const ANNOTATION: &str = "holdfast.dev/fake-clock";
 /// The name of the library: the variant for programs with threads.
 pub const LIBRARY: &str = "libfaketimeMT.so.1";
 const OFFSET_FILE: &str = "clock-offset";
+/// The library reads this one in a program that has cleared its environment, as the workers of nginx do.
+const DEFAULT_FILE: &str = "/etc/faketimerc";
 
 /// Whether the pod with this directory has such a clock.
 pub fn exists(pod_dir: &Path) -> io::Result<bool> {
@@ -69,6 +71,7 @@ pub(crate) fn add(
     for name in [LIBRARY, OFFSET_FILE] {
         sandbox.shared_files.insert(Path::new(RUN_DIR).join(name), pod_dir.join(name));
     }
+    sandbox.shared_files.insert(DEFAULT_FILE.into(), pod_dir.join(OFFSET_FILE));
     let preloaded = env.get("LD_PRELOAD").map(|own| format!(":{own}")).unwrap_or_default();
     env.insert("LD_PRELOAD".to_owned(), format!("{RUN_DIR}/{LIBRARY}{preloaded}"));
     env.insert("FAKETIME_TIMESTAMP_FILE".to_owned(), format!("{RUN_DIR}/{OFFSET_FILE}"));

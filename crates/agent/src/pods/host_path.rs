@@ -33,7 +33,7 @@ pub(crate) fn find(data_dir: &Path, path: &str, kind: &str) -> io::Result<HostPa
     {
         return Ok(HostPath { top: top.to_owned(), part: name.into(), is_of_machine: true });
     }
-    let top = data_dir.join("host-paths");
+    let top = crate::layout::host_paths_dir(data_dir);
     fs::create_dir_all(&top)?;
     fs::set_permissions(&top, Permissions::from_mode(DIR_MODE))?;
     let part: PathBuf = Path::new(path).components().filter(|part| matches!(part, Component::Normal(_))).collect();

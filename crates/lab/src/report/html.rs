@@ -162,7 +162,7 @@ fn steps(outcome: &Outcome) -> String {
             code(&step.command) + &output,
             escape(&step.planned),
             time(step.at_ms),
-            format!("{} ms", step.took_ms),
+            format!("{}&nbsp;ms", step.took_ms),
             result,
         ]
     };

@@ -99,7 +99,10 @@ fn take_turn(
 
 /// Shows the ends of the logs of a run that could not begin, because nothing else is kept of it.
 pub(super) fn print_ends(logs: &[ContainerLog]) {
-    for log in logs.iter().rev().filter(|log| !log.text.is_empty()).take(LOGS_SHOWN) {
+    // The attempts of a container that crashes all say the same.
+    let mut seen = std::collections::BTreeSet::new();
+    let newest = logs.iter().rev().filter(|log| !log.text.is_empty() && seen.insert((&log.pod, &log.container)));
+    for log in newest.take(LOGS_SHOWN) {
         let text = String::from_utf8_lossy(&log.text);
         let lines: Vec<&str> = text.lines().collect();
         print::note(format!("the log of container {} of pod {} ends with:", log.container, log.pod));

@@ -90,7 +90,8 @@ impl Steps {
             Some(at_ms) => self.announce(&format!("{text} (planned for +{})", duration::format_ms(at_ms))),
             None => self.announce(&text),
         }
-        let explained = Explained::of(&step.command);
+        // The refusal of a fault has its own reason and hint, and the state of its target adds nothing.
+        let explained = step.command.injection().is_none().then(|| Explained::of(&step.command));
         let outcome = if let Some(injection) = step.command.injection() {
             let namespace = step.command.globals.namespace().to_owned();
             let (steps, repeated, first, timing) =
@@ -112,7 +113,7 @@ impl Steps {
         };
         match outcome {
             Ok(()) => Ok(()),
-            Err(error) => self.fail(place, may_fail, error, Some(explained)).await,
+            Err(error) => self.fail(place, may_fail, error, explained).await,
         }
     }
 

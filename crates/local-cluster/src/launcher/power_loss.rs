@@ -33,7 +33,8 @@ impl Launcher {
                 count => format!("{count} volumes have lost their unsynced data"),
             };
             let state = if for_ms.is_some() { "is without power" } else { "has lost power, and is started again" };
-            lines.push(format!("{target} {state}; {lost}"));
+            let kept = if self.has_host_paths(target) { "; its hostPath volumes have lost nothing" } else { "" };
+            lines.push(format!("{target} {state}; {lost}{kept}"));
         }
         if for_ms.is_none() {
             nodes.iter().try_for_each(|&node| self.start(node))?;
@@ -51,6 +52,10 @@ impl Launcher {
         Ok(())
     }
 
+    fn has_host_paths(&self, node: ProcessName) -> bool {
+        agent::layout::host_paths_dir(&self.parts.layout.process_dir(node)).exists()
+    }
+
     /// Refuses a node that would keep its unsynced data.
     fn check_loses_power(&self, node: ProcessName) -> Result<(), Refused> {
         self.running(node)?;
@@ -63,7 +68,13 @@ impl Launcher {
                 "a power loss needs a cluster that runs as root, because only loop volumes can lose unsynced data";
             return Err(Refused::new(text).hint(format!("holdfast fault restart {node} --new-boot keeps that data")));
         }
-        match UsedVolume::of_node(&self.parts.layout.process_dir(node)).iter().find(|volume| !volume.is_image()) {
+        let volumes = UsedVolume::of_node(&self.parts.layout.process_dir(node));
+        if volumes.is_empty() && self.has_host_paths(node) {
+            let text =
+                format!("{node} would lose no data: it has only hostPath volumes, which keep their unsynced data");
+            return Err(Refused::new(text).hint("put the data on a claim with `storageClassName: loop`"));
+        }
+        match volumes.iter().find(|volume| !volume.is_image()) {
             None => Ok(()),
             Some(UsedVolume { handle, driver, .. }) => Err(Refused::new(format!(
                 "volume {handle} of {node} would keep its unsynced data, or some of it, because its driver is {driver}"
