@@ -358,6 +358,13 @@ impl ClusterFile {
         })
     }
 
+    /// The other directory in which the cluster was started last, if this one was moved or copied from there.
+    #[must_use]
+    pub fn started_elsewhere(&self, layout: &Layout) -> Option<&Path> {
+        Some(self.directory.as_path())
+            .filter(|directory| !directory.as_os_str().is_empty() && *directory != layout.root())
+    }
+
     /// The description of a new cluster in the same directory: without servers, and with nodes of the same names that are
     /// other machines. The numbers of the former servers are not used again.
     pub(crate) fn renewed(&self, layout: &Layout) -> anyhow::Result<Self> {

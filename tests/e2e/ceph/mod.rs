@@ -223,7 +223,13 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     let uid = cluster.uid("web-0");
     ok(&cluster, "down");
     assert_nothing_left(Path::new(&cluster.data_dir()));
-    let copy = copy_of(&cluster);
+    let (copy, stray) = (copy_of(&cluster), copy_of(&cluster));
+    // Nothing tells a copy whose original has moved from the cluster itself.
+    let aside = format!("{}.aside", cluster.data_dir());
+    fs::rename(cluster.data_dir(), &aside).unwrap();
+    let purged = stray.run(&["down", "--purge"]);
+    fs::rename(&aside, cluster.data_dir()).unwrap();
+    assert!(purged.code == Some(0) && purged.stderr.contains("this may be a copy"), "{purged:#?}");
     cluster.up_again();
     cluster.wait("the pod is back", || cluster.is_replaced("web-0", &uid));
     assert_eq!(shell_ok(&cluster, "web-0", "cat /data/file"), "stopped\n");

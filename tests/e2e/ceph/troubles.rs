@@ -67,7 +67,10 @@ fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
     ceph.ok("config set mds mds_session_blocklist_on_evict false");
     ceph.ok(mend.trim_start_matches("ceph "));
     wait_why(&cluster, "web-0", "run: ceph config rm mds mds_session_blocklist_on_evict");
+    ceph.ok("config set mon.a mon_osd_blocklist_default_expire 3600");
     ceph.ok("config rm mds mds_session_blocklist_on_evict");
+    wait_why(&cluster, "web-0", "run: ceph config rm mon.a mon_osd_blocklist_default_expire");
+    ceph.ok("config rm mon.a mon_osd_blocklist_default_expire");
     cluster.wait_ready(&["web-0"]);
 }
 
@@ -125,6 +128,26 @@ fn writers_that_wait_for_ceph_block_neither_their_node_nor_down() {
     wait_why(&cluster, "c", "it may be waiting for Ceph");
     assert_eq!(ok(&cluster, "down"), "the cluster is stopped; its data is kept\n");
     assert_nothing_left(Path::new(&cluster.data_dir()));
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn a_container_that_starts_on_a_mount_without_answers_blocks_no_other_pod() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    cluster.wait_ready(&["web-0"]);
+    // A client answers from its cache for a minute after Ceph has gone. A stopped one is silent at once.
+    let (client, before) = (clients(&cluster, "n1")[0], restarts(&cluster, "web-0"));
+    let process = cluster.process_of("web-0");
+    send(client, Signal::STOP);
+    send(process, Signal::KILL);
+    wait_why(&cluster, "web-0", "does not answer");
+    apply(&cluster, &idle_set("plain", "standard"));
+    cluster.wait_ready(&["plain-0"]);
+    send(client, Signal::CONT);
+    cluster
+        .wait("the container is started again", || before < restarts(&cluster, "web-0") && cluster.is_ready("web-0"));
 }
 
 #[test]

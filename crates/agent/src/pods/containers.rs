@@ -105,7 +105,7 @@ impl Drop for Container {
 pub(crate) async fn start(
     context: &Arc<NodeContext>,
     pod_dir: &Path,
-    pod: &AssignedPod,
+    pod: &Arc<AssignedPod>,
     name: &Name,
     attempt: u32,
     env: &[(Name, String)],
@@ -121,7 +121,13 @@ pub(crate) async fn start(
         return Err(failed(failure("ContainerUnknown", format!("the template has no container {name}"))));
     };
     let dir = layout::attempt_dir(pod_dir, name.as_str(), attempt);
-    let (run, record) = match prepare(context, pod_dir, pod, spec, &dir, env) {
+    // This looks into the volumes, which may take as long as their storage is away. Only this pod may wait for that.
+    let preparing = {
+        let (context, pod, spec) = (Arc::clone(context), Arc::clone(pod), spec.clone());
+        let (pod_dir, dir, env) = (pod_dir.to_owned(), dir.clone(), env.to_vec());
+        tokio::task::spawn_blocking(move || prepare(&context, &pod_dir, &pod, &spec, &dir, &env))
+    };
+    let (run, record) = match preparing.await.unwrap_or_else(|error| Err(failure("StartFailed", error.to_string()))) {
         Ok(prepared) => prepared,
         Err(failure) => {
             let _ = shim.map(WaitingShim::dismiss);

@@ -18,7 +18,7 @@ use crate::volume::{self, VolumeError};
 pub(super) const CHECK_PAUSE: Duration = Duration::from_secs(1);
 /// A killed process that is still there after this time waits for something.
 const KILL_WITHIN: Duration = Duration::from_secs(5);
-/// One start waits so long for `fsGroup`. The pod's other actions wait meanwhile.
+/// One start waits so long for a mount to answer, and for `fsGroup`. The pod's other actions wait meanwhile.
 const PREPARE_WITHIN: Duration = Duration::from_secs(20);
 
 /// The mounts that the core believes to be alive.
@@ -36,7 +36,7 @@ struct Given {
     client: Name,
     /// Whether the content was given to the pod's `fsGroup`.
     is_prepared: bool,
-    /// The work of that, if a start has not waited for its end.
+    /// The work of that, or the look into the mount, if a start has not waited for its end.
     preparing: Option<JoinHandle<Result<(), Failure>>>,
 }
 
@@ -98,7 +98,7 @@ impl Mounts {
         }
     }
 
-    /// Refuses the start of a container unless each mount is alive, and is the one that the assignment names. Only then may the
+    /// Refuses the start of a container unless each mount is alive and answers, and is the one that the assignment names. Only then may the
     /// agent itself change the volume, for `fsGroup`.
     pub(super) async fn prepare(&mut self, context: &NodeContext, pod: &AssignedPod) -> Result<(), Failure> {
         self.stop_due_at = None;
@@ -107,20 +107,29 @@ impl Mounts {
             let Some(given) = self.given.get_mut(&volume.volume).filter(|given| given.client == volume.client) else {
                 return Err(failure(REASON_FENCE_PENDING, format!("the mount of volume {} has died", volume.volume)));
             };
-            if let Some(group) = group_of_volumes(context, pod).filter(|_| !given.is_prepared) {
-                let (volumes, uid, volume) = (context.volumes.clone(), pod.uid, volume.clone());
-                let (name, give) = (volume.volume.clone(), move || {
-                    let content = volumes.published(uid, volume.name.as_str(), volume.handle.as_str())?;
-                    let given = volume::give_to_group(&content, group);
-                    given.map_err(VolumeError::io(volume.handle.as_str(), "giving fsGroup the content of"))
-                });
-                let preparing = given.preparing.get_or_insert_with(|| tokio::spawn(blocking(give)));
-                let slow =
-                    |_| failure("VolumeFailed", format!("fsGroup is still being given the content of volume {name}"));
-                let prepared = tokio::time::timeout(PREPARE_WITHIN, preparing).await.map_err(slow)?;
-                given.preparing = None;
-                prepared.map_err(|error| failure("VolumeFailed", error.to_string()))??;
-            }
+            let group = group_of_volumes(context, pod).filter(|_| !given.is_prepared);
+            let (volumes, uid, own) = (context.volumes.clone(), pod.uid, volume.clone());
+            let prepare = move || {
+                let content = volumes.published(uid, own.name.as_str(), own.handle.as_str())?;
+                let (done, doing) = match group {
+                    Some(group) => (volume::give_to_group(&content, group), "giving fsGroup the content of"),
+                    None => (std::fs::metadata(&content).map(drop), "looking into"),
+                };
+                done.map_err(VolumeError::io(own.handle.as_str(), doing))
+            };
+            let preparing = given.preparing.get_or_insert_with(|| tokio::spawn(blocking(prepare)));
+            let slow = |_| {
+                let message = match group {
+                    Some(_) => format!("fsGroup is still being given the content of volume {}", volume.volume),
+                    None => {
+                        format!("the mount of volume {} does not answer; it may be waiting for Ceph", volume.volume)
+                    }
+                };
+                failure("VolumeFailed", message)
+            };
+            let prepared = tokio::time::timeout(PREPARE_WITHIN, preparing).await.map_err(slow)?;
+            given.preparing = None;
+            prepared.map_err(|error| failure("VolumeFailed", error.to_string()))??;
             given.is_prepared = true;
         }
         Ok(())

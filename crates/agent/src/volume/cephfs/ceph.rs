@@ -15,6 +15,8 @@ use thiserror::Error;
 
 use crate::volume::{VolumeHandle, programs};
 
+/// `df` counts in blocks of this size, and would show a smaller volume as full.
+const QUOTA_BYTES_MIN: u64 = 4 << 20;
 /// The files in the directory of `--ceph`, with the names that they have in `/etc/ceph`.
 pub(super) const CONFIG_FILE: &str = "ceph.conf";
 pub(super) const KEYRING_FILE: &str = "ceph.client.holdfast.keyring";
@@ -132,8 +134,13 @@ impl Ceph {
         if seconds < BLOCK_MS_MIN / 1_000 {
             return Err(CephError::ShortExpiry { seconds });
         }
+        // A single monitor may have a value of its own.
+        let is_short = |one: &Setting| {
+            let is_own = one.name == EXPIRY_OPTION && one.section.starts_with("mon.");
+            is_own && one.value.parse().is_ok_and(|seconds: f64| seconds < (BLOCK_MS_MIN / 1_000) as f64)
+        };
         let is_off = |one: &Setting| BLOCKING_OPTIONS.contains(&one.name.as_str()) && one.value == "false";
-        let off = self.read::<Vec<Setting>>(&["config", "dump"])?.into_iter().find(is_off);
+        let off = self.read::<Vec<Setting>>(&["config", "dump"])?.into_iter().find(|one| is_off(one) || is_short(one));
         off.map_or(Ok(()), |Setting { section, name, .. }| Err(CephError::NotBlocking { section, name }))
     }
 
@@ -168,6 +175,7 @@ impl Ceph {
 
     /// Gives a subvolume a quota, unless it has a higher one.
     pub(super) fn grow(&self, subvolume: &Subvolume, found: &Found, bytes: u64) -> Result<(), CephError> {
+        let bytes = bytes.max(QUOTA_BYTES_MIN);
         if found.bytes_quota.as_u64().is_some_and(|quota| bytes <= quota) {
             return Ok(());
         }

@@ -50,9 +50,19 @@ impl CephDriver {
             return Err(format!("{program} is not installed; Debian has it in ceph-common and ceph-fuse"));
         }
         let needed = [dir.join(CONFIG_FILE), dir.join(KEYRING_FILE), "/dev/fuse".into()];
-        needed
-            .iter()
-            .try_for_each(|path| File::open(path).map(drop).map_err(|error| format!("{}: {error}", path.display())))
+        let failed = |path: &Path, error| format!("{}: {error}", path.display());
+        needed.iter().try_for_each(|path| File::open(path).map(drop).map_err(|error| failed(path, error)))?;
+        // Only the directory is hidden from pods.
+        let real = |path: &Path| path.canonicalize().map_err(|error| failed(path, error));
+        let keyring = real(&dir.join(KEYRING_FILE))?;
+        if !keyring.starts_with(real(dir)?) {
+            return Err(format!(
+                "pods could read {}: copy it into {} in place of the link",
+                keyring.display(),
+                dir.display()
+            ));
+        }
+        Ok(())
     }
 
     /// Refuses a Ceph whose settings would let an evicted client write again.

@@ -15,16 +15,20 @@ use crate::past::logs::newest_state;
 const TRIES_MAX: u32 = 6;
 
 /// Deletes those that the cluster has provisioned with the policy `Delete`, and lists the others. The cluster must be stopped.
-pub(super) fn remove(data_dir: &Path, ceph: &Path) -> Result<(), CliError> {
+///
+/// If it was last started `elsewhere`, this directory may be a copy whose original has moved, so all are only listed.
+pub(super) fn remove(data_dir: &Path, ceph: &Path, elsewhere: Option<&Path>) -> Result<(), CliError> {
     let state = newest_state(data_dir)?;
-    let (driver, absence) = (CephDriver::new(ceph), CephDriver::check_machine(ceph).err());
+    let doubt =
+        elsewhere.map(|other| format!("the cluster was last started in {}, and this may be a copy", other.display()));
+    let (driver, obstacle) = (CephDriver::new(ceph), doubt.or_else(|| CephDriver::check_machine(ceph).err()));
     let mut errors = Vec::new();
     for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {
         let spec = &volume.spec;
-        let kept = match &absence {
+        let kept = match &obstacle {
             _ if !state.has_provisioned(&spec.handle) => "this cluster has not made it",
             _ if spec.reclaim == Reclaim::Retain => "its reclaim policy is Retain",
-            Some(absence) => absence,
+            Some(obstacle) => obstacle,
             None => match delete(&driver, &VolumeHandle::of(&spec.handle, &spec.parameters)) {
                 Ok(()) => continue,
                 Err(error @ VolumeError::Ceph { source: CephError::Silent, .. }) => {
