@@ -130,7 +130,16 @@ fn has_every_object(cluster: &Cluster, release: &Path) {
 /// Checks every event that is still in a log. The first ones are in the snapshots.
 #[track_caller]
 fn has_every_event(cluster: &Cluster, release: &Path) {
-    let events = recorded(release, "events.json");
+    let mut events = recorded(release, "events.json");
+    // This detail is a sentence, and the releases have no plural in it.
+    for why in events.iter_mut().filter_map(|event| event.pointer_mut("/details/why")) {
+        *why = why
+            .as_str()
+            .unwrap_or_default()
+            .replace("2 node does", "2 nodes do")
+            .replace("3 node does", "3 nodes do")
+            .into();
+    }
     let found = values(&cluster.ok(&["events", "-A", "-o", "json"]));
     let first = events.iter().position(|event| event["revision"] == found[0]["revision"]);
     let expected = &events[first.expect("the log holds events of the released program")..];

@@ -403,6 +403,28 @@ pub struct Unplaced {
     pub reasons: BTreeMap<Name, u32>,
 }
 
+/// The beginnings of the stored reasons, which speak of one node, and their forms for several.
+const PLURALS: [(&str, &str); 5] = [
+    ("node is ", "nodes are "),
+    ("node has ", "nodes have "),
+    ("node does ", "nodes do "),
+    ("node cannot ", "nodes cannot "),
+    ("node still ends ", "nodes still end "),
+];
+
+impl std::fmt::Display for Unplaced {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "0/{} nodes are available", self.node_count)?;
+        for (index, (reason, count)) in self.reasons.iter().enumerate() {
+            let plural = |(one, many): &(&str, &'static str)| Some((*many, reason.as_str().strip_prefix(one)?));
+            let (subject, rest) =
+                PLURALS.iter().find_map(plural).filter(|_| *count != 1).unwrap_or(("", reason.as_str()));
+            write!(f, "{} {count} {subject}{rest}", if index == 0 { ":" } else { "," })?;
+        }
+        Ok(())
+    }
+}
+
 /// A wish for a volume, as an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claim {

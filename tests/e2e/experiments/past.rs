@@ -79,6 +79,18 @@ fn without_a_cluster_the_error_names_the_kept_run() {
 }
 
 #[test]
+fn many_seeds_of_a_scenario_end_with_a_verdict() {
+    let place = Cluster::prepared(&[]);
+    place.file("small.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: get nodes}]}");
+    let said = alone(&place, "experiment simulate small.yaml --seeds 3");
+    let lines: Vec<&str> = said.stdout.lines().collect();
+    assert!(
+        matches!(lines[..], [runs, verdict] if runs.starts_with("3 runs") && verdict.starts_with("every run passed")),
+        "{said:#?}"
+    );
+}
+
+#[test]
 fn every_command_names_a_kept_run_in_the_same_way() {
     let place = Cluster::prepared(&[]);
     let ok = |line: &str| {

@@ -2,7 +2,7 @@
 
 use super::check::time_limit;
 use super::meta::spoken;
-use super::pod::{address_text, unplaced_message};
+use super::pod::address_text;
 use crate::quantity::format_bytes;
 use crate::v1;
 use codec::Variants as _;
@@ -237,7 +237,7 @@ fn pod_sentence(name: &str, event: &Event) -> String {
         Event::PodBound { node, address, .. } => {
             format!("pod {name} was assigned to node {node} with the address {}", address_text(*address))
         }
-        Event::PodUnplaced { why, .. } => format!("pod {name} cannot be scheduled: {}", unplaced_message(why)),
+        Event::PodUnplaced { why, .. } => format!("pod {name} cannot be scheduled: {why}"),
         Event::PodReported { status, .. } => report_sentence(name, status),
         Event::PodBecameAvailable { .. } => format!("pod {name} has been ready long enough to count as available"),
         Event::PodBecameUnavailable { .. } => {
@@ -675,7 +675,7 @@ fn pod_details(event: &Event) -> Vec<(&'static str, String)> {
         Event::PodBound { node, address, .. } => {
             vec![("node", node.to_string()), ("address", address_text(*address))]
         }
-        Event::PodUnplaced { why, .. } => vec![("why", unplaced_message(why))],
+        Event::PodUnplaced { why, .. } => vec![("why", why.to_string())],
         Event::PodReported { status, .. } => vec![
             ("phase", status.phase.as_str().to_owned()),
             ("ready", status.is_ready.to_string()),

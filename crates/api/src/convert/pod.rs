@@ -9,7 +9,7 @@ use crate::v1;
 use domain::id::VolumeName;
 use domain::id::{Key, Uid};
 use domain::object::Volume;
-use domain::object::{ContainerStatus, Hold, LeftBehind, Phase, Pod, Unplaced};
+use domain::object::{ContainerStatus, Hold, LeftBehind, Phase, Pod};
 use domain::storage_client::OldWriter;
 use domain::{ObjectKind, State};
 use std::net::Ipv4Addr;
@@ -90,7 +90,7 @@ fn conditions(key: &Key, pod: &Pod) -> Vec<v1::Condition> {
     let scheduled = match (pod.last_binding(), &pod.unplaced) {
         (Some(binding), _) => condition("PodScheduled", "True", binding.at_ms, "", ""),
         (None, Some(unplaced)) => {
-            let message = unplaced_message(unplaced);
+            let message = unplaced.to_string();
             condition("PodScheduled", "False", pod.meta.created_at_ms, "Unschedulable", &message)
         }
         (None, None) => condition("PodScheduled", "False", pod.meta.created_at_ms, "", ""),
@@ -115,12 +115,6 @@ fn conditions(key: &Key, pod: &Pod) -> Vec<v1::Condition> {
         conditions.push(condition("Held", "True", hold.at_ms, "NodeUnreachable", &hold_message(key, hold)));
     }
     conditions
-}
-
-pub(super) fn unplaced_message(unplaced: &Unplaced) -> String {
-    let reasons: Vec<_> = unplaced.reasons.iter().map(|(reason, count)| format!("{count} {reason}")).collect();
-    let colon = if reasons.is_empty() { "" } else { ": " };
-    format!("0/{} nodes are available{colon}{}", unplaced.node_count, reasons.join(", "))
 }
 
 fn hold_message(key: &Key, hold: &Hold) -> String {

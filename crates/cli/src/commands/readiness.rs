@@ -46,10 +46,11 @@ impl<'a> Waiting<'a> {
             let uid = rollout.object.and_then(|set| set.metadata).unwrap_or_default().uid;
             for pod in self.pods().await? {
                 let (metadata, status) = (pod.metadata.unwrap_or_default(), pod.status.unwrap_or_default());
+                let spec = pod.spec.unwrap_or_default();
                 if !columns::is_true(&status.conditions, "Ready") {
-                    self.observe(&metadata, &problem(&status));
+                    self.observe(&metadata, &problem(&spec, &status));
                 } else if metadata.owner_references.iter().any(|owner| owner.uid == uid) && shown.insert(metadata.uid) {
-                    let node = pod.spec.unwrap_or_default().node_name;
+                    let node = spec.node_name;
                     print::note(format!(
                         "pod/{} is ready on {node} ({:.1} s)",
                         metadata.name,
@@ -100,7 +101,7 @@ impl<'a> Waiting<'a> {
 }
 
 /// The words after "the pod is"; empty if no reason is known.
-fn problem(status: &v1::PodStatus) -> String {
+fn problem(spec: &v1::PodSpec, status: &v1::PodStatus) -> String {
     let unmet = |kind: &str| {
         let found = status.conditions.iter().find(|condition| condition.r#type == kind && condition.status == "False");
         found.map(|condition| condition.message.as_str()).filter(|message| !message.is_empty())
@@ -108,6 +109,37 @@ fn problem(status: &v1::PodStatus) -> String {
     match (unmet("PodScheduled"), Some(status.message.as_str()).filter(|message| !message.is_empty())) {
         (Some(message), _) => format!("Pending: {message}"),
         (None, Some(message)) => format!("not ready: {message}"),
-        (None, None) => String::new(),
+        (None, None) => waiting_for_volumes(spec, status).unwrap_or_default(),
+    }
+}
+
+/// An agent reports nothing while it attaches the volumes of a pod, however long their storage takes.
+fn waiting_for_volumes(spec: &v1::PodSpec, status: &v1::PodStatus) -> Option<String> {
+    let claims = spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
+    let claims: Vec<String> = claims.map(|claim| format!("pvc/{}", claim.claim_name)).collect();
+    let is_reported = !status.container_statuses.is_empty() || !status.init_container_statuses.is_empty();
+    (!is_reported && !spec.node_name.is_empty() && !claims.is_empty()).then(|| {
+        format!("Pending on {}, which attaches {} before it starts the pod", spec.node_name, claims.join(", "))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn a_pod_of_which_its_node_has_said_nothing_names_its_claims() {
+        let volumes = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}]);
+        let attaching = "Pending on n1, which attaches pvc/data-db-0 before it starts the pod";
+        for (spec, status, expected) in [
+            (json!({"nodeName": "n1", "volumes": volumes}), json!({}), attaching),
+            (json!({"nodeName": "n1", "volumes": volumes}), json!({"message": "no space"}), "not ready: no space"),
+            (json!({"nodeName": "n1", "volumes": volumes}), json!({"containerStatuses": [{"name": "db"}]}), ""),
+            (json!({"nodeName": "n1"}), json!({}), ""),
+            (json!({"volumes": volumes}), json!({}), ""),
+        ] {
+            assert_eq!(problem(&from_value(spec).unwrap(), &from_value(status).unwrap()), expected);
+        }
     }
 }

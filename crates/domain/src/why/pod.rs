@@ -87,16 +87,10 @@ fn explain_end(name: &str, key: &Key, pod: &Pod, end: &PodEnd) -> Explanation {
 
 fn explain_unplaced(state: &State, key: &Key, pod: &Pod) -> Explanation {
     let name = display_name(key);
-    let mut sentence = format!("pod {name} is Pending");
-    match &pod.unplaced {
-        Some(unplaced) => {
-            let _ = write!(sentence, ": 0/{} nodes are available", unplaced.node_count);
-            for (i, (reason, count)) in unplaced.reasons.iter().enumerate() {
-                let _ = write!(sentence, "{} {count} {reason}", if i == 0 { ":" } else { "," });
-            }
-        }
-        None => sentence.push_str(": no address is free for it"),
-    }
+    let sentence = match &pod.unplaced {
+        Some(unplaced) => format!("pod {name} is Pending: {unplaced}"),
+        None => format!("pod {name} is Pending: no address is free for it"),
+    };
     let since_ms = Some(pod.meta.created_at_ms);
     // A claim that gets no volume is the cause, and its own explanation names the missing class, driver or volume.
     let (mut evidence, mut blocking, mut exits) = (Vec::new(), None, Vec::new());

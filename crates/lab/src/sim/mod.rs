@@ -151,14 +151,14 @@ pub fn run(args: &Sim) -> Result<(), CliError> {
         .map(|path| Script::load(scenario::open_source(path, &args.parameters)?))
         .transpose()?;
     let keep = args.out.clone().map(|dir| Out { out: Some(dir) });
-    run_seeds(&args.runs, script.as_ref(), keep.as_ref())
+    run_seeds(&args.runs, script.as_ref(), keep.as_ref(), report::Detail::Checkers)
 }
 
 /// Executes `experiment simulate`.
 pub(crate) fn run_scenario(args: &Simulate) -> Result<(), CliError> {
     silence_simulated_panics();
     let script = Script::load(scenario::open_source(&args.scenario, &args.parameters)?)?;
-    run_seeds(&args.runs, Some(&script), Some(&args.out))
+    run_seeds(&args.runs, Some(&script), Some(&args.out), report::Detail::Verdict)
 }
 
 /// A panic of a core is reported as a failure of the run, so its message is not printed as well.
@@ -172,7 +172,7 @@ fn silence_simulated_panics() {
 }
 
 /// `keep`: where a single run of a script is kept, if at all.
-fn run_seeds(args: &Runs, script: Option<&Script>, keep: Option<&Out>) -> Result<(), CliError> {
+fn run_seeds(args: &Runs, script: Option<&Script>, keep: Option<&Out>, detail: report::Detail) -> Result<(), CliError> {
     let source = script.map_or(Source::Random, Source::File);
     let wants_one = args.trace || args.shrink || keep.is_some_and(|keep| keep.out.is_some()) || args.save.is_some();
     let (mut first, mut seeds) = (args.seed, args.seeds);
@@ -191,7 +191,7 @@ fn run_seeds(args: &Runs, script: Option<&Script>, keep: Option<&Out>) -> Result
     let seeds = seeds.or_else(|| time.is_none().then_some(SEEDS_DEFAULT));
     let limit = hunt::Limit { seeds, time };
     let hunt = hunt::hunt(&source, first, limit, args.jobs(), args.keep_going);
-    report::print(&source, &hunt);
+    report::print(&source, &hunt, detail);
     match hunt.failures.len() {
         0 => Ok(()),
         count => Err(CliError::refused(format!("{count} of {} runs failed", hunt.run_count))),

@@ -1,4 +1,4 @@
-//! The results of many runs, as tables.
+//! The results of many runs.
 
 use cli::output::duration;
 use cli::output::print::{self, Table};
@@ -6,7 +6,16 @@ use cli::output::print::{self, Table};
 use super::Source;
 use super::hunt::Hunt;
 
-pub(super) fn print(source: &Source<'_>, hunt: &Hunt) {
+/// How much is printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// The failed seeds, or that there are none.
+    Verdict,
+    /// The failed seeds, and tables of the work of each checker.
+    Checkers,
+}
+
+pub(super) fn print(source: &Source<'_>, hunt: &Hunt, detail: Detail) {
     let seconds = hunt.took.as_secs_f64();
     let simulated_s = hunt.simulated_ms as f64 / 1_000.0;
     print::line(format!(
@@ -18,6 +27,19 @@ pub(super) fn print(source: &Source<'_>, hunt: &Hunt) {
         duration::format_ms(hunt.simulated_ms),
         simulated_s / seconds / hunt.jobs as f64,
     ));
+    if detail == Detail::Checkers {
+        print_tables(hunt);
+    } else if hunt.failures.is_empty() {
+        print::line("every run passed: all steps and expectations held, and no checker found a violation");
+    }
+    for failure in &hunt.failures {
+        print::line("");
+        print::line(format!("seed {}: {}", failure.seed, failure.violation));
+        print::line(format!("  again: {}", source.replay(failure.seed)));
+    }
+}
+
+fn print_tables(hunt: &Hunt) {
     print::line("");
     happened(hunt).print();
     print::line("");
@@ -26,11 +48,6 @@ pub(super) fn print(source: &Source<'_>, hunt: &Hunt) {
     print::line("What happened × checkers at work: 1 stands for 1 to 9 runs, 2 for 10 to 99, and so on.");
     print::line("");
     coverage(hunt).print();
-    for failure in &hunt.failures {
-        print::line("");
-        print::line(format!("seed {}: {}", failure.seed, failure.violation));
-        print::line(format!("  again: {}", source.replay(failure.seed)));
-    }
 }
 
 /// The letters that stand for the kinds of steps in the last table.
