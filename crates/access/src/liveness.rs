@@ -27,6 +27,10 @@ const SLOW_BYTES_PER_S: u32 = 128 << 10;
 /// but no more than this. Their window updates arrive meanwhile.
 const BACKLOG_MAX: Duration = Duration::from_secs(10);
 
+/// A client of the Kubernetes API has so long to answer a ping, as it allows a server. It does not repeat a write whose connection
+/// broke, and no lease depends on it.
+const KUBERNETES_TIMEOUT: Duration = Duration::from_secs(45);
+
 /// The HTTP/2 layer may read nothing while it cannot write. So much is read in its place meanwhile, to see signs of life.
 const READ_AHEAD_BYTES_MAX: usize = 1 << 20;
 /// The beginning of the error of a silent connection. The HTTP/2 layer passes on only the text.
@@ -58,8 +62,8 @@ pub struct Watched<S> {
     sent: Frames,
     /// The rest of a sign of life that is being sent. It is empty while only the flush is missing.
     owed: Option<&'static [u8]>,
-    /// Whether the other end gets no signs of life.
-    is_quiet: Arc<AtomicBool>,
+    /// Whether the other end is a client of the Kubernetes API. It gets no signs of life, because the library of Go logs each one.
+    is_of_kubernetes: Arc<AtomicBool>,
     /// What was read while a write waited.
     ahead: Vec<u8>,
     /// All bytes that have arrived.
@@ -81,8 +85,8 @@ impl<S> Watched<S> {
         Self { preface: Some(&[]), sent: Frames::of_client(), received, passed_at: None, ..server }
     }
 
-    /// The end of a server. It sends no signs of life once `is_quiet` is set.
-    pub fn of_server(stream: S, keep_alive: KeepAlive, is_quiet: Arc<AtomicBool>) -> Self {
+    /// The end of a server. `is_of_kubernetes` may be set later.
+    pub fn of_server(stream: S, keep_alive: KeepAlive, is_of_kubernetes: Arc<AtomicBool>) -> Self {
         let now = Instant::now();
         Self {
             stream,
@@ -90,7 +94,7 @@ impl<S> Watched<S> {
             preface: Some(PREFACE),
             sent: Frames::default(),
             owed: None,
-            is_quiet,
+            is_of_kubernetes,
             ahead: Vec::new(),
             received: Arc::default(),
             heard_at: now,
@@ -114,7 +118,7 @@ impl<S> Watched<S> {
         (self.heard_at, self.has_pinged) = (Instant::now(), false);
         self.spoke.1 += bytes.len() as u64;
         let is_due = SIGN_AFTER.0 <= self.spoke.1 && self.spoke.0 + SIGN_AFTER.1 <= self.heard_at;
-        let is_wanted = self.is_http2() && !self.is_quiet.load(Ordering::Relaxed);
+        let is_wanted = self.is_http2() && !self.is_of_kubernetes.load(Ordering::Relaxed);
         if is_due && is_wanted && self.owed.is_none() && self.sent.is_between_frames() {
             (self.owed, self.spoke) = (Some(&SIGN_OF_LIFE[..]), (self.heard_at, 0));
         }
@@ -139,7 +143,9 @@ impl<S> Watched<S> {
             }
             let ping_at = since + self.keep_alive.interval;
             self.has_pinged = ping_at <= now;
-            self.timer.as_mut().reset(if self.has_pinged { now + self.keep_alive.timeout } else { ping_at });
+            let is_of_kubernetes = self.is_of_kubernetes.load(Ordering::Relaxed);
+            let timeout = if is_of_kubernetes { KUBERNETES_TIMEOUT } else { self.keep_alive.timeout };
+            self.timer.as_mut().reset(if self.has_pinged { now + timeout } else { ping_at });
         }
     }
 }
@@ -286,9 +292,9 @@ mod tests {
             (&SETTINGS[..5], false, 0),
             (&open_block, false, 0),
         ];
-        for (sent, is_quiet, sign_count) in table {
+        for (sent, is_of_kubernetes, sign_count) in table {
             let (mut server, mut client) = connected(PREFACE, sent).await;
-            server.is_quiet.store(is_quiet, Ordering::Relaxed);
+            server.is_of_kubernetes.store(is_of_kubernetes, Ordering::Relaxed);
             let trickle = async {
                 for _ in 0..60 {
                     sleep(Duration::from_secs(1)).await;
@@ -296,7 +302,7 @@ mod tests {
                 }
             };
             let (seconds, ()) = tokio::join!(end_of(&mut server), trickle);
-            assert_eq!(seconds, Some(65), "{sent:?}");
+            assert_eq!(seconds, Some(if is_of_kubernetes { 107 } else { 65 }), "{sent:?}");
             drop(server);
             let mut signs = Vec::new();
             client.read_to_end(&mut signs).await.unwrap();

@@ -72,7 +72,7 @@ pub(crate) struct Origin {
     /// Whether it is encrypted.
     pub(crate) encryption: Encryption,
     pub(crate) hang_up: Arc<HangUp>,
-    /// Whether it has carried a request of the Kubernetes API. Clients in Go log each sign of life, so it then gets none.
+    /// Whether it has carried a request of the Kubernetes API. [`Watched`] treats such clients differently.
     pub(crate) is_of_kubernetes: Arc<AtomicBool>,
 }
 
