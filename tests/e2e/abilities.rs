@@ -86,3 +86,23 @@ fn a_cluster_whose_machine_allows_less_starts_only_after_a_persons_word() {
     let (is_up, said) = up(forbidden, &["--network=host", "--runtime=process"]);
     assert!(is_up && said.contains("without sandboxes"), "{said}");
 }
+
+#[test]
+#[ignore = "needs root, and user namespaces for ordinary users"]
+fn a_mount_that_the_user_cannot_reach_costs_no_sandbox() {
+    needs::root();
+    let (cluster, top) = (Cluster::prepared(&[]).of_ordinary_user(), tempfile::tempdir_in("/opt").unwrap());
+    // The mount is in a namespace of its own, where other tests do not see it.
+    let script = format!(
+        "chmod 755 {top} && mkdir -p {top}/a/private/disk && chmod 700 {top}/a/private && mount -t tmpfs none {top}/a/private/disk \
+         && exec setpriv --reuid=65534 --regid=65534 --clear-groups \"$@\"",
+        top = top.path().display()
+    );
+    let up = cluster.command(&["up", "--detach", "--servers=1", "--agents=1", "--data-dir", &cluster.data_dir()]);
+    let mut command = Command::new("unshare");
+    command.args(["--mount", "sh", "-c", &script, "-"]).arg(up.get_program()).args(up.get_args());
+    command.envs(up.get_envs().filter_map(|(name, value)| Some((name, value?)))).current_dir(cluster.working_dir());
+    let said = crate::harness::Said::from(command.output().unwrap());
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    assert!(features(&cluster).contains(&("sandbox".to_owned(), true)), "{said:#?}");
+}

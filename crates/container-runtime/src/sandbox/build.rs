@@ -243,8 +243,15 @@ impl Builder<'_> {
             Err(errno) => return Err(errno).doing(doing),
         }
         let inside = |mount: &&MountPoint| mount.path != path && mount.path.starts_with(path);
-        let mounts = self.host.mounts.iter().filter(inside).map(|mount| mount.path.as_path());
-        [path].into_iter().chain(mounts).try_for_each(|path| make_read_only(&self.in_root(path)).doing(doing))
+        make_read_only(&target).doing(doing)?;
+        for mount in self.host.mounts.iter().filter(inside) {
+            match make_read_only(&self.in_root(&mount.path)) {
+                // It lies below a directory that this user may not enter, so no container can reach it either.
+                Err(error) if error.raw_os_error() == Some(Errno::ACCESS.raw_os_error()) => {}
+                done => done.doing(doing)?,
+            }
+        }
+        Ok(())
     }
 
     /// After volumes: of several mounts of one file system `df` shows the first, and people ask it for their volumes.
