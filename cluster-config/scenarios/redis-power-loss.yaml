@@ -19,7 +19,7 @@ apply:
         - name: redis
           image: redis:7
           command: [sh, -c, 'exec redis-server --dir /data --save "" --appendonly yes --appendfsync {appendfsync}']
-          readinessProbe: {exec: {command: [redis-cli, -e, ping]}, periodSeconds: 1}
+          readinessProbe: {exec: {command: [redis-cli, -e, ping]}, periodSeconds: 1, timeoutSeconds: 5}
           volumeMounts: [{name: data, mountPath: /data}]
     volumeClaimTemplates:
     - metadata: {name: data}

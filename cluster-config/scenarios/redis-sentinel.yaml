@@ -34,6 +34,7 @@ apply:
           readinessProbe:
             exec: {command: [sh, -c, "redis-cli info replication | grep -qE 'role:master|master_link_status:up'"]}
             periodSeconds: 1
+            timeoutSeconds: 5
           volumeMounts: [{name: data, mountPath: /data}]
         - name: sentinel
           image: redis:7
@@ -54,6 +55,7 @@ apply:
           readinessProbe:
             exec: {command: [sh, -c, "redis-cli -p 26379 info sentinel | grep -q 'slaves=2,sentinels=3'"]}
             periodSeconds: 1
+            timeoutSeconds: 5
     volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 64Mi}}}

@@ -166,7 +166,9 @@ impl Experiment<'_> {
             Ok(prepared) => prepared,
             Err(error) => {
                 container_logs::print_ends(&collector.finish().await?);
-                return Err(error);
+                // A cluster of its own is gone before anybody could ask it.
+                let hint = error.hint.filter(|hint| self.own.is_none() || !hint.starts_with("holdfast why"));
+                return Err(CliError { hint, ..error });
             }
         };
         let (scenario, setup) = (self.parse(&picked)?, steps.take_done());
