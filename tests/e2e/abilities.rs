@@ -6,6 +6,7 @@ use std::process::Command;
 
 use crate::harness::{Cluster, PRESENT, SMALL};
 use crate::needs;
+use crate::sandbox::NOBODY;
 
 /// A small file system, which is unmounted when this is dropped.
 struct SmallDisk(PathBuf);
@@ -95,7 +96,7 @@ fn a_mount_that_the_user_cannot_reach_costs_no_sandbox() {
     // The mount is in a namespace of its own, where other tests do not see it.
     let script = format!(
         "chmod 755 {top} && mkdir -p {top}/a/private/disk && chmod 700 {top}/a/private && mount -t tmpfs none {top}/a/private/disk \
-         && exec setpriv --reuid=65534 --regid=65534 --clear-groups \"$@\"",
+         && exec setpriv --reuid={NOBODY} --regid={NOBODY} --clear-groups \"$@\"",
         top = top.path().display()
     );
     let up = cluster.command(&["up", "--detach", "--servers=1", "--agents=1", "--data-dir", &cluster.data_dir()]);
