@@ -104,6 +104,8 @@ fn a_deployment_is_applied_shown_scaled_and_restarted() {
         ok(&cluster, "rollout restart deploy/web --request-id=again");
     }
     assert_eq!(cluster.list("rs").len(), 3);
+    // During a rollout, the chosen pod may be gone before its log is read.
+    ok(&cluster, "rollout status deploy/web --timeout=60s");
     ok(&cluster, "logs deploy/web");
     for line in ["rollout undo deploy/web", "edit deploy/web", "set image deploy/web a=b"] {
         fails(&cluster, line, "use kubectl");

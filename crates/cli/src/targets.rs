@@ -209,11 +209,16 @@ impl PodTarget {
     }
 }
 
-/// One pod: of several, the first that is ready, or else the first.
+/// One pod: of several, the first that is ready, or else the first. Pods that are being deleted come last.
 pub(crate) async fn find_pod(client: &Client, namespace: &str, target: &PodTarget) -> Result<v1::Pod, CliError> {
     let mut pods = find_pods(client, namespace, target).await?;
-    let ready = pods.iter().position(is_ready).unwrap_or_default();
-    Ok(pods.swap_remove(ready))
+    pods.sort_by_key(preference);
+    Ok(pods.swap_remove(0))
+}
+
+fn preference(pod: &v1::Pod) -> impl Ord + use<> {
+    let is_deleted = pod.metadata.as_ref().is_some_and(|metadata| !metadata.deletion_timestamp.is_empty());
+    (is_deleted, !is_ready(pod))
 }
 
 /// The name of that pod.
@@ -288,6 +293,17 @@ mod tests {
 
     fn words(text: &str) -> Vec<String> {
         text.split(' ').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_pod_that_stays_is_preferred_to_a_ready_one_that_is_being_deleted() {
+        let pod = |(deleted_at, ready): (&str, &str)| {
+            let conditions = [json!({"type": "Ready", "status": ready})];
+            let pod = json!({"metadata": {"deletionTimestamp": deleted_at}, "status": {"conditions": conditions}});
+            preference(&serde_json::from_value(pod).unwrap())
+        };
+        let best_first = [("", "True"), ("", "False"), ("2026-01-01T00:00:00Z", "True")].map(pod);
+        assert!(best_first.is_sorted_by(|better, worse| better < worse));
     }
 
     #[test]
