@@ -57,7 +57,9 @@ fn agents_that_restart_during_a_rolling_update_lose_nothing_and_leave_nothing() 
     }
     cluster.ok(&["rollout", "status", "sts/web", "--timeout=60s"]);
     for (pod, former) in PODS.iter().zip(&former) {
-        assert!(cluster.is_replaced(pod, former), "{pod} has the new revision");
+        assert_ne!(cluster.uid(pod), *former, "{pod} has the new revision");
+        // The rollout may end before the last restarts, and the pod of an agent that is slow to start is held meanwhile.
+        cluster.wait_ready(&[pod]);
         let claim = format!("data-{pod}");
         cluster.wait_written(&claim, &cluster.uid(pod));
         assert!(cluster.written(&claim).contains(former), "{pod} has the data of its predecessor");
