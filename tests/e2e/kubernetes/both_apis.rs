@@ -53,6 +53,29 @@ fn owners_node_names_spellings_host_names_and_finalizers_are_kept() {
     }
 }
 
+#[test]
+#[ignore = "needs kubectl"]
+fn a_server_side_apply_of_an_export_conflicts_only_where_it_was_edited() {
+    let cluster = Cluster::up_with(&SMALL);
+    let kubectl = Kubectl::newest(&cluster);
+    cluster.file("all.yaml", &[AS_WRITTEN, SHOP, PINNED].join("---\n"));
+    kubectl.ok("create -f all.yaml");
+    for object in ["sts/db", "sts/shop", "svc/shop", "pod/pinned"] {
+        let before = kubectl.get(object)["spec"].take();
+        let mut export = parsed(&cluster.ok(&["get", object, "-o", "yaml"]));
+        // The status of the object may change meanwhile.
+        export["metadata"]["resourceVersion"].take();
+        cluster.file("export.json", &export.to_string());
+        kubectl.ok("apply --server-side -f export.json");
+        assert_eq!(kubectl.get(object)["spec"], before, "{object}");
+        if let Some(image) = export.pointer_mut("/spec/template/spec/containers/0/image") {
+            *image = "other".into();
+            cluster.file("export.json", &export.to_string());
+            kubectl.fails("apply --server-side -f export.json", "with 1 conflict");
+        }
+    }
+}
+
 fn parsed(manifest: &str) -> Value {
     api::manifest::parse_value("manifest", manifest).expect("the manifest is YAML")
 }
