@@ -55,7 +55,6 @@ pub(crate) fn complete(object: &mut Value, cluster: &Name, record: &Record) {
         "ownerReferences",
         set.into_iter().chain(extra.owners.iter().map(|owner| reference(cluster, owner))).collect(),
     );
-    put(metadata, "managedFields", from_blob(&extra.details.managed));
     if !extra.details.generate_name.as_str().is_empty() {
         metadata["generateName"] = extra.details.generate_name.as_str().into();
     }

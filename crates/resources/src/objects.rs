@@ -9,6 +9,7 @@ use api::convert::{access_to_wire, record_to_wire, template_to_wire};
 use api::manifest::Object;
 use api::quantity::format_bytes;
 use api::time::format_ms;
+use domain::config::Blob;
 use domain::id::Name;
 use domain::names::NamedService;
 use domain::object::{Budget, Claim, Namespace, Node, Set, Volume, VolumePhase};
@@ -20,6 +21,23 @@ use serde_json::{Value, json};
 
 /// An object. `bare` has the name of the cluster and no objects, so nothing but the item can have an influence.
 pub(crate) fn object(resource: &Resource, bare: &State, item: &Item) -> Value {
+    let mut object = without_managers(resource, bare, item);
+    if let Some(managers) = managers(item) {
+        put(&mut object["metadata"], "managedFields", from_blob(managers));
+    }
+    object
+}
+
+/// The JSON of `metadata.managedFields`, if the object has any.
+pub(crate) fn managers(item: &Item) -> Option<&Blob> {
+    let Item::Record(record) = item else { return None };
+    let is_derived =
+        matches!(record.value, Typed::Endpoints { .. } | Typed::Attachment { .. } | Typed::Revision { .. });
+    Some(&record.meta().extra().details.managed).filter(|managers| !managers.is_empty() && !is_derived)
+}
+
+/// An object without its [`managers`].
+pub(crate) fn without_managers(resource: &Resource, bare: &State, item: &Item) -> Value {
     let mut object = match item {
         Item::Record(record) => of_record(resource, bare, record),
         Item::Notice(notice) => notice.to_json(resource.row.group().is_empty()),

@@ -66,6 +66,10 @@ pub(crate) fn objects_of(state: &State, resource: &'static Arc<Resource>) -> Vec
     items.map(|item| (item.clone(), view.single(&item, item.version(), 0))).collect()
 }
 
+fn element(view: &View, item: &Item) -> Value {
+    serde_json::from_str(&view.element(item, 0)).expect("an element is JSON")
+}
+
 fn first(state: &State, api_version: &str, plural: &str) -> Value {
     objects_of(state, Resource::find(api_version, plural).expect("a resource")).remove(0).1
 }
@@ -127,7 +131,7 @@ fn the_column_status_is_that_of_kubectl_and_a_hold_comes_first() {
     ];
     let view = View::new(Resource::find("v1", "pods").unwrap(), Form::Table(RowObject::None), &state.cluster);
     for (pod, expected) in table {
-        let row = view.element(&Item::Record(Record { key: key.clone(), value: Stored::Pod(Arc::new(pod)) }), 0);
+        let row = element(&view, &Item::Record(Record { key: key.clone(), value: Stored::Pod(Arc::new(pod)) }));
         assert_eq!([&row["cells"][1], &row["cells"][2]], expected);
     }
 }
@@ -143,7 +147,7 @@ fn a_run_of_a_container_keeps_its_id_after_its_end() {
         let pod =
             Pod { status: PodStatus { phase, containers: vec![main], ..PodStatus::default() }, ..(**placed).clone() };
         let item = Item::Record(Record { key: key.clone(), value: Stored::Pod(Arc::new(pod)) });
-        view.element(&item, 0)["status"]["containerStatuses"][0].take()
+        element(&view, &item)["status"]["containerStatuses"][0].take()
     };
     let first = shown(Phase::Running, true, 0, None)["containerID"].take();
     assert!(first.is_string() && shown(Phase::Pending, false, 0, None)["containerID"].is_null());

@@ -2,9 +2,11 @@
 
 use crate::columns::{self, Row};
 use crate::custom::Custom;
+use crate::json::{take, to_text};
 use crate::objects;
 use crate::resource::{Item, Resource};
 use domain::State;
+use domain::config::Blob;
 use domain::id::{Name, Revision};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -71,7 +73,7 @@ impl View {
     #[must_use]
     pub fn unstored(&self, item: &Item) -> Value {
         let mut object = objects::object(&self.resource, &self.bare, item);
-        crate::json::take(&mut object["metadata"], "resourceVersion");
+        take(&mut object["metadata"], "resourceVersion");
         object
     }
 
@@ -122,22 +124,25 @@ impl View {
         if matches!(self.form, Form::Table(_)) { "rows" } else { "items" }
     }
 
-    /// One element of a list.
+    /// One element of a list, as JSON.
     #[must_use]
-    pub fn element(&self, item: &Item, now_ms: u64) -> Value {
-        let mut object = objects::object(&self.resource, &self.bare, item);
+    pub fn element(&self, item: &Item, now_ms: u64) -> String {
+        let whole = || objects::object(&self.resource, &self.bare, item);
         match self.form {
-            Form::Object if self.resource.is_custom() => object,
             Form::Object => {
-                // The list has both.
-                object
-                    .as_object_mut()
-                    .into_iter()
-                    .for_each(|fields| fields.retain(|name, _| name != "apiVersion" && name != "kind"));
-                object
+                let mut object = objects::without_managers(&self.resource, &self.bare, item);
+                if !self.resource.is_custom() {
+                    // The list has both.
+                    take(&mut object, "apiVersion");
+                    take(&mut object, "kind");
+                }
+                match objects::managers(item) {
+                    Some(managers) => text_with_managers(object, managers),
+                    None => to_text(&object),
+                }
             }
-            Form::Metadata => metadata_of(object),
-            Form::Table(with) => self.row(object, with, now_ms),
+            Form::Metadata => to_text(&metadata_of(whole())),
+            Form::Table(with) => to_text(&self.row(whole(), with, now_ms)),
         }
     }
 
@@ -156,4 +161,33 @@ impl View {
 
 fn metadata_of(mut object: Value) -> Value {
     json!({"apiVersion": META_VERSION, "kind": "PartialObjectMetadata", "metadata": object["metadata"].take()})
+}
+
+/// The JSON of an object with these managers. They are stored as JSON, and have about as many maps as the rest, so they are not parsed.
+fn text_with_managers(mut object: Value, managers: &Blob) -> String {
+    let managers = str::from_utf8(&managers.0).expect("invariant: only JSON is stored here");
+    let metadata = text_with_field(&take(&mut object, "metadata"), "managedFields", managers);
+    text_with_field(&object, "metadata", &metadata)
+}
+
+/// The JSON of a map with one more field, whose value is JSON already.
+fn text_with_field(map: &Value, name: &'static str, json: &str) -> String {
+    let text = to_text(map);
+    let rest = text.strip_prefix('{').expect("invariant: it is a map");
+    ["{\"", name, "\":", json, if rest == "}" { "" } else { "," }, rest].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_managers_become_a_field_of_the_metadata() {
+        let managers = json!([{"manager": "a \"}", "fieldsV1": {"f:data": {}}}]);
+        for mut object in [json!({"metadata": {}}), json!({"data": {"metadata": "{"}, "metadata": {"name": "a"}})] {
+            let text = text_with_managers(object.clone(), &crate::json::to_blob(&managers));
+            object["metadata"]["managedFields"] = managers.clone();
+            assert_eq!(serde_json::from_str::<Value>(&text).ok(), Some(object));
+        }
+    }
 }

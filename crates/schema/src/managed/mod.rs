@@ -223,7 +223,11 @@ pub fn keep_times(live: &Value, new: &mut Value) {
         }
         object
     };
-    if without_times(live) == without_times(new) {
+    // Most writes change more than the metadata, and need no copies.
+    let mut fields = new.as_object().into_iter().flatten();
+    if fields.all(|(name, field)| name == "metadata" || live[name] == *field)
+        && without_times(live) == without_times(new)
+    {
         new.clone_from(live);
     }
 }

@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use domain::id::{Key, Revision};
 use monitoring::clock::wall_ms;
-use resources::{Filter, Form, Item, View, to_text};
+use resources::{Filter, Form, Item, View};
 use serde_json::{Value, json};
 
 /// One object, or its scale.
@@ -46,7 +46,7 @@ pub(super) fn texts(view: View, metadata: Value, items: Vec<Item>) -> impl Itera
         format!("{},\"{}\":[", head.strip_suffix('}').expect("invariant: a list is an object"), view.list_field());
     let now_ms = wall_ms();
     let elements = items.into_iter().enumerate().map(move |(index, item)| {
-        let mut text = to_text(&view.element(&item, now_ms));
+        let mut text = view.element(&item, now_ms);
         if 0 < index {
             text.insert(0, ',');
         }
