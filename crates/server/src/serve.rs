@@ -106,15 +106,17 @@ async fn run_core(
     core: Core,
     mut messages: mpsc::Receiver<CoreMessage>,
 ) -> Result<(), ServerError> {
+    let mut early = None;
     let opened = match opened {
         Some(opened) => opened,
-        None => match group::wait(&config, &channels, &mut messages).await? {
+        None => match group::wait(&config, &channels, &mut messages, &mut early).await? {
             // A new group has no earlier batches.
             Some(first_term) => open(&config, first_term).await?.0,
             None => return Ok(()),
         },
     };
-    let engine = opened.into_engine(&config, &channels, core, messages)?;
+    let mut engine = opened.into_engine(&config, &channels, core, messages)?;
+    engine.begin_with(early);
     spawn_engine(engine)?.await.unwrap_or(Err(ServerError::CoreStopped))
 }
 

@@ -163,6 +163,11 @@ impl Engine {
         outcome
     }
 
+    /// Gives the core an input before all messages that wait.
+    pub(crate) fn begin_with(&mut self, input: Option<Input>) {
+        self.own_inputs.extend(input);
+    }
+
     async fn run_steps(&mut self) -> Result<(), ServerError> {
         // Clients have a queue of their own, so that their calls do not wait behind the reports of thousands of pods.
         let (mut of_agents, mut of_clients) = (VecDeque::new(), VecDeque::new());

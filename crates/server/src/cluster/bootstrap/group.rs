@@ -22,15 +22,16 @@ use tokio::time::{Instant, timeout};
 use tonic::{Code, Status};
 
 /// Waits until this founder may begin, and answers the messages to its core meanwhile. Returns the term in which it begins,
-/// or `None` if it is stopped before.
+/// or `None` if it is stopped before. `early` gets an input for the core that has arrived meanwhile.
 pub(crate) async fn wait(
     config: &ServerConfig,
     channels: &Channels,
     messages: &mut mpsc::Receiver<CoreMessage>,
+    early: &mut Option<control_core::Input>,
 ) -> Result<Option<u64>, ServerError> {
     tokio::select! {
         first_term = agree(config, channels) => first_term.map(Some),
-        stopped = stand_in::answer(messages) => stopped.map(|()| None),
+        stopped = stand_in::answer(messages, early) => stopped.map(|()| None),
     }
 }
 

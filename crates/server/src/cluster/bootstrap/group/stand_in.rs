@@ -3,12 +3,17 @@
 
 use crate::ServerError;
 use crate::engine::core::{CoreMessage, CoreResponse};
+use control_core::Input;
 use domain::State;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Answers until the server is stopped.
-pub(super) async fn answer(messages: &mut mpsc::Receiver<CoreMessage>) -> Result<(), ServerError> {
+/// Answers until the server is stopped. The newest messages of a peer are kept in `early`: a founder that began a moment sooner
+/// asks for votes at once, and would ask again only after several ticks.
+pub(super) async fn answer(
+    messages: &mut mpsc::Receiver<CoreMessage>,
+    early: &mut Option<Input>,
+) -> Result<(), ServerError> {
     const NO_LEADER: CoreResponse = CoreResponse::NotLeader { leader: None };
     while let Some(message) = messages.recv().await {
         // A caller that has gone needs no answer.
@@ -22,6 +27,7 @@ pub(super) async fn answer(messages: &mut mpsc::Receiver<CoreMessage>) -> Result
             CoreMessage::Calls { requests, reply } => {
                 drop(reply.send(requests.iter().map(|_| NO_LEADER).collect()));
             }
+            CoreMessage::Input(input @ Input::PeerMessages { .. }) => *early = Some(input),
             // Peers send everything important again, and an agent without a session connects again.
             CoreMessage::Input(_) | CoreMessage::AgentOpened { .. } => {}
             CoreMessage::Failed(error) => return Err(error),
@@ -29,4 +35,23 @@ pub(super) async fn answer(messages: &mut mpsc::Receiver<CoreMessage>) -> Result
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_newest_messages_of_a_peer_are_kept_for_the_core() {
+        let (sender, mut messages) = mpsc::channel(4);
+        let of_peer =
+            |from| Input::PeerMessages { from, event_level: domain::EventLevel::NEWEST, messages: Vec::new() };
+        for input in [of_peer(1), of_peer(2), Input::Tick] {
+            assert!(sender.try_send(CoreMessage::Input(input)).is_ok());
+        }
+        drop(sender);
+        let mut early = None;
+        assert!(answer(&mut messages, &mut early).await.is_ok());
+        assert!(matches!(early, Some(Input::PeerMessages { from: 2, .. })));
+    }
 }
