@@ -5,9 +5,10 @@ use std::fmt;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::SystemTime;
 
 use anyhow::Context as _;
 use api::cluster_file::{self, FORMAT};
@@ -273,6 +274,21 @@ pub struct NodeRecord {
     pub metrics: Option<SocketAddr>,
 }
 
+/// What a directory keeps when it is renamed, and a copy of it does not get. The number of its device may change with a reboot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct DirectoryId {
+    inode: u64,
+    /// `None` if the file system does not record it.
+    created: Option<SystemTime>,
+}
+
+impl DirectoryId {
+    fn of(layout: &Layout) -> anyhow::Result<Self> {
+        let metadata = fs::metadata(layout.root()).with_context(|| format!("reading {}", layout.root().display()))?;
+        Ok(Self { inode: metadata.ino(), created: metadata.created().ok() })
+    }
+}
+
 /// The contents of `cluster.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterFile {
@@ -321,7 +337,10 @@ pub struct ClusterFile {
     pub(crate) network_note: Option<String>,
     /// The data directory in which the cluster was started last. A copy of the directory is recognised by it.
     #[serde(default)]
-    pub(crate) directory: PathBuf,
+    directory: PathBuf,
+    /// That directory itself, to recognise a copy whose original has moved.
+    #[serde(default)]
+    directory_id: Option<DirectoryId>,
     /// The socket of the launcher.
     pub control_socket: PathBuf,
     /// The launcher. `None` after an orderly end.
@@ -337,6 +356,7 @@ impl ClusterFile {
         Ok(Self {
             format: FORMAT,
             directory: layout.root().to_owned(),
+            directory_id: Some(DirectoryId::of(layout)?),
             control_socket: layout.control_socket(&cluster_id),
             cluster_id,
             host_boot_id: processes::boot_id()?,
@@ -358,11 +378,20 @@ impl ClusterFile {
         })
     }
 
-    /// The other directory in which the cluster was started last, if this one was moved or copied from there.
+    /// The directory in which the cluster was started last, if this one is a copy of it. The original may have moved, or be gone.
+    /// A move to another file system makes a copy, too.
     #[must_use]
-    pub fn started_elsewhere(&self, layout: &Layout) -> Option<&Path> {
-        Some(self.directory.as_path())
-            .filter(|directory| !directory.as_os_str().is_empty() && *directory != layout.root())
+    pub fn copied_from(&self, layout: &Layout) -> Option<&Path> {
+        let is_copy = self.directory_id.is_some_and(|id| DirectoryId::of(layout).ok() != Some(id));
+        is_copy.then_some(&self.directory)
+    }
+
+    /// Makes this directory that of the cluster.
+    pub(crate) fn move_to(&mut self, layout: &Layout) -> anyhow::Result<()> {
+        layout.root().clone_into(&mut self.directory);
+        self.directory_id = Some(DirectoryId::of(layout)?);
+        self.control_socket = layout.control_socket(&self.cluster_id);
+        Ok(())
     }
 
     /// The description of a new cluster in the same directory: without servers, and with nodes of the same names that are
@@ -538,6 +567,19 @@ mod tests {
         file.processes.insert(ProcessName::Node(1), Identity::of_self().unwrap());
         file.write(&layout).unwrap();
         assert_eq!(ClusterFile::read(&layout).unwrap(), Some(file));
+    }
+
+    #[test]
+    fn a_copy_is_told_from_a_renamed_directory_even_in_the_place_of_its_original() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = |name: &str| Layout::create(&dir.path().join(name)).unwrap();
+        let mut file = ClusterFile::new(&at("first")).unwrap();
+        fs::rename(dir.path().join("first"), dir.path().join("renamed")).unwrap();
+        for (name, is_copy) in [("renamed", false), ("copy", true), ("first", true)] {
+            assert_eq!(file.copied_from(&at(name)).is_some(), is_copy, "{name}");
+        }
+        file.move_to(&at("copy")).unwrap();
+        assert_eq!(file.copied_from(&at("copy")), None);
     }
 
     #[test]

@@ -25,6 +25,7 @@ pub(crate) async fn begin(layout: &Layout, progress: &mut impl FnMut(&str)) -> a
 fn begin_blocking(layout: &Layout) -> anyhow::Result<String> {
     let (mut file, original) =
         ClusterFile::read_with_original(layout)?.ok_or_else(|| refusal_of_none(layout.root()))?;
+    let original = original.or_else(|| file.copied_from(layout).map(Path::to_owned));
     if original.is_none() {
         // The servers of a launcher that was killed run on. The description of a copy names processes of the original.
         stop::end_servers_and_agents(layout, &mut file)?;
@@ -53,6 +54,18 @@ fn begin_blocking(layout: &Layout) -> anyhow::Result<String> {
                 .into())
         }
     }
+}
+
+/// Refuses a copy of a cluster with volumes on Ceph, even if the original cannot be found. Each would fence the other's pods.
+pub(crate) fn refuse_copy_on_ceph(layout: &Layout, file: &ClusterFile) -> Result<(), Refused> {
+    let Some(original) = file.copied_from(layout).filter(|_| file.ceph.is_some()) else { return Ok(()) };
+    let text = format!(
+        "{} is a copy of the cluster that was last started in {}, and would take its volumes on Ceph",
+        layout.root().display(),
+        original.display()
+    );
+    let hint = "add --new-cluster to start without these volumes, or --moved if the original will never run again";
+    Err(Refused::new(text).hint(hint))
 }
 
 /// Refuses a directory that has no cluster.

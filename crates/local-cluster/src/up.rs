@@ -76,6 +76,8 @@ pub struct UpOptions {
     pub agent_arguments: Vec<OsString>,
     /// Begin a new cluster in a directory that is a copy, or whose servers have all lost their data.
     pub new_cluster: bool,
+    /// The user asserts that a copied directory replaces its original, so it may take the volumes on Ceph.
+    pub moved: bool,
     /// How many bytes of their past the servers keep together [default: [`HISTORY_BYTES_DEFAULT`]].
     pub history_bytes: Option<u64>,
 }
@@ -424,6 +426,12 @@ async fn check_data(
 ) -> anyhow::Result<BTreeSet<u64>> {
     if options.new_cluster {
         new_cluster::begin(layout, progress).await?;
+    } else if let Some(mut file) = ClusterFile::read(layout)? {
+        if options.moved {
+            file.move_to(layout)?;
+            file.write(layout)?;
+        }
+        new_cluster::refuse_copy_on_ceph(layout, &file)?;
     }
     data_loss::find_lost_servers(layout, progress).await
 }
@@ -515,9 +523,7 @@ async fn prepare(
             file.host_boot_id = host_boot_id;
         }
     }
-    // The data directory may have been moved.
-    layout.root().clone_into(&mut file.directory);
-    file.control_socket = layout.control_socket(&file.cluster_id);
+    file.move_to(layout)?;
     Ok(file)
 }
 

@@ -45,8 +45,9 @@ pub async fn run(args: Launcher) -> Result<(), CliError> {
         executable: None,
         server_arguments: args.server_arguments,
         agent_arguments: args.agent_arguments,
-        // The command that started this launcher has done it.
+        // The command that started this launcher has done both.
         new_cluster: false,
+        moved: false,
         history_bytes: args.history,
     };
     let mut running = local_cluster::up(options, print_progress).await?;

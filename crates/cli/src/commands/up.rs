@@ -80,6 +80,9 @@ pub struct Up {
     /// Begin a new cluster with the objects of a copied data directory, or an empty one after all servers have lost their data.
     #[arg(long)]
     new_cluster: bool,
+    /// Let a copied data directory take the volumes on Ceph: you assert that its original will never run again.
+    #[arg(long, conflicts_with = "new_cluster")]
+    moved: bool,
     /// Return when the cluster is ready, and leave it running.
     #[arg(long)]
     detach: bool,
@@ -107,6 +110,7 @@ impl Up {
                 .chain(self.agent_arguments.iter().cloned())
                 .collect(),
             new_cluster: self.new_cluster,
+            moved: self.moved,
             history_bytes: self.history,
         }
     }
@@ -125,6 +129,7 @@ impl Up {
             ("--server-argument", !self.server_arguments.is_empty()),
             ("--agent-argument", !self.agent_arguments.is_empty()),
             ("--new-cluster", self.new_cluster),
+            ("--moved", self.moved),
         ];
         flags.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| flag).collect()
     }

@@ -16,11 +16,11 @@ const TRIES_MAX: u32 = 6;
 
 /// Deletes those that the cluster has provisioned with the policy `Delete`, and lists the others. The cluster must be stopped.
 ///
-/// If it was last started `elsewhere`, this directory may be a copy whose original has moved, so all are only listed.
-pub(super) fn remove(data_dir: &Path, ceph: &Path, elsewhere: Option<&Path>) -> Result<(), CliError> {
+/// If this directory is a copy of an `original`, which may have moved, all are only listed.
+pub(super) fn remove(data_dir: &Path, ceph: &Path, original: Option<&Path>) -> Result<(), CliError> {
     let state = newest_state(data_dir)?;
     let doubt =
-        elsewhere.map(|other| format!("the cluster was last started in {}, and this may be a copy", other.display()));
+        original.map(|other| format!("this is a copy of the cluster that was last started in {}", other.display()));
     let (driver, obstacle) = (CephDriver::new(ceph), doubt.or_else(|| CephDriver::check_machine(ceph).err()));
     let mut errors = Vec::new();
     for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {
