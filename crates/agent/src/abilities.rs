@@ -111,7 +111,8 @@ pub(crate) async fn find_ceph(
         // Each mount checks the settings again.
         Ok(Ok(Err(error))) => format!("on, but at the start of the agent: {error}"),
         Ok(Err(error)) => return Err(AgentError::Runtime { source: io::Error::other(error) }),
-        Err(_) => format!("on, but at the start of the agent: {}", CephError::Silent),
+        // A busy machine needs longer than this for a sound Ceph, too.
+        Err(_) => "on; Ceph was slow to answer, so its settings are checked at the first mount".to_owned(),
     };
     Ok((Some(driver), description))
 }

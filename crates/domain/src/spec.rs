@@ -868,6 +868,12 @@ impl AccessModes {
         self.read_only_many || self.read_write_many
     }
 
+    /// Whether `ReadOnlyMany` is the only mode.
+    #[must_use]
+    pub const fn is_read_only(self) -> bool {
+        self.read_only_many && self.count() == 1
+    }
+
     /// How many modes there are.
     #[must_use]
     pub const fn count(self) -> u32 {

@@ -128,6 +128,18 @@ impl State {
         OldWriter { is_refused, words: format!("{}{doubt}", info.stale_writer) }
     }
 
+    /// A warning if a node may write through clients that only lost changes have recorded, whichever pods the state has there.
+    #[must_use]
+    pub fn unknown_clients(&self, node: &NodeName) -> Option<String> {
+        let has_clients = || self.volumes.values().any(|volume| DriverInfo::of(&volume.spec.driver).has_clients);
+        (self.awaits(node) && has_clients()).then(|| {
+            format!(
+                "node {node} is not fenced: it may have mounted any volume on Ceph after the data was saved, and can write to it \
+                 until you evict its clients (ceph tell mds.0 client ls; ceph tell mds.0 client evict id=ID)"
+            )
+        })
+    }
+
     fn old_client(&self, volume: &Volume, node: &NodeName) -> OldWriter {
         if self.awaits(node) || self.open_roll_call().is_some() {
             let words =

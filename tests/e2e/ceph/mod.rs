@@ -181,6 +181,27 @@ spec:
       volumes: [{name: data, persistentVolumeClaim: {claimName: shared}}]
 ";
 
+/// A pod of another group that only reads: the shared volume by its own choice, and another one by the mode of its claim.
+const READER: &str = "
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: to-read},
+ spec: {storageClassName: csi-fs-sc, accessModes: [ReadOnlyMany], resources: {requests: {storage: 16Mi}}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: reader}
+spec:
+  terminationGracePeriodSeconds: 1
+  securityContext: {fsGroup: 3000}
+  containers:
+  - name: main
+    image: busybox
+    command: [sleep, '100000']
+    volumeMounts: [{name: data, mountPath: /data}, {name: other, mountPath: /other}]
+  volumes:
+  - {name: data, persistentVolumeClaim: {claimName: shared, readOnly: true}}
+  - {name: other, persistentVolumeClaim: {claimName: to-read}}
+";
+
 #[test]
 #[ignore = "needs root, FUSE and Ceph"]
 fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
@@ -201,6 +222,14 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     assert_ne!(cluster.node_of("both-0"), cluster.node_of("both-1"));
     shell_ok(&cluster, "both-0", "echo one > /data/file");
     assert_eq!(shell_ok(&cluster, "both-1", "cat /data/file; stat -c %u:%g /data/file"), "one\n1000:2000\n");
+
+    apply(&cluster, READER);
+    cluster.wait_ready(&["reader"]);
+    assert_eq!(shell_ok(&cluster, "reader", "cat /data/file; stat -c %g /data/file"), "one\n2000\n");
+    assert!(shell(&cluster, "reader", "touch /other/new").stderr.contains("Read-only file system"));
+    let forced = cluster.run(&["delete", "pod", "reader", "--force", "--wait"]);
+    assert_eq!(forced.stderr.matches("will refuse").count(), 2, "{forced:#?}");
+    ok(&cluster, "delete pvc to-read");
 
     let key = ceph.ok("auth print-key client.holdfast");
     assert_eq!(shell(&cluster, "web-0", &format!("ls -A {}", ceph.dir.path().display())).stdout, "");
@@ -223,14 +252,18 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     let uid = cluster.uid("web-0");
     ok(&cluster, "down");
     assert_nothing_left(Path::new(&cluster.data_dir()));
-    let (copy, stray) = (copy_of(&cluster), copy_of(&cluster));
-    // Nothing tells a copy whose original has moved from the cluster itself.
-    let aside = format!("{}.aside", cluster.data_dir());
-    fs::rename(cluster.data_dir(), &aside).unwrap();
+    let [copy, stray] = [(); 2].map(|()| copy_of(&cluster));
+    // The original moves to another file system, which is a copy and a removal. No copy can find it any more.
+    let moved = copy_of(&cluster);
+    fs::remove_dir_all(cluster.data_dir()).unwrap();
+    drop(cluster);
+    let cluster = moved;
+    let refused = stray.try_up();
+    assert!(refused.code == Some(1) && refused.stderr.contains("would take its volumes on Ceph"), "{refused:#?}");
     let purged = stray.run(&["down", "--purge"]);
-    fs::rename(&aside, cluster.data_dir()).unwrap();
-    assert!(purged.code == Some(0) && purged.stderr.contains("this may be a copy"), "{purged:#?}");
-    cluster.up_again();
+    assert!(purged.code == Some(0) && purged.stderr.contains("this is a copy"), "{purged:#?}");
+    drop(stray);
+    ok(&cluster, "up --detach --moved");
     cluster.wait("the pod is back", || cluster.is_replaced("web-0", &uid));
     assert_eq!(shell_ok(&cluster, "web-0", "cat /data/file"), "stopped\n");
 

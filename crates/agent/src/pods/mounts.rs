@@ -107,7 +107,7 @@ impl Mounts {
             let Some(given) = self.given.get_mut(&volume.volume).filter(|given| given.client == volume.client) else {
                 return Err(failure(REASON_FENCE_PENDING, format!("the mount of volume {} has died", volume.volume)));
             };
-            let group = group_of_volumes(context, pod).filter(|_| !given.is_prepared);
+            let group = group_of_volumes(context, pod).filter(|_| !given.is_prepared && is_written(pod, volume));
             let (volumes, uid, own) = (context.volumes.clone(), pod.uid, volume.clone());
             let prepare = move || {
                 let content = volumes.published(uid, own.name.as_str(), own.handle.as_str())?;
@@ -134,4 +134,10 @@ impl Mounts {
         }
         Ok(())
     }
+}
+
+/// Whether a container of the pod may write to a volume. The `fsGroup` of a reader would take the files from their writers.
+fn is_written(pod: &AssignedPod, volume: &AssignedVolume) -> bool {
+    let mut mounts = pod.template.every_container().flat_map(|container| &container.mounts);
+    mounts.any(|mount| mount.volume == volume.name && !mount.read_only)
 }

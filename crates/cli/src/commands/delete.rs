@@ -236,7 +236,7 @@ async fn first_not_given(client: &Client, namespace: &str, given: &[Entry<'_>]) 
     Ok(None)
 }
 
-/// Warns that the caller asserts something that the cluster cannot check, and says what the volumes of held pods do if that is false.
+/// Warns that the caller asserts something that the cluster cannot check, and says what the volumes of the pods do if that is false.
 /// If these cannot be read, the warning is that for volumes which refuse nobody.
 async fn warn_of_assertion(client: &Client, kind: &Kind, (namespace, name): (&str, &str), is_forced: bool) {
     let (assertion, pods) = match kind.as_typed() {
@@ -257,7 +257,31 @@ async fn warn_of_assertion(client: &Client, kind: &Kind, (namespace, name): (&st
         false => "two copies may write to the same volume",
     };
     print::note(format!("warning: you assert that {assertion}. If one still runs, {risk}."));
-    volumes.iter().for_each(|volume| print::note(format!("  {}", volume.message)));
+    let mut details = storage_warnings(client, kind, (namespace, name), is_forced).await.unwrap_or_default();
+    if details.is_empty() {
+        details.extend(volumes.iter().map(|volume| volume.message.clone()));
+    }
+    details.iter().for_each(|detail| print::note(format!("  {detail}")));
+}
+
+/// The servers' warnings about the storage that an exit concerns, from a dry run. They also know pods that are not held, and the
+/// mounts that a restore has lost. `None` if the servers are too old, or refuse the exit.
+async fn storage_warnings(
+    client: &Client,
+    kind: &Kind,
+    (namespace, name): (&str, &str),
+    force: bool,
+) -> Option<Vec<String>> {
+    let resource = ApiResource::find(client, kind.as_typed()?.plural()).await.ok()?;
+    let options = dynamic::DeleteOptions {
+        propagation: Propagation::Background,
+        grace_period_seconds: force.then_some(0),
+        force,
+        write: WriteOptions { dry_run: true, ..WriteOptions::default() },
+    };
+    let tried = dynamic::delete(client, &resource, namespace, name, &options).await.ok()?;
+    // The first one repeats the assertion.
+    Some(tried.warnings.into_iter().skip(1).collect())
 }
 
 fn hold_of(pod: &Object) -> Option<&v1::Hold> {

@@ -32,6 +32,7 @@ pub(super) fn explain_pod(state: &State, key: &Key) -> Option<Explanation> {
             Obstacle::Stopping(pod) => format!("pod {} has to stop", display_name(pod)),
         });
         if let Obstacle::Silent(node) | Obstacle::Leftovers(node) = obstacle {
+            found.evidence.extend(state.unknown_clients(node));
             found.blocking.get_or_insert_with(|| (ObjectKind::Node, Key::cluster_wide(node.as_str())));
             if state.nodes.get(node).is_some_and(|record| record.unreachable.is_some()) {
                 found.exits.extend([Exit::Heal(node.clone()), Exit::RemoveNode(node.clone())]);
@@ -49,6 +50,7 @@ pub(super) fn explain_node(state: &State, node: &NodeName) -> Option<Explanation
         reason: Reason::RollCall,
         sentence: format!("{}; no pod is started before that", silence(node)),
         since_ms: Some(call.at_ms),
+        evidence: state.unknown_clients(node).into_iter().collect(),
         exits: vec![Exit::Heal(node.clone()), Exit::RemoveNode(node.clone()), Exit::EndRollCall],
         ..Explanation::default()
     })

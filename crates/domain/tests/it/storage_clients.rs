@@ -5,7 +5,7 @@ use domain::agent::{AssignedPod, AssignedVolume};
 use domain::command::PodReport;
 use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP, KERNEL_BOOT};
 use domain::event::Registration;
-use domain::id::Name;
+use domain::id::{Key, Name};
 use domain::object::Volume;
 use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, NamedClaim, Resources, SetSpec};
 use domain::storage_client::{Blocked, MountReport};
@@ -212,6 +212,18 @@ fn each_driver_says_whether_it_refuses_the_old_writer() {
             let (_, restored) = state.clone().restored(None, story.now_ms).unwrap();
             assert!(!restored.old_writer(volume(&story), &node).is_refused, "a restored log may lack a client");
         }
+    }
+}
+
+#[test]
+fn after_a_restore_a_silent_node_is_not_fenced_even_if_the_data_has_no_pod_there() {
+    for (driver, is_warned) in [(DRIVER_DIR, false), (DRIVER_CEPHFS, true)] {
+        let story = with_driver(driver, set(1));
+        let empty = if story.node_of("web-0") == "n1" { "n2" } else { "n1" };
+        assert_eq!(story.draft.state().unknown_clients(&empty.into()), None);
+        let (_, restored) = story.draft.state().clone().restored(None, story.now_ms).unwrap();
+        let found = domain::explain(&restored, ObjectKind::Node, &Key::cluster_wide(empty)).unwrap();
+        assert_eq!(found.evidence.iter().any(|line| line.contains("is not fenced")), is_warned, "{found:?}");
     }
 }
 

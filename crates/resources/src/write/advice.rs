@@ -2,10 +2,11 @@
 
 use super::Deletion;
 use crate::json::elements;
+use crate::objects::template_place;
 use crate::pod::hold_message;
 use domain::extra::Propagation;
 use domain::id::{Key, NodeName};
-use domain::object::Pod;
+use domain::object::{Binding, Pod};
 use domain::record::{Record, Value as Typed};
 use domain::{ObjectKind, State, StoredKind};
 use serde_json::Value;
@@ -62,12 +63,14 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
             vec!["this EndpointSlice is stored, and has no effect: services lead only to addresses of IPv4".to_owned()]
         }
         ObjectKind::Pod => repeated_variables(object),
-        ObjectKind::CronJob => repeated_variables(&object["spec"]["jobTemplate"]["spec"]["template"]),
-        ObjectKind::DaemonSet
+        ObjectKind::CronJob
+        | ObjectKind::DaemonSet
         | ObjectKind::Deployment
         | ObjectKind::Job
         | ObjectKind::ReplicaSet
-        | ObjectKind::StatefulSet => repeated_variables(&object["spec"]["template"]),
+        | ObjectKind::StatefulSet => {
+            object.pointer(template_place(kind)).map(|spec| repeated_variables(&spec["template"])).unwrap_or_default()
+        }
         _ => Vec::new(),
     }
 }
@@ -98,11 +101,12 @@ pub(super) fn of_selector(state: &State, kind: ObjectKind, key: &Key, object: &V
         .collect()
 }
 
-/// What an exit means for the volumes of a pod, or why a deletion will wait.
+/// What an exit means for the volumes of a pod, or why a deletion will wait. The first warning of an exit is about the
+/// assertion itself, and any others are about storage.
 pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec<String> {
     let key = &record.key;
     let held: Vec<(&Key, &Arc<Pod>)> = match &record.value {
-        Typed::Pod(pod) if how.force => return forced(state, key, pod).into_iter().collect(),
+        Typed::Pod(pod) if how.force => return forced(state, key, pod),
         Typed::Node(_) => {
             let name = NodeName::from(key.name.shared());
             let pods: Vec<_> = state.pods_on(&name).collect();
@@ -112,7 +116,11 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
             );
             let writers = pods.iter().filter(|(_, pod)| !pod.claims.is_empty()).take(PODS_MAX);
             let storage = writers.map(|(key, pod)| format!("pod {}: {}", key.name, storage(state, pod)));
-            return (!pods.is_empty()).then_some(all).into_iter().chain(storage).collect();
+            let unknown = state.unknown_clients(&name);
+            if pods.is_empty() && unknown.is_none() {
+                return Vec::new();
+            }
+            return [all].into_iter().chain(unknown).chain(storage).collect();
         }
         Typed::Pod(pod) => vec![(key, pod)],
         Typed::Namespace(_) => state.held().filter(|(pod, _)| pod.namespace == key.name).collect(),
@@ -130,14 +138,16 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
     held.into_iter().filter_map(waits).take(1).collect()
 }
 
-fn forced(state: &State, key: &Key, pod: &Pod) -> Option<String> {
-    let (name, node) = (&key.name, &pod.binding.as_ref()?.node);
-    Some(match pod.hold {
-        Some(_) => {
-            format!("you assert that pod {name} is dead, and it may still run on node {node}: {}", storage(state, pod))
-        }
-        None => format!("pod {name} stays until node {node} reports its end, or becomes unreachable"),
-    })
+fn forced(state: &State, key: &Key, pod: &Pod) -> Vec<String> {
+    let Some(Binding { node, .. }) = &pod.binding else { return Vec::new() };
+    let name = &key.name;
+    let storage = storage(state, pod);
+    if pod.hold.is_some() {
+        return vec![format!("you assert that pod {name} is dead, and it may still run on node {node}: {storage}")];
+    }
+    let stays = format!("pod {name} stays until node {node} reports its end, or becomes unreachable");
+    let later = (!pod.claims.is_empty()).then(|| format!("if {node} becomes unreachable: {storage}"));
+    [stays].into_iter().chain(later).collect()
 }
 
 /// Whether the volumes of a pod keep it out once it is given up.
