@@ -232,3 +232,27 @@ fn a_run_that_cannot_begin_shows_the_ends_of_its_logs() {
     let (_place, said) = run("setup: [{do: exec store-0 -- false}]\nsteps: [{do: get pods}]");
     assert!(said.code == Some(1) && said.stderr.contains("store-0 says 42"), "{said:#?}");
 }
+
+#[test]
+fn a_run_whose_fault_was_refused_shows_no_success() {
+    let (place, said) = run(&format!(
+        "
+load:
+- name: writes
+  model: set
+  {FIRST_POD}
+  add: echo $VALUE >> $HOLDFAST_MOUNT_DATA/writes
+  read: cat $HOLDFAST_MOUNT_DATA/writes
+steady: [rollout status sts/store]
+steps: [{{at: 2s, do: fault resume n1}}]
+expect: [{{never: two-at-once}}]
+"
+    ));
+    for said in [said, alone(&place, "experiment judge --run mine")] {
+        assert!(said.code == Some(1) && said.stderr.contains("n1 is not paused"), "{said:#?}");
+        assert!(said.stdout.contains("? writes: undecided") && said.stdout.contains("the run broke off"), "{said:#?}");
+        assert!(!said.stdout.contains('✓') && !said.stdout.contains("no violation"), "{said:#?}");
+    }
+    let page = read(&place, "holdfast-runs/mine-1/report.html");
+    assert!(page.contains("the run broke off") && !page.contains('✓'), "{page}");
+}

@@ -78,6 +78,6 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
         judge_except(&run.logs, &Expectation::excused(&scenario.expectations)).map(|judged| verdict(&judged, began));
     let outcome = Outcome::of(&run, &scenario, &checked, "");
     outcome.print_findings();
-    checked.iter().for_each(print::line);
+    outcome.print_checkers(&checked);
     outcome.error().map_or(Ok(()), Err)
 }

@@ -74,8 +74,11 @@ pub(super) fn page(outcome: &Outcome) -> String {
         ("Before and after", state(outcome)),
         ("To run it again", again(outcome)),
     ];
-    let sections: String =
-        sections.iter().map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n")).collect();
+    let sections: String = sections
+        .iter()
+        .filter(|(_, content)| !content.is_empty())
+        .map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n"))
+        .collect();
     let verdict = verdict(outcome);
     let (name, about, style) = (escape(&outcome.name), escape(&outcome.about), include_str!("style.css"));
     let world = if outcome.simulated { "in the simulator" } else { "on a real cluster" };
@@ -95,10 +98,10 @@ fn verdict(outcome: &Outcome) -> String {
         (Verdict::Passed, _) => ("good", "Passed: everything was as expected.".to_owned()),
         (Verdict::None, _) => ("bad", "No verdict: the cluster was not steady before the first step.".to_owned()),
         (Verdict::Failed, Some(failure)) => ("bad", format!("Failed: {}", escape(failure))),
-        (Verdict::Failed, None) if missed == 0 => ("bad", "Failed: Holdfast has broken a promise.".to_owned()),
-        (Verdict::Failed, None)
-            if outcome.checkers.is_met && outcome.expectations.iter().all(|one| one.is_met || one.is_undecided()) =>
-        {
+        (Verdict::Failed, None) if !outcome.checkers.is_met => {
+            ("bad", "Failed: Holdfast has broken a promise.".to_owned())
+        }
+        (Verdict::Failed, None) if outcome.expectations.iter().all(|one| one.is_met || one.is_undecided) => {
             ("bad", "Undecided: the history proves nothing.".to_owned())
         }
         (Verdict::Failed, None) => ("bad", format!("Failed: {missed} of {count} expectations are not met.")),
@@ -107,11 +110,20 @@ fn verdict(outcome: &Outcome) -> String {
 }
 
 fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
-    let mut all: Vec<_> = outcome.expectations.iter().chain([&outcome.checkers]).filter(|one| is_shown(one)).collect();
+    let mut all: Vec<_> = outcome.expectations.iter().chain([&outcome.checkers]).collect();
+    all.retain(|one| outcome.shows(one) && is_shown(one));
+    if all.is_empty() {
+        return String::new();
+    }
     // The steady state is the least interesting part, unless it was missed.
     all.sort_by_key(|one| (one.is_met, one.place.starts_with("steady")));
     let (items, more) = limited(all.into_iter().map(|one| {
-        let (class, mark) = (if one.is_met { "good" } else { "bad" }, one.mark());
+        let class = match (one.is_met, one.is_undecided) {
+            (true, _) => "good",
+            (false, true) => "unknown",
+            (false, false) => "bad",
+        };
+        let mark = one.mark();
         let details = one.history.as_ref().map(|judged| {
             let list = |lines: &[String]| lines.iter().map(|line| format!("<div class=aside>{}</div>", escape(line))).collect::<String>();
             let (evidence, clients, file) = (list(&judged.verdict.evidence), list(&judged.verdict.clients), escape(&judged.file));

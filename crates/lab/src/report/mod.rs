@@ -42,6 +42,8 @@ pub(crate) struct Outcome {
     verdict: Verdict,
     /// Why the steps ended early.
     failure: Option<String>,
+    #[serde(skip)]
+    is_broken_off: bool,
     expectations: Vec<Finding>,
     checkers: Finding,
     /// The time that the report covers.
@@ -120,20 +122,14 @@ impl Outcome {
     pub(crate) fn of(run: &Run, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
         let trace = run.trace();
         let secrets = Secrets::of(&trace, scenario);
-        let hidden = |finding| secrets.hide_in(finding);
-        let expectations: Vec<Finding> =
-            evaluate(&scenario.expectations, &trace, checked.as_ref().err()).into_iter().map(hidden).collect();
-        let (text, seen) =
-            ("Holdfast keeps its promises", checked.as_ref().map_or_else(ToString::to_string, Clone::clone));
-        let checkers = hidden(Finding {
-            place: String::new(),
-            text: text.to_owned(),
-            is_met: checked.is_ok(),
-            sentence: format!("{} ({seen})", if checked.is_ok() { text } else { "Holdfast has broken a promise" }),
-            seen,
-            history: None,
-            is_premise: false,
-        });
+        let findings = evaluate(&scenario.expectations, &trace, checked.as_ref().err());
+        let mut expectations: Vec<Finding> = findings.into_iter().map(|finding| secrets.hide_in(finding)).collect();
+        // The simulator stops at the first violation.
+        let is_broken_off = run.failure.is_some() || (run.is_simulated && checked.is_err());
+        if is_broken_off {
+            expectations.iter_mut().for_each(Finding::withdraw_success);
+        }
+        let checkers = secrets.hide_in(finding_of_checkers(checked));
         let verdict = if expectations.iter().any(|one| one.is_premise && !one.is_met) && checkers.is_met {
             Verdict::None
         } else if run.failure.is_none() && checkers.is_met && expectations.iter().all(|one| one.is_met) {
@@ -167,6 +163,7 @@ impl Outcome {
             about: secrets.hide(&scenario.about),
             verdict,
             failure: run.failure.as_deref().map(|failure| secrets.hide(failure)),
+            is_broken_off,
             changes: changes::of(&trace, &expectations),
             expectations,
             checkers,
@@ -187,9 +184,23 @@ impl Outcome {
         }
     }
 
+    /// Whether people get to see a finding. A run that broke off shows no success.
+    const fn shows(&self, finding: &Finding) -> bool {
+        !(self.is_broken_off && finding.is_met)
+    }
+
+    /// Prints that the checkers found no violation. A violation is the [error](Self::error) of the run.
+    pub(crate) fn print_checkers(&self, checked: &Checked) {
+        if let Ok(sentence) = checked
+            && !self.is_broken_off
+        {
+            print::line(sentence);
+        }
+    }
+
     /// Prints one line for each expectation.
     pub(crate) fn print_findings(&self) {
-        for finding @ Finding { sentence, history, .. } in &self.expectations {
+        for finding @ Finding { sentence, history, .. } in self.expectations.iter().filter(|one| self.shows(one)) {
             print::line(format!("{} {sentence}", finding.mark()));
             let details =
                 history.iter().flat_map(|judged| judged.verdict.evidence.iter().chain(judged.verdict.clients.first()));
@@ -215,6 +226,21 @@ impl Outcome {
                 print::some_names(missed)
             ),
         }))
+    }
+}
+
+fn finding_of_checkers(checked: &Checked) -> Finding {
+    let text = "Holdfast keeps its promises";
+    let seen = checked.as_ref().map_or_else(ToString::to_string, Clone::clone);
+    Finding {
+        place: String::new(),
+        text: text.to_owned(),
+        is_met: checked.is_ok(),
+        is_undecided: false,
+        sentence: format!("{} ({seen})", if checked.is_ok() { text } else { "Holdfast has broken a promise" }),
+        seen,
+        history: None,
+        is_premise: false,
     }
 }
 

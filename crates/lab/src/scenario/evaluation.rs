@@ -20,6 +20,8 @@ pub(crate) struct Finding {
     pub(crate) place: String,
     pub(crate) text: String,
     pub(crate) is_met: bool,
+    /// Whether the run proves nothing about it. Then it is not met.
+    pub(crate) is_undecided: bool,
     /// What happened.
     pub(crate) seen: String,
     /// Both in one sentence that is true.
@@ -33,12 +35,25 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
-    pub(crate) fn is_undecided(&self) -> bool {
-        self.history.as_ref().is_some_and(|judged| judged.verdict.conclusion == Conclusion::Undecided)
+    /// Withdraws a success of a run that broke off, because the missing steps might have refuted it.
+    pub(crate) fn withdraw_success(&mut self) {
+        if !self.is_met || self.is_premise {
+            return;
+        }
+        self.is_met = false;
+        self.is_undecided = true;
+        self.seen = "undecided: the run broke off".to_owned();
+        if let Some(Judged { load, verdict, .. }) = &mut self.history {
+            verdict.conclusion = Conclusion::Undecided;
+            verdict.sentence.clone_from(&self.seen);
+            self.sentence = format!("{load}: {}", self.seen);
+        } else {
+            self.sentence = format!("{} (expected: {})", self.seen, self.text);
+        }
     }
 
     pub(crate) fn mark(&self) -> char {
-        match (self.is_met, self.is_undecided()) {
+        match (self.is_met, self.is_undecided) {
             (true, _) => '✓',
             (false, true) => '?',
             (false, false) => '✗',
@@ -70,6 +85,7 @@ pub(crate) fn evaluate(expectations: &[Expectation], trace: &Trace, violation: O
             text: one.text.clone(),
             sentence: sentence(one, is_met, &seen),
             is_met,
+            is_undecided: history.as_ref().is_some_and(|judged| judged.verdict.conclusion == Conclusion::Undecided),
             seen,
             history,
             is_premise: one.mode == Mode::SteadyBefore,

@@ -338,9 +338,7 @@ impl Experiment<'_> {
         outcome.print_findings();
         let logs = self.layout().ok().map(|layout| layout.logs());
         report::keep(run, &outcome, self.out.out.as_deref(), logs.as_deref());
-        if let (Ok(sentence), None) = (checked, &failure) {
-            print::line(sentence);
-        }
+        outcome.print_checkers(checked);
         failure.map_or_else(|| outcome.error().map_or(Ok(()), Err), Err).map_err(|error| self.in_file(error))
     }
 
