@@ -1,6 +1,7 @@
 //! Scenario files with loads, parameters and a steady state; random ones; and those that the simulator writes.
 
 use super::*;
+use crate::console::Console;
 use crate::harness::{SHORT_LEASE, SMALL};
 use crate::needs::{self, PYTHON};
 use crate::pod_networks::of_user;
@@ -136,4 +137,21 @@ fn the_example_of_the_reference_passes_in_the_simulator() {
     place.file("example.yaml", example.expect("it has an example"));
     let said = alone(&place, "sim --scenario example.yaml --seeds 1");
     assert_eq!(said.code, Some(0), "{said:#?}");
+}
+
+#[test]
+fn verdicts_are_folded_between_words_on_a_terminal() {
+    let place = Cluster::prepared(&[]);
+    let about = "No pod is held. ".repeat(8);
+    let text = format!(
+        "cluster: {{servers: 1, nodes: 1}}
+steps: [{{do: get nodes}}]
+expect: [{{about: {about}, end: holds = 0}}]"
+    );
+    place.file("long.yaml", &text);
+    for line in ["simulate long.yaml", "simulate long.yaml --seeds 2", "judge --run long"] {
+        let words: Vec<&str> = ["experiment"].into_iter().chain(line.split(' ')).collect();
+        let (code, seen) = Console::start(&place, &words, [24, 80]).said();
+        assert!(code == Some(0) && seen.lines().all(|line| line.chars().count() <= 80), "{seen}");
+    }
 }

@@ -54,8 +54,8 @@ pub(crate) fn run_history(path: &Path, model: Model) -> Result<(), CliError> {
         Conclusion::Wrong => ('✗', Err(CliError::quiet())),
         Conclusion::Undecided => ('?', Err(CliError { failure: Failure::Unreachable, ..CliError::quiet() })),
     };
-    print::line(format!("{mark} {}", verdict.sentence));
-    verdict.evidence.iter().chain(&verdict.clients).for_each(|line| print::line(format!("    {line}")));
+    print::sentence(&format!("{mark} {}", verdict.sentence));
+    verdict.evidence.iter().chain(&verdict.clients).for_each(|line| print::sentence(&format!("    {line}")));
     outcome
 }
 
@@ -69,7 +69,7 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
             )));
         }
         let judged = judge_except(&logs, &[]).map_err(|violation| CliError::refused(violation.to_string()))?;
-        print::line(verdict(&judged, Revision(0)));
+        print::sentence(&verdict(&judged, Revision(0)));
         return Ok(());
     };
     let scenario = Scenario::parse(&run.source, "", &run.picked).map_err(|error| run.source.refusal(error))?;

@@ -194,17 +194,17 @@ impl Outcome {
         if let Ok(sentence) = checked
             && !self.is_broken_off
         {
-            print::line(sentence);
+            print::sentence(sentence);
         }
     }
 
     /// Prints one line for each expectation.
     pub(crate) fn print_findings(&self) {
         for finding @ Finding { sentence, history, .. } in self.expectations.iter().filter(|one| self.shows(one)) {
-            print::line(format!("{} {sentence}", finding.mark()));
+            print::sentence(&format!("{} {sentence}", finding.mark()));
             let details =
                 history.iter().flat_map(|judged| judged.verdict.evidence.iter().chain(judged.verdict.clients.first()));
-            details.for_each(|detail| print::line(format!("    {detail}")));
+            details.for_each(|detail| print::sentence(&format!("    {detail}")));
         }
     }
 

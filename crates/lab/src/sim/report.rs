@@ -18,7 +18,7 @@ pub(super) enum Detail {
 pub(super) fn print(source: &Source<'_>, hunt: &Hunt, detail: Detail) {
     let seconds = hunt.took.as_secs_f64();
     let simulated_s = hunt.simulated_ms as f64 / 1_000.0;
-    print::line(format!(
+    print::sentence(&format!(
         "{} runs ({} of them twice) in {:.1} s on {} cores: {} simulated, {:.0} simulated seconds per second and core",
         hunt.run_count,
         hunt.twice_count,
@@ -30,11 +30,11 @@ pub(super) fn print(source: &Source<'_>, hunt: &Hunt, detail: Detail) {
     if detail == Detail::Checkers {
         print_tables(hunt);
     } else if hunt.failures.is_empty() {
-        print::line("every run passed: all steps and expectations held, and no checker found a violation");
+        print::sentence("every run passed: all steps and expectations held, and no checker found a violation");
     }
     for failure in &hunt.failures {
         print::line("");
-        print::line(format!("seed {}: {}", failure.seed, failure.violation));
+        print::sentence(&format!("seed {}: {}", failure.seed, failure.violation));
         print::line(format!("  again: {}", source.replay(failure.seed)));
     }
 }
@@ -45,7 +45,7 @@ fn print_tables(hunt: &Hunt) {
     print::line("");
     judged(hunt).print();
     print::line("");
-    print::line("What happened × checkers at work: 1 stands for 1 to 9 runs, 2 for 10 to 99, and so on.");
+    print::sentence("What happened × checkers at work: 1 stands for 1 to 9 runs, 2 for 10 to 99, and so on.");
     print::line("");
     coverage(hunt).print();
 }
