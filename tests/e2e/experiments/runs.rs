@@ -49,7 +49,7 @@ fn a_report_has_no_values_of_secrets_and_no_markup_of_users() {
     let cluster = Cluster::up_with(&SMALL);
     ok(&cluster, "create secret generic old --from-literal=key=former-value");
     let text = r#"
-about: <script>alert(1)</script>
+about: Run `<script>alert(1)</script>`
 servers: 1
 nodes: 1
 with: {word: none}
@@ -67,7 +67,7 @@ rest: 0s
         let text = read(&cluster, &format!("holdfast-runs/secret-1/{file}"));
         assert!(text.contains("secret/new") && !text.contains("-value"), "{text}");
     }
-    assert!(read(&cluster, "holdfast-runs/secret-1/report.html").contains("&lt;script&gt;alert(1)"));
+    assert!(read(&cluster, "holdfast-runs/secret-1/report.html").contains("<code>&lt;script&gt;alert(1)"));
     assert!(!ok(&cluster, "get configmaps").contains("load-"), "the load is removed");
 }
 

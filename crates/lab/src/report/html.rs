@@ -28,6 +28,19 @@ fn code(text: &str) -> String {
     format!("<code>{}</code>", escape(text))
 }
 
+/// A text in which each pair of backticks encloses code. It has no other markup.
+fn prose(mut text: &str) -> String {
+    let mut html = String::new();
+    while let Some((before, rest)) = text.split_once('`')
+        && let Some((quoted, after)) = rest.split_once('`')
+    {
+        html += &escape(before);
+        html += &code(quoted);
+        text = after;
+    }
+    html + &escape(text)
+}
+
 /// The first rows, and a note if there are more.
 pub(super) fn limited(rows: impl IntoIterator<Item = String>) -> (String, String) {
     let mut rows = rows.into_iter();
@@ -80,7 +93,7 @@ pub(super) fn page(outcome: &Outcome) -> String {
         .map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n"))
         .collect();
     let verdict = verdict(outcome);
-    let (name, about, style) = (escape(&outcome.name), escape(&outcome.about), include_str!("style.css"));
+    let (name, about, style) = (escape(&outcome.name), prose(&outcome.about), include_str!("style.css"));
     let world = if outcome.simulated { "in the simulator" } else { "on a real cluster" };
     format!(
         "<!doctype html>\n<html lang=en><head><meta charset=utf-8><meta name=viewport content='width=device-width,initial-scale=1'>\n\
@@ -129,7 +142,9 @@ fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
             let (evidence, clients, file) = (list(&judged.verdict.evidence), list(&judged.verdict.clients), escape(&judged.file));
             format!("{evidence}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The history</a></details>")
         });
-        format!("<li><b class={class}>{mark}</b><div>{}{}</div></li>", escape(&one.sentence), details.unwrap_or_default())
+        // The verdict on a history quotes the values of a program, which must stay exact.
+        let sentence = if one.history.is_some() { escape(&one.sentence) } else { prose(&one.sentence) };
+        format!("<li><b class={class}>{mark}</b><div>{sentence}{}</div></li>", details.unwrap_or_default())
     }));
     format!("<ul class=findings>{items}</ul>{more}")
 }
@@ -244,4 +259,20 @@ fn again(outcome: &Outcome) -> String {
         outcome.version,
         escape(&outcome.machine)
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pairs_of_backticks_become_code_and_all_else_stays_text() {
+        for (text, html) in [
+            ("with `a` or `b`.", "with <code>a</code> or <code>b</code>."),
+            ("<i>`</code><b>`&", "&lt;i&gt;<code>&lt;/code&gt;&lt;b&gt;</code>&amp;"),
+            ("`a` and `<b", "<code>a</code> and `&lt;b"),
+        ] {
+            assert_eq!(prose(text), html);
+        }
+    }
 }
