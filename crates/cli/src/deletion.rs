@@ -42,7 +42,7 @@ impl PendingDeletion {
                 let reason =
                     kept_by(&object).map(|finalizers| format!(": it is kept by {finalizers}")).unwrap_or_default();
                 return Err(CliError::refused(format!("timed out: {target} is not deleted yet{reason}"))
-                    .hint(why::command(namespace, &target)));
+                    .inspect_with(why::command(namespace, &target)));
             }
             tokio::time::sleep(Duration::from_millis(GONE_PAUSE_MS)).await;
         }

@@ -57,7 +57,7 @@ impl Deployment<'_> {
     ) -> Result<(), CliError> {
         let (kind, name) = (self.resource.kind().to_lowercase(), self.name);
         let deadline = within_ms.map(|ms| Instant::now() + Duration::from_millis(ms));
-        let refused = |text| CliError::refused(text).hint(self.why_command());
+        let refused = |text| CliError::refused(text).inspect_with(self.why_command());
         let mut shown = String::new();
         loop {
             match progress(&self.read().await?) {

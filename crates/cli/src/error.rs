@@ -35,6 +35,8 @@ pub struct CliError {
     pub details: Vec<String>,
     /// The next command to try.
     pub hint: Option<String>,
+    /// Whether the hint inspects the cluster, and so is useless once that is removed.
+    pub hint_needs_cluster: bool,
     /// Causes that a verb handles itself.
     pub cause: Cause,
 }
@@ -58,7 +60,14 @@ pub enum Cause {
 
 impl CliError {
     fn new(failure: Failure, message: impl Into<String>) -> Self {
-        Self { failure, message: message.into(), details: Vec::new(), hint: None, cause: Cause::Other }
+        Self {
+            failure,
+            message: message.into(),
+            details: Vec::new(),
+            hint: None,
+            hint_needs_cluster: false,
+            cause: Cause::Other,
+        }
     }
 
     /// Refused or failed.
@@ -112,6 +121,22 @@ impl CliError {
         self.hint.get_or_insert_with(|| hint.into());
         self
     }
+
+    /// The same for a command that inspects the cluster, such as `why` or `status`.
+    #[must_use]
+    pub fn inspect_with(mut self, command: impl Into<String>) -> Self {
+        self.hint_needs_cluster |= self.hint.is_none();
+        self.hint(command)
+    }
+
+    /// The error for a user whose cluster has been removed since.
+    #[must_use]
+    pub fn without_cluster(mut self) -> Self {
+        if std::mem::take(&mut self.hint_needs_cluster) {
+            self.hint = None;
+        }
+        self
+    }
 }
 
 impl fmt::Display for CliError {
@@ -125,7 +150,7 @@ impl std::error::Error for CliError {}
 impl From<Status> for CliError {
     fn from(status: Status) -> Self {
         if let Some(silence) = access::liveness::silence_behind(&status) {
-            return Self::unreachable(format!("the server does not answer: {silence}")).hint("holdfast status");
+            return Self::unreachable(format!("the server does not answer: {silence}")).inspect_with("holdfast status");
         }
         let message = if status.message().is_empty() { status.code().description() } else { status.message() };
         match status.code() {
@@ -134,7 +159,7 @@ impl From<Status> for CliError {
                 Self::refused(message).hint("nothing was changed; run the command without --request-id")
             }
             Code::Aborted => {
-                Self { cause: Cause::Conflict, ..Self::refused(message) }.hint("holdfast get KIND NAME, then try again")
+                Self { cause: Cause::Conflict, ..Self::refused(message) }.inspect_with("holdfast get KIND NAME, then try again")
             }
             Code::Unauthenticated if api::reason::of(&status) == api::reason::NOT_OWNER => Self::refused(message).hint(
                 "run it as that user; or, as that user: holdfast token create NAME, and here: export HOLDFAST_TOKEN=…",
@@ -144,16 +169,16 @@ impl From<Status> for CliError {
             Code::PermissionDenied => Self::refused(message)
                 .hint("an administrator of the cluster makes a token with more rights: holdfast token create NAME --role admin"),
             Code::ResourceExhausted => Self { cause: Cause::Exhausted, ..Self::refused(message) },
-            Code::OutOfRange => Self::refused(message).hint("holdfast status"),
+            Code::OutOfRange => Self::refused(message).inspect_with("holdfast status"),
             Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => {
                 let node = status.metadata().get("holdfast-node").and_then(|node| node.to_str().ok());
                 let hint =
                     node.map_or_else(|| "holdfast status".to_owned(), |node| format!("holdfast why node/{node}"));
-                Self::unreachable(message).hint(hint)
+                Self::unreachable(message).inspect_with(hint)
             }
             // The error comes from the connection, not from a server.
             _ if std::error::Error::source(&status).is_some() => {
-                Self::unreachable(format!("lost the connection to the server: {message}")).hint("holdfast status")
+                Self::unreachable(format!("lost the connection to the server: {message}")).inspect_with("holdfast status")
             }
             _ if api::reason::of(&status) == api::reason::NOT_RUNNING => {
                 Self::refused(message).hint("if it is starting: holdfast wait --for=condition=Ready pod/NAME")
@@ -179,7 +204,7 @@ impl From<client::Error> for CliError {
             client::Error::Token(_) => Self::usage(message)
                 .hint("holdfast token create NAME prints one; in the environment: export HOLDFAST_TOKEN=…"),
             client::Error::NotRunning => {
-                Self { cause: Cause::NotRunning, ..Self::unreachable(message) }.hint("holdfast status")
+                Self { cause: Cause::NotRunning, ..Self::unreachable(message) }.inspect_with("holdfast status")
             }
             client::Error::NoCluster(_) => {
                 Self::unreachable(message).hint("holdfast up starts one here; holdfast clusters lists those that run")
@@ -190,11 +215,11 @@ impl From<client::Error> for CliError {
             client::Error::Address(_) => Self::usage(message),
             client::Error::NotFound { resource, .. } => {
                 let all = if resource.is_namespaced() { " -A" } else { "" };
-                Self::not_found(message).hint(format!("holdfast get {}{all}", resource.word()))
+                Self::not_found(message).inspect_with(format!("holdfast get {}{all}", resource.word()))
             }
             client::Error::NotApplicable(_) => Self::refused(message).hint("remove it from the manifest"),
-            client::Error::NotDeletable(_) => Self::refused(message).hint("holdfast why pod/NAME"),
-            client::Error::EventName => Self::refused(message).hint("holdfast events --for KIND/NAME"),
+            client::Error::NotDeletable(_) => Self::refused(message).inspect_with("holdfast why pod/NAME"),
+            client::Error::EventName => Self::refused(message).inspect_with("holdfast events --for KIND/NAME"),
             _ => Self::refused(message),
         }
     }
@@ -214,5 +239,17 @@ impl From<anyhow::Error> for CliError {
 impl From<serde_json::Error> for CliError {
     fn from(error: serde_json::Error) -> Self {
         Self::refused(format!("cannot convert an object to JSON: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_hint_that_inspects_the_cluster_ends_with_it() {
+        assert_eq!(CliError::quiet().inspect_with("look").without_cluster().hint, None);
+        let advised = CliError::quiet().hint("edit").inspect_with("look");
+        assert_eq!(advised.without_cluster().hint.as_deref(), Some("edit"));
     }
 }

@@ -94,7 +94,7 @@ impl Kind {
     /// The error for an object that does not exist.
     pub(crate) fn not_found(&self, name: &str) -> CliError {
         let (word, all) = (self.word(), if self.is_namespaced() { " -A" } else { "" });
-        CliError::not_found(format!("{word} {name:?} not found")).hint(format!("holdfast get {word}{all}"))
+        CliError::not_found(format!("{word} {name:?} not found")).inspect_with(format!("holdfast get {word}{all}"))
     }
 
     /// The error of a call about one object, with the same words for all kinds if the object does not exist.
@@ -147,7 +147,7 @@ impl Catalogue {
                 "the cluster does not serve {text:?}: that needs version 0.3.0 on all servers, and in the past a moment after \
                  they have agreed on it"
             ))
-            .hint("holdfast status")),
+            .inspect_with("holdfast status")),
             None => Err(unknown_kind(text)),
         }
     }

@@ -87,7 +87,9 @@ impl Selector {
             [word] => pod(word).or_else(|| process(word).map(Endpoint::Process)).map(Self::Named),
             _ => None,
         };
-        selector.ok_or_else(|| CliError::usage(format!("invalid name {text:?}: {EXPECTED}")).hint("holdfast status"))
+        selector.ok_or_else(|| {
+            CliError::usage(format!("invalid name {text:?}: {EXPECTED}")).inspect_with("holdfast status")
+        })
     }
 
     /// Whether it can be resolved only if the leader is known.
@@ -156,7 +158,7 @@ pub struct Sight {
 
 impl Sight {
     pub fn resolve(&mut self, selector: &Selector) -> Result<Vec<Endpoint>, CliError> {
-        let none = |reason: &str| CliError::refused(format!("{selector}: {reason}")).hint("holdfast status");
+        let none = |reason: &str| CliError::refused(format!("{selector}: {reason}")).inspect_with("holdfast status");
         let of_sort = |sort: Option<Sort>| {
             self.processes.iter().copied().filter(move |name| sort.is_none_or(|sort| Sort::of(*name) == sort))
         };

@@ -155,3 +155,11 @@ expect: [{{about: {about}, end: holds = 0}}]"
         assert!(code == Some(0) && seen.lines().all(|line| line.chars().count() <= 80), "{seen}");
     }
 }
+
+#[test]
+fn no_hint_leads_to_the_cluster_that_a_run_has_removed() {
+    let place = Cluster::prepared(&[]);
+    place.file("typo.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: fault kill n7}]}");
+    let said = alone(&place, "experiment run typo.yaml");
+    assert!(said.code == Some(1) && said.stderr.contains("n7") && !said.stderr.contains("hint:"), "{said:#?}");
+}

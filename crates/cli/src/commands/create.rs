@@ -157,7 +157,7 @@ async fn create_namespace(client: &Client, name: &str, id: Option<&String>) -> R
     let known = dynamic::find(client, &namespaces, "", name).await?;
     if known.is_some_and(|known| !known.metadata().deletion_timestamp.is_empty()) {
         return Err(CliError::refused(format!("namespace {name:?} is being deleted"))
-            .hint(format!("holdfast why namespace/{name}")));
+            .inspect_with(format!("holdfast why namespace/{name}")));
     }
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
     let options = WriteOptions { expected_revision: Some(0), request_id: id.cloned(), dry_run: false };

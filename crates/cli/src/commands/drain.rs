@@ -92,7 +92,7 @@ pub(crate) async fn run(client: &Client, args: &Drain) -> Result<(), CliError> {
     }
     let count = held.len();
     Err(CliError::refused(format!("node/{node} is drained except for {count} held pods"))
-        .hint(format!("holdfast why node/{node}")))
+        .inspect_with(format!("holdfast why node/{node}")))
 }
 
 fn metadata(pod: &v1::Pod) -> v1::ObjectMeta {
@@ -141,7 +141,7 @@ async fn evict(client: &Client, args: &Drain, pod: &v1::Pod, deadline: Option<In
                 true => "holdfast get pdb -A".to_owned(),
                 false => why::command(&namespace, &format!("pod/{name}")),
             };
-            return Err(why.hint(hint));
+            return Err(why.inspect_with(hint));
         }
         if !is_reported {
             print::note(format!("{}; retrying until the budget allows it", why.message));

@@ -125,7 +125,7 @@ pub(crate) async fn add_one(address: &ClusterAddress, timeout_ms: u64) -> Result
         added = wait_until_voter(address, name, &mut control, &log, timeout_ms) => added.map(|()| name),
         _ = terminal::wait_for_signal() => {
             let text = format!("interrupted; the cluster still adds {name}");
-            Err(CliError::refused(text).hint(format!("holdfast member list; to undo it: holdfast member remove {name}")))
+            Err(CliError::refused(text).inspect_with(format!("holdfast member list; to undo it: holdfast member remove {name}")))
         }
     }
 }
@@ -157,7 +157,7 @@ async fn wait_until_voter(
         check_running(control, name, log).await?;
         if deadline <= Instant::now() {
             let text = format!("timed out: {name} is not a voter after {}", duration::format_ms(timeout_ms));
-            return Err(CliError::refused(text).hint("holdfast member list"));
+            return Err(CliError::refused(text).inspect_with("holdfast member list"));
         }
         tokio::time::sleep(READ_PAUSE).await;
     }
@@ -187,12 +187,12 @@ async fn remove(address: &ClusterAddress, names: &[String], request_id: Option<&
             }
             (None, _) => {
                 let text = format!("invalid server name {name:?}: expected s1, s2, … or the name of a member");
-                return Err(CliError::usage(text).hint("holdfast member list"));
+                return Err(CliError::usage(text).inspect_with("holdfast member list"));
             }
         });
     }
     for server in servers {
-        remove_one(address, server, request_id).await.map_err(|error| error.hint("holdfast member list"))?;
+        remove_one(address, server, request_id).await.map_err(|error| error.inspect_with("holdfast member list"))?;
         print::line(format!("{server} removed"));
     }
     Ok(())
@@ -207,7 +207,7 @@ async fn find(client: &Client, name: &str) -> Result<Option<ProcessName>, CliErr
     named.retain(|member| !name.is_empty() && member.given_name == name);
     if let [one, other, ..] = named.as_slice() {
         let text = format!("{} and {} both have the name {name}: choose one by its number", one.name, other.name);
-        return Err(CliError::refused(text).hint("holdfast member list"));
+        return Err(CliError::refused(text).inspect_with("holdfast member list"));
     }
     Ok(named.first().map(|member| ProcessName::Server(member.id)))
 }
@@ -253,7 +253,7 @@ async fn transfer_leader(client: &Client, name: Option<&str>) -> Result<(), CliE
         async move { ClusterClient::new(channel).transfer_leader(request).await }
     };
     let reply: Result<v1::TransferLeaderReply, _> = client.read_within(ANSWER_MS_MAX, ask).await;
-    let reply = reply.map_err(|error| CliError::from(error).hint("holdfast member list"))?;
+    let reply = reply.map_err(|error| CliError::from(error).inspect_with("holdfast member list"))?;
     print::line(format!("{} leads", reply.leader));
     Ok(())
 }

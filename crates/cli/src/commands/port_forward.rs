@@ -133,7 +133,7 @@ pub(crate) async fn run(client: Client, args: &PortForward, namespace: &str) -> 
     if columns::is_held(&pod) {
         let target = format!("pod/{name}");
         let error = CliError::refused(format!("{target} is held: its node is unreachable"));
-        return Err(error.hint(why::command(namespace, &target)));
+        return Err(error.inspect_with(why::command(namespace, &target)));
     }
     let mut listeners = Vec::new();
     for pair in pairs {

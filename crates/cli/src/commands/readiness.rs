@@ -63,9 +63,8 @@ impl<'a> Waiting<'a> {
             }
             if began.elapsed() >= Duration::from_millis(within_ms) {
                 let hint = why::command(namespace, &format!("statefulset/{name}"));
-                return Err(
-                    CliError::refused(format!("statefulset/{name} is not ready: {}", rollout.message)).hint(hint)
-                );
+                return Err(CliError::refused(format!("statefulset/{name} is not ready: {}", rollout.message))
+                    .inspect_with(hint));
             }
             tokio::time::sleep(READ_PAUSE).await;
         }

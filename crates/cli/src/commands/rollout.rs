@@ -169,7 +169,7 @@ async fn status(
         if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             let blocked = if reply.blocked_by.is_empty() { format!("statefulset/{name}") } else { reply.blocked_by };
             return Err(CliError::refused(format!("timed out: the rollout of {name} is not complete"))
-                .hint(format!("holdfast why {blocked}")));
+                .inspect_with(format!("holdfast why {blocked}")));
         }
         tokio::time::sleep(Duration::from_millis(READ_PAUSE_MS)).await;
     }

@@ -121,7 +121,8 @@ async fn show(client: &Client, args: &Run, namespace: &str) -> Result<u8, CliErr
         until(client, namespace, name, has_begun),
     );
     let late = |_| {
-        CliError::refused(format!("pod {name} has not started")).hint(why::command(namespace, &format!("pod/{name}")))
+        CliError::refused(format!("pod {name} has not started"))
+            .inspect_with(why::command(namespace, &format!("pod/{name}")))
     };
     let status = begun.await.map_err(late)??;
     let mut has_output = false;

@@ -61,7 +61,7 @@ async fn check_copies(client: &Client) -> Result<(), CliError> {
         1 => "1 pod may run twice".to_owned(),
         count => format!("{count} pods may run twice"),
     };
-    Err(CliError { failure: Failure::TwoCopies, ..CliError::refused(message) }.hint("holdfast why"))
+    Err(CliError { failure: Failure::TwoCopies, ..CliError::refused(message) }.inspect_with("holdfast why"))
 }
 
 /// The force-deleted pods that may still run on these nodes.
@@ -81,7 +81,7 @@ fn check(reply: &v1::StatusReply, is_stale: bool) -> Result<(), CliError> {
         1 => (Failure::HeldPods, "1 pod is held".to_owned(), "holdfast why"),
         count => (Failure::HeldPods, format!("{count} pods are held"), "holdfast why"),
     };
-    Err(CliError { failure, ..CliError::refused(message) }.hint(hint))
+    Err(CliError { failure, ..CliError::refused(message) }.inspect_with(hint))
 }
 
 async fn show_cluster(client: &Client, reply: &v1::StatusReply, is_stale: bool) -> Result<(), CliError> {

@@ -97,7 +97,7 @@ pub async fn run(client: &Client, args: &Wait, namespace: &str) -> Result<(), Cl
     let wanted = WaitFor::parse(&args.wanted)?;
     let objects = targets::find_objects(client, &args.targets, &args.selection, namespace).await?;
     if objects.is_empty() && wanted != WaitFor::Deletion {
-        return Err(CliError::refused("no matching objects found").hint("holdfast get KIND --show-labels"));
+        return Err(CliError::refused("no matching objects found").inspect_with("holdfast get KIND --show-labels"));
     }
     let deadline = Instant::now() + Duration::from_millis(args.timeout);
     if wanted == WaitFor::Deletion {
@@ -152,7 +152,7 @@ async fn wait_until_met(
         if deadline <= Instant::now() {
             let target = format!("{}/{name}", kind.word());
             let error = CliError::refused(format!("timed out: {target} does not meet --for={}", args.wanted));
-            return Err(error.hint(why::command(namespace, &target)));
+            return Err(error.inspect_with(why::command(namespace, &target)));
         }
         tokio::time::sleep(Duration::from_millis(READ_PAUSE_MS)).await;
     }

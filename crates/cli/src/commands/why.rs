@@ -45,7 +45,8 @@ async fn list_problems(view: &View, namespace: &str) -> Result<(), CliError> {
     let request = v1::ListProblemsRequest { namespace: namespace.to_owned(), limit: PROBLEMS_MAX, stale: false };
     let reply = read!(client, HistoryClient.list_problems(request)).map_err(|error| match error {
         client::Error::Status(status) if status.code() == Code::Unimplemented => {
-            CliError::refused("the servers run an older version, which cannot list problems").hint("holdfast status")
+            CliError::refused("the servers run an older version, which cannot list problems")
+                .inspect_with("holdfast status")
         }
         error => error.into(),
     })?;
@@ -85,7 +86,7 @@ fn problem_cells(problem: &v1::Problem) -> Vec<String> {
 
 /// Explains the state of an object. A name without a kind is that of a pod, or else of a set, a claim, a node or a deployment.
 async fn explain(client: &Client, args: &Why, namespace: &str) -> Result<(), CliError> {
-    let not_found = |message| CliError::not_found(message).hint("holdfast get all,pvc,nodes -A");
+    let not_found = |message| CliError::not_found(message).inspect_with("holdfast get all,pvc,nodes -A");
     let name = match args.target.as_slice() {
         [name] if !name.contains('/') => name,
         words => {

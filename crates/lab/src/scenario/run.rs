@@ -115,7 +115,8 @@ pub(super) async fn run_source(
         if let Some(own) = own {
             own.remove().await;
         }
-        match outcome? {
+        let for_user = |error: CliError| if is_own { error.without_cluster() } else { error };
+        match outcome.map_err(for_user)?.map_err(for_user) {
             Err(error) if 1 < times => {
                 print::error(&error);
                 failed.push((round + 1).to_string());
@@ -166,9 +167,7 @@ impl Experiment<'_> {
             Ok(prepared) => prepared,
             Err(error) => {
                 container_logs::print_ends(&collector.finish().await?);
-                // A cluster of its own is gone before anybody could ask it.
-                let hint = error.hint.filter(|hint| self.own.is_none() || !hint.starts_with("holdfast why"));
-                return Err(CliError { hint, ..error });
+                return Err(error);
             }
         };
         let (scenario, setup) = (self.parse(&picked)?, steps.take_done());
