@@ -6,6 +6,8 @@ use clap::Args;
 use client::{CLUSTER_VARIABLE, ClusterAddress};
 
 use crate::error::CliError;
+use crate::output::print;
+use crate::past::runs;
 
 /// The heading of the options that every verb takes.
 pub const GLOBAL: &str = "Global options";
@@ -61,6 +63,19 @@ impl Globals {
     /// The cluster for verbs that can also read the past. With `--run`, they need none.
     pub fn find_cluster_unless_past(&self) -> Result<ClusterAddress, CliError> {
         if self.past.is_some() { Ok(ClusterAddress::parse(None)) } else { self.find_cluster() }
+    }
+
+    /// The run for a command that reads the past: that of `--run`, or the last one if no cluster was named or found. An
+    /// experiment removes its own cluster, so that run is the only past here.
+    pub fn run_or_last(&self, address: &ClusterAddress) -> Result<Option<PathBuf>, CliError> {
+        let is_named = self.past.is_some() || self.cluster.as_ref().is_some_and(|name| !name.is_empty());
+        let is_missing = matches!(address, ClusterAddress::Directory(dir) if !dir.exists());
+        if is_named || !is_missing {
+            return Ok(self.past.clone());
+        }
+        let Some(last) = runs::list()?.pop() else { return Ok(None) };
+        print::note(format!("there is no cluster here; reading the last kept run, {}", last.name));
+        Ok(Some(last.dir))
     }
 
     /// Fails if `--run` is given.

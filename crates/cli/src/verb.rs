@@ -209,7 +209,15 @@ pub async fn run(verb: Verb, globals: &Globals) -> Result<u8, CliError> {
 
 /// Executes a verb that can also read the past.
 async fn read(verb: &Verb, address: &ClusterAddress, globals: &Globals) -> Result<(), CliError> {
-    let past = globals.past.as_ref();
+    let names_moment = match verb {
+        Verb::Get(args) => args.at.at.is_some(),
+        Verb::Describe(args) => args.at.at.is_some(),
+        Verb::Why(args) => args.at.at.is_some(),
+        Verb::Events(args) => args.between.is_some(),
+        _ => false,
+    };
+    let past = if names_moment { globals.run_or_last(address)? } else { globals.past.clone() };
+    let past = past.as_ref();
     let view = |at| View::open(address, past, at);
     let given_namespace = globals.namespace.as_deref();
     let namespace = globals.namespace();

@@ -30,7 +30,7 @@ pub enum LabVerb {
     /// Run scenarios of faults, and look at the kept runs.
     ///
     /// Each run is kept in holdfast-runs, with its report. --run names one, here and for get, describe, why and events.
-    /// Without --run, these commands read the local cluster.
+    /// Without --run, these commands read the local cluster. Where there is none, questions about the past go to the last run.
     #[command(subcommand)]
     Experiment(Experiment),
     /// The same as `experiment page`.
@@ -141,7 +141,10 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
         _ => globals.find_cluster_unless_past()?,
     };
     let is_named = globals.cluster.is_some();
-    let dir = |named: Option<&PathBuf>| past::directory(named.or(globals.past.as_ref()), &address);
+    let dir = |named: Option<&PathBuf>| match named {
+        Some(_) => past::directory(named, &address),
+        None => past::directory(globals.run_or_last(&address)?.as_ref(), &address),
+    };
     let done = match verb {
         Experiment::Scenarios(args) => built_in::run(args),
         Experiment::Run(args) => Box::pin(run::run(&address, args, is_named)).await,

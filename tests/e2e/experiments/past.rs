@@ -60,7 +60,7 @@ fn the_past_outlasts_snapshots_and_restarts_and_can_be_read_from_a_copy() {
 }
 
 #[test]
-fn without_a_cluster_the_error_names_the_kept_run() {
+fn without_a_cluster_the_past_is_that_of_the_last_run() {
     let place = Cluster::prepared(&[]);
     let refusal = |line: &str| {
         let said = alone(&place, line);
@@ -72,10 +72,14 @@ fn without_a_cluster_the_error_names_the_kept_run() {
     let said = alone(&place, "fault run short.yaml");
     assert_eq!(said.code, Some(0), "{said:#?}");
     for line in ["get nodes --at +0s", "changes +0s..", "events --between +0s..", "judge", "compare"] {
-        assert!(refusal(line).contains("--run short-1"), "{line}");
+        assert!(refusal(&format!("{line} --cluster .holdfast")).contains("--run short-1"), "{line}");
+        let last = alone(&place, line);
+        assert!(last.code == Some(0) && last.stderr.contains("the last kept run, short-1"), "{line}: {last:#?}");
         let said = alone(&place, &format!("{line} --past holdfast-runs/short-1"));
         assert_eq!(said.code, Some(0), "{line}: {said:#?}");
+        assert_eq!(said.stdout, last.stdout, "{line}");
     }
+    assert_eq!(alone(&place, "get nodes").code, Some(3), "a run never stands for the present");
 }
 
 #[test]

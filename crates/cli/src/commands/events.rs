@@ -34,7 +34,7 @@ pub struct Events {
     by: Option<String>,
     /// Print only the events between two moments, as --at takes them: +14s..+17s, 300..327.
     #[arg(long, value_name = "FROM..TO", allow_hyphen_values = true, conflicts_with_all = ["since", "watch"])]
-    between: Option<Range>,
+    pub(crate) between: Option<Range>,
     /// Print only events of these types; * stands for any letters: 'Pod*,NodeUnreachable'. Notes such as StatusNoted
     /// are printed only with this option. So are the writes of leases and posted Events, or with --for or --by.
     #[arg(long = "type", value_name = "TYPES", value_delimiter = ',')]
