@@ -121,6 +121,18 @@ fn up_says_why_a_pod_waits_also_if_its_set_is_not_the_first() {
 }
 
 #[test]
+fn up_and_apply_say_why_a_claim_of_an_ordinary_user_gets_no_loop_volume() {
+    let cluster = Cluster::prepared(&SMALL).of_ordinary_user();
+    cluster.up_again();
+    cluster.file("tickets.yaml", &cluster.ok(&["example", "tickets"]).replace("standard", "loop"));
+    let is_explained = |said: &str| said.contains("needs volume driver loop.holdfast.dev") && said.contains("root");
+    let up = crate::console::Console::start(&cluster, &["up", "--detach", "-f", "tickets.yaml"], [24, 500]);
+    cluster.wait("the claim is explained", || is_explained(&up.text()));
+    let said = cluster.run(&["apply", "--wait", "--timeout=1s", "-f", "tickets.yaml"]);
+    assert!(is_explained(&said.stderr), "{said:#?}");
+}
+
+#[test]
 fn a_cluster_that_is_not_ready_in_time_is_stopped() {
     let cluster = Cluster::prepared(&[]);
     let options = local_cluster::UpOptions {

@@ -7,7 +7,7 @@ use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
 
 use crate::any_object::{self, AnyObject};
-use crate::commands::readiness::Waiting;
+use crate::commands::readiness::{Waiting, warn_of_stuck_claims};
 use crate::deployments::Deployment;
 use crate::error::CliError;
 use crate::kinds::Kind;
@@ -79,6 +79,7 @@ pub(crate) async fn run(
     apply_entries(client, given, &options, report).await?;
     missing_images::warn(address, &manifests.objects).await;
     if args.wait && !is_dry {
+        Box::pin(warn_of_stuck_claims(client)).await;
         let sets = sets_among(given);
         let mut waiting = Waiting::new(client, &sets);
         for (namespace, name) in &sets {
