@@ -105,7 +105,7 @@ def exits():
 
 
 def pods():
-    """Cuts one pod off from another. The pod `unready` never passes its probe."""
+    """Cuts one pod off from another, and pauses it. The pod `unready` never passes its probe."""
     shows(f"{pod('unready')}.unready", "Running, not ready")
     click(f"{pod('ledger-0')} button[data-cut-from]")
     press("partition pod/ledger-0 --from pod/ledger-1")
@@ -114,6 +114,10 @@ def pods():
     shows("#faults .drawing:has(.wire.in.out) .side:last-child", "pod/ledger-1")
     press("heal pod/ledger-0")
     wait("the end of the cut", lambda: is_absent(".drawing"))
+    press("pause pod/ledger-0")
+    shows(f"{pod('ledger-0')}.idle h4", "paused")
+    press("resume pod/ledger-0")
+    shows(f"{pod('ledger-0')}.ready h4", "Running")
     call(find("#command") + "/value", {"text": "<b>bold</b>\ue007"})
     shows("#answer.bad", "<b>bold</b>")
 

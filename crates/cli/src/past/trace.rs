@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use domain::id::Revision;
 use domain::{Batch, Event, State};
 use instruments::{FACTS, Observation};
-use local_cluster::{ClusterFile, Fault, Identity, Layout};
+use local_cluster::{ClusterFile, Fault, FaultKind, Identity, Layout};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
 
@@ -154,6 +154,7 @@ impl Trace {
             processes: processes(&observations),
             ..Facts::default()
         };
+        facts.end_processes_without_power();
         facts.began_ms = facts.commits.first().copied().unwrap_or(log.start.at_ms);
         for observation in observations {
             match observation {
@@ -263,6 +264,17 @@ pub(crate) fn longest(logs: &[(u64, Recording)]) -> Recording {
 }
 
 impl Facts {
+    /// A power loss freezes the processes of its node at once. Their death is recorded only after the volumes have stopped.
+    fn end_processes_without_power(&mut self) {
+        for fault in &self.faults {
+            let FaultKind::PowerLoss { target } = &fault.kind else { continue };
+            let node = target.to_string();
+            for process in self.processes.iter_mut().filter(|one| one.node == node && one.since_ms <= fault.since_ms) {
+                process.until_ms = Some(process.until_ms.unwrap_or(u64::MAX).min(fault.since_ms));
+            }
+        }
+    }
+
     /// Ends a run at this time, or with its last batch. The time of a batch is an estimate, and may be a little late.
     pub fn end_at(&mut self, at_ms: u64) {
         self.ended_ms = self.commits.last().map_or(at_ms, |last_ms| at_ms.max(*last_ms));
@@ -377,5 +389,27 @@ mod tests {
             facts.end_at(at_ms);
             assert_eq!(facts.ended_ms, ended_ms);
         }
+    }
+
+    #[test]
+    fn a_process_ends_when_its_node_loses_power() {
+        let process = |(node, since_ms, until_ms): (&str, u64, Option<u64>)| Process {
+            pod: "default/web-0".into(),
+            uid: 1,
+            node: node.into(),
+            container: "main".into(),
+            since_ms,
+            until_ms,
+        };
+        let kind = FaultKind::PowerLoss { target: local_cluster::ProcessName::Node(1) };
+        let processes = [("n1", 0, Some(5)), ("n1", 10, Some(70)), ("n2", 10, None), ("n1", 90, None)];
+        let mut facts = Facts {
+            faults: vec![Fault { id: 1, kind, since_ms: 50, until_ms: Some(80), by: String::new() }],
+            processes: processes.map(process).into(),
+            ..Facts::default()
+        };
+        facts.end_processes_without_power();
+        let ends: Vec<_> = facts.processes.iter().map(|process| process.until_ms).collect();
+        assert_eq!(ends, [Some(5), Some(50), None, None]);
     }
 }

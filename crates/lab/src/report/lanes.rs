@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use cli::past::spans::{Span, is_of_user, short};
-use cli::past::trace::Trace;
+use cli::past::trace::{Facts, Process, Trace};
 use domain::Event;
+use local_cluster::{Endpoint, FaultKind};
 use serde::Serialize;
 
 use super::relative;
@@ -33,6 +34,7 @@ pub(super) enum Kind {
     Reachable,
     Unreachable,
     Running,
+    Paused,
     NotReady,
     Held,
     TwoAtOnce,
@@ -89,15 +91,14 @@ pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
 
 /// Each bar with its pod and the name of its lane. The lanes of one pod stand together.
 fn bars_of_pods(trace: &Trace, first_ms: i64, bar: impl Fn(Kind, String, Span) -> Bar) -> Vec<(String, String, Bar)> {
-    let (facts, end_ms) = (&trace.facts, trace.facts.ended_ms);
+    let facts = &trace.facts;
     let mut pods = Vec::new();
     for process in facts.processes.iter().filter(|process| is_of_user(&process.container)) {
-        let (pod, span) = (short(&process.pod).to_owned(), process.since_ms..process.until_ms.unwrap_or(end_ms));
-        pods.push((
-            pod.clone(),
-            format!("{pod} on {}: {}", process.node, process.container),
-            bar(Kind::Running, "runs".to_owned(), span),
-        ));
+        let pod = short(&process.pod);
+        let lane = format!("{pod} on {}: {}", process.node, process.container);
+        for (kind, text, span) in process_phases(process, facts) {
+            pods.push((pod.to_owned(), lane.clone(), bar(kind, text.to_owned(), span)));
+        }
     }
     for copy in trace.not_ready().into_iter().filter(|copy| first_ms < relative(trace, copy.span.end)) {
         let text = format!("not ready on {}", copy.node);
@@ -117,6 +118,28 @@ fn bars_of_pods(trace: &Trace, first_ms: i64, bar: impl Fn(Kind, String, Span) -
     }
     pods.sort_by(|(one, ..), (other, ..)| (one.len(), one).cmp(&(other.len(), other)));
     pods
+}
+
+/// The life of a process, divided by the pauses of its pod.
+fn process_phases(process: &Process, facts: &Facts) -> Vec<(Kind, &'static str, Span)> {
+    let mut rest = process.since_ms..process.until_ms.unwrap_or(facts.ended_ms);
+    let mut phases = Vec::new();
+    for fault in &facts.faults {
+        let FaultKind::PodPause { target: Endpoint::Pod { namespace, name } } = &fault.kind else { continue };
+        let pause = fault.since_ms.max(rest.start)..fault.until_ms.unwrap_or(u64::MAX).min(rest.end);
+        if pause.is_empty() || process.pod != format!("{namespace}/{name}") {
+            continue;
+        }
+        if rest.start < pause.start {
+            phases.push((Kind::Running, "runs", rest.start..pause.start));
+        }
+        rest.start = pause.end;
+        phases.push((Kind::Paused, "paused", pause));
+    }
+    if phases.is_empty() || !rest.is_empty() {
+        phases.push((Kind::Running, "runs", rest));
+    }
+    phases
 }
 
 const REACHABLE: &str = "reachable";
@@ -141,4 +164,31 @@ fn node_phases(trace: &Trace) -> BTreeMap<String, Vec<(u64, &'static str)>> {
     }
     nodes.values_mut().for_each(|phases| phases.dedup_by_key(|(_, text)| *text));
     nodes
+}
+
+#[cfg(test)]
+mod tests {
+    use local_cluster::Fault;
+
+    use super::*;
+
+    #[test]
+    fn a_process_does_not_run_while_its_pod_is_paused() {
+        let pause = |(name, since_ms, until_ms): (&str, u64, Option<u64>)| {
+            let target = Endpoint::Pod { namespace: "default".into(), name: name.into() };
+            Fault { id: 1, kind: FaultKind::PodPause { target }, since_ms, until_ms, by: String::new() }
+        };
+        let faults = [("web-0", 0, Some(5)), ("web-1", 15, None), ("web-0", 20, Some(30)), ("web-0", 80, None)];
+        let facts = Facts { ended_ms: 100, faults: faults.map(pause).into(), ..Facts::default() };
+        let process = Process {
+            pod: "default/web-0".into(),
+            uid: 1,
+            node: "n1".into(),
+            container: "main".into(),
+            since_ms: 10,
+            until_ms: None,
+        };
+        let phases: Vec<_> = process_phases(&process, &facts).into_iter().map(|(_, text, span)| (text, span)).collect();
+        assert_eq!(phases, [("runs", 10..20), ("paused", 20..30), ("runs", 30..80), ("paused", 80..100)]);
+    }
 }

@@ -91,6 +91,7 @@ impl Axis {
             Kind::Reachable => "reachable",
             Kind::Unreachable => "unreachable",
             Kind::Running => "running",
+            Kind::Paused => "paused",
             Kind::NotReady => "unready",
             Kind::Held => "held",
             Kind::TwoAtOnce => "twice",

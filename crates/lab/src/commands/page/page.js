@@ -56,6 +56,7 @@ const buttons = (...children) => element('div', 'buttons', ...children);
 const shortName = ({ namespace, name }) => (namespace === 'default' ? name : `${namespace}/${name}`);
 const targetOf = (pod) => `pod/${shortName(pod)}`;
 const faultsOf = (frame, target) => frame.faults.filter((fault) => fault.targets.includes(target));
+const hasFault = (frame, target, kind) => faultsOf(frame, target).some((fault) => fault.kind === kind);
 const isSamePod = (one, other) => one.namespace === other.namespace && one.name === other.name;
 const byName = (one, other) => one.name.localeCompare(other.name, 'en', { numeric: true });
 
@@ -68,14 +69,14 @@ function cutsFromServers(frame, fault, name) {
 // A server, or a node with the elements of its pods.
 function card(frame, name, status, isWell, pods) {
   const faults = faultsOf(frame, name);
-  const has = (kind) => faults.some((fault) => fault.kind === kind);
+  const has = (kind) => hasFault(frame, name, kind);
   const isCut = faults.some((fault) => cutsFromServers(frame, fault, name));
   const needsBoot = has('shutdown') || has('power_loss');
   const isDown = has('kill') || needsBoot;
   const made = element('section', 'column',
     element('div', isCut ? 'link cut' : 'link', isCut && '✂ cut'),
     element('div', isDown || has('pause') ? 'card down' : 'card',
-      element('h3', '', name, element('span', isWell ? 'good' : 'faint', status)),
+      element('h3', '', name, element('span', isWell && !isDown ? 'good' : 'faint', status)),
       buttons(
         faults.some((fault) => fault.isCut) ? button('heal', `heal ${name}`) : button('cut', `partition ${name}`),
         isDown ? button('start', `restart ${name}${needsBoot ? ' --new-boot' : ''}`) : button('kill', `kill ${name}`),
@@ -122,8 +123,17 @@ function cutEnds(frame, target) {
   return [...new Set(ends)];
 }
 
+// The servers notice only later, or never, that a fault has stopped the processes of a pod.
+function trueState(frame, pod) {
+  if (pod.state !== 'ready' && pod.state !== 'unready') return pod;
+  if (hasFault(frame, pod.node, 'power_loss')) return { state: 'idle', status: 'without power' };
+  if (hasFault(frame, targetOf(pod), 'pod_pause')) return { state: 'idle', status: 'paused' };
+  return pod;
+}
+
 function podBox(frame, pod) {
-  const { state, status, node, reason, exits } = pod;
+  const { node, reason, exits } = pod;
+  const { state, status } = trueState(frame, pod);
   const target = targetOf(pod);
   const faults = faultsOf(frame, target).filter((fault) => !fault.isCut);
   const formerNodes = frame.formerCopies.filter((copy) => isSamePod(copy, pod)).map((copy) => copy.node);
