@@ -1,6 +1,7 @@
 //! Draws the time line of a report: steps, faults, the lanes of `lanes.rs`, and the operations of each client.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::changes::{self, Change};
 use super::html::{escape, limited, time};
@@ -11,6 +12,9 @@ use super::{Outcome, Step};
 const COLUMNS: f64 = 1_000.0;
 /// Further faults have only their own lanes.
 const BANDS_MAX: usize = 50;
+/// The width of the mark of a step without its digits, and that of a digit, in a lane on a phone.
+const MARK_PERCENT: f64 = 4.0;
+const DIGIT_PERCENT: f64 = 3.0;
 /// Each with its class and its words, in the order in which they are drawn.
 const OUTCOMES: [(changes::Outcome, &str, &str); 4] = [
     (changes::Outcome::Wrong, "wrong", "acknowledged here, and lost or wrong"),
@@ -127,7 +131,7 @@ impl Axis {
         )
     }
 
-    /// A numbered mark for each step. Steps whose marks would cover each other share one.
+    /// A numbered mark for each step. Steps at nearly the same time share one.
     fn steps(&self, outcome: &Outcome) -> String {
         const PERCENT_APART_MIN: f64 = 4.0;
         let mut groups: Vec<Vec<(usize, &Step)>> = Vec::new();
@@ -149,13 +153,13 @@ impl Axis {
                 .map(|(_, step)| format!("{} {}", time(step.at_ms), escape(&step.command)))
                 .collect();
             let numbers = if first == last { first.to_string() } else { format!("{first}–{last}") };
-            format!(
-                "<b class='{class}' style='left:{:.2}%' title='{}'>{numbers}</b>",
-                self.percent(step.at_ms),
-                title.join("\n")
-            )
+            let at = self.percent(step.at_ms);
+            let width = MARK_PERCENT + DIGIT_PERCENT * numbers.chars().count() as f64;
+            let (side, span) = if at + width > 100.0 { (" before", at - width..at) } else { ("", at..at + width) };
+            let title = title.join("\n");
+            (span, format!("<b class='{class}{side}' style='left:{at:.2}%' title='{title}'>{numbers}</b>"))
         };
-        limited(groups.into_iter().map(mark)).0
+        in_rows(groups.into_iter().map(mark)).iter().map(|row| format!("<div class=marks>{row}</div>")).collect()
     }
 
     /// The times of faults, as a background for all lanes.
@@ -166,5 +170,31 @@ impl Axis {
             format!("<u style='left:{left:.2}%;width:{:.2}%'></u>", self.percent(bar.until_ms) - left)
         };
         faults.take(BANDS_MAX).map(band).collect()
+    }
+}
+
+/// Puts each label into the first row in which it covers no other. The labels come from left to right.
+fn in_rows(labels: impl IntoIterator<Item = (Range<f64>, String)>) -> Vec<String> {
+    let mut rows: Vec<(f64, String)> = Vec::new();
+    for (span, label) in labels {
+        match rows.iter_mut().find(|(end, _)| *end <= span.start) {
+            Some((end, row)) => {
+                *end = span.end;
+                row.push_str(&label);
+            }
+            None => rows.push((span.end, label)),
+        }
+    }
+    rows.into_iter().map(|(_, row)| row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_that_would_cover_each_other_get_different_rows() {
+        let labels = [(0.0..13.0, "a"), (5.0..12.0, "b"), (10.0..17.0, "c"), (15.0..22.0, "d")];
+        assert_eq!(in_rows(labels.map(|(span, label)| (span, label.to_owned()))), ["ad", "b", "c"]);
     }
 }
