@@ -4,7 +4,7 @@ use crate::harness::{Cluster, PATIENCE, SHORT_LEASE, Said, without_cluster};
 use crate::joining::Place;
 use crate::needs;
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::Command;
@@ -181,4 +181,51 @@ fn a_log_in_json_ends_with_its_error_in_json() {
         let said = without_cluster(&[arguments, &["--data-dir", dir, "--dns=off", "--log-format=json"]].concat());
         assert!(said.code == Some(code) && last_message(&said.stderr).contains(reason), "{said:#?}");
     }
+}
+
+/// Checks with promtool how often the alert for two copies fires on the present metrics of all servers.
+#[track_caller]
+fn assert_alerts_for_two_copies(cluster: &Cluster, count: u32) {
+    let mut series = Vec::new();
+    for address in cluster.addresses() {
+        let (_, text) = get(&address, "/metrics", "text/plain;version=0.0.4");
+        let unlabelled = text.lines().filter(|line| !line.contains(['#', '{']));
+        for (name, value) in unlabelled.filter_map(|line| line.split_once(' ')) {
+            series.push(json!({"series": format!("{name}{{job='holdfast',instance='{address}'}}"), "values": value}));
+        }
+    }
+    let query = json!({
+        "expr": "count(ALERTS{alertname='HoldfastPodsMayRunTwice',alertstate='firing'}) or vector(0)",
+        "eval_time": "1m",
+        "exp_samples": [{"labels": "{}", "value": count}],
+    });
+    let tests = json!({
+        "rule_files": [cluster.file("alerts.yaml", ALERTS)],
+        "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [query]}],
+    });
+    let file = cluster.file("tests.json", &tests.to_string());
+    let said =
+        Said::from(Command::new("promtool").args(["test", "rules"]).arg(file).output().expect("promtool starts"));
+    assert_eq!(said.code, Some(0), "{said:#?}");
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn an_alert_fires_as_long_as_a_pod_may_run_twice() {
+    needs::program("promtool");
+    let cluster = Cluster::up_with(&SHORT_LEASE);
+    let wait_for = |sample: &str, value: f64| {
+        cluster.wait(sample, || cluster.addresses().iter().all(|address| metric(address, sample) == Some(value)));
+    };
+    cluster.apply(&cluster.file("set.yaml", SET));
+    cluster.wait_ready(&["zebra-0"]);
+    cluster.ok(&["fault", "partition", &cluster.node_of("zebra-0")]);
+    wait_for("holdfast_held_pods", 1.0);
+    assert_alerts_for_two_copies(&cluster, 0);
+    cluster.ok(&["delete", "pod", "zebra-0", "--force"]);
+    wait_for("holdfast_former_pods", 1.0);
+    assert_alerts_for_two_copies(&cluster, 1);
+    cluster.ok(&["fault", "heal"]);
+    wait_for("holdfast_former_pods", 0.0);
+    assert_alerts_for_two_copies(&cluster, 0);
 }
