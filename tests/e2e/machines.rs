@@ -93,6 +93,18 @@ fn machines_start_in_any_order_restart_and_get_new_addresses() {
     move_all_servers_at_once(site);
     reboot_nodes(site);
     writes.during(site, "new addresses", || change_addresses(site));
+    replace_lost_tokens(site);
+}
+
+fn replace_lost_tokens(site: &Site) {
+    let pods = lives(site);
+    site.ok(DESK, "rm admin-token");
+    site.follow("No administrator has a token", &[]);
+    site.ok(DESK, "holdfast token revoke node/node1");
+    site.wait("the node is refused", "status", |status| status["nodesReady"] == 2);
+    site.follow("A node is refused", &[]);
+    wait_whole(site, 3);
+    assert_eq!(lives(site), pods);
 }
 
 /// The first server makes the tokens, and is then the last one to start.

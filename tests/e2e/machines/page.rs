@@ -4,7 +4,7 @@ use super::site::{DESK, Site};
 use crate::harness::{PATIENCE, eventually};
 use crate::transcripts::{fits, read};
 
-pub(super) const PAGES: [&str; 2] = ["docs/guide/machines.md", "docs/guide/upgrading.md"];
+pub(super) const PAGES: [&str; 3] = ["docs/guide/machines.md", "docs/guide/locked-out.md", "docs/guide/upgrading.md"];
 /// All servers, as options name them. This list stays as it is when a section is followed for another server.
 const SERVER_LIST: &str = "[cp1:7000, cp2:7000, cp3:7000]";
 /// Commands that change nothing. The test repeats them until they print the lines of the page, as a person would.
