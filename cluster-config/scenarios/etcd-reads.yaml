@@ -1,12 +1,12 @@
 about: >
-  The leader of etcd is cut off, while clients read with `--consistency={consistency}`. With `s`, a member answers from its own
-  data, which is stale. With `--with consistency=l`, it asks a majority first, and every history is linearizable.
+  The primary of etcd is cut off, while clients read with `--consistency={consistency}`. With `s`, a member answers from its own
+  data, which is stale. With `--with consistency=l`, it asks a majority first, and all operations are linearizable.
 needs: {etcd: etcd-server, etcdctl: etcd-client}
 cluster: {servers: 1, nodes: 3}
 with: {consistency: s}
 apply: ['example:etcd']
 pick:
-  leader: {pod: {selector: app=etcd, where: 'etcdctl --endpoints=$POD_IP:2379 endpoint status | cut -d , -f 5 | grep -q true'}}
+  primary: {pod: {selector: app=etcd, where: 'etcdctl --endpoints=$POD_IP:2379 endpoint status | cut -d , -f 5 | grep -q true'}}
 load:
 - name: keys
   model: register
@@ -22,7 +22,7 @@ load:
   failsWith: [3]
   clients: 2
 steps:
-- {at: 2s, do: "fault partition pod/{leader} --for 14s"}
+- {at: 2s, do: "fault partition pod/{primary} --for 14s"}
 expect:
 - {always: keys, is: linearizable}
 rest: 3s

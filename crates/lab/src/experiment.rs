@@ -84,7 +84,7 @@ pub enum Experiment {
     Random(random::Random),
     /// List the kept runs, the newest last.
     List,
-    /// Check a kept run, the log of a local cluster, or a history.
+    /// Check a kept run, a local cluster's log, or a client history.
     Judge(Judge),
     /// Show what has changed between two moments of the past.
     Changes(Changes),

@@ -23,7 +23,7 @@ pub struct Events {
     /// Also print new events, until Ctrl-C.
     #[arg(short, long)]
     watch: bool,
-    /// Print only the events after this revision.
+    /// Print only the events after this log revision.
     #[arg(long, value_name = "REVISION")]
     since: Option<u64>,
     /// Print only the events of this object.

@@ -22,7 +22,7 @@ enum Name {
     Tickets,
     /// Three pods that write to their volumes all the time.
     Ledger,
-    /// A pod without a volume and a pod with one, on one node. In a partition, only the first is replaced.
+    /// A pod without a volume and a pod with one, on one node. In a network partition, only the first is replaced.
     Contrast,
     /// Three members of etcd.
     Etcd,

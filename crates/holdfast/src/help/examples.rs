@@ -76,7 +76,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     (
         "experiment judge",
         "experiment judge --history history.jsonl --model register",
-        "Check that a history from any source is linearizable",
+        "Check that a client history from any source is linearizable",
     ),
     ("experiment changes", "experiment changes +10s..+20s --run last", "Compare two moments of the latest run"),
     (

@@ -24,12 +24,12 @@ pub struct Judge {
     /// The same as --run.
     #[arg(value_name = "RUN", hide = true)]
     pub(crate) dir: Option<PathBuf>,
-    /// Judge this history instead, or standard input for `-`: one JSON object on each line.
+    /// Judge this client history instead, or standard input for `-`: one JSON object on each line.
     ///
     /// The exit code is 0 if it is right, 1 if it is wrong, 2 if it cannot be read, and 3 if it is undecided.
     #[arg(long, value_name = "FILE", requires = "model", conflicts_with = "dir")]
     history: Option<PathBuf>,
-    /// What the operations of the history work on: set or register.
+    /// The model of the client history: `set` for a value set, or `register`.
     #[arg(long, requires = "history")]
     model: Option<Model>,
 }

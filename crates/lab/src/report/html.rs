@@ -115,7 +115,7 @@ fn verdict(outcome: &Outcome) -> String {
             ("bad", "Failed: Holdfast has broken a promise.".to_owned())
         }
         (Verdict::Failed, None) if outcome.expectations.iter().all(|one| one.is_met || one.is_undecided) => {
-            ("bad", "Undecided: the history proves nothing.".to_owned())
+            ("bad", "Undecided: the client history proves nothing.".to_owned())
         }
         (Verdict::Failed, None) => ("bad", format!("Failed: {missed} of {count} expectations are not met.")),
     };
@@ -140,7 +140,7 @@ fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
         let details = one.history.as_ref().map(|judged| {
             let list = |lines: &[String]| lines.iter().map(|line| format!("<div class=aside>{}</div>", escape(line))).collect::<String>();
             let (evidence, clients, file) = (list(&judged.verdict.evidence), list(&judged.verdict.clients), escape(&judged.file));
-            format!("{evidence}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The history</a></details>")
+            format!("{evidence}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The client history</a></details>")
         });
         // The verdict on a history quotes the values of a program, which must stay exact.
         let sentence = if one.history.is_some() { escape(&one.sentence) } else { prose(&one.sentence) };
