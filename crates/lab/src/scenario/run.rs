@@ -382,6 +382,9 @@ async fn rest(client: &Client, scenario: &Scenario) -> Result<(), CliError> {
 
 /// The result of the check, with the part of the history that was checked.
 pub(crate) fn verdict(judged: &Judged, began: Revision) -> String {
+    if judged.batch_count == 0 {
+        return "the checkers found no violation: there were no events to check".to_owned();
+    }
     let checker_count = judged.counts.iter().filter(|(_, count)| 0 < *count).count();
     let ranges: Vec<String> = judged.ranges.iter().map(|(after, upto)| format!("{} to {upto}", after.0 + 1)).collect();
     let first = judged.ranges.iter().map(|(after, _)| *after).min().unwrap_or_default();
@@ -410,5 +413,11 @@ mod tests {
             let text = verdict(&Judged { ranges, batch_count: 7, ..Judged::default() }, Revision(400));
             assert!(text.contains("in 7 batches: ") && text.contains(expected), "{text}");
         }
+    }
+
+    #[test]
+    fn a_run_without_events_has_no_range_of_revisions() {
+        let judged = Judged { ranges: vec![(Revision(9), Revision(9))], ..Judged::default() };
+        assert!(verdict(&judged, Revision(9)).ends_with("no events to check"));
     }
 }
