@@ -253,21 +253,21 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     ok(&cluster, "down");
     assert_nothing_left(Path::new(&cluster.data_dir()));
     let [copy, stray] = [(); 2].map(|()| copy_of(&cluster));
-    // The original moves to another file system, which is a copy and a removal. No copy can find it any more.
-    let moved = copy_of(&cluster);
-    fs::remove_dir_all(cluster.data_dir()).unwrap();
-    drop(cluster);
-    let cluster = moved;
+    // No copy can find an original that has moved.
+    let aside = format!("{}.aside", cluster.data_dir());
+    fs::rename(cluster.data_dir(), &aside).unwrap();
     let refused = stray.try_up();
     assert!(refused.code == Some(1) && refused.stderr.contains("would take its volumes on Ceph"), "{refused:#?}");
     let purged = stray.run(&["down", "--purge"]);
     assert!(purged.code == Some(0) && purged.stderr.contains("this is a copy"), "{purged:#?}");
     drop(stray);
+    copy.ok(&["up", "--detach", "--new-cluster", "--data-dir", &copy.data_dir()]);
+    // It comes back as from another file system.
+    assert!(Command::new("cp").args(["-a", &aside, &cluster.data_dir()]).status().unwrap().success());
     ok(&cluster, "up --detach --moved");
     cluster.wait("the pod is back", || cluster.is_replaced("web-0", &uid));
     assert_eq!(shell_ok(&cluster, "web-0", "cat /data/file"), "stopped\n");
 
-    copy.ok(&["up", "--detach", "--new-cluster", "--data-dir", &copy.data_dir()]);
     assert_eq!(copy.field("pvc", "data-web-0", "/status/phase"), Some("Lost".into()));
     copy.wait("its pod waits", || ok(&copy, "why web-0").contains("is Lost"));
     ok(&copy, "delete sts web");
