@@ -2,7 +2,7 @@
 //! effect. So a write stores where the JSON differs from the one that these fields give: both versions of each such part. The written
 //! version is shown as long as the typed fields give the other. They always win, so a change over gRPC is seen, and keeps the rest.
 
-use crate::json::{elements, from_blob, put, take, to_blob};
+use crate::json::{from_blob, put, take, to_blob};
 use domain::config::Blob;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,29 +29,6 @@ pub(crate) fn restore(now: &mut Value, spelling: &Blob) {
     if !spelling.is_empty() {
         let both = from_blob(spelling);
         respell(now, &both[0], &both[1]);
-    }
-}
-
-/// Replaces each part of an edited export that is still as it was `exported` by the same part as Kubernetes clients are `shown` it.
-pub(crate) fn keep_unchanged(edited: &mut Value, exported: &Value, shown: &Value) {
-    match edited {
-        _ if edited == exported && !shown.is_null() => edited.clone_from(shown),
-        Value::Object(fields) => {
-            fields.iter_mut().for_each(|(name, field)| keep_unchanged(field, &exported[name], &shown[name]));
-        }
-        Value::Array(list) => {
-            let [Some(own), Some(in_exported), Some(in_shown)] =
-                [list.as_slice(), elements(exported), elements(shown)].map(by_name)
-            else {
-                return;
-            };
-            for (name, at) in own {
-                if let (Some(one), Some(other)) = (in_exported.get(&name), in_shown.get(&name)) {
-                    keep_unchanged(&mut list[at], &exported[one], &shown[other]);
-                }
-            }
-        }
-        _ => {}
     }
 }
 

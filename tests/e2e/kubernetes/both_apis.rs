@@ -10,6 +10,7 @@ const OWNED: &str = include_str!("manifests/owned.yaml");
 const PINNED: &str = include_str!("manifests/pinned.yaml");
 const AS_WRITTEN: &str = include_str!("manifests/as-written.yaml");
 const NAMED_POD: &str = include_str!("manifests/named-pod.yaml");
+const RESPELLED: &str = include_str!("manifests/respelled.yaml");
 const GUARDED: &str = include_str!("manifests/guarded.yaml");
 
 #[test]
@@ -55,24 +56,29 @@ fn owners_node_names_spellings_host_names_and_finalizers_are_kept() {
 
 #[test]
 #[ignore = "needs kubectl"]
-fn a_server_side_apply_of_an_export_conflicts_only_where_it_was_edited() {
-    let cluster = Cluster::up_with(&SMALL);
-    let kubectl = Kubectl::newest(&cluster);
-    cluster.file("all.yaml", &[AS_WRITTEN, SHOP, PINNED].join("---\n"));
-    kubectl.ok("create -f all.yaml");
-    for object in ["sts/db", "sts/shop", "svc/shop", "pod/pinned"] {
-        let before = kubectl.get(object)["spec"].take();
-        let mut export = parsed(&cluster.ok(&["get", object, "-o", "yaml"]));
-        // The status of the object may change meanwhile.
-        export["metadata"]["resourceVersion"].take();
-        cluster.file("export.json", &export.to_string());
-        kubectl.ok("apply --server-side -f export.json");
-        assert_eq!(kubectl.get(object)["spec"], before, "{object}");
-        if let Some(image) = export.pointer_mut("/spec/template/spec/containers/0/image") {
-            *image = "other".into();
-            cluster.file("export.json", &export.to_string());
-            kubectl.fails("apply --server-side -f export.json", "with 1 conflict");
+fn an_export_changes_only_the_fields_that_were_edited() {
+    let objects = ["sts/db", "sts/shop", "svc/shop", "pv/respelled", "pvc/respelled", "pdb/respelled", "pod/respelled"];
+    for creation in ["create", "apply --server-side"] {
+        let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+        let kubectl = Kubectl::newest(&cluster);
+        cluster.file("all.yaml", &[AS_WRITTEN, SHOP, RESPELLED].join("---\n"));
+        kubectl.ok(&format!("{creation} -f all.yaml"));
+        let export = |object| parsed(&cluster.ok(&["get", object, "-o", "yaml"]));
+        for object in objects {
+            let before = kubectl.get(object)["spec"].take();
+            for verb in ["apply --server-side", "apply --server-side --force-conflicts", "replace"] {
+                cluster.file("export.json", &export(object).to_string());
+                kubectl.ok(&format!("{verb} -f export.json"));
+                assert_eq!(kubectl.get(object)["spec"], before, "{object}: {creation}, then {verb}");
+            }
         }
+        let [mut edited, mut expected] = [export("sts/shop"), kubectl.get("sts/shop")];
+        edited["spec"]["replicas"] = 7.into();
+        expected["spec"]["replicas"] = 7.into();
+        cluster.file("export.json", &edited.to_string());
+        kubectl.fails("apply --server-side --field-manager=other -f export.json", ".spec.replicas");
+        kubectl.ok("apply --server-side --force-conflicts -f export.json");
+        assert_eq!(kubectl.get("sts/shop")["spec"], expected["spec"]);
     }
 }
 

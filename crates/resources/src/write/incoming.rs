@@ -4,8 +4,7 @@ use super::refusal::cause;
 use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownFields, Write, copy};
 use crate::custom::DEFINITION;
 use crate::json::{elements, put, take, text};
-use crate::{metadata, objects, spelling};
-use api::convert::record_to_wire;
+use crate::{metadata, objects};
 use api::patch::{PatchError, PatchKind, patch};
 use api::time::format_ms;
 use domain::id::Key;
@@ -178,7 +177,7 @@ impl Planning<'_> {
             }
             (_, Content::Delete(_) | Content::Evict(_)) => unreachable!("invariant: a deletion asks for no object"),
         };
-        self.drop_exported_status(&mut given);
+        self.adapt_export(&mut given);
         self.normalize(&mut given, message, warnings)?;
         self.identify(&mut given)?;
         self.check_version(&given)?;
@@ -189,36 +188,6 @@ impl Planning<'_> {
                 Ok(object)
             }
             _ => Ok(given),
-        }
-    }
-
-    /// `holdfast get` prints fields of a status that Kubernetes lacks. They are no mistake in a write that ignores the status.
-    fn drop_exported_status(&self, given: &mut Value) {
-        if self.may_be_export(given) && given["status"].is_object() {
-            take(given, "status");
-        }
-    }
-
-    /// Whether `holdfast get` may have printed this object from its message of gRPC.
-    fn may_be_export(&self, given: &Value) -> bool {
-        let Write { resource, part, .. } = self.write;
-        let has_message = api::kinds::Kinds::built_in().get(&resource.row.kind).is_some() && !resource.is_custom();
-        has_message && *part == Part::Object && given["metadata"]["uid"].is_string()
-    }
-
-    /// Merges an applied object. The parts that are exactly as `holdfast get` prints them change nothing, so they conflict with
-    /// nobody, although they lack defaults and the written spelling.
-    fn merged(&self, mut given: Value, manager: &Manager<'_>, force: bool) -> Result<Value, ApplyError> {
-        let of = self.write.resource.object_type();
-        match (managed::apply(self.former(), &given, of, manager, force), &self.live) {
-            (Err(ApplyError::Conflicts(_)), Some(live)) if self.may_be_export(&given) => {
-                let exported = objects::to_json(&record_to_wire(&self.bare, &live.record));
-                if let Some(spec) = given.get_mut("spec") {
-                    spelling::keep_unchanged(spec, &exported["spec"], &live.normal["spec"]);
-                }
-                managed::apply(self.former(), &given, of, manager, force)
-            }
-            (merged, _) => merged,
         }
     }
 
@@ -261,7 +230,7 @@ impl Planning<'_> {
             return Err(bad_request("an applied object needs apiVersion and kind"));
         }
         let mut given = given.clone();
-        self.drop_exported_status(&mut given);
+        self.adapt_export(&mut given);
         // No manager can own an unknown field, so it is never dropped.
         let unknown = schema::check(&given, message).map_err(|why| bad_request(why.to_string()))?;
         if !unknown.is_empty() {
@@ -276,16 +245,18 @@ impl Planning<'_> {
                 self.scale(&mut given, &scale)?;
             }
         }
-        let mut object = self.merged(given, manager, force).map_err(|error| match &error {
-            ApplyError::Invalid(_) => bad_request(error.to_string()),
-            ApplyError::Conflicts(conflicts) => {
-                let causes = conflicts
-                    .iter()
-                    .take(100)
-                    .map(|one| Cause { reason: "FieldManagerConflict", ..cause(&one.field, &one.message) });
-                Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, error.to_string()) }
-            }
-        })?;
+        let mut object = managed::apply(self.former(), &given, resource.object_type(), manager, force).map_err(
+            |error| match &error {
+                ApplyError::Invalid(_) => bad_request(error.to_string()),
+                ApplyError::Conflicts(conflicts) => {
+                    let causes = conflicts
+                        .iter()
+                        .take(100)
+                        .map(|one| Cause { reason: "FieldManagerConflict", ..cause(&one.field, &one.message) });
+                    Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, error.to_string()) }
+                }
+            },
+        )?;
         schema::normalize(&mut object, resource.object_type()).map_err(|why| bad_request(why.to_string()))?;
         Ok(object)
     }

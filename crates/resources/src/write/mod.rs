@@ -5,6 +5,7 @@ mod advice;
 mod commands;
 mod definition;
 mod deletion;
+mod export;
 mod facts;
 mod incoming;
 mod job;
