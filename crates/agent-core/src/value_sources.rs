@@ -37,7 +37,11 @@ impl<'a> ValueSources<'a> {
         for source in &spec.env_from {
             let Some(object) = self.object(pod, &source.config)? else { continue };
             for (key, content) in object.contents() {
-                variables.push(format!("{}{key}", source.prefix).into(), literal(content, &source.config, key)?)?;
+                let value = literal(content, &source.config, key);
+                // Kubernetes leaves `binaryData` out, so its content must not stop a container.
+                if value.is_ok() || !object.binary_data.contains_key(key) {
+                    variables.push(format!("{}{key}", source.prefix).into(), value?)?;
+                }
             }
         }
         for variable in &spec.env {

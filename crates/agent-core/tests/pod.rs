@@ -195,7 +195,8 @@ fn variables_come_from_objects_fields_and_resources() {
         env("MEMORY", resource("limits.memory", 1 << 30)),
     ];
     let pod = pod_of(Template { containers: vec![main], ..Template::default() });
-    let config = settings(ConfigKind::ConfigMap, &[("colour", "blue"), ("price", "$5")]);
+    let mut config = settings(ConfigKind::ConfigMap, &[("colour", "blue"), ("price", "$5")]);
+    Arc::make_mut(&mut config.spec).binary_data.insert(Name::new("logo"), Blob::from(vec![0xff]));
     let expected = [
         ("S_colour", "blue"),
         ("S_price", "$$5"),
