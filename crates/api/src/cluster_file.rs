@@ -1,22 +1,42 @@
 //! The file in the data directory of a local cluster that describes it. The launcher writes it, and clients read the addresses
 //! of the servers there.
 
-use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+use std::{fs, io};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// The name of the file.
 pub const NAME: &str = "cluster.json";
 /// The number in its field `format`. Files with another number are refused.
 pub const FORMAT: u32 = 1;
 
+/// The properties that a directory keeps when it is renamed, and that a copy does not get. Its device may change with a reboot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirectoryId {
+    inode: u64,
+    /// `None` if the file system does not record it.
+    created: Option<SystemTime>,
+}
+
+impl DirectoryId {
+    /// That of a directory.
+    ///
+    /// # Errors
+    /// If it cannot be reached.
+    pub fn of(directory: &Path) -> io::Result<Self> {
+        fs::metadata(directory).map(|metadata| Self { inode: metadata.ino(), created: metadata.created().ok() })
+    }
+}
+
 /// The part of a description that says which cluster it is, and where it was started last.
 #[derive(Deserialize)]
 struct Origin {
     cluster_id: Option<String>,
     directory: Option<PathBuf>,
+    directory_id: Option<DirectoryId>,
     control_socket: Option<PathBuf>,
 }
 
@@ -35,6 +55,11 @@ pub fn original_of(data_dir: &Path, description: &str) -> Option<PathBuf> {
     let directory = origin.directory()?;
     let identity = |path: &Path| fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino())).ok();
     if identity(directory) == identity(data_dir) {
+        return None;
+    }
+    // A copy may have taken the former path of this directory. The clone of a disk has the same id at both paths.
+    let has_id = |path: &Path| DirectoryId::of(path).is_ok_and(|id| origin.directory_id == Some(id));
+    if has_id(data_dir) && !has_id(directory) {
         return None;
     }
     let other: Origin = serde_json::from_str(&fs::read_to_string(directory.join(NAME)).ok()?).ok()?;

@@ -3,7 +3,7 @@
 //! No pod writes through a client that is not in the log. So the log knows every client that may still write, and the next
 //! holder of a volume has the storage block them before its containers start. `decide/storage_clients.rs` has the decisions.
 
-use crate::driver::{self, DRIVER_LOOP, DriverInfo};
+use crate::driver::{self, DRIVER_CEPHFS, DRIVER_LOOP, DriverInfo};
 use crate::id::{Name, NodeName, Revision, VolumeName};
 use crate::level::EventLevel;
 use crate::object::Volume;
@@ -132,7 +132,9 @@ impl State {
     #[must_use]
     pub fn unknown_clients(&self, node: &NodeName) -> Option<String> {
         let has_clients = || self.volumes.values().any(|volume| DriverInfo::of(&volume.spec.driver).has_clients);
-        (self.awaits(node) && has_clients()).then(|| {
+        let has_driver =
+            || self.nodes.get(node).is_some_and(|own| driver::refusal(own, &DRIVER_CEPHFS.into()).is_none());
+        (self.awaits(node) && (has_driver() || has_clients())).then(|| {
             format!(
                 "node {node} is not fenced: it may have mounted any volume on Ceph after the data was saved, and can write to it \
                  until you evict its clients (ceph tell mds.0 client ls; ceph tell mds.0 client evict id=ID)"

@@ -5,13 +5,12 @@ use std::fmt;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::time::SystemTime;
 
 use anyhow::Context as _;
-use api::cluster_file::{self, FORMAT};
+use api::cluster_file::{self, DirectoryId, FORMAT};
 use container_runtime::processes::{self, Identity};
 use journal::{DirLock, DirLockError};
 use pod_network::addresses::Addresses;
@@ -274,21 +273,6 @@ pub struct NodeRecord {
     pub metrics: Option<SocketAddr>,
 }
 
-/// What a directory keeps when it is renamed, and a copy of it does not get. The number of its device may change with a reboot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct DirectoryId {
-    inode: u64,
-    /// `None` if the file system does not record it.
-    created: Option<SystemTime>,
-}
-
-impl DirectoryId {
-    fn of(layout: &Layout) -> anyhow::Result<Self> {
-        let metadata = fs::metadata(layout.root()).with_context(|| format!("reading {}", layout.root().display()))?;
-        Ok(Self { inode: metadata.ino(), created: metadata.created().ok() })
-    }
-}
-
 /// The contents of `cluster.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterFile {
@@ -356,7 +340,7 @@ impl ClusterFile {
         Ok(Self {
             format: FORMAT,
             directory: layout.root().to_owned(),
-            directory_id: Some(DirectoryId::of(layout)?),
+            directory_id: Some(DirectoryId::of(layout.root())?),
             control_socket: layout.control_socket(&cluster_id),
             cluster_id,
             host_boot_id: processes::boot_id()?,
@@ -382,14 +366,27 @@ impl ClusterFile {
     /// A move to another file system makes a copy, too.
     #[must_use]
     pub fn copied_from(&self, layout: &Layout) -> Option<&Path> {
-        let is_copy = self.directory_id.is_some_and(|id| DirectoryId::of(layout).ok() != Some(id));
+        let is_copy = self.directory_id.is_some_and(|id| DirectoryId::of(layout.root()).ok() != Some(id));
         is_copy.then_some(&self.directory)
+    }
+
+    /// Refuses a copy that names running processes: they belong to its original, which was renamed while it ran.
+    fn refuse_copy_of_running(&self, layout: &Layout) -> anyhow::Result<()> {
+        if let Some(original) = self.copied_from(layout).filter(|original| *original != layout.root())
+            && self.host_boot_id == processes::boot_id()?
+            && self.processes.values().any(|process| process.is_alive())
+        {
+            let text =
+                format!("{} is a copy of {}, whose cluster still runs", layout.root().display(), original.display());
+            return Err(Refused::new(text).hint("stop that one first, or use holdfast up --new-cluster").into());
+        }
+        Ok(())
     }
 
     /// Makes this directory that of the cluster.
     pub(crate) fn move_to(&mut self, layout: &Layout) -> anyhow::Result<()> {
         layout.root().clone_into(&mut self.directory);
-        self.directory_id = Some(DirectoryId::of(layout)?);
+        self.directory_id = Some(DirectoryId::of(layout.root())?);
         self.control_socket = layout.control_socket(&self.cluster_id);
         Ok(())
     }
@@ -413,7 +410,8 @@ impl ClusterFile {
             Some((_, Some(original))) => {
                 Err(Refused::new(cluster_file::refusal_of_copy(layout.root(), &original)).into())
             }
-            found => Ok(found.map(|(file, _)| file)),
+            Some((file, None)) => file.refuse_copy_of_running(layout).map(|()| Some(file)),
+            None => Ok(None),
         }
     }
 
@@ -576,10 +574,24 @@ mod tests {
         let mut file = ClusterFile::new(&at("first")).unwrap();
         fs::rename(dir.path().join("first"), dir.path().join("renamed")).unwrap();
         for (name, is_copy) in [("renamed", false), ("copy", true), ("first", true)] {
+            file.write(&at(name)).unwrap();
             assert_eq!(file.copied_from(&at(name)).is_some(), is_copy, "{name}");
         }
+        assert_eq!(ClusterFile::read(&at("renamed")).unwrap().as_ref(), Some(&file));
         file.move_to(&at("copy")).unwrap();
         assert_eq!(file.copied_from(&at("copy")), None);
+    }
+
+    #[test]
+    fn a_copy_is_refused_while_the_processes_of_its_lost_original_run() {
+        let dir = tempfile::tempdir().unwrap();
+        let [first, copy] = ["first", "copy"].map(|name| Layout::create(&dir.path().join(name)).unwrap());
+        let mut file = ClusterFile::new(&first).unwrap();
+        file.write(&copy).unwrap();
+        assert!(ClusterFile::read(&copy).is_ok());
+        file.processes.insert(ProcessName::Node(1), Identity::of_self().unwrap());
+        file.write(&copy).unwrap();
+        assert!(ClusterFile::read(&copy).unwrap_err().to_string().contains("still runs"));
     }
 
     #[test]

@@ -60,7 +60,7 @@ fn begin_blocking(layout: &Layout) -> anyhow::Result<String> {
 pub(crate) fn refuse_copy_on_ceph(layout: &Layout, file: &ClusterFile) -> Result<(), Refused> {
     let Some(original) = file.copied_from(layout).filter(|_| file.ceph.is_some()) else { return Ok(()) };
     let text = format!(
-        "{} is a copy of the cluster that was last started in {}, and would take its volumes on Ceph",
+        "{} is a copy, and would take the volumes on Ceph from its original, which was at {} when it last started",
         layout.root().display(),
         original.display()
     );

@@ -368,7 +368,7 @@ pub async fn up_detached(options: UpOptions, mut progress: impl FnMut(&str), wit
     progress("starting the launcher");
     let arguments = process::launcher_arguments(&layout, &options);
     let (mut child, launcher) = process::spawn(&executable, &arguments, &log, Stdio::null(), false)?;
-    progress("waiting until the cluster is ready");
+    progress("waiting for the servers and the nodes");
     let deadline = Instant::now() + Duration::from_millis(within_ms);
     loop {
         if let Some(status) = child.try_wait().context("waiting for the launcher")? {
@@ -412,6 +412,9 @@ async fn stop_starting(layout: &Layout, mut launcher: tokio::process::Child) -> 
 fn open(options: &UpOptions) -> anyhow::Result<(Layout, DirLock)> {
     let data_dir = &options.data_dir;
     check_directory(data_dir, options.new_cluster)?;
+    if options.moved && !data_dir.join(api::cluster_file::NAME).exists() {
+        return Err(Refused::new(format!("no cluster found in {}: --moved is for a copy", data_dir.display())).into());
+    }
     let layout = Layout::create(data_dir).with_context(|| format!("creating {}", data_dir.display()))?;
     let lock = layout.try_lock()?.ok_or_else(|| runs_already(data_dir))?;
     Ok((layout, lock))

@@ -229,6 +229,10 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     assert!(shell(&cluster, "reader", "touch /other/new").stderr.contains("Read-only file system"));
     let forced = cluster.run(&["delete", "pod", "reader", "--force", "--wait"]);
     assert_eq!(forced.stderr.matches("will refuse").count(), 2, "{forced:#?}");
+    apply(&cluster, &READER.replace("mountPath: /data", "mountPath: /data, subPath: missing"));
+    cluster.wait("the reader lacks its part", || ok(&cluster, "why reader").contains("No such file"));
+    assert_eq!(shell_ok(&cluster, "both-0", "ls /data"), "file\n");
+    ok(&cluster, "delete pod reader");
     ok(&cluster, "delete pvc to-read");
 
     let key = ceph.ok("auth print-key client.holdfast");
@@ -257,7 +261,7 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     let aside = format!("{}.aside", cluster.data_dir());
     fs::rename(cluster.data_dir(), &aside).unwrap();
     let refused = stray.try_up();
-    assert!(refused.code == Some(1) && refused.stderr.contains("would take its volumes on Ceph"), "{refused:#?}");
+    assert!(refused.code == Some(1) && refused.stderr.contains("would take the volumes on Ceph"), "{refused:#?}");
     let purged = stray.run(&["down", "--purge"]);
     assert!(purged.code == Some(0) && purged.stderr.contains("this is a copy"), "{purged:#?}");
     drop(stray);

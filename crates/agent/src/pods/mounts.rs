@@ -137,7 +137,7 @@ impl Mounts {
 }
 
 /// Whether a container of the pod may write to a volume. The `fsGroup` of a reader would take the files from their writers.
-fn is_written(pod: &AssignedPod, volume: &AssignedVolume) -> bool {
+pub(super) fn is_written(pod: &AssignedPod, volume: &AssignedVolume) -> bool {
     let mut mounts = pod.template.every_container().flat_map(|container| &container.mounts);
     mounts.any(|mount| mount.volume == volume.name && !mount.read_only)
 }

@@ -350,7 +350,12 @@ fn volume(context: &NodeContext, pod_dir: &Path, pod: &AssignedPod, mount: &Moun
     let (path, is_filled) = match (claimed, local) {
         (Some(volume), _) => {
             let dir = context.volumes.published(pod.uid, volume.name.as_str(), volume.handle.as_str());
-            (dir.map_err(|error| failure("VolumeFailed", with_causes(&error)))?, false)
+            let dir = dir.map_err(|error| failure("VolumeFailed", with_causes(&error)))?;
+            if !mount.sub_path.is_empty() && volume.has_clients() && !super::mounts::is_written(pod, volume) {
+                // A missing part is not made for a reader.
+                std::fs::symlink_metadata(dir.join(&mount.sub_path)).map_err(|error| mount_failed(mount, &error))?;
+            }
+            (dir, false)
         }
         (None, Some(LocalVolume { source: LocalSource::HostPath { path, kind }, .. })) => {
             let found = host_path::find(&context.data_dir, path, kind.as_str());

@@ -252,12 +252,15 @@ async fn warn_of_assertion(client: &Client, kind: &Kind, (namespace, name): (&st
         _ => return,
     };
     let volumes: Vec<_> = pods.iter().filter_map(hold_of).flat_map(|hold| &hold.volumes).collect();
-    let risk = match !volumes.is_empty() && volumes.iter().all(|volume| volume.refuses_old_writer) {
-        true => "its volumes refuse it, but it may go on talking to others",
-        false => "two copies may write to the same volume",
+    let mut details = storage_warnings(client, kind, (namespace, name), is_forced).await.unwrap_or_default();
+    let risk = match &volumes[..] {
+        [] if !details.is_empty() => "two copies may write to the same volume, unless that refuses the old one",
+        [_, ..] if volumes.iter().all(|volume| volume.refuses_old_writer) => {
+            "its volumes refuse it, but it may go on talking to others"
+        }
+        _ => "two copies may write to the same volume",
     };
     print::note(format!("warning: you assert that {assertion}. If one still runs, {risk}."));
-    let mut details = storage_warnings(client, kind, (namespace, name), is_forced).await.unwrap_or_default();
     if details.is_empty() {
         details.extend(volumes.iter().map(|volume| volume.message.clone()));
     }

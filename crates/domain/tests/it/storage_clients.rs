@@ -217,13 +217,14 @@ fn each_driver_says_whether_it_refuses_the_old_writer() {
 
 #[test]
 fn after_a_restore_a_silent_node_is_not_fenced_even_if_the_data_has_no_pod_there() {
-    for (driver, is_warned) in [(DRIVER_DIR, false), (DRIVER_CEPHFS, true)] {
+    // The nodes have the driver, so they may have got their first such volume after the backup.
+    for driver in [DRIVER_DIR, DRIVER_CEPHFS] {
         let story = with_driver(driver, set(1));
         let empty = if story.node_of("web-0") == "n1" { "n2" } else { "n1" };
         assert_eq!(story.draft.state().unknown_clients(&empty.into()), None);
         let (_, restored) = story.draft.state().clone().restored(None, story.now_ms).unwrap();
         let found = domain::explain(&restored, ObjectKind::Node, &Key::cluster_wide(empty)).unwrap();
-        assert_eq!(found.evidence.iter().any(|line| line.contains("is not fenced")), is_warned, "{found:?}");
+        assert!(found.evidence.iter().any(|line| line.contains("is not fenced")), "{found:?}");
     }
 }
 
