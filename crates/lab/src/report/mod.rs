@@ -127,7 +127,7 @@ impl Outcome {
         // The simulator stops at the first violation.
         let is_broken_off = run.failure.is_some() || (run.is_simulated && checked.is_err());
         if is_broken_off {
-            expectations.iter_mut().for_each(Finding::withdraw_success);
+            expectations.iter_mut().for_each(Finding::withdraw_unless_final);
         }
         let checkers = secrets.hide_in(finding_of_checkers(checked));
         let verdict = if expectations.iter().any(|one| one.is_premise && !one.is_met) && checkers.is_met {
@@ -241,6 +241,7 @@ fn finding_of_checkers(checked: &Checked) -> Finding {
         seen,
         history: None,
         is_premise: false,
+        is_refuted: checked.is_err(),
     }
 }
 

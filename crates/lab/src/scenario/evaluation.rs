@@ -32,12 +32,15 @@ pub(crate) struct Finding {
     /// Whether it is about the steady state before the first step.
     #[serde(skip)]
     pub(crate) is_premise: bool,
+    /// Whether it was missed in a way that no further step could have changed.
+    #[serde(skip)]
+    pub(crate) is_refuted: bool,
 }
 
 impl Finding {
-    /// Withdraws a success of a run that broke off, because the missing steps might have refuted it.
-    pub(crate) fn withdraw_success(&mut self) {
-        if !self.is_met || self.is_premise {
+    /// Withdraws the result for a run that broke off, if the missing steps might have changed it.
+    pub(crate) fn withdraw_unless_final(&mut self) {
+        if self.is_refuted || self.is_undecided || self.is_premise {
             return;
         }
         self.is_met = false;
@@ -80,6 +83,10 @@ pub(crate) fn evaluate(expectations: &[Expectation], trace: &Trace, violation: O
             Some(Judged { verdict, .. }) => (verdict.conclusion == Conclusion::Right, verdict.sentence.clone()),
             None => run.decide(one),
         };
+        let is_refuted = match &history {
+            Some(judged) => judged.verdict.conclusion == Conclusion::Wrong,
+            None => !is_met && run.is_miss_final(one),
+        };
         Finding {
             place: one.place.clone(),
             text: one.text.clone(),
@@ -89,6 +96,7 @@ pub(crate) fn evaluate(expectations: &[Expectation], trace: &Trace, violation: O
             seen,
             history,
             is_premise: one.mode == Mode::SteadyBefore,
+            is_refuted,
         }
     };
     expectations.iter().map(finding).collect()
@@ -134,9 +142,7 @@ impl Evaluator<'_> {
 
     fn decide(&self, expectation: &Expectation) -> (bool, String) {
         let facts = &self.trace.facts;
-        let origin =
-            expectation.after.map(|index| facts.steps.iter().find(|step| step.index == index).map(|step| step.at_ms));
-        let Some(origin_ms) = origin.unwrap_or(Some(facts.began_ms)) else {
+        let Some(origin_ms) = self.origin_ms(expectation) else {
             return (false, "its step was not carried out".to_owned());
         };
         let (mode, windows) = (expectation.mode, self.windows(expectation.mode, origin_ms));
@@ -161,17 +167,8 @@ impl Evaluator<'_> {
                 None => (false, "the load made no change in that time".to_owned()),
             },
             Claim::Kept(load) => {
-                let logged: BTreeSet<String> = self
-                    .trace
-                    .log
-                    .batches
-                    .iter()
-                    .filter_map(|batch| Some(batch.request.as_ref()?.name().to_owned()))
-                    .collect();
-                let done: Vec<_> =
-                    facts.changes.iter().filter(|change| change.load == *load && change.is_done).collect();
-                let kept = done.iter().filter(|change| logged.contains(&change.request)).count();
-                (kept == done.len() && kept != 0, format!("{kept} of {}", done.len()))
+                let (kept, done) = self.kept_of_done(load);
+                (kept == done && kept != 0, format!("{kept} of {done}"))
             }
             Claim::Checker { is_excused: true, .. } => (true, "excused".to_owned()),
             Claim::Checker { name, .. } => match self.violation.filter(|violation| violation.checker == name) {
@@ -179,6 +176,74 @@ impl Evaluator<'_> {
                 None => (true, "no violation".to_owned()),
             },
         }
+    }
+
+    /// Whether an expectation that was missed would also be missed if the run had gone on.
+    fn is_miss_final(&self, expectation: &Expectation) -> bool {
+        let Some(origin_ms) = self.origin_ms(expectation) else { return false };
+        let mode = expectation.mode;
+        let mut windows = self.windows(mode, origin_ms);
+        let mut is_over = false;
+        // A fixed period presumes the steps and faults that were planned for it.
+        if matches!(mode, Mode::By(_) | Mode::During(..) | Mode::FromFirstFault(_)) {
+            let until_ms = self.as_planned_until_ms();
+            is_over = windows.iter().all(|window| window.end <= until_ms);
+            windows.retain(|window| window.start < until_ms);
+            for window in &mut windows {
+                window.end = window.end.min(until_ms);
+            }
+        }
+        if windows.is_empty() || mode == Mode::SteadyAfter {
+            return false;
+        }
+        let has_counterexample = |phases: &[Phase]| {
+            !matches!(mode, Mode::By(_) | Mode::Ever | Mode::End)
+                && !self.over_time(mode, &windows, origin_ms, phases).0
+        };
+        match &expectation.claim {
+            Claim::State(asked) => is_over || has_counterexample(&self.phases_of(&asked.awaited.condition, origin_ms)),
+            Claim::TwoAtOnce => is_over || has_counterexample(&self.phases_of_overlaps()),
+            Claim::Measure { measure: Measure::Quantile { permille, .. }, .. } if *permille < 1_000 => is_over,
+            // The other measures only grow, and a comparison changes its result only at its bound.
+            Claim::Measure { measure, comparison, bound } => {
+                let value = self.measure(measure, &windows).map_or(0, |(value, _)| value);
+                let would_meet = |later: u64| comparison.holds(later, *bound) != (mode == Mode::Never);
+                is_over || ![value, value.max(*bound), u64::MAX].into_iter().any(would_meet)
+            }
+            Claim::Kept(load) => {
+                let (kept, done) = self.kept_of_done(load);
+                kept < done
+            }
+            Claim::Succeeded(index) => self.trace.facts.steps.iter().any(|step| step.index == *index),
+            Claim::History(_) => false,
+            Claim::Checker { .. } => true,
+        }
+    }
+
+    /// The end of the last step if that has failed, and otherwise the end of the run.
+    fn as_planned_until_ms(&self) -> u64 {
+        let facts = &self.trace.facts;
+        let failed = facts.steps.last().filter(|step| step.error.is_some());
+        failed.map_or(facts.ended_ms, |step| facts.ended_ms.min(step.at_ms + step.took_ms))
+    }
+
+    /// The moment from which the times of an expectation count; `None` if its step was not carried out.
+    fn origin_ms(&self, expectation: &Expectation) -> Option<u64> {
+        let facts = &self.trace.facts;
+        match expectation.after {
+            Some(index) => facts.steps.iter().find(|step| step.index == index).map(|step| step.at_ms),
+            None => Some(facts.began_ms),
+        }
+    }
+
+    /// How many acknowledged changes of a load are in the log, and how many there are.
+    fn kept_of_done(&self, load: &str) -> (usize, usize) {
+        let batches = self.trace.log.batches.iter();
+        let logged: BTreeSet<String> =
+            batches.filter_map(|batch| Some(batch.request.as_ref()?.name().to_owned())).collect();
+        let done: Vec<_> =
+            self.trace.facts.changes.iter().filter(|change| change.load == load && change.is_done).collect();
+        (done.iter().filter(|change| logged.contains(&change.request)).count(), done.len())
     }
 
     /// The periods that a mode is about, as far as the run has them.
@@ -356,6 +421,13 @@ mod tests {
         Trace { facts, ..Trace::default() }
     }
 
+    fn finding(expectation: &str, trace: &Trace) -> Finding {
+        let text = format!(
+            "load: [{{name: w}}]\nsteps: [{{name: cut, do: fault clear}}, {{name: late, do: fault clear}}]\nexpect: [{{{expectation}}}]"
+        );
+        evaluate(&crate::scenario::parse(&text, "data").unwrap().expectations, trace, None).remove(0)
+    }
+
     #[test]
     fn each_kind_of_expectation_can_be_met_and_missed() {
         for (expectation, is_met, seen) in [
@@ -383,12 +455,42 @@ mod tests {
             ("succeeds: late", false, "the step was not carried out"),
             ("always: holds, is: kept", true, "no violation"),
         ] {
-            let text = format!(
-                "load: [{{name: w}}]\nsteps: [{{name: cut, do: fault clear}}, {{name: late, do: fault clear}}]\nexpect: [{{{expectation}}}]"
-            );
-            let found =
-                evaluate(&crate::scenario::parse(&text, "data").unwrap().expectations, &trace(), None).remove(0);
+            let found = finding(expectation, &trace());
             assert!(found.is_met == is_met && found.seen.contains(seen), "{expectation}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn a_run_that_broke_off_misses_only_the_expectations_that_it_has_refuted() {
+        let mut trace = trace();
+        // The step fails at +5s.
+        trace.facts.steps[0].took_ms = 3_000;
+        trace.facts.steps[0].error = Some("refused".into());
+        for (expectation, mark) in [
+            ("end: holds = 0", '?'),
+            ("end: holds = 1", '?'),
+            ("end: elections = 0", '✗'),
+            ("never: elections = 1", '?'),
+            ("never: elections > 0", '✗'),
+            ("end: two-at-once", '?'),
+            ("never: two-at-once", '✗'),
+            ("ever: wait --for=condition=Ready pod/web-0", '?'),
+            ("by: 3s, that: two-at-once", '✗'),
+            ("by: 3s, that: holds = 1", '✗'),
+            ("by: 8s, that: holds = 1", '?'),
+            ("during: 3s..7s, that: two-at-once", '✗'),
+            ("during: 4s..7s, that: two-at-once", '?'),
+            ("during: 20s..30s, that: two-at-once", '?'),
+            ("always: w max < 300ms", '✗'),
+            ("always: w p50 < 15ms", '?'),
+            ("always: w, is: acknowledged-kept", '✗'),
+            ("after: late, never: two-at-once", '?'),
+            ("succeeds: cut", '✗'),
+            ("succeeds: late", '?'),
+        ] {
+            let mut found = finding(expectation, &trace);
+            found.withdraw_unless_final();
+            assert_eq!(found.mark(), mark, "{expectation}: {found:?}");
         }
     }
 }
