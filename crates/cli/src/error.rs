@@ -227,12 +227,14 @@ impl From<client::Error> for CliError {
 
 impl From<anyhow::Error> for CliError {
     fn from(error: anyhow::Error) -> Self {
-        let hint = error.downcast_ref::<Refused>().and_then(|refused| refused.hint.clone());
+        let refused = error.downcast_ref::<Refused>();
+        let hint = refused.and_then(|refused| refused.hint.clone());
+        let hint_needs_cluster = refused.is_some_and(Refused::hint_needs_cluster);
         // A launcher that cannot start adds the last lines of its log.
         let text = format!("{error:#}");
         let mut parts = text.split("\n  ").map(str::to_owned);
         let message = parts.next().unwrap_or_default();
-        Self { hint, details: parts.collect(), ..Self::refused(message) }
+        Self { hint, hint_needs_cluster, details: parts.collect(), ..Self::refused(message) }
     }
 }
 

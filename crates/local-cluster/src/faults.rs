@@ -67,7 +67,7 @@ impl Faults {
         match target {
             Some(name) if ended.is_empty() => {
                 Err(Refused::new(format!("{name} has no partition or delay, and no other fault that can be healed"))
-                    .hint("holdfast fault list"))
+                    .hint(crate::LIST_FAULTS))
             }
             _ => Ok(ended),
         }
@@ -82,7 +82,7 @@ impl Faults {
             let ids: Vec<String> = self.active.keys().map(u64::to_string).collect();
             let known =
                 if ids.is_empty() { "no faults are active".to_owned() } else { format!("active: {}", ids.join(", ")) };
-            Refused::new(format!("fault {id} not found: {known}")).hint("holdfast fault list")
+            Refused::new(format!("fault {id} not found: {known}")).hint(crate::LIST_FAULTS)
         })
     }
 

@@ -57,6 +57,11 @@ pub use up::{
     is_running, status_when_ready, up, up_detached,
 };
 
+// The hints that only inspect a cluster.
+const LIST_FAULTS: &str = "holdfast fault list";
+const LIST_PODS: &str = "holdfast get pods";
+const DESCRIBE_NODES: &str = "holdfast describe nodes";
+
 /// A refusal that names the next command to try.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
@@ -75,6 +80,11 @@ impl Refused {
     fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
+    }
+
+    /// Whether the hint only inspects the cluster, and so is useless once that is removed.
+    pub fn hint_needs_cluster(&self) -> bool {
+        matches!(self.hint.as_deref(), Some(LIST_FAULTS | LIST_PODS | DESCRIBE_NODES))
     }
 }
 

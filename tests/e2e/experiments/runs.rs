@@ -163,3 +163,13 @@ fn no_hint_leads_to_the_cluster_that_a_run_has_removed() {
     let said = alone(&place, "experiment run typo.yaml");
     assert!(said.code == Some(1) && said.stderr.contains("n7") && !said.stderr.contains("hint:"), "{said:#?}");
 }
+
+#[test]
+fn a_fault_that_the_launcher_refuses_leaves_no_hint_and_no_verdict_on_the_end() {
+    let place = Cluster::prepared(&[]);
+    let scenario = "{cluster: {servers: 1, nodes: 1}, steps: [{do: fault resume n1}], expect: [{end: holds = 1}]}";
+    place.file("early.yaml", scenario);
+    let said = alone(&place, "experiment run early.yaml");
+    assert!(said.stderr.contains("n1 is not paused") && !said.stderr.contains("hint:"), "{said:#?}");
+    assert!(said.code == Some(1) && said.stdout.contains("? undecided: the run broke off"), "{said:#?}");
+}

@@ -70,7 +70,7 @@ impl Launcher {
     pub(super) fn on_resume_pod(&mut self, pod: &Endpoint) -> anyhow::Result<String> {
         let ended = self.faults.end(|fault| is_pause_of(fault, pod));
         if ended.is_empty() {
-            return Err(Refused::new(format!("{pod} is not paused")).hint("holdfast fault list").into());
+            return Err(Refused::new(format!("{pod} is not paused")).hint(crate::LIST_FAULTS).into());
         }
         self.execute_ends(&ended)?;
         Ok(format!("{pod} is resumed"))
@@ -82,7 +82,7 @@ impl Launcher {
             if !RunFile::read(&container.dir)?.is_some_and(|run| run.groups.has_memory()) {
                 let refused =
                     Refused::new(format!("no control group bounds the memory of {pod}, which usually needs root"));
-                return Err(refused.hint("holdfast describe nodes").into());
+                return Err(refused.hint(crate::DESCRIBE_NODES).into());
             }
         }
         Ok(())

@@ -58,7 +58,7 @@ impl Launcher {
         containers.retain(|container| name.is_none_or(|name| container.name == name));
         if containers.is_empty() {
             let name = name.map(|name| format!(" {name:?}")).unwrap_or_default();
-            return Err(Refused::new(format!("{pod} has no running container{name}")).hint("holdfast get pods").into());
+            return Err(Refused::new(format!("{pod} has no running container{name}")).hint(crate::LIST_PODS).into());
         }
         Ok(containers)
     }
@@ -79,7 +79,7 @@ impl Launcher {
 
     /// The same for a pod that must be there.
     pub(super) fn started(&self, pod: &Endpoint) -> anyhow::Result<StartedPod> {
-        let absent = || Refused::new(format!("{pod} has not started on a node")).hint("holdfast get pods");
+        let absent = || Refused::new(format!("{pod} has not started on a node")).hint(crate::LIST_PODS);
         Ok(self.find_started(pod)?.ok_or_else(absent)?)
     }
 

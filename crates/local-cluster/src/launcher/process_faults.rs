@@ -69,7 +69,7 @@ impl Launcher {
     pub(super) fn on_resume(&mut self, target: ProcessName) -> anyhow::Result<String> {
         self.running(target)?;
         if !self.faults.is_paused(target) {
-            return Err(Refused::new(format!("{target} is not paused")).hint("holdfast fault list").into());
+            return Err(Refused::new(format!("{target} is not paused")).hint(crate::LIST_FAULTS).into());
         }
         let ended = self.faults.end(|fault| fault.kind == FaultKind::Pause { target });
         self.execute_ends(&ended)?;

@@ -29,7 +29,7 @@ impl Launcher {
             }
             if volume.reserve()?.is_none() {
                 let refused = Refused::new(format!("volume {name} of {target} is not mounted"));
-                return Err(refused.hint("holdfast get pods").into());
+                return Err(refused.hint(crate::LIST_PODS).into());
             }
         }
         Ok(())
