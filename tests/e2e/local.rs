@@ -133,6 +133,20 @@ fn up_and_apply_say_why_a_claim_of_an_ordinary_user_gets_no_loop_volume() {
 }
 
 #[test]
+fn apply_warns_only_of_the_claims_of_its_own_objects() {
+    let cluster = Cluster::prepared(&SMALL);
+    cluster.up_again();
+    let spec = "{storageClassName: missing, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}";
+    for (name, other) in [("first", "second"), ("second", "first")] {
+        let claim = format!("apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {{name: {name}}}\nspec: {spec}");
+        cluster.file("claim.yaml", &claim);
+        let said = cluster.run(&["apply", "--wait", "-f", "claim.yaml"]);
+        assert!(said.stderr.contains(&format!("claim {name} is Pending")), "{said:#?}");
+        assert!(!said.stderr.contains(&format!("claim {other}")), "{said:#?}");
+    }
+}
+
+#[test]
 fn a_cluster_that_is_not_ready_in_time_is_stopped() {
     let cluster = Cluster::prepared(&[]);
     let options = local_cluster::UpOptions {

@@ -31,6 +31,7 @@ mod request_id;
 pub mod selectors;
 mod served;
 mod stored_object;
+mod stuck_claims;
 pub mod targets;
 pub mod terminal;
 pub mod verb;

@@ -7,7 +7,7 @@ use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
 
 use crate::any_object::{self, AnyObject};
-use crate::commands::readiness::{Waiting, warn_of_stuck_claims};
+use crate::commands::readiness::Waiting;
 use crate::deployments::Deployment;
 use crate::error::CliError;
 use crate::kinds::Kind;
@@ -17,7 +17,7 @@ use crate::output::duration;
 use crate::output::print;
 use crate::served::{Entry, Served};
 use crate::stored_object::CONFLICTS_MAX;
-use crate::{conflicts, missing_images};
+use crate::{conflicts, missing_images, stuck_claims};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("files", |files| files.required_unless_present("kustomize")))]
@@ -79,7 +79,7 @@ pub(crate) async fn run(
     apply_entries(client, given, &options, report).await?;
     missing_images::warn(address, &manifests.objects).await;
     if args.wait && !is_dry {
-        Box::pin(warn_of_stuck_claims(client)).await;
+        Box::pin(stuck_claims::warn(client, &manifests.objects)).await;
         let sets = sets_among(given);
         let mut waiting = Waiting::new(client, &sets);
         for (namespace, name) in &sets {

@@ -5,49 +5,21 @@ use std::time::Duration;
 
 use api::manifest::Object;
 use api::v1;
-use api::v1::history_client::HistoryClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use client::{Client, Resource, objects, read};
 use tokio::time::Instant;
 
 use super::why;
 use crate::error::CliError;
-use crate::kinds::Kind;
 use crate::output::{columns, print};
 
 const READ_PAUSE: Duration = Duration::from_millis(100);
 /// A reason is printed when it has lasted so long, because most are over in no time.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
-/// The reasons for which a claim waits until a person acts.
-const STUCK_CLAIM_REASONS: [&str; 5] =
-    ["DriverNotFound", "ClassNotFound", "ClassCannotShare", "NoVolumeFits", "NamedVolumeUnfit"];
 
 /// Waits until one set is ready.
 pub async fn wait_ready(client: &Client, namespace: &str, name: &str, within_ms: u64) -> Result<(), CliError> {
     Waiting::new(client, &[(namespace.to_owned(), name.to_owned())]).until_ready(namespace, name, within_ms).await
-}
-
-/// Warns of the claims of a cluster that get no volume, once for each cause. Their pods only say that a claim is not bound.
-pub(crate) async fn warn_of_stuck_claims(client: &Client) {
-    // The wait that follows reports a cluster that does not answer.
-    for sentence in stuck_claims(client).await.unwrap_or_default() {
-        print::note(format!("warning: {sentence}"));
-    }
-}
-
-async fn stuck_claims(client: &Client) -> Result<Vec<String>, CliError> {
-    let request = v1::ListProblemsRequest::default();
-    let problems = read!(client, HistoryClient.list_problems(request))?.items;
-    let mut sentences = Vec::new();
-    for problem in problems {
-        if STUCK_CLAIM_REASONS.contains(&problem.reason.as_str())
-            && let Some(claim) = problem.first
-        {
-            let reply = why::ask(client, &Kind::Typed(Resource::Claim), &claim.namespace, &claim.name).await?;
-            sentences.extend(reply.map(|reply| reply.sentence));
-        }
-    }
-    Ok(sentences)
 }
 
 /// The wait for several sets. The problems of all are printed meanwhile, because one set may need a later one.

@@ -20,7 +20,7 @@ use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Runni
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all};
 use crate::commands::fault;
-use crate::commands::readiness::{Waiting, warn_of_stuck_claims};
+use crate::commands::readiness::Waiting;
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
 use crate::kubeconfig::local::{IfRevoked, LocalCluster, refresh_or_warn};
@@ -332,9 +332,7 @@ async fn apply_manifests(
             print::note(format!("older sets keep running beside it: {older} (holdfast delete sts NAME ends one)"));
         }
     }
-    if !given.is_empty() {
-        Box::pin(warn_of_stuck_claims(client)).await;
-    }
+    Box::pin(crate::stuck_claims::warn(client, given)).await;
     let mut waiting = Waiting::new(client, &sets);
     for (namespace, name) in &sets {
         waiting.until_ready(namespace, name, SETS_READY_MS_MAX).await?;
