@@ -383,6 +383,12 @@ async fn rest(client: &Client, scenario: &Scenario) -> Result<(), CliError> {
 /// The result of the check, with the part of the history that was checked.
 pub(crate) fn verdict(judged: &Judged, began: Revision) -> String {
     if judged.batch_count == 0 {
+        if began > Revision(0) && judged.ranges.iter().all(|(_, upto)| *upto <= began) {
+            return format!(
+                "the checkers found no violation: the cluster recorded no events during the run, and those before it \
+                 (revisions 1 to {began}) are not kept"
+            );
+        }
         return "the checkers found no violation: there were no events to check".to_owned();
     }
     let checker_count = judged.counts.iter().filter(|(_, count)| 0 < *count).count();
@@ -416,8 +422,9 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_events_has_no_range_of_revisions() {
+    fn a_run_without_events_says_that_the_earlier_ones_are_not_kept() {
         let judged = Judged { ranges: vec![(Revision(9), Revision(9))], ..Judged::default() };
-        assert!(verdict(&judged, Revision(9)).ends_with("no events to check"));
+        assert!(verdict(&judged, Revision(9)).ends_with("those before it (revisions 1 to 9) are not kept"));
+        assert!(verdict(&judged, Revision(0)).ends_with("no events to check"));
     }
 }
