@@ -69,7 +69,8 @@ impl Globals {
     /// experiment removes its own cluster, so that run is the only past here.
     pub fn run_or_last(&self, address: &ClusterAddress) -> Result<Option<PathBuf>, CliError> {
         let is_named = self.past.is_some() || self.cluster.as_ref().is_some_and(|name| !name.is_empty());
-        let is_missing = matches!(address, ClusterAddress::Directory(dir) if !dir.exists());
+        let is_missing =
+            matches!(address, ClusterAddress::Directory(dir) if !dir.join(api::cluster_file::NAME).exists());
         if is_named || !is_missing {
             return Ok(self.past.clone());
         }

@@ -80,6 +80,9 @@ fn without_a_cluster_the_past_is_that_of_the_last_run() {
         assert_eq!(said.stdout, last.stdout, "{line}");
     }
     assert_eq!(alone(&place, "get nodes").code, Some(3), "a run never stands for the present");
+    std::fs::create_dir_all(place.working_dir().join(".holdfast")).unwrap();
+    let said = alone(&place, "get nodes --at +0s");
+    assert!(said.code == Some(0) && said.stderr.contains("the last kept run, short-1"), "{said:#?}");
 }
 
 #[test]
