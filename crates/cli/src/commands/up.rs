@@ -299,7 +299,7 @@ fn connect_to(file: &ClusterFile) -> Result<Client, CliError> {
 pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliError> {
     let client = connect_to(running.cluster())?;
     let agents = running.cluster().nodes.len();
-    print::note("waiting until the cluster is ready");
+    print::note("waiting for the servers and the nodes");
     // The nodes of a restarted cluster count as ready before their agents have connected, and the state of their pods
     // is old.
     let is_ready = async || {
