@@ -16,7 +16,7 @@ def examples(language):
     return re.findall(rf"^```{language}.*?\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
 
 
-def run_in_turn(cluster, autoscaler, deployer, *others):
+def run_in_turn(cluster, deployer, autoscaler, *others):
     cluster.apply_yaml(cluster.run("example", "web"))
     cluster.wait_for_rollout("web")
     variables = {**os.environ, "HOLDFAST_CLUSTER": str(cluster.data_dir)}
