@@ -83,6 +83,7 @@ fn without_a_cluster_the_past_is_that_of_the_last_run() {
     std::fs::create_dir_all(place.working_dir().join(".holdfast")).unwrap();
     let said = alone(&place, "get nodes --at +0s");
     assert!(said.code == Some(0) && said.stderr.contains("the last kept run, short-1"), "{said:#?}");
+    std::fs::remove_dir(place.data_dir()).unwrap();
 }
 
 #[test]
