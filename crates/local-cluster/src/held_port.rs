@@ -6,8 +6,9 @@
 
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
+use std::time::Duration;
 
 use rustix::net::{
     AddressFamily, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags, SocketType, sendmsg, socketpair,
@@ -18,6 +19,8 @@ use tokio::net::{TcpListener, TcpSocket};
 const BACKLOG: u32 = 1_024;
 /// How many sockets one message can carry.
 const SOCKETS_MAX: usize = 64;
+/// How long the question may take whether a process listens.
+const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 
 /// A port that is held until this is dropped.
 #[derive(Debug)]
@@ -36,7 +39,14 @@ impl HeldPort {
         Self::bind(wanted, false)
             // For a minute after its end, connections of a server of version 0.1.0 refuse any other hold.
             .or_else(|_| Self::bind(wanted, true))
-            .or_else(|_| Self::bind(any, false))
+            .ok()
+            .filter(|port| wanted == any || !port.is_served())
+            .map_or_else(|| Self::bind(any, false), Ok)
+    }
+
+    /// Whether a process listens here. Another cluster of this user may have got the port while nobody held it, and shares it.
+    pub(crate) fn is_served(&self) -> bool {
+        TcpStream::connect_timeout(&self.address, ANSWER_WITHIN).is_ok()
     }
 
     /// Holds exactly this port. A program of the same user may listen there already, if it knows held ports.
@@ -142,6 +152,13 @@ mod tests {
         assert!(listen_as_others(address).is_err());
         drop(held);
         assert_eq!(HeldPort::take(address).unwrap().address(), address);
+    }
+
+    #[tokio::test]
+    async fn a_port_on_which_another_cluster_listens_is_not_taken() {
+        let proxy = listen(Ipv4Addr::LOCALHOST).unwrap();
+        let address = proxy.local_addr().unwrap();
+        assert_ne!(HeldPort::take(address).unwrap().address(), address);
     }
 
     #[tokio::test]

@@ -121,7 +121,7 @@ impl Launcher {
         undo::Undo::carry_out(&parts.layout).context("ending the faults that an earlier launcher has left")?;
         let mut held_ports = BTreeMap::new();
         for (&id, address) in &mut parts.file.servers {
-            let port = match parts.held_ports.remove(&id) {
+            let port = match parts.held_ports.remove(&id).filter(|port| !port.is_served()) {
                 Some(port) => port,
                 None => HeldPort::take(*address).context("finding a free port")?,
             };
