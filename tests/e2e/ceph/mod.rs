@@ -222,18 +222,7 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     assert_ne!(cluster.node_of("both-0"), cluster.node_of("both-1"));
     shell_ok(&cluster, "both-0", "echo one > /data/file");
     assert_eq!(shell_ok(&cluster, "both-1", "cat /data/file; stat -c %u:%g /data/file"), "one\n1000:2000\n");
-
-    apply(&cluster, READER);
-    cluster.wait_ready(&["reader"]);
-    assert_eq!(shell_ok(&cluster, "reader", "cat /data/file; stat -c %g /data/file"), "one\n2000\n");
-    assert!(shell(&cluster, "reader", "touch /other/new").stderr.contains("Read-only file system"));
-    let forced = cluster.run(&["delete", "pod", "reader", "--force", "--wait"]);
-    assert_eq!(forced.stderr.matches("will refuse").count(), 2, "{forced:#?}");
-    apply(&cluster, &READER.replace("mountPath: /data", "mountPath: /data, subPath: missing"));
-    cluster.wait("the reader lacks its part", || ok(&cluster, "why reader").contains("No such file"));
-    assert_eq!(shell_ok(&cluster, "both-0", "ls /data"), "file\n");
-    ok(&cluster, "delete pod reader");
-    ok(&cluster, "delete pvc to-read");
+    assert_readers_change_nothing(&cluster);
 
     let key = ceph.ok("auth print-key client.holdfast");
     assert_eq!(shell(&cluster, "web-0", &format!("ls -A {}", ceph.dir.path().display())).stdout, "");
@@ -286,6 +275,20 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     assert!(purged.code == Some(0) && purged.stderr.contains(&format!("subvolume {shared} ")), "{purged:#?}");
     assert_nothing_left(&dir);
     assert_eq!((ceph.subvolumes(""), ceph.subvolumes("kept")), (vec![], vec![shared]));
+}
+
+fn assert_readers_change_nothing(cluster: &Cluster) {
+    apply(cluster, READER);
+    cluster.wait_ready(&["reader"]);
+    assert_eq!(shell_ok(cluster, "reader", "cat /data/file; stat -c %g /data/file"), "one\n2000\n");
+    assert!(shell(cluster, "reader", "touch /other/new").stderr.contains("Read-only file system"));
+    let forced = cluster.run(&["delete", "pod", "reader", "--force", "--wait"]);
+    assert_eq!(forced.stderr.matches("will refuse").count(), 2, "{forced:#?}");
+    apply(cluster, &READER.replace("mountPath: /data", "mountPath: /data, subPath: missing"));
+    cluster.wait("the reader lacks its part", || ok(cluster, "why reader").contains("No such file"));
+    assert_eq!(shell_ok(cluster, "both-0", "ls /data"), "file\n");
+    ok(cluster, "delete pod reader");
+    ok(cluster, "delete pvc to-read");
 }
 
 fn copy_of(cluster: &Cluster) -> Cluster {
