@@ -83,7 +83,8 @@ fn a_file_survives_the_pod_and_its_process(kubectl: Kubectl<'_>) {
     kubectl.fails(&format!("exec {} -- test -e {HTML}/sample.html", pod(1)), "exit code 1");
 
     let uid = cluster.uid(FIRST);
-    kubectl.shows(&format!("delete pod {FIRST}"), &["deleted"]);
+    // kubectl's own wait may take the successor for the pod, and never end (kubernetes/kubernetes#135562).
+    kubectl.shows(&format!("delete pod {FIRST} --wait=false"), &["deleted"]);
     cluster.wait("the pod is made anew", || cluster.is_replaced(FIRST, &uid));
     assert_has(&typed(kubectl, &format!("ls {HTML}")), &["sample.html"]);
 
@@ -184,7 +185,7 @@ fn on_delete_updates_only_a_deleted_pod(kubectl: Kubectl<'_>) {
     kubectl.apply(&brought::ONDELETE.replace("nginx:1.16", "nginx:1.17"));
     let second = format!("{set}-1");
     let uid = cluster.uid(&second);
-    kubectl.ok(&format!("delete pod {second}"));
+    kubectl.ok(&format!("delete pod {second} --wait=false"));
     cluster.wait("the pod is made anew", || cluster.is_replaced(&second, &uid));
     assert_eq!(tags(kubectl), "1.16 1.17 1.16");
 
