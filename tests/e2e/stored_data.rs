@@ -91,6 +91,16 @@ fn unpacked(release: &Path) -> (File, Cluster) {
         }
     }
     fs::write(cluster.path("cluster.json"), description.to_string()).expect("the description can be written");
+
+    // The data was made by root. A node refuses to go on with less than it has had there.
+    for node in description["nodes"].as_object().expect("a cluster has nodes").keys() {
+        let path = cluster.path(&format!("{node}/abilities.json"));
+        if path.exists() {
+            let mut abilities = recorded(&cluster.path(node), "abilities.json").remove(0);
+            abilities["features"] = Value::Array(Vec::new());
+            fs::write(path, abilities.to_string()).expect("the abilities can be written");
+        }
+    }
     (lock, cluster)
 }
 
