@@ -1,6 +1,7 @@
 //! Loop devices, as the kernel lists them: finds those of a file and their mounts, and releases both.
 
-use std::fs::{self, File};
+use std::ffi::OsStr;
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use rustix::io::Errno;
 use rustix::mount::UnmountFlags;
 
 use super::ext4::FileSystem;
-use super::programs;
+use super::programs::{self, Ended};
 use super::users::users_of;
 
 /// The directory in which the kernel lists block devices.
@@ -21,6 +22,10 @@ const BLOCK_DEVICES: &str = "/sys/block";
 /// writer was cut off.
 const SETTLE_MAX: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(2);
+/// The file that gives out free devices. Programs lock it while they take one, as systemd does.
+const LOOP_CONTROL: &str = "/dev/loop-control";
+/// How long to wait for that lock. Its holder may be paused.
+const TURN_MAX: Duration = Duration::from_millis(200);
 /// The major number of loop devices.
 const LOOP_MAJOR: u32 = 7;
 /// The text that the kernel appends to the name of a deleted file.
@@ -34,6 +39,14 @@ impl LoopDevice {
     /// The device with a path such as `/dev/loop3`.
     pub(super) fn named(path: &str) -> Option<Self> {
         path.strip_prefix("/dev/loop")?.parse().ok().map(Self)
+    }
+
+    /// Gives an image a free device. The error is the result of `losetup`.
+    pub(super) fn attach(image: &Path) -> Result<Self, Ended> {
+        // A `losetup` that loses the free device to another one sleeps for 200 ms. The lock only avoids that.
+        let _turn = lock_within(Path::new(LOOP_CONTROL), TURN_MAX);
+        let ended = programs::run("losetup", [OsStr::new("--find"), OsStr::new("--show"), image.as_os_str()]);
+        Self::named(&ended.stdout).filter(|_| ended.code == Some(0)).ok_or(ended)
     }
 
     /// The devices of a file, whichever path they were given. Two mounts of one image would destroy its file system,
@@ -214,6 +227,18 @@ fn wait_until(mut is_done: impl FnMut() -> bool) -> bool {
     }
 }
 
+/// Locks a file. `None` if that fails, or takes too long.
+fn lock_within(path: &Path, patience: Duration) -> Option<File> {
+    let (file, deadline) = (File::open(path).ok()?, Instant::now() + patience);
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Some(file),
+            Err(TryLockError::WouldBlock) if Instant::now() < deadline => std::thread::sleep(POLL),
+            Err(_) => return None,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -237,5 +262,14 @@ mod tests {
         release(device, &present).unwrap();
         released.unwrap();
         assert_eq!(kept, Some(present));
+    }
+
+    #[test]
+    fn the_holder_of_a_lock_delays_others_only_for_a_time() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let held = lock_within(file.path(), Duration::ZERO);
+        assert!(held.is_some() && lock_within(file.path(), POLL).is_none());
+        drop(held);
+        assert!(lock_within(file.path(), Duration::from_secs(60)).is_some());
     }
 }

@@ -167,10 +167,8 @@ impl LoopDriver {
 
     /// Mounts the image through a new device, which the kernel releases with the mount.
     fn mount(&self, handle: &str, staging: &Path) -> Result<(), VolumeError> {
-        let arguments = ["--find", "--show"].map(OsString::from).into_iter().chain([self.image(handle)?.into()]);
-        let ended = programs::run("losetup", arguments);
-        let device = LoopDevice::named(&ended.stdout).filter(|_| ended.code == Some(0));
-        let Some(device) = device else { return Err(failed(handle, "attaching", "losetup", ended)) };
+        let device =
+            LoopDevice::attach(&self.image(handle)?).map_err(|ended| failed(handle, "attaching", "losetup", ended))?;
         let mounted = check(handle, device, &[])
             .and_then(|()| grow_unmounted(handle, device))
             .and_then(|()| self.fill(handle))
