@@ -168,6 +168,50 @@ impl Drop for CopiedCluster<'_> {
 }
 
 #[test]
+fn a_copy_at_the_former_path_of_a_running_cluster_does_not_stop_it() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    // A copy of a stopped cluster names no processes, but their command lines have its path.
+    cluster.ok(&["down", "--data-dir", &cluster.data_dir()]);
+    let copy = CopiedCluster::of(&cluster);
+    cluster.up_again();
+    let server =
+        cluster.description()["processes"]["s1"]["pid"].as_i64().and_then(|pid| i32::try_from(pid).ok()).unwrap();
+    let (path, renamed) = (cluster.data_dir(), cluster.working_dir().join("renamed"));
+    fs::rename(&path, &renamed).unwrap();
+    fs::rename(&copy.data_dir, &path).unwrap();
+    let verbs = [
+        &["down"][..],
+        &["down", "--purge"],
+        &["up", "--detach"],
+        &["up", "--detach", "--moved"],
+        &["up", "--detach", "--new-cluster"],
+    ];
+    let answers = verbs.map(|verb| cluster.run(&[verb, &["--data-dir", &path]].concat()));
+    // Only then can the cluster be removed, if the test fails.
+    let moved_back = fs::rename(&path, &copy.data_dir);
+    fs::rename(&renamed, &path).unwrap();
+    moved_back.unwrap();
+    fs::remove_dir_all(&copy.data_dir).unwrap();
+
+    for said in answers {
+        assert!(said.code == Some(1) && said.stderr.contains("renamed, whose cluster still runs"), "{said:#?}");
+    }
+    assert!(procs::is_running(server));
+}
+
+#[test]
+fn stopping_a_renamed_cluster_spares_the_one_at_its_former_path() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let renamed =
+        CopiedCluster { original: &cluster, data_dir: cluster.working_dir().join("renamed").display().to_string() };
+    fs::rename(cluster.data_dir(), &renamed.data_dir).unwrap();
+    cluster.up_again();
+    cluster.ok(&["down", "--purge", "--data-dir", &renamed.data_dir]);
+    assert!(!Path::new(&renamed.data_dir).exists());
+    assert_eq!(servers(&cluster), ["s1"]);
+}
+
+#[test]
 fn a_copy_becomes_a_cluster_of_its_own_beside_the_original() {
     let cluster = Cluster::up_with(&["--agents=1"]);
     cluster.apply(&cluster.file("web.yaml", &writers(1)));

@@ -362,7 +362,7 @@ impl Control {
         };
         let layout = Layout::open(data_dir).map_err(|_| absent())?;
         let file = ClusterFile::read(&layout)?.ok_or_else(absent)?;
-        Self::connect_to(&file).await.map_err(|error| match access::refusal_of_stranger(&layout) {
+        Self::connect_to(&layout, &file).await.map_err(|error| match access::refusal_of_stranger(&layout) {
             Some(refused) if is_forbidden(&error) => refused.into(),
             _ => error.context(absent()),
         })
@@ -374,13 +374,13 @@ impl Control {
             let layout = Layout::open(data_dir).ok()?;
             access::refusal_of_stranger(&layout)?;
             let file = ClusterFile::read(&layout).ok()??;
-            BlockingStream::connect(file.control_socket).ok()
+            BlockingStream::connect(file.own_control_socket(&layout)?).ok()
         };
         open().is_some()
     }
 
-    pub(crate) async fn connect_to(file: &ClusterFile) -> anyhow::Result<Self> {
-        let path = &file.control_socket;
+    pub(crate) async fn connect_to(layout: &Layout, file: &ClusterFile) -> anyhow::Result<Self> {
+        let path = file.own_control_socket(layout).context("the directory was moved since its cluster was started")?;
         let stream = UnixStream::connect(path).await.with_context(|| format!("connecting to {}", path.display()))?;
         Ok(Self { stream: BufReader::new(stream), by: String::new() })
     }

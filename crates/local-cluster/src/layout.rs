@@ -17,13 +17,16 @@ use pod_network::addresses::Addresses;
 use serde::{Deserialize, Serialize};
 
 use crate::network::PodNetwork;
-use crate::{Refused, access, kubeconfig};
+use crate::{Refused, access, kubeconfig, process, shell_word};
 
 /// The longest path that fits into a socket address everywhere that we run, with its final zero.
 const SOCKET_PATH_BYTES_MAX: usize = 100;
 
 /// The address of a server that has no port yet. The launcher chooses one.
 pub(crate) const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
+/// The directory of the logs, in the data directory.
+pub(crate) const LOGS_DIR: &str = "logs";
 
 /// The directory of the network daemon, in the data directory.
 pub(crate) const NETWORK_DIR: &str = ".network-daemon";
@@ -257,7 +260,7 @@ impl Layout {
 
     /// The directory of the logs of all processes.
     pub fn logs(&self) -> PathBuf {
-        self.root.join("logs")
+        self.root.join(LOGS_DIR)
     }
 }
 
@@ -370,17 +373,29 @@ impl ClusterFile {
         is_copy.then_some(&self.directory)
     }
 
-    /// Refuses a copy that names running processes: they belong to its original, which was renamed while it ran.
-    fn refuse_copy_of_running(&self, layout: &Layout) -> anyhow::Result<()> {
-        if let Some(original) = self.copied_from(layout).filter(|original| *original != layout.root())
-            && self.host_boot_id == processes::boot_id()?
-            && self.processes.values().any(|process| process.is_alive())
-        {
-            let text =
-                format!("{} is a copy of {}, whose cluster still runs", layout.root().display(), original.display());
-            return Err(Refused::new(text).hint("stop that one first, or use holdfast up --new-cluster").into());
-        }
-        Ok(())
+    /// Refuses a copy that would take running processes for its own: they belong to its original, which was renamed while it ran.
+    pub(crate) fn refuse_copy_of_running(&self, layout: &Layout) -> anyhow::Result<()> {
+        let Some(former) = self.copied_from(layout) else { return Ok(()) };
+        let is_same_boot = self.host_boot_id == processes::boot_id()?;
+        let named = self.processes.values().copied().filter(|process| is_same_boot && process.is_alive());
+        // The open log of a process follows its directory. At the former path, only that tells a copy from a directory whose
+        // file system has given it another inode.
+        let original_of = |running| match process::data_dir_of(running) {
+            Some(directory) => Some(directory).filter(|directory| directory != layout.root()),
+            None => Some(former.to_owned()).filter(|former| former != layout.root()),
+        };
+        let Some(original) = named.chain(process::find_running(layout, self)?).find_map(original_of) else {
+            return Ok(());
+        };
+        let text = format!("{} is a copy of {}, whose cluster still runs", layout.root().display(), original.display());
+        Err(Refused::new(text).hint(format!("holdfast down --data-dir {}", shell_word(&original))).into())
+    }
+
+    /// The socket of the launcher, unless it is in another directory. The former path of a renamed directory may be that of
+    /// another cluster now.
+    pub(crate) fn own_control_socket(&self, layout: &Layout) -> Option<&Path> {
+        let is_here = || DirectoryId::of(&self.directory).ok() == DirectoryId::of(layout.root()).ok();
+        (self.control_socket.parent() != Some(&self.directory) || is_here()).then_some(&self.control_socket)
     }
 
     /// Makes this directory that of the cluster.

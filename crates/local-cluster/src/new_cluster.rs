@@ -26,6 +26,10 @@ fn begin_blocking(layout: &Layout) -> anyhow::Result<String> {
     let (mut file, original) =
         ClusterFile::read_with_original(layout)?.ok_or_else(|| refusal_of_none(layout.root()))?;
     let original = original.or_else(|| file.copied_from(layout).map(Path::to_owned));
+    if original.as_deref() == Some(layout.root()) {
+        // The processes of the original would use the files of this directory, which has their path.
+        file.refuse_copy_of_running(layout)?;
+    }
     if original.is_none() {
         // The servers of a launcher that was killed run on. The description of a copy names processes of the original.
         stop::end_servers_and_agents(layout, &mut file)?;

@@ -18,7 +18,7 @@ use container_runtime::processes::{self, Identity};
 use instruments::Observation;
 use tokio::process::{Child, Command};
 
-use crate::layout::{ClusterFile, Layout, NETWORK_DIR, ProcessName};
+use crate::layout::{ClusterFile, LOGS_DIR, Layout, NETWORK_DIR, ProcessName};
 use crate::procfs::{self, Table};
 use crate::up::UpOptions;
 
@@ -205,6 +205,12 @@ pub(crate) fn command(executable: &Path, arguments: &[OsString], log: &Path) -> 
         }
     }
     Ok(command)
+}
+
+/// The present path of the data directory in which a process of a cluster has its log, if this user may know it.
+pub(crate) fn data_dir_of(process: Identity) -> Option<PathBuf> {
+    let log = fs::read_link(format!("/proc/{}/fd/1", process.pid)).ok()?;
+    Some(log.parent().filter(|logs| logs.ends_with(LOGS_DIR))?.parent()?.to_owned())
 }
 
 /// The running servers and agents of a cluster, found by their command lines.

@@ -63,7 +63,7 @@ pub async fn down(data_dir: &Path, purge: bool) -> anyhow::Result<Stopped> {
         Err(error) => return Err(error.into()),
     };
     if is_launched {
-        let asking = Control::connect_to(&file).await;
+        let asking = Control::connect_to(&layout, &file).await;
         let answer = match asking {
             Ok(mut control) => control.ask_within(&Request::Down { purge }, LAUNCHER_MS_MAX).await,
             Err(error) => Err(error),
