@@ -95,7 +95,8 @@ impl ExecContext {
         }
         let said = if err.is_empty() { out } else { err };
         let said = String::from_utf8_lossy(&said);
-        Err(format!("{program} ended with {status}: {}", said.trim()))
+        let colon = if said.trim().is_empty() { "" } else { ": " };
+        Err(format!("{program} ended with {status}{colon}{}", said.trim()))
     }
 
     /// Whether a command must first join a sandbox.
