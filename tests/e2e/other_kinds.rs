@@ -107,7 +107,7 @@ fn a_deployment_is_applied_shown_scaled_and_restarted() {
     // During a rollout, the chosen pod may be gone before its log is read.
     ok(&cluster, "rollout status deploy/web --timeout=60s");
     ok(&cluster, "logs deploy/web");
-    for line in ["rollout undo deploy/web", "edit deploy/web", "set image deploy/web a=b"] {
+    for line in ["rollout undo deploy/web", "set image deploy/web a=b"] {
         fails(&cluster, line, "use kubectl");
     }
     fails(&cluster, "get csinodes", "not supported here");
@@ -303,4 +303,102 @@ fn released_scripts_create_and_delete_accounts_and_namespaces_more_than_once() {
     ok(&cluster, "delete ns ending --wait=false");
     fails(&cluster, "create ns ending", "is being deleted");
     fails(&cluster, "create -f ending.yaml", "ending");
+}
+
+/// It has every field of the kind.
+pub(crate) const WRITTEN_ENDPOINTS: &str = "apiVersion: v1
+kind: Endpoints
+metadata: {name: outside, annotations: {leader: db-0}}
+subsets:
+- addresses:
+  - {ip: 127.0.0.9, hostname: a, nodeName: n1, targetRef: {kind: Pod, name: db-0, fieldPath: 'spec.containers{db}'}}
+  notReadyAddresses: [{ip: 127.0.0.10}]
+  ports: [{name: sql, port: 5432, protocol: TCP, appProtocol: postgresql}]
+";
+
+#[test]
+fn written_endpoints_are_read_and_changed_with_or_without_a_service() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let written = api::manifest::parse_value("manifest", WRITTEN_ENDPOINTS).unwrap();
+    let services = ["a", "outside", "z"].map(|name| {
+        format!("{{apiVersion: v1, kind: Service, metadata: {{name: {name}}}, spec: {{ports: [{{port: 1}}]}}}}")
+    });
+    cluster.apply(&cluster.file("endpoints.yaml", WRITTEN_ENDPOINTS));
+    assert_eq!(ok(&cluster, "get endpoints -o name"), "endpoints/outside\n");
+    cluster.apply(&cluster.file("services.yaml", &services.join("\n---\n")));
+    assert_eq!(ok(&cluster, "get endpoints -o name"), "endpoints/a\nendpoints/outside\nendpoints/z\n");
+    shows(&cluster, "get endpoints outside", "outside 127.0.0.9:5432");
+    shows(&cluster, "describe endpoints outside", "leader");
+    assert_eq!(cluster.field("endpoints", "outside", "/subsets").as_ref(), Some(&written["subsets"]));
+    cluster.file("exported.yaml", &ok(&cluster, "get endpoints outside -o yaml"));
+    assert_eq!(ok(&cluster, "apply -f exported.yaml"), "endpoints/outside unchanged\n");
+
+    let columns = "custom-columns=A:.metadata.labels.a,B:.metadata.annotations.leader";
+    let watch = Follower::start(&cluster, &["get", "endpoints/outside", "-w", "--no-headers", "-o", columns]);
+    let next = || watch.next_line("").split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(next(), "<none> db-0");
+    ok(&cluster, "label endpoints outside a=b");
+    assert_eq!(next(), "b db-0");
+    ok(&cluster, r#"patch endpoints outside -p {"metadata":{"annotations":{"leader":"db-1"}}}"#);
+    assert_eq!(next(), "b db-1");
+    let edit = |script| {
+        Said::from(
+            cluster
+                .command(&["edit", "ep/outside"])
+                .env("KUBE_EDITOR", script)
+                .env("TMPDIR", cluster.working_dir())
+                .output()
+                .unwrap(),
+        )
+    };
+    assert_eq!(edit("sed -i s/db-1/db-2/").stdout, "endpoints/outside edited\n");
+    assert_eq!(next(), "b db-2");
+    assert!(edit("sed -i s/outside/other/").stderr.contains("cannot be changed"));
+    assert_eq!(cluster.field("endpoints", "outside", "/subsets").as_ref(), Some(&written["subsets"]));
+
+    ok(&cluster, "delete endpoints outside --wait");
+    assert_eq!(cluster.field("endpoints", "outside", "/metadata/annotations/leader"), None);
+    ok(&cluster, "wait --for=delete ep/outside");
+    shows(&cluster, "why ep/outside", "outside");
+}
+
+#[test]
+fn a_selector_warns_of_the_written_endpoints_that_it_removes() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let service = |name: &str, selector: &str| {
+        format!(
+            "{{apiVersion: v1, kind: Service, metadata: {{name: {name}}}, spec: {{clusterIP: None, selector: {selector}}}}}"
+        )
+    };
+    let lock = |name: &str| {
+        format!("{{apiVersion: v1, kind: Endpoints, metadata: {{name: {name}, annotations: {{leader: a}}}}}}")
+    };
+    cluster.apply(&cluster.file("before.yaml", &[service("a", "{}"), lock("a"), lock("b")].join("\n---\n")));
+    assert_eq!(ok(&cluster, "get ep -o name"), "endpoints/a\nendpoints/b\n");
+    cluster.file("b.yaml", &service("b", "{app: b}"));
+    for line in [r#"patch svc a -p {"spec":{"selector":{"app":"a"}}}"#, "apply -f b.yaml"] {
+        let said = run(&cluster, line);
+        assert!(
+            said.code == Some(0) && said.stderr.matches("warning: the written Endpoints").count() == 1,
+            "{said:#?}"
+        );
+    }
+    assert_eq!(run(&cluster, "apply -f b.yaml").stderr, "");
+}
+
+#[test]
+fn an_edit_is_not_saved_into_a_new_object_of_the_same_name() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    cluster.apply(&cluster.file("web.yaml", &deployment("web", 0)));
+    let edit = |script: &str| {
+        let mut command = cluster.command(&["edit", "deploy/web"]);
+        Said::from(command.env("KUBE_EDITOR", script).env("TMPDIR", cluster.working_dir()).output().unwrap())
+    };
+    assert_eq!(edit("sed -i '/^  namespace:/d'").stdout, "deployment.apps/web unchanged\n");
+    let holdfast = format!("{} --cluster {}", env!("CARGO_BIN_EXE_holdfast"), cluster.data_dir());
+    let said = edit(&format!(
+        "{holdfast} delete deploy/web --wait && {holdfast} apply -f web.yaml && sed -i 's/replicas: 0/replicas: 2/'"
+    ));
+    assert!(said.code == Some(1) && said.stderr.contains("was deleted and created again"), "{said:#?}");
+    assert_eq!(cluster.field("deploy", "web", "/spec/replicas"), Some(json!(0)));
 }

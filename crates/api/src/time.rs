@@ -25,9 +25,22 @@ pub enum TimeError {
 /// Writes a time: "2024-05-01T12:00:00Z", with milliseconds where there are any. Times beyond the year 9999 show as its end.
 #[must_use]
 pub fn format_ms(ms_since_epoch: u64) -> String {
-    let ms = i64::try_from(ms_since_epoch).unwrap_or(i64::MAX);
-    let timestamp = Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX);
-    if ms_since_epoch.is_multiple_of(1000) { format!("{timestamp:.0}") } else { format!("{timestamp:.3}") }
+    if ms_since_epoch.is_multiple_of(1000) {
+        format!("{:.0}", timestamp(ms_since_epoch))
+    } else {
+        format_with_ms(ms_since_epoch)
+    }
+}
+
+/// Writes a time with milliseconds, also on a whole second: "2024-05-01T12:00:00.000Z". Kubernetes never writes the time of a creation
+/// in this way, so it marks an object as one that was read over gRPC.
+#[must_use]
+pub fn format_with_ms(ms_since_epoch: u64) -> String {
+    format!("{:.3}", timestamp(ms_since_epoch))
+}
+
+fn timestamp(ms_since_epoch: u64) -> Timestamp {
+    Timestamp::from_millisecond(i64::try_from(ms_since_epoch).unwrap_or(i64::MAX)).unwrap_or(Timestamp::MAX)
 }
 
 /// A length of time in two units at most, as kubectl writes it: 3m12s.

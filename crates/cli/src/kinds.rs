@@ -83,6 +83,15 @@ impl Kind {
         }
     }
 
+    /// The kind for a verb that changes objects. Endpoints have a message, but only the service `Objects` writes them.
+    pub(crate) async fn for_changes(self, client: &Client) -> Result<Self, CliError> {
+        if self != Self::Typed(Resource::Endpoints) {
+            return Ok(self);
+        }
+        let mut served = ApiResource::all(client).await?.into_iter();
+        Ok(served.find(|own| own.is_named("endpoints") && own.supports("apply")).map_or(self, Self::Dynamic))
+    }
+
     /// Its row for the service `Objects`, if the kind is that of Deployments.
     pub(crate) fn as_deployments(&self) -> Option<&ApiResource> {
         match self {
@@ -188,16 +197,16 @@ pub async fn names_of(client: &Client, kind: &str, namespace: &str) -> Result<Ve
 /// Every kind with its shortest word, for the help of `get`.
 pub(crate) fn list_of_kinds() -> String {
     let kinds = Resource::all().map(|resource| match resource.short() {
-        short if short == resource.word() => format!("  {short}\n"),
-        short => format!("  {} ({short})\n", resource.word()),
+        short if short == resource.word() => short.to_owned(),
+        short => format!("{} ({short})", resource.word()),
     });
     let others = untyped_rows().map(|row| match row.short_names.first() {
-        Some(short) => format!("  {} ({short})\n", row.singular()),
-        None => format!("  {}\n", row.singular()),
+        Some(short) => format!("{} ({short})", row.singular()),
+        None => row.singular(),
     });
-    let kinds: String = kinds.chain(others).collect();
+    let kinds = kinds.chain(others).collect::<Vec<_>>().join(", ");
     format!(
-        "Kinds:\n{kinds}  all: pods, services, statefulsets, daemonsets, deployments, replicasets, cronjobs and jobs"
+        "Kinds:\n  {kinds}\n  all: pods, services, statefulsets, daemonsets, deployments, replicasets, cronjobs and jobs"
     )
 }
 

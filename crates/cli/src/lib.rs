@@ -35,3 +35,4 @@ mod stuck_claims;
 pub mod targets;
 pub mod terminal;
 pub mod verb;
+mod written_endpoints;

@@ -5,7 +5,7 @@ use api::manifest::{self, Object};
 use api::v1;
 use api::v1::nodes_client::NodesClient;
 use api::v1::pods_client::PodsClient;
-use client::dynamic::{self, ApiResource, Patch, WriteOptions};
+use client::dynamic::{self, ApiResource, DynamicObject, Patch, WriteOptions};
 use client::objects::{self, ApplyOptions};
 use client::{Client, Resource, change, request_id_or_new};
 use serde_json::{Value, json};
@@ -48,14 +48,14 @@ impl StoredObject<'_> {
             }
             let written = match &object {
                 AnyObject::Typed(Object::Pod(_) | Object::Node(_)) => {
-                    self.put_metadata(&before, &after, revision).await
+                    self.put_metadata(&before, &after, revision).await.map(|()| true)
                 }
-                AnyObject::Typed(object) => self.put(object, &after).await,
-                AnyObject::Dynamic(object) => self.replace(after, object.revision()).await,
+                AnyObject::Typed(object) => self.put(object, &after).await.map(|()| true),
+                AnyObject::Dynamic(object) => self.replace(object, after).await,
             };
             match written {
                 Err(error) if error.is_conflict() && conflicts < CONFLICTS_MAX => conflicts += 1,
-                result => return result.map(|()| true),
+                result => return result,
             }
         }
     }
@@ -74,21 +74,32 @@ impl StoredObject<'_> {
         Ok(changed.is_changed)
     }
 
-    async fn replace(&self, after: Value, expected_revision: Option<u64>) -> Result<(), CliError> {
-        let options = WriteOptions { expected_revision, request_id: self.request_id.cloned(), dry_run: false };
+    /// Returns whether the server has found a difference.
+    async fn replace(&self, object: &DynamicObject, mut after: Value) -> Result<bool, CliError> {
+        if let Some(Value::Object(metadata)) = after.get_mut("metadata").filter(|_| self.kind.is_namespaced()) {
+            metadata.entry("namespace").or_insert_with(|| object.namespace().into());
+        }
+        let identity = ["/apiVersion", "/kind", "/metadata/namespace", "/metadata/name"];
+        if identity.iter().any(|field| after.pointer(field) != object.json().pointer(field)) {
+            return Err(renamed());
+        }
+        let options =
+            WriteOptions { expected_revision: object.revision(), request_id: self.request_id.cloned(), dry_run: false };
         let changed = dynamic::apply(self.client, &after.into(), &options).await?;
         changed.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
-        Ok(())
+        Ok(changed.is_changed)
     }
 
     async fn put(&self, object: &Object, after: &Value) -> Result<(), CliError> {
         let changed = parse(after)?;
         if (changed.kind(), changed.namespace(), changed.name()) != (object.kind(), object.namespace(), object.name()) {
-            return Err(CliError::refused("the kind, namespace and name of an object cannot be changed"));
+            return Err(renamed());
         }
         let options =
             ApplyOptions { request_id: self.request_id.cloned(), ..ApplyOptions::default() }.changing(object, &changed);
-        objects::apply(self.client, changed, &options).await?;
+        let removals = crate::written_endpoints::warnings(self.client, Some(object), &changed).await?;
+        let (_, warnings) = objects::apply(self.client, changed, &options).await?;
+        warnings.iter().chain(&removals).for_each(|warning| print::note(format!("warning: {warning}")));
         Ok(())
     }
 
@@ -162,6 +173,10 @@ fn metadata_patch(before: &Value, after: &Value) -> Value {
         }
     }
     json!({"metadata": patch})
+}
+
+fn renamed() -> CliError {
+    CliError::refused("the kind, namespace and name of an object cannot be changed")
 }
 
 /// Parses a changed object, with the same checks as a manifest.

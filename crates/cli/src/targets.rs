@@ -156,7 +156,10 @@ pub(crate) async fn find_objects_to_change(
     selection: &Selection,
     namespace: &str,
 ) -> Result<Vec<(Kind, String)>, CliError> {
-    let objects = find_objects(client, words, selection, namespace).await?;
+    let mut objects = Vec::new();
+    for (kind, name) in find_objects(client, words, selection, namespace).await? {
+        objects.push((kind.for_changes(client).await?, name));
+    }
     if objects.is_empty() {
         print::note("No resources found");
     }

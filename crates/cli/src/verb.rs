@@ -103,6 +103,8 @@ pub enum Verb {
     /// Change fields of an object.
     Patch(Patch),
     /// Change an object in an editor.
+    ///
+    /// The editor is that of KUBE_EDITOR, VISUAL or EDITOR, or else vi.
     Edit(Edit),
     /// Show the changes that apply would make; exit code 1 if any.
     Diff(Diff),

@@ -11,6 +11,12 @@ use serde_json::{Value, json};
 /// The label by which a slice names its service.
 pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 
+/// The warning for written Endpoints, or a written slice, whose service gets a selector.
+#[must_use]
+pub fn replaced_by_selector(kind: &str, name: &str) -> String {
+    format!("the written {kind} {name} is removed with its annotations: the selector finds the pods")
+}
+
 /// `bare` has no objects.
 pub(crate) fn slice(bare: &State, key: &Key, service: &Service, named: &NamedService) -> Value {
     let plain = Service { meta: Meta { extra: None, ..service.meta.clone() }, ..service.clone() };

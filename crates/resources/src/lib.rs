@@ -26,6 +26,7 @@ mod workload;
 pub mod write;
 
 pub use custom::Definitions;
+pub use endpoints::replaced_by_selector;
 pub use events::Notice;
 pub use filter::Filter;
 pub use json::to_text;

@@ -3,6 +3,7 @@
 use super::driver::{Kubectl, assert_has};
 use super::{SHOP, apply_shop};
 use crate::harness::{Cluster, SMALL, what_happened};
+use crate::other_kinds::WRITTEN_ENDPOINTS;
 use crate::sandbox::sandboxes_with;
 use serde_json::{Value, json};
 
@@ -57,19 +58,29 @@ fn owners_node_names_spellings_host_names_and_finalizers_are_kept() {
 #[test]
 #[ignore = "needs kubectl"]
 fn an_export_changes_only_the_fields_that_were_edited() {
-    let objects = ["sts/db", "sts/shop", "svc/shop", "pv/respelled", "pvc/respelled", "pdb/respelled", "pod/respelled"];
+    let objects = [
+        "sts/db",
+        "sts/shop",
+        "svc/shop",
+        "pv/respelled",
+        "pvc/respelled",
+        "pdb/respelled",
+        "pod/respelled",
+        "ep/outside",
+    ];
     for creation in ["create", "apply --server-side"] {
         let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
         let kubectl = Kubectl::newest(&cluster);
-        cluster.file("all.yaml", &[AS_WRITTEN, SHOP, RESPELLED].join("---\n"));
+        cluster.file("all.yaml", &[AS_WRITTEN, SHOP, RESPELLED, WRITTEN_ENDPOINTS].join("---\n"));
         kubectl.ok(&format!("{creation} -f all.yaml"));
         let export = |object| parsed(&cluster.ok(&["get", object, "-o", "yaml"]));
         for object in objects {
-            let before = kubectl.get(object)["spec"].take();
+            let content = || kubectl.get(object)[if object.starts_with("ep/") { "subsets" } else { "spec" }].take();
+            let before = content();
             for verb in ["apply --server-side", "apply --server-side --force-conflicts", "replace"] {
                 cluster.file("export.json", &export(object).to_string());
                 kubectl.ok(&format!("{verb} -f export.json"));
-                assert_eq!(kubectl.get(object)["spec"], before, "{object}: {creation}, then {verb}");
+                assert_eq!(content(), before, "{object}: {creation}, then {verb}");
             }
         }
         let [mut edited, mut expected] = [export("sts/shop"), kubectl.get("sts/shop")];

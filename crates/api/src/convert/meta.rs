@@ -3,7 +3,7 @@
 use super::check::{At, FieldError, labels_to_wire, once};
 use super::owners::reference_to_wire;
 use crate::name::{NameError, check_label, check_label_key};
-use crate::time::format_ms;
+use crate::time::{format_ms, format_with_ms};
 use crate::v1;
 use domain::State;
 use domain::id::{Key, Name};
@@ -104,7 +104,7 @@ pub(super) fn meta_to_wire(state: &State, key: &Key, meta: &Meta) -> v1::ObjectM
         uid: uid_text(&state.cluster, meta.uid),
         generation: i64::try_from(meta.generation.0).unwrap_or(i64::MAX),
         resource_version: meta.modified.to_string(),
-        creation_timestamp: format_ms(meta.created_at_ms),
+        creation_timestamp: format_with_ms(meta.created_at_ms),
         labels: labels_to_wire(&meta.labels),
         annotations: labels_to_wire(&meta.annotations),
         owner_references: meta.owners().iter().map(|owner| reference_to_wire(&state.cluster, owner)).collect(),

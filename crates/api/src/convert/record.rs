@@ -2,10 +2,10 @@
 
 use crate::convert;
 use crate::manifest::Object;
-use domain::State;
 use domain::config::ConfigKind;
 use domain::names::NamedService;
 use domain::record::{Record, Value};
+use domain::{State, StoredKind};
 
 /// An object as clients see it. `state` is the state that it was found in.
 ///
@@ -36,6 +36,9 @@ pub fn record_to_wire(state: &State, record: &Record) -> Object {
             convert::attachment_to_wire(state, name, volume, node, &volume.attachments[node]).into()
         }
         Value::Revision { owner, set, revision } => convert::revision_to_wire(state, owner, set, revision).into(),
+        Value::Stored(StoredKind::Endpoints, written) => {
+            convert::service::written_endpoints_to_wire(state, key, written).into()
+        }
         Value::Namespace(_) | Value::Workload(..) | Value::Stored(..) => {
             unreachable!("invariant: these kinds have no messages")
         }

@@ -9,7 +9,7 @@ use crate::v1;
 use domain::State;
 use domain::id::{Key, Name, uid_text};
 use domain::names::{Endpoint, NamedService};
-use domain::object::{Meta, Service};
+use domain::object::{Meta, Service, Stored};
 use domain::spec::{Exposure, Labels, ServicePort, ServiceSpec, TargetPort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -143,12 +143,25 @@ pub fn endpoints_to_wire(state: &State, key: &Key, service: &Service, named: &Na
     }
 }
 
+/// Writes the Endpoints that a user has written.
+pub(super) fn written_endpoints_to_wire(state: &State, key: &Key, written: &Stored) -> v1::Endpoints {
+    // Without subsets, as in a lock of a leader, no body is stored.
+    let body = if written.body.is_empty() { b"{}" } else { &written.body.0[..] };
+    v1::Endpoints {
+        api_version: "v1".to_owned(),
+        kind: "Endpoints".to_owned(),
+        metadata: Some(meta_to_wire(state, key, &written.meta)),
+        ..serde_json::from_slice(body).expect("invariant: the message has every field of the kind")
+    }
+}
+
 fn subset_of(ports: &[ServicePort], endpoint: &Endpoint) -> v1::EndpointSubset {
     let named = ports.iter().zip(&endpoint.ports).filter(|(_, target)| **target != 0);
     let port = |(port, target): (&ServicePort, &u32)| v1::EndpointPort {
         name: port.name.to_string(),
         port: number(*target),
         protocol: port.protocol.to_string(),
+        app_protocol: None,
     };
     v1::EndpointSubset { ports: named.map(port).collect(), ..v1::EndpointSubset::default() }
 }

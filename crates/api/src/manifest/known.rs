@@ -201,7 +201,6 @@ pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
         ],
     ),
     ("PersistentVolumeStatus", &["lastPhaseTransitionTime"]),
-    ("ObjectReference", &["fieldPath"]),
     ("StorageClass", &["allowedTopologies", "mountOptions"]),
     ("NodeSpec", &["configSource", "externalID", "podCIDRs", "providerID"]),
     (

@@ -154,12 +154,14 @@ pub(crate) async fn send(
 ) -> Result<(AnyObject, Vec<String>), CliError> {
     match object {
         AnyObject::Typed(object) => {
-            let options = match before.and_then(AnyObject::as_typed) {
+            let before = before.and_then(AnyObject::as_typed);
+            let options = match before {
                 Some(before) => options.clone().changing(before, &object),
                 None => options.clone(),
             };
+            let removals = crate::written_endpoints::warnings(client, before, &object).await?;
             let (after, warnings) = objects::apply(client, object, &options).await?;
-            Ok((AnyObject::Typed(after), warnings))
+            Ok((AnyObject::Typed(after), [warnings, removals].concat()))
         }
         AnyObject::Dynamic(object) => {
             let revision = before.and_then(|before| before.metadata()?.resource_version.parse().ok());

@@ -103,7 +103,7 @@ pub(crate) async fn run(
     };
     let (mut pending, mut missing) = (Vec::new(), Vec::new());
     for (kind, namespace, name) in &objects {
-        warn_of_assertion(client, kind, (namespace, name), args.force).await;
+        let failed_check = warn_of_assertion(client, kind, (namespace, name), args.force).await;
         // The uid must be read before the deletion: afterwards the name may belong to the pod's successor.
         let wait_for = match args.wait {
             true => Some(PendingDeletion::find(client, kind.clone(), namespace, name.clone()).await?),
@@ -118,6 +118,12 @@ pub(crate) async fn run(
             }
             result => result?,
         };
+        // A deletion that is refused has the same error as its dry run, so this is printed only afterwards.
+        if let Some(error) = failed_check {
+            print::note(format!(
+                "warning: the storage may not be fenced: the dry run that checks this has failed: {error}"
+            ));
+        }
         let word = if is_gone { "deleted" } else { "deletion requested" };
         match args.output {
             Some(OnlyName::Name) => print::line(kind.output_name(name)),
@@ -237,23 +243,31 @@ async fn first_not_given(client: &Client, namespace: &str, given: &[Entry<'_>]) 
 }
 
 /// Warns that the caller asserts something that the cluster cannot check, and says what the volumes of the pods do if that is false.
-/// If these cannot be read, the warning is that for volumes which refuse nobody.
-async fn warn_of_assertion(client: &Client, kind: &Kind, (namespace, name): (&str, &str), is_forced: bool) {
-    let (assertion, pods) = match kind.as_typed() {
-        Some(Resource::Pod) if is_forced => {
+/// If the servers do not say that, the warning is that for volumes which refuse nobody, and their error is returned.
+async fn warn_of_assertion(
+    client: &Client,
+    kind: &Kind,
+    (namespace, name): (&str, &str),
+    is_forced: bool,
+) -> Option<client::Error> {
+    let resource = kind.as_typed()?;
+    let (assertion, pods) = match resource {
+        Resource::Pod if is_forced => {
             let pod = objects::find(client, Resource::Pod, namespace, name).await.ok().flatten();
             (format!("every process of pod/{name} is dead"), Vec::from_iter(pod))
         }
-        Some(Resource::Node) => {
+        Resource::Node => {
             let mut pods = objects::list(client, Resource::Pod, "", "").await.map(|(_, pods)| pods).unwrap_or_default();
             pods.retain(|pod| hold_of(pod).is_some_and(|hold| hold.node == name));
             (format!("node/{name} is gone for good, and with it every process of its pods"), pods)
         }
-        _ => return,
+        _ => return None,
     };
     let volumes: Vec<_> = pods.iter().filter_map(hold_of).flat_map(|hold| &hold.volumes).collect();
-    let mut details = storage_warnings(client, kind, (namespace, name), is_forced).await.unwrap_or_default();
+    let tried = storage_warnings(client, resource, (namespace, name), is_forced).await;
+    let (mut details, failure) = tried.map_or_else(|error| (Vec::new(), Some(error)), |details| (details, None));
     let risk = match &volumes[..] {
+        _ if failure.is_some() => "two copies may write to the same volume",
         [] if !details.is_empty() => "two copies may write to the same volume, unless that refuses the old one",
         [_, ..] if volumes.iter().all(|volume| volume.refuses_old_writer) => {
             "its volumes refuse it, but it may go on talking to others"
@@ -265,26 +279,30 @@ async fn warn_of_assertion(client: &Client, kind: &Kind, (namespace, name): (&st
         details.extend(volumes.iter().map(|volume| volume.message.clone()));
     }
     details.iter().for_each(|detail| print::note(format!("  {detail}")));
+    failure
 }
 
 /// The servers' warnings about the storage that an exit concerns, from a dry run. They also know pods that are not held, and the
-/// mounts that a restore has lost. `None` if the servers are too old, or refuse the exit.
+/// mounts that a restore has lost. Servers without the service `Objects` have no such storage.
 async fn storage_warnings(
     client: &Client,
-    kind: &Kind,
+    resource: Resource,
     (namespace, name): (&str, &str),
     force: bool,
-) -> Option<Vec<String>> {
-    let resource = ApiResource::find(client, kind.as_typed()?.plural()).await.ok()?;
+) -> Result<Vec<String>, client::Error> {
+    let resource = match ApiResource::find(client, resource.plural()).await {
+        Err(client::Error::NotServed(_)) => return Ok(Vec::new()),
+        found => found?,
+    };
     let options = dynamic::DeleteOptions {
         propagation: Propagation::Background,
         grace_period_seconds: force.then_some(0),
         force,
         write: WriteOptions { dry_run: true, ..WriteOptions::default() },
     };
-    let tried = dynamic::delete(client, &resource, namespace, name, &options).await.ok()?;
+    let tried = dynamic::delete(client, &resource, namespace, name, &options).await?;
     // The first one repeats the assertion.
-    Some(tried.warnings.into_iter().skip(1).collect())
+    Ok(tried.warnings.into_iter().skip(1).collect())
 }
 
 fn hold_of(pod: &Object) -> Option<&v1::Hold> {

@@ -8,11 +8,11 @@ use std::path::PathBuf;
 
 use api::manifest;
 use clap::Args;
-use client::{Client, new_request_id, objects};
+use client::{Client, new_request_id};
 use serde_json::{Map, Value};
 
+use crate::any_object;
 use crate::error::{Cause, CliError, Failure};
-use crate::kinds::Kind;
 use crate::manifests::read_value;
 use crate::output::print;
 use crate::stored_object::StoredObject;
@@ -28,9 +28,10 @@ pub struct Edit {
 
 /// Changes an object in an editor.
 pub(crate) async fn run(client: &Client, args: &Edit, namespace: &str) -> Result<(), CliError> {
-    let (resource, name) = Targets::parse_one(&args.target)?;
-    let (_, object) = objects::get(client, resource, namespace, &name).await?;
-    let stored = StoredObject { client, kind: &Kind::Typed(resource), namespace, name: &name, request_id: None };
+    let (kind, name) = Targets::resolve(client, &args.target).await?.one()?;
+    let kind = kind.for_changes(client).await?;
+    let (_, object) = any_object::get(client, &kind, namespace, &name).await?;
+    let stored = StoredObject { client, kind: &kind, namespace, name: &name, request_id: None };
     let before = serde_json::to_value(&object)?;
     let shown = manifest::to_yaml(&object)?;
     let mut text =
@@ -74,6 +75,10 @@ async fn save(stored: &StoredObject<'_>, before: &Value, edited: &str) -> Result
         return Err(CliError::refused("the text is not an object"));
     }
     let change = |now: &mut Value| {
+        if now["metadata"]["uid"] != before["metadata"]["uid"] {
+            let text = format!("{} was deleted and created again at the same time", stored.output_name());
+            return Err(CliError { cause: Cause::Conflict, ..CliError::refused(text) });
+        }
         *now = merge(before, &wanted, now).map_err(|path| CliError {
             cause: Cause::Conflict,
             ..CliError::refused(format!("someone else changed {} at the same time", path.trim_start_matches('.')))

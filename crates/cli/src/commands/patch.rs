@@ -45,6 +45,7 @@ pub(crate) async fn run(
     request_id: Option<&String>,
 ) -> Result<(), CliError> {
     let (kind, name) = Targets::resolve(client, &args.target).await?.one()?;
+    let kind = kind.for_changes(client).await?;
     let (source, text) = match &args.patch_file {
         None => ("--patch".to_owned(), args.patch.clone()),
         Some(file) => read_text(file)?,

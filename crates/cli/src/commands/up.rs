@@ -80,7 +80,8 @@ pub struct Up {
     /// Begin a new cluster with the objects of a copied data directory, or an empty one after all servers have lost their data.
     #[arg(long)]
     new_cluster: bool,
-    /// Let a copied data directory take the volumes on Ceph: you assert that its original will never run again.
+    /// Let a copied data directory take the volumes on Ceph: you assert that its original will never run again. The original
+    /// must be stopped, and gone from its former path.
     #[arg(long, conflicts_with = "new_cluster")]
     moved: bool,
     /// Return when the cluster is ready, and leave it running.

@@ -91,7 +91,11 @@ async fn explain(client: &Client, args: &Why, namespace: &str) -> Result<(), Cli
         [name] if !name.contains('/') => name,
         words => {
             let (kind, name) = Targets::resolve(client, words).await?.one()?;
-            let reply = ask(client, &kind, namespace, &name).await?;
+            let mut reply = ask(client, &kind, namespace, &name).await?;
+            if reply.is_none() && kind == Kind::Typed(Resource::Endpoints) {
+                // Nobody has written them, so they follow from their service.
+                reply = ask(client, &Kind::Typed(Resource::Service), namespace, &name).await?;
+            }
             return reply
                 .map(|reply| show_why(&reply))
                 .ok_or_else(|| not_found(format!("{} {name:?} not found", kind.word())));

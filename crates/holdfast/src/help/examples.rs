@@ -35,6 +35,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("events", "events --for pod/web-0", "Show the events of one pod"),
     ("events", "events --run last --between +5s..+10s", "Show five seconds of the latest experiment"),
     ("patch", r#"patch sts/web -p '{"spec": {"minReadySeconds": 5}}'"#, "Change one field"),
+    ("edit", "edit deploy/web", "Open a Deployment in your editor"),
     ("label", "label node n1 disk=ssd", "Add a label"),
     ("label", "label node n1 disk-", "Remove it"),
     ("logs", "logs -f web-0", "Follow the log of a pod"),

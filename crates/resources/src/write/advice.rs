@@ -1,6 +1,7 @@
 //! Warnings about what a write does here, and would not do in Kubernetes.
 
 use super::Deletion;
+use crate::endpoints::replaced_by_selector;
 use crate::json::elements;
 use crate::objects::template_place;
 use crate::pod::hold_message;
@@ -12,8 +13,8 @@ use domain::{ObjectKind, State, StoredKind};
 use serde_json::Value;
 use std::sync::Arc;
 
-/// The most pods that the warnings of one deletion name.
-const PODS_MAX: usize = 10;
+/// The most pods that the warnings of one deletion name. The others are counted.
+const PODS_MAX: usize = 1_000;
 
 /// The warning for a new object of a kind without an effect.
 pub(super) fn of_new(kind: ObjectKind) -> Option<String> {
@@ -94,11 +95,7 @@ pub(super) fn of_selector(state: &State, kind: ObjectKind, key: &Key, object: &V
     let has_selector = kind == ObjectKind::Service && object["spec"]["selector"].is_object();
     let written = [StoredKind::Endpoints, StoredKind::EndpointSlice].map(ObjectKind::Stored).into_iter();
     let replaced = written.filter(|kind| has_selector && state.meta(*kind, key).is_some());
-    replaced
-        .map(|kind| {
-            format!("the written {kind} {} is removed with its annotations: the selector finds the pods", key.name)
-        })
-        .collect()
+    replaced.map(|kind| replaced_by_selector(kind.as_str(), key.name.as_str())).collect()
 }
 
 /// What an exit means for the volumes of a pod, or why a deletion will wait. The first warning of an exit is about the
@@ -114,13 +111,20 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
                 "you assert that node {name} is gone: its {} pods are removed, and may still run there",
                 pods.len()
             );
-            let writers = pods.iter().filter(|(_, pod)| !pod.claims.is_empty()).take(PODS_MAX);
-            let storage = writers.map(|(key, pod)| format!("pod {}: {}", key.name, storage(state, pod)));
+            let mut writers: Vec<_> = pods.iter().filter(|(_, pod)| !pod.claims.is_empty()).collect();
+            // An answer has room for only some warnings, so the dangerous pods come first.
+            writers.sort_by_cached_key(|(_, pod)| {
+                state.volumes_of(pod).all(|(_, volume)| state.old_writer(volume, &name).is_refused)
+            });
+            let rest = (writers.len() > PODS_MAX)
+                .then(|| format!("{} more pods with volumes are left out", writers.len() - PODS_MAX));
+            let storage =
+                writers.iter().take(PODS_MAX).map(|(key, pod)| format!("pod {}: {}", key.name, storage(state, pod)));
             let unknown = state.unknown_clients(&name);
             if pods.is_empty() && unknown.is_none() {
                 return Vec::new();
             }
-            return [all].into_iter().chain(unknown).chain(storage).collect();
+            return [all].into_iter().chain(unknown).chain(storage).chain(rest).collect();
         }
         Typed::Pod(pod) => vec![(key, pod)],
         Typed::Namespace(_) => state.held().filter(|(pod, _)| pod.namespace == key.name).collect(),
@@ -150,13 +154,15 @@ fn forced(state: &State, key: &Key, pod: &Pod) -> Vec<String> {
     [stays].into_iter().chain(later).collect()
 }
 
-/// Whether the volumes of a pod keep it out once it is given up.
+/// Whether the volumes of a pod keep it out once it is given up. Those that do not come first, because a long warning is cut.
 fn storage(state: &State, pod: &Pod) -> String {
     let sentence = |(name, volume): (_, &Arc<domain::object::Volume>)| {
-        let node = &pod.binding.as_ref()?.node;
-        Some(format!("driver {} of volume {name} {}", volume.spec.driver, state.old_writer(volume, node).words))
+        let old_writer = state.old_writer(volume, &pod.binding.as_ref()?.node);
+        Some((old_writer.is_refused, format!("driver {} of volume {name} {}", volume.spec.driver, old_writer.words)))
     };
-    let volumes: Vec<String> = state.volumes_of(pod).take(PODS_MAX).filter_map(sentence).collect();
+    let mut volumes: Vec<_> = state.volumes_of(pod).filter_map(sentence).collect();
+    volumes.sort_by_key(|(is_refused, _)| *is_refused);
+    let volumes: Vec<String> = volumes.into_iter().map(|(_, sentence)| sentence).collect();
     if volumes.is_empty() { "it has no volume that it could write to".to_owned() } else { volumes.join("; ") }
 }
 

@@ -6,7 +6,7 @@ use crate::json::take;
 use crate::objects;
 use api::convert::record_to_wire;
 use api::kinds::Kinds;
-use api::time::format_ms;
+use api::time::format_with_ms;
 use domain::ObjectKind;
 use domain::record::Value as Typed;
 use serde_json::Value;
@@ -31,7 +31,7 @@ impl Planning<'_> {
         }
     }
 
-    /// An export has the time of the creation to the millisecond. Kubernetes clients know only its second.
+    /// An export has the time of the creation with milliseconds, even if they are zero. Kubernetes clients know only its second.
     fn is_export_of(&self, live: &Live) -> bool {
         let (Content::Apply { object: sent, .. } | Content::Replace(sent) | Content::Patch(_, sent)) =
             &self.write.content
@@ -39,7 +39,7 @@ impl Planning<'_> {
             return false;
         };
         !matches!(live.record.value, Typed::Namespace(_) | Typed::Workload(..) | Typed::Stored(..))
-            && sent["metadata"]["creationTimestamp"] == format_ms(live.record.meta().created_at_ms)
+            && sent["metadata"]["creationTimestamp"] == format_with_ms(live.record.meta().created_at_ms)
     }
 
     /// Replaces each field of a spec that is still as it was `exported` by the `stored` one. The spec of a pod counts as one field,

@@ -240,9 +240,13 @@ impl Write {
         if derived.is_some_and(|record| Item::Record(record).is_shown()) {
             return Err(match self.content {
                 Content::Create(..) => Refusal::exists(resource, &key, false),
-                _ => {
-                    Refusal::new(Class::NotAllowed, format!("the selector of service {} finds its endpoints", key.name))
-                }
+                _ => Refusal::new(
+                    Class::NotAllowed,
+                    format!(
+                        "the endpoints of service {} follow from its selector, and cannot be changed or deleted",
+                        key.name
+                    ),
+                ),
             });
         }
         let before = resource.row.store.find(state, &key);

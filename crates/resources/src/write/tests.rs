@@ -70,6 +70,12 @@ const OTHERS: &str = "
 ---
 {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: n}, spec: {podSelector: {}, egress: [{}]}}
 ---
+{apiVersion: v1, kind: Endpoints, metadata: {name: e}, subsets: [{notReadyAddresses: [{ip: 10.0.0.2}], ports: [{port: 1, appProtocol: sql}],
+ addresses: [{ip: 10.0.0.1, hostname: a, nodeName: n1,
+              targetRef: {apiVersion: v1, kind: Pod, namespace: a, name: a, uid: a, resourceVersion: '1', fieldPath: a}}]}]}
+---
+{apiVersion: v1, kind: Endpoints, metadata: {name: lock, annotations: {leader: a}}}
+---
 {apiVersion: v1, kind: Namespace, metadata: {name: own, annotations: {a: b}}}
 ";
 
@@ -154,7 +160,16 @@ impl Cluster {
         assert_eq!(difference(&expected, &normal, ""), None, "{expected}\n{shown}");
         assert_eq!(self.write(object, Content::Replace(shown.clone())), Ok(false), "{shown}");
         assert_eq!(self.write(object, Content::Patch(PatchKind::Merge, json!({}))), Ok(false), "{shown}");
+        if object["kind"] == "Endpoints" {
+            assert_eq!(self.write(object, Content::Replace(self.export(object))), Ok(false), "{shown}");
+        }
         Ok(())
+    }
+
+    /// An object as gRPC shows it.
+    fn export(&self, object: &Value) -> Value {
+        let ((resource, key), state) = (place(object), self.0.state());
+        crate::objects::to_json(&api::convert::record_to_wire(state, &resource.row.store.find(state, &key).unwrap()))
     }
 }
 
@@ -375,11 +390,7 @@ fn the_options_of_a_template_pass_through_both_apis_and_replace_no_pod() {
             spec["enableServiceLinks"]
         ])
     };
-    let typed = |cluster: &Cluster| {
-        let state = cluster.0.state();
-        let record = domain::record::Store::Sets.find(state, &Key::new("default", "db")).unwrap();
-        crate::objects::to_json(&api::convert::record_to_wire(state, &record))
-    };
+    let typed = |cluster: &Cluster| cluster.export(&self::set());
     cluster.put(&set).unwrap();
     assert_eq!(options(&typed(&cluster)), json!(["Never", false, null]));
 
@@ -450,4 +461,46 @@ fn a_job_is_not_made_again_beside_the_pod_that_its_deletion_has_left() {
     cluster.put(&job).unwrap();
     cluster.write(&job, Content::Delete(Deletion::default())).unwrap();
     assert!(cluster.put(&job).unwrap_err().contains("of a former job of this name may still run"));
+}
+
+#[test]
+fn only_an_export_keeps_the_spelling_of_an_object_that_was_created_on_a_whole_second() {
+    let (mut cluster, set) = (Cluster::new(), set());
+    cluster.put(&set).unwrap();
+    assert!(cluster.state().sets[&Key::new("default", "db")].meta.created_at_ms.is_multiple_of(1_000));
+    let (shown, export) = (cluster.get(&set), cluster.export(&set));
+    cluster.write(&set, Content::Replace(export.clone())).unwrap();
+    assert_eq!(cluster.get(&set)["spec"], shown["spec"]);
+
+    // A Kubernetes client happens to choose the spelling of the export.
+    let mut edited = cluster.get(&set);
+    edited["spec"]["template"] = export["spec"]["template"].clone();
+    cluster.write(&set, Content::Replace(edited)).unwrap();
+    let names = |set: &Value| {
+        elements(&set["spec"]["template"]["spec"]["volumes"]).iter().map(|one| one["name"].clone()).collect::<Value>()
+    };
+    assert_ne!(names(&export), names(&shown));
+    assert_eq!(names(&cluster.get(&set)), names(&export));
+}
+
+#[test]
+fn the_deletion_of_a_node_names_the_volumes_of_all_its_pods() {
+    let mut cluster = Cluster::new();
+    let capacity = Resources { cpu_milli: 1_000, memory_bytes: 1 << 30 };
+    let registration = Registration { boot_id: "b".into(), capacity, pods_max: 20, ..Registration::default() };
+    cluster.submit(Command::RegisterNode { node: "n2".into(), registration, running: Vec::new() });
+    for number in 0..12 {
+        let (metadata, size) = (json!({"name": format!("a{number}")}), json!({"storage": "1Mi"}));
+        let volume =
+            json!({"hostPath": {"path": format!("/a{number}")}, "capacity": size, "accessModes": ["ReadWriteOnce"]});
+        let claim = json!({"storageClassName": "", "resources": {"requests": size}, "accessModes": ["ReadWriteOnce"]});
+        let pod = json!({"nodeName": "n2", "containers": [{"name": "c", "image": "i"}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": metadata["name"]}}]});
+        for (kind, spec) in [("PersistentVolume", volume), ("PersistentVolumeClaim", claim), ("Pod", pod)] {
+            cluster.put(&json!({"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec})).unwrap();
+        }
+    }
+    let node = domain::record::Store::Nodes.find(cluster.state(), &Key::cluster_wide("n2")).unwrap();
+    let warnings = advice::of_deletion(cluster.state(), &node, &Deletion::default());
+    assert_eq!(warnings.iter().filter(|warning| warning.contains("cannot refuse")).count(), 12, "{warnings:#?}");
 }

@@ -264,7 +264,7 @@ spec:
   accessModes: [ReadWriteOnce, ReadOnlyMany]
   storageClassName: fast
   persistentVolumeReclaimPolicy: Retain
-  claimRef: {apiVersion: v1, kind: PersistentVolumeClaim, namespace: blue, name: shared}
+  claimRef: {apiVersion: v1, kind: PersistentVolumeClaim, namespace: blue, name: shared, fieldPath: spec}
   csi: {driver: dir.holdfast.dev, volumeHandle: made}
 ---
 apiVersion: v1

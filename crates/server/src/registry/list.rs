@@ -1,7 +1,7 @@
 //! Lists: selects objects by namespace and labels, and returns them page by page.
 
 use super::authorize::authorize;
-use super::{Context, Registry};
+use super::{Context, Registry, records};
 use crate::engine::long_work::make_room;
 use api::ApiError;
 use api::kinds::{ApiResource, Scope, Verb};
@@ -61,8 +61,7 @@ impl Registry {
         let continued = after.map(|after| Key::new(after.namespace, after.name)).unwrap_or_default();
         let subject = if kind.store == Store::Endpoints { Store::Services } else { kind.store }.kind();
         let select = || {
-            let records = kind.store.range(&state, &continued.max(Key::new(namespace, "")));
-            records
+            records::range(kind.store, &state, &continued.max(Key::new(namespace, "")))
                 .take_while(|record| namespace.is_empty() || record.key.namespace.as_str() == namespace)
                 // Released scripts count on lists that have only their own objects.
                 .filter(|record| !subject.is_some_and(|kind| state.is_built_in(kind, &record.key)))

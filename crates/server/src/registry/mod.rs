@@ -13,6 +13,7 @@ mod delete;
 pub(crate) mod fixture;
 mod list;
 mod patch;
+mod records;
 mod relatives;
 #[cfg(test)]
 mod tests;
@@ -136,5 +137,5 @@ pub(crate) fn key_of(namespace: &str, name: &str) -> Result<Key, ApiError> {
 }
 
 fn find(state: &State, kind: &ApiResource, key: &Key) -> Result<Record, ApiError> {
-    kind.store.find(state, key).ok_or_else(|| ApiError::not_found(&kind.singular(), key.name.as_str()))
+    records::find(kind.store, state, key).ok_or_else(|| ApiError::not_found(&kind.singular(), key.name.as_str()))
 }

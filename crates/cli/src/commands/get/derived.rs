@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 
 use api::manifest::Object;
 use client::Resource;
-use domain::ObjectKind;
+use domain::{ObjectKind, StoredKind};
 
 /// The kinds from which the objects of a resource follow; none for a resource that is stored itself.
 pub(super) const fn sources(resource: Resource) -> &'static [ObjectKind] {
     match resource {
-        Resource::Endpoints => &[ObjectKind::Service, ObjectKind::Pod, ObjectKind::Node],
+        Resource::Endpoints => {
+            &[ObjectKind::Service, ObjectKind::Pod, ObjectKind::Node, ObjectKind::Stored(StoredKind::Endpoints)]
+        }
         Resource::Attachment => &[ObjectKind::PersistentVolume, ObjectKind::Pod],
         Resource::Revision => &[ObjectKind::StatefulSet],
         _ => &[],

@@ -189,7 +189,7 @@ impl<'a> Wanted<'a> {
         }
         let mut changed = Vec::new();
         for (resource, namespace, name) in subjects {
-            if self.has(resource, namespace, name) {
+            if self.has(resource, namespace, name) && derived::sources(resource).is_empty() {
                 let found = objects::find(self.client, resource, namespace, name).await?;
                 changed.extend(found.map(|object| (resource, object)));
             }
