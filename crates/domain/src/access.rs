@@ -250,7 +250,12 @@ impl Access {
     /// need not be listed.
     #[must_use]
     pub fn is_last_administrator(&self, key: &Name, caller: &Name, now_ms: u64) -> bool {
-        let caller_stays = caller != key && !self.tokens.get(caller).is_some_and(|token| token.is_revoked());
+        // Since its call was checked, the caller's token may have expired, or ended with its authority.
+        let has_ended = |token: &Token| match has_tokens_without_record(caller.as_str()) {
+            true => token.is_revoked(),
+            false => !self.is_usable(token, now_ms),
+        };
+        let caller_stays = caller != key && !self.tokens.get(caller).is_some_and(|token| has_ended(token));
         let is_administrator = key.as_str() == ADMINISTRATOR || self.administrators(now_ms).any(|known| known == key);
         is_administrator && !caller_stays && self.administrators(now_ms).all(|known| known == key)
     }

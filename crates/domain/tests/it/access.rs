@@ -284,6 +284,22 @@ fn an_administrator_is_always_left() {
 }
 
 #[test]
+fn a_caller_whose_token_has_ended_since_its_call_cannot_revoke_the_last_administrator() {
+    let mut story = Story::default();
+    add_authority(&mut story, "old", "").unwrap();
+    create(&mut story, "former", Role::Admin, 0).unwrap();
+    add_authority(&mut story, "new", "").unwrap();
+    create(&mut story, "brief", Role::Admin, HOUR_MS).unwrap();
+    create(&mut story, "anna", Role::Admin, 0).unwrap();
+    story.submit(Command::RemoveAuthority { fingerprint: "old".into() }).unwrap();
+    story.now_ms = HOUR_MS;
+    for caller in ["former", "brief"] {
+        let outcome = story.submit(Command::RevokeToken { token: "anna".into(), by: caller.into() });
+        assert!(matches!(outcome, Err(Rejection::AdministratorIsLast { .. })), "{caller}: {outcome:?}");
+    }
+}
+
+#[test]
 fn the_tokens_of_a_majority_of_the_servers_stay() {
     let mut state = State::default();
     state.apply(&Event::ServersFounded { servers: [1, 2, 3].map(ServerId).into() });
