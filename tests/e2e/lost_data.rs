@@ -206,6 +206,7 @@ fn stopping_a_renamed_cluster_spares_the_one_at_its_former_path() {
         CopiedCluster { original: &cluster, data_dir: cluster.working_dir().join("renamed").display().to_string() };
     fs::rename(cluster.data_dir(), &renamed.data_dir).unwrap();
     cluster.up_again();
+    assert!(renamed.run(&["fault", "list"]).stderr.contains("was renamed while its cluster ran"));
     cluster.ok(&["down", "--purge", "--data-dir", &renamed.data_dir]);
     assert!(!Path::new(&renamed.data_dir).exists());
     assert_eq!(servers(&cluster), ["s1"]);

@@ -312,7 +312,7 @@ metadata: {name: outside, annotations: {leader: db-0}}
 subsets:
 - addresses:
   - {ip: 127.0.0.9, hostname: a, nodeName: n1, targetRef: {kind: Pod, name: db-0, fieldPath: 'spec.containers{db}'}}
-  notReadyAddresses: [{ip: 127.0.0.10}]
+  notReadyAddresses: [{ip: '::1'}]
   ports: [{name: sql, port: 5432, protocol: TCP, appProtocol: postgresql}]
 ";
 
@@ -328,6 +328,7 @@ fn written_endpoints_are_read_and_changed_with_or_without_a_service() {
     cluster.apply(&cluster.file("services.yaml", &services.join("\n---\n")));
     assert_eq!(ok(&cluster, "get endpoints -o name"), "endpoints/a\nendpoints/outside\nendpoints/z\n");
     shows(&cluster, "get endpoints outside", "outside 127.0.0.9:5432");
+    shows(&cluster, "get endpoints outside -o wide", "[::1]:5432");
     shows(&cluster, "describe endpoints outside", "leader");
     assert_eq!(cluster.field("endpoints", "outside", "/subsets").as_ref(), Some(&written["subsets"]));
     cluster.file("exported.yaml", &ok(&cluster, "get endpoints outside -o yaml"));
@@ -358,7 +359,7 @@ fn written_endpoints_are_read_and_changed_with_or_without_a_service() {
 
     ok(&cluster, "delete endpoints outside --wait");
     assert_eq!(cluster.field("endpoints", "outside", "/metadata/annotations/leader"), None);
-    ok(&cluster, "wait --for=delete ep/outside");
+    fails(&cluster, "label ep outside a=c", "written endpoints \"outside\" not found");
     shows(&cluster, "why ep/outside", "outside");
 }
 
@@ -376,6 +377,7 @@ fn a_selector_warns_of_the_written_endpoints_that_it_removes() {
     cluster.apply(&cluster.file("before.yaml", &[service("a", "{}"), lock("a"), lock("b")].join("\n---\n")));
     assert_eq!(ok(&cluster, "get ep -o name"), "endpoints/a\nendpoints/b\n");
     cluster.file("b.yaml", &service("b", "{app: b}"));
+    assert!(run(&cluster, "diff -f b.yaml").stderr.contains("warning: the written Endpoints b"));
     for line in [r#"patch svc a -p {"spec":{"selector":{"app":"a"}}}"#, "apply -f b.yaml"] {
         let said = run(&cluster, line);
         assert!(
@@ -384,6 +386,9 @@ fn a_selector_warns_of_the_written_endpoints_that_it_removes() {
         );
     }
     assert_eq!(run(&cluster, "apply -f b.yaml").stderr, "");
+
+    cluster.apply(&cluster.file("more.yaml", &[service("c", "{}"), lock("z")].join("\n---\n")));
+    assert_eq!(ok(&cluster, "delete ep --all -o name"), "endpoints/z\n");
 }
 
 #[test]

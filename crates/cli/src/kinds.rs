@@ -103,7 +103,11 @@ impl Kind {
     /// The error for an object that does not exist.
     pub(crate) fn not_found(&self, name: &str) -> CliError {
         let (word, all) = (self.word(), if self.is_namespaced() { " -A" } else { "" });
-        CliError::not_found(format!("{word} {name:?} not found")).inspect_with(format!("holdfast get {word}{all}"))
+        // `get` also lists those of a service that has no written ones.
+        let written =
+            if matches!(self, Self::Dynamic(resource) if resource.is_named("endpoints")) { "written " } else { "" };
+        CliError::not_found(format!("{written}{word} {name:?} not found"))
+            .inspect_with(format!("holdfast get {word}{all}"))
     }
 
     /// The error of a call about one object, with the same words for all kinds if the object does not exist.

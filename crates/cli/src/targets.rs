@@ -16,6 +16,7 @@ use crate::any_object::{self, Pages};
 use crate::error::CliError;
 use crate::kinds::{ALL, Catalogue, Kind, built_in_rows, parse_kind, parse_list};
 use crate::output::print;
+use crate::written_endpoints;
 
 /// The kinds or objects that a command line names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -158,7 +159,17 @@ pub(crate) async fn find_objects_to_change(
 ) -> Result<Vec<(Kind, String)>, CliError> {
     let mut objects = Vec::new();
     for (kind, name) in find_objects(client, words, selection, namespace).await? {
-        objects.push((kind.for_changes(client).await?, name));
+        let is_endpoints = kind == Kind::Typed(Resource::Endpoints);
+        let kind = kind.for_changes(client).await?;
+        // `--all` and `-l` mean the objects that can be changed.
+        if let Kind::Dynamic(resource) = &kind
+            && is_endpoints
+            && selection.is_given()
+            && !written_endpoints::exist(client, resource, namespace, &name).await?
+        {
+            continue;
+        }
+        objects.push((kind, name));
     }
     if objects.is_empty() {
         print::note("No resources found");

@@ -1,13 +1,24 @@
-//! Warns of the written Endpoints and EndpointSlices that a service removes when it gets a selector. The gRPC reply for a service has no
-//! warnings.
+//! Tells the Endpoints and EndpointSlices that a user has written from those that follow from a service.
 
 use api::manifest::Object;
-use client::Client;
 use client::dynamic::{self, ApiResource};
+use client::{Client, Resource, objects};
 
 use crate::error::CliError;
 
-/// The warnings for a change from `before` to `after` that is about to be sent.
+/// Whether somebody has written the object of this name. `resource` is one of the two kinds.
+pub(crate) async fn exist(
+    client: &Client,
+    resource: &ApiResource,
+    namespace: &str,
+    name: &str,
+) -> Result<bool, CliError> {
+    let service = objects::find(client, Resource::Service, namespace, name).await?;
+    Ok(!service.as_ref().is_some_and(has_selector) && dynamic::find(client, resource, namespace, name).await?.is_some())
+}
+
+/// The warnings for a change from `before` to `after` that is about to be sent: a service that gets a selector removes the written
+/// objects of its name. Its gRPC reply does not say that.
 pub(crate) async fn warnings(
     client: &Client,
     before: Option<&Object>,
@@ -19,10 +30,8 @@ pub(crate) async fn warnings(
     }
     let is_concerned = |resource: &ApiResource| resource.is_named("endpoints") || resource.is_named("endpointslices");
     for resource in ApiResource::all(client).await?.into_iter().filter(is_concerned) {
-        match dynamic::get(client, &resource, after.namespace(), after.name()).await {
-            Ok(_) => warnings.push(resources::replaced_by_selector(resource.kind(), after.name())),
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error.into()),
+        if exist(client, &resource, after.namespace(), after.name()).await? {
+            warnings.push(resources::replaced_by_selector(resource.kind(), after.name()));
         }
     }
     Ok(warnings)

@@ -362,6 +362,10 @@ impl Control {
         };
         let layout = Layout::open(data_dir).map_err(|_| absent())?;
         let file = ClusterFile::read(&layout)?.ok_or_else(absent)?;
+        if file.own_control_socket(&layout).is_none() && file.launcher.is_some_and(Identity::is_alive) {
+            let renamed = Refused::new(format!("{} was renamed while its cluster ran", data_dir.display()));
+            return Err(renamed.hint(format!("holdfast down --data-dir {}", shell_word(data_dir))).into());
+        }
         Self::connect_to(&layout, &file).await.map_err(|error| match access::refusal_of_stranger(&layout) {
             Some(refused) if is_forbidden(&error) => refused.into(),
             _ => error.context(absent()),

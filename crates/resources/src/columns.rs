@@ -377,7 +377,13 @@ fn endpoints(row: &Row<'_>) -> String {
     let of_subset = |subset: &Value| -> Vec<String> {
         let ports: Vec<String> = elements(&subset["ports"]).map(|port| format!(":{}", port["port"])).collect();
         let ports = if ports.is_empty() { vec![String::new()] } else { ports };
-        ports.iter().flat_map(|port| elements(&subset["addresses"]).map(move |one| text(&one["ip"]) + port)).collect()
+        let join = |ip: String, port: &str| {
+            if ip.contains(':') && !port.is_empty() { format!("[{ip}]{port}") } else { ip + port }
+        };
+        ports
+            .iter()
+            .flat_map(|port| elements(&subset["addresses"]).map(move |one| join(text(&one["ip"]), port)))
+            .collect()
     };
     some_of(row.list("/subsets").flat_map(of_subset), NONE)
 }

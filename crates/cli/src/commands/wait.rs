@@ -103,7 +103,7 @@ pub async fn run(client: &Client, args: &Wait, namespace: &str) -> Result<(), Cl
     if wanted == WaitFor::Deletion {
         let mut pending = Vec::new();
         for (kind, name) in objects {
-            pending.push(PendingDeletion::find(client, kind.for_changes(client).await?, namespace, name).await?);
+            pending.push(PendingDeletion::find(client, kind, namespace, name).await?);
         }
         for pending in pending {
             pending.wait_gone(client, Some(deadline)).await?;

@@ -318,7 +318,8 @@ fn sockets(address: &v1::EndpointAddress, subset: &v1::EndpointSubset) -> Vec<St
     if subset.ports.is_empty() {
         return vec![address.ip.clone()];
     }
-    subset.ports.iter().map(|port| format!("{}:{}", address.ip, port.port)).collect()
+    let host = if address.ip.contains(':') { format!("[{}]", address.ip) } else { address.ip.clone() };
+    subset.ports.iter().map(|port| format!("{host}:{}", port.port)).collect()
 }
 
 fn claim_cells(claim: &v1::PersistentVolumeClaim, age: String) -> Vec<String> {
