@@ -86,7 +86,7 @@ pub(crate) fn without_server_fields(object: &AnyObject) -> Result<Value, CliErro
         fields.remove("status");
         if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
             metadata.retain(|field, _| {
-                ["labels", "annotations", "finalizers", "ownerReferences"].contains(&field.as_str())
+                ["labels", "annotations", "finalizers", "ownerReferences", "generateName"].contains(&field.as_str())
             });
         }
     }

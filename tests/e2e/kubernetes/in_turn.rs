@@ -98,3 +98,37 @@ fn the_export_of_each_program_is_applied_by_the_other() {
     assert_eq!(kubectl.get("sts web")["spec"]["template"]["spec"]["containers"][0]["imagePullPolicy"], "Always");
     assert_eq!((kubectl.each("controllerrevisions", "revision").len(), pods()), (1, before));
 }
+
+#[test]
+#[ignore = "needs kubectl"]
+fn the_prefix_of_a_generated_name_stays_in_exports_and_over_grpc() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let kubectl = Kubectl::newest(&cluster);
+    let pod = "spec: {containers: [{name: a, image: busybox}]}";
+    for (kind, rest) in [("ConfigMap", ""), ("Endpoints", ""), ("Service", "spec: {clusterIP: None}"), ("Pod", pod)] {
+        cluster.file("new.yaml", &format!("apiVersion: v1\nkind: {kind}\nmetadata: {{generateName: made-}}\n{rest}"));
+        let made = kubectl.ok("create --save-config -f new.yaml -o name");
+        let object = made.trim();
+        let prefix = || kubectl.get(object)["metadata"]["generateName"].clone();
+        let export = cluster.ok(&["get", object, "-o", "yaml"]);
+        assert!(export.contains("generateName: made-"), "{export}");
+        cluster.apply(&cluster.file("exported.yaml", &export));
+        cluster.ok(&["label", object, "by=holdfast"]);
+        assert_eq!(prefix(), "made-", "{kind}");
+        cluster.file("exported.yaml", &cluster.ok(&["get", object, "-o", "yaml"]));
+        kubectl.ok("replace -f exported.yaml");
+        assert_eq!(prefix(), "made-", "{kind}");
+        if kind == "ConfigMap" {
+            over_grpc(&cluster, async |client| {
+                // A whole message, from a program that does not know the field.
+                let mut map: v1::ConfigMap = client.get("", &object["configmap/".len()..]).await.unwrap();
+                map.metadata.get_or_insert_default().generate_name.clear();
+                client.apply(map).await.unwrap();
+            });
+            assert_eq!(prefix(), "made-");
+        }
+        cluster.ok(&["delete", object, "--wait"]);
+        cluster.apply(&cluster.file("exported.yaml", &export));
+        assert_eq!(prefix(), "made-", "{kind}");
+    }
+}

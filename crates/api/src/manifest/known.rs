@@ -43,7 +43,7 @@ const KINDS_ELSEWHERE: &[&str] = &[
 
 /// Fields of Kubernetes that Holdfast lacks, per message of `objects.proto`.
 pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
-    ("ObjectMeta", &["generateName", "managedFields", "selfLink"]),
+    ("ObjectMeta", &["managedFields", "selfLink"]),
     ("StatefulSetSelector", &["matchExpressions"]),
     (
         "PodSpec",

@@ -301,9 +301,15 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let mut entries = self.distinct_entries();
-        // Beside a name, the request for a generated one asks for nothing.
-        if name == "ObjectMeta" && self.node.text("name").is_some_and(|name| !name.is_empty()) {
-            entries.retain(|entry| entry.name != "generateName");
+        // Only the Kubernetes API generates names. The name of a pod template has no effect, and neither has its prefix.
+        let lacks_name = name == "ObjectMeta"
+            && !self.path.ends_with("template.metadata")
+            && self.node.text("name").is_none_or(str::is_empty);
+        if let Some(prefix) =
+            entries.iter().find(|entry| lacks_name && entry.name == "generateName" && !entry.value.is_empty())
+        {
+            let message = "`generateName` is not supported here: give the object a name";
+            self.note(prefix.key.place, prefix.path.clone(), message.to_owned(), None);
         }
         // As in Kubernetes, the name of an account overrides its deprecated alias.
         let account = self.node.text("serviceAccountName").filter(|account| name == "PodSpec" && !account.is_empty());

@@ -357,6 +357,7 @@ fn what_tools_and_servers_write_is_read() {
     securityContext: {runAsUser: 1.00068e+09}
     containers: [{name: a, volumeMounts: [{name: a, mountPath: /a, mountPropagation: HostToContainer}]}]\n";
     let Object::Pod(read) = parse("f", pod).unwrap().remove(0).object else { panic!("a pod") };
+    assert_eq!(read.metadata.unwrap().generate_name, "a-");
     assert_eq!(read.spec.unwrap().security_context.unwrap().run_as_user, Some(1_000_680_000));
     for (right, wrong, expected) in
         [("1.00068e+09", "2.5", "must be a whole number"), ("name: a-x7k2p, ", "", "give the object a name")]

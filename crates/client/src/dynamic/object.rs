@@ -108,6 +108,7 @@ impl From<Value> for DynamicObject {
             deletion_timestamp: field(given, "deletionTimestamp"),
             deletion_grace_period_seconds: field(given, "deletionGracePeriodSeconds"),
             finalizers: field(given, "finalizers"),
+            generate_name: field(given, "generateName"),
         });
         Self { json, metadata, columns: Arc::default(), cells: Vec::new() }
     }

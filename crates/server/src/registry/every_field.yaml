@@ -1,7 +1,7 @@
 # Objects that have every field between them. Each is small, so that random edits meet in one place.
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: db, namespace: blue, labels: {app: db}, annotations: {note: text}}
+metadata: {name: db, generateName: d, namespace: blue, labels: {app: db}, annotations: {note: text}}
 spec:
   replicas: 3
   serviceName: db

@@ -1,10 +1,10 @@
-//! The owners and finalizers in a message of gRPC. An object that has none keeps the stored ones, so a client that does not know of
-//! them loses none.
+//! The owners, the finalizers and the prefix of the name in a message of gRPC. An object that has none keeps the stored ones, so a
+//! client that does not know of them loses none.
 
 use api::convert::{finalizers_of, owners_from_wire, reference_to_wire};
 use api::manifest::Object;
 use api::{ApiError, v1};
-use domain::extra::Owner;
+use domain::extra::{Details, Owner};
 use domain::id::{Key, Name, Revision, Uid};
 use domain::status::NOTED_SINCE;
 use domain::{Command, ObjectKind, State};
@@ -17,6 +17,7 @@ const OF_KUBERNETES: [&str; 2] = ["kubernetes.io/pv-protection", "service.kubern
 pub(super) struct Relatives {
     owners: Option<Vec<v1::OwnerReference>>,
     finalizers: Option<Vec<Name>>,
+    generate_name: Option<Name>,
 }
 
 impl Relatives {
@@ -31,11 +32,12 @@ impl Relatives {
             owners: Some(metadata.owner_references.clone()).filter(|owners| is_whole || !owners.is_empty()),
             finalizers: Some(finalizers_of(&finalizers)?)
                 .filter(|finalizers| !has_own && (is_whole || !finalizers.is_empty())),
+            generate_name: (is_whole || !metadata.generate_name.is_empty()).then(|| Name::new(&metadata.generate_name)),
         })
     }
 
     pub(super) const fn is_empty(&self) -> bool {
-        self.owners.is_none() && self.finalizers.is_none()
+        self.owners.is_none() && self.finalizers.is_none() && self.generate_name.is_none()
     }
 
     pub(super) fn add_to(&self, checksum: &mut crc32fast::Hasher) {
@@ -54,8 +56,19 @@ impl Relatives {
         let meta = state.meta(kind, &key);
         let known = meta.map_or(&[][..], |meta| meta.owners());
         let mut more = Vec::new();
-        // Older servers ignore owners.
-        if let Some(given) = self.owners.as_ref().filter(|_| NOTED_SINCE <= state.event_level) {
+        // Older servers ignore owners and prefixes.
+        let are_stored = NOTED_SINCE <= state.event_level;
+        if let Some(generate_name) = self.generate_name.clone().filter(|_| are_stored) {
+            let known = meta.map(|meta| meta.extra().details.clone()).unwrap_or_default();
+            if generate_name != known.generate_name {
+                more.push(Command::SetDetails {
+                    kind,
+                    object: key.clone(),
+                    details: Details { generate_name, ..known },
+                });
+            }
+        }
+        if let Some(given) = self.owners.as_ref().filter(|_| are_stored) {
             let set = state.pods.get(&key).filter(|_| kind == ObjectKind::Pod).and_then(|pod| pod.owner);
             let owners = meant_owners(state, given, known, set)?;
             more.extend((owners != known).then(|| Command::SetOwners { kind, object: key.clone(), owners }));
