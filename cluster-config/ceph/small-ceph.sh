@@ -101,6 +101,7 @@ start() {
     ceph config set mon mon_osd_blocklist_default_expire 315360000
     ceph auth get-or-create client.holdfast mon 'allow r, allow command "osd blocklist"' mgr 'allow rw' \
         mds 'allow rw path=/volumes' osd 'allow rw tag cephfs data=*' -o "$dir/ceph.client.holdfast.keyring"
+    chmod 600 "$dir/ceph.client.holdfast.keyring"
     until timeout 20 ceph fs subvolume ls fs; do
         [ "$SECONDS" -lt 240 ]
         sleep 1

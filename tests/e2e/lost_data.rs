@@ -200,6 +200,21 @@ fn a_copy_at_the_former_path_of_a_running_cluster_does_not_stop_it() {
 }
 
 #[test]
+fn a_copy_is_refused_while_its_original_runs_at_another_path() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    cluster.ok(&["down", "--data-dir", &cluster.data_dir()]);
+    let copy = CopiedCluster::of(&cluster);
+    let renamed =
+        CopiedCluster { original: &cluster, data_dir: cluster.working_dir().join("renamed").display().to_string() };
+    fs::rename(cluster.data_dir(), &renamed.data_dir).unwrap();
+    cluster.ok(&["up", "--detach", "--data-dir", &renamed.data_dir]);
+    for verb in [&["up", "--detach", "--moved"][..], &["down", "--purge"]] {
+        let refused = cluster.refused(&[verb, &["--data-dir", &copy.data_dir]].concat());
+        assert!(refused.contains("renamed, whose cluster still runs"), "{refused}");
+    }
+}
+
+#[test]
 fn stopping_a_renamed_cluster_spares_the_one_at_its_former_path() {
     let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
     let renamed =

@@ -71,8 +71,8 @@ pub fn original_of(data_dir: &Path, description: &str) -> Option<PathBuf> {
 #[must_use]
 pub fn refusal_of_copy(data_dir: &Path, original: &Path) -> String {
     format!(
-        "{} is a copy of {}, whose cluster still exists; it can be used once the original is removed, or as a cluster of its \
-         own (holdfast up --new-cluster)",
+        "{} is a copy of {}, whose cluster still exists; it can be used once the original is stopped and renamed, or as a \
+         cluster of its own (holdfast up --new-cluster)",
         data_dir.display(),
         original.display()
     )

@@ -373,7 +373,7 @@ impl ClusterFile {
         is_copy.then_some(&self.directory)
     }
 
-    /// Refuses a copy that would take running processes for its own: they belong to its original, which was renamed while it ran.
+    /// Refuses a copy whose original was renamed, and runs. The copy would take its processes or its network for its own.
     pub(crate) fn refuse_copy_of_running(&self, layout: &Layout) -> anyhow::Result<()> {
         let Some(former) = self.copied_from(layout) else { return Ok(()) };
         let is_same_boot = self.host_boot_id == processes::boot_id()?;
@@ -384,7 +384,10 @@ impl ClusterFile {
             Some(directory) => Some(directory).filter(|directory| directory != layout.root()),
             None => Some(former.to_owned()).filter(|former| former != layout.root()),
         };
-        let Some(original) = named.chain(process::find_running(layout, self)?).find_map(original_of) else {
+        let started_elsewhere = || process::directories_of(self).into_iter().find(|other| other != layout.root());
+        let Some(original) =
+            named.chain(process::find_running(layout, self)?).find_map(original_of).or_else(started_elsewhere)
+        else {
             return Ok(());
         };
         let text = format!("{} is a copy of {}, whose cluster still runs", layout.root().display(), original.display());

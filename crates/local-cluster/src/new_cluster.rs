@@ -120,8 +120,10 @@ fn begin_empty(layout: &Layout, file: &ClusterFile) -> anyhow::Result<String> {
     stop::clear_nodes(layout, file)?;
     forget_authority(layout)?;
     new.write(layout)?;
+    let in_ceph =
+        if file.ceph.is_some() { "\nits subvolumes stay in Ceph even then; see: ceph fs subvolume ls" } else { "" };
     Ok(format!(
-        "an empty cluster begins in {}; the volumes of the former one stay in {} until: holdfast down --purge --data-dir {}",
+        "an empty cluster begins in {}; the volumes of the former one stay in {} until: holdfast down --purge --data-dir {}{in_ceph}",
         layout.root().display(),
         layout.storage().display(),
         shell_word(layout.root())

@@ -141,6 +141,9 @@ pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString>
     if let Some(bytes) = options.history_bytes {
         arguments.flag("--history", bytes.to_string());
     }
+    if options.moved {
+        arguments.0.push("--moved".into());
+    }
     // Joined by `=`, because the values are flags themselves.
     for (flag, values) in
         [("--server-argument=", &options.server_arguments), ("--agent-argument=", &options.agent_arguments)]
@@ -220,6 +223,14 @@ pub(crate) fn find_running(layout: &Layout, file: &ClusterFile) -> anyhow::Resul
     let names = file.names();
     let table = Table::read();
     Ok(table.processes().filter(|&process| names.iter().any(|&name| runs_as(layout, name, process))).collect())
+}
+
+/// The data directories in which servers or agents with the id of this cluster run.
+pub(crate) fn directories_of(file: &ClusterFile) -> Vec<PathBuf> {
+    let has_id = |process: &Identity| {
+        procfs::arguments(*process).windows(2).any(|pair| pair[0] == "--cluster-id" && pair[1] == *file.cluster_id)
+    };
+    Table::read().processes().filter(has_id).filter_map(data_dir_of).collect()
 }
 
 /// For each node with a running process, the file in `/proc` of that process's network namespace.

@@ -44,7 +44,7 @@ impl Recovery {
 
     /// Gives a cluster whose servers have all lost their data a new one with the state of a backup, and returns it. The next
     /// start adds the others. Nothing counts before the description is replaced, so an interrupted attempt can be repeated.
-    pub fn restore(mut saved: State, data_dir: &Path) -> anyhow::Result<ServerId> {
+    pub fn restore(saved: State, data_dir: &Path) -> anyhow::Result<ServerId> {
         let (layout, mut file, _lock) = lock_stopped(data_dir)?;
         if saved.cluster.as_str() != file.cluster_id {
             let (theirs, place, own) = (&saved.cluster, data_dir.display(), &file.cluster_id);
@@ -58,20 +58,7 @@ impl Recovery {
                 format!("to go back to the backup, move the directories of all servers out of {}", data_dir.display());
             return Err(Refused::new(format!("{name} still has data, up to revision {revision}")).hint(hint).into());
         }
-        stop::end_cluster(&layout, &mut file)?;
-        saved.last_server = saved.last_server.max(ServerId(file.highest_server()));
-        if let Some(signer) = saved.access.authorities.first() {
-            access::private_file::save(&layout.authority(), signer.pem.as_str()).context("saving the authority")?;
-        }
-        let now_ms = u64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_millis())?;
-        let (server, state) = saved.restored(None, now_ms)?;
-        let directory = layout.process_dir(ProcessName::Server(server.0));
-        let making = || format!("making {}", directory.display());
-        container_runtime::files::remove_entry(&directory).with_context(making)?;
-        server::create_server(&directory, server.0, &file.cluster_id, &state).with_context(making)?;
-        file.replace_servers(server.0);
-        file.write(&layout)?;
-        Ok(server)
+        begin_from(saved, &layout, &mut file)
     }
 
     /// The server from which the cluster continues.
@@ -110,6 +97,36 @@ impl Recovery {
         file.write(&layout)?;
         Ok(count - file.server_count())
     }
+}
+
+/// Continues a copy as if it were a backup of its original, which may have run after it was copied. Otherwise a new claim could get
+/// the name of a later subvolume, and with it the data. The caller must hold the launcher's lock.
+pub(crate) fn take_over(layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<()> {
+    let survey = Survey::of(layout, file);
+    match &survey.survivor {
+        Some(survivor) if survey.has_begun(layout, file) => {
+            begin_from(survivor.server.end().state.clone(), layout, file).map(drop)
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Replaces all servers by a new one, which goes on from this state with higher numbers.
+fn begin_from(mut saved: State, layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<ServerId> {
+    stop::end_cluster(layout, file)?;
+    saved.last_server = saved.last_server.max(ServerId(file.highest_server()));
+    if let Some(signer) = saved.access.authorities.first() {
+        access::private_file::save(&layout.authority(), signer.pem.as_str()).context("saving the authority")?;
+    }
+    let now_ms = u64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_millis())?;
+    let (server, state) = saved.restored(None, now_ms)?;
+    let directory = layout.process_dir(ProcessName::Server(server.0));
+    let making = || format!("making {}", directory.display());
+    container_runtime::files::remove_entry(&directory).with_context(making)?;
+    server::create_server(&directory, server.0, &file.cluster_id, &state).with_context(making)?;
+    file.replace_servers(server.0);
+    file.write(layout)?;
+    Ok(server)
 }
 
 /// Keeps a stopped cluster from starting. Refuses one that runs.

@@ -1,9 +1,11 @@
 //! Volumes on a real Ceph, which each test starts with the example script.
 
+mod copies;
 mod fence;
 mod troubles;
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -47,6 +49,8 @@ impl Ceph {
             self.script("up").env("ADDRESS", address).env("PORT", port.to_string()).output().expect("bash starts"),
         );
         assert_eq!(said.code, Some(0), "{said:#?}");
+        let keyring = fs::metadata(self.dir.path().join("ceph.client.holdfast.keyring")).expect("the script writes it");
+        assert_eq!(keyring.mode() & 0o777, 0o600);
     }
 
     fn script(&self, verb: &str) -> Command {

@@ -113,6 +113,10 @@ fn writers_that_wait_for_ceph_block_neither_their_node_nor_down() {
     apply(&cluster, &[mistyped, &claim("shared", ""), &claim("typo", "volumeName: typo, "), &pods].concat());
     cluster.wait_ready(&["a", "b", "c"]);
     wait_why(&cluster, "d", "Ceph does not have volume typo");
+    ceph.ok("fs subvolume create fs typo");
+    cluster.wait_ready(&["d"]);
+    assert!(ceph.ok("fs subvolume info fs typo").contains(r#""bytes_quota": "infinite""#));
+    ok(&cluster, "delete pod d --wait");
 
     ceph.signal(Signal::STOP);
     ok(&cluster, "fault partition n1");

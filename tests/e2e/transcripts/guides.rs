@@ -52,7 +52,7 @@ fn ceph() {
     let bridge = r#"$(sed -n 's/.*"network": *"\([0-9.]*\)\.0".*/\1.254/p' .holdfast/cluster.json)"#;
     terminal.ok(&format!("export PORT={}", free_port()));
     terminal.follow_guide("ceph", &[("/var/lib/small-ceph", "$PWD/ceph"), ("10.77.0.254", bridge)]);
-    terminal.ok("grep 'mon host = .*254:' ceph/ceph.conf");
+    terminal.ok("test ! -e .holdfast && test ! -e ceph");
 }
 
 #[test]

@@ -27,6 +27,8 @@ pub struct Launcher {
     network: Option<Network>,
     #[arg(long)]
     history: Option<u64>,
+    #[arg(long)]
+    moved: bool,
     #[arg(long = "server-argument", allow_hyphen_values = true)]
     server_arguments: Vec<OsString>,
     #[arg(long = "agent-argument", allow_hyphen_values = true)]
@@ -45,9 +47,9 @@ pub async fn run(args: Launcher) -> Result<(), CliError> {
         executable: None,
         server_arguments: args.server_arguments,
         agent_arguments: args.agent_arguments,
-        // The command that started this launcher has done both.
+        // The command that started this launcher has done that.
         new_cluster: false,
-        moved: false,
+        moved: args.moved,
         history_bytes: args.history,
     };
     let mut running = local_cluster::up(options, print_progress).await?;

@@ -46,7 +46,7 @@ pub enum CephError {
          {EXPIRY_OPTION} {BLOCK_SECONDS}"
     )]
     ShortExpiry { seconds: u64 },
-    #[error("Ceph does not block the clients that it evicts; run: ceph config rm {section} {name}")]
+    #[error("Ceph does not block the clients that it evicts for a year; run: ceph config rm {section} {name}")]
     NotBlocking { section: String, name: String },
     #[error(
         "Ceph blocks the client {address} only until {until}, and cannot prolong that; to go on at once, run: ceph osd blocklist \
@@ -173,10 +173,10 @@ impl Ceph {
         self.read(&subvolume.command("info", &[]))
     }
 
-    /// Gives a subvolume a quota, unless it has a higher one.
-    pub(super) fn grow(&self, subvolume: &Subvolume, found: &Found, bytes: u64) -> Result<(), CephError> {
+    /// Raises the quota of a subvolume. One without a quota gets it only if it `is_new`: others may write to an older one.
+    pub(super) fn grow(&self, subvolume: &Subvolume, found: &Found, bytes: u64, is_new: bool) -> Result<(), CephError> {
         let bytes = bytes.max(QUOTA_BYTES_MIN);
-        if found.bytes_quota.as_u64().is_some_and(|quota| bytes <= quota) {
+        if found.bytes_quota.as_u64().map_or(!is_new, |quota| bytes <= quota) {
             return Ok(());
         }
         self.run(&subvolume.command("resize", &[&bytes.to_string()])).map(drop)

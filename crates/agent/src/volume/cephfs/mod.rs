@@ -96,7 +96,9 @@ impl CephDriver {
             }
             None => return Err(VolumeError::NotInCeph { volume: wanted.volume.clone(), stored_fence }),
         };
-        self.ceph.grow(&subvolume, &found, wanted.capacity_bytes).map_err(failed("setting the size of"))?;
+        self.ceph
+            .grow(&subvolume, &found, wanted.capacity_bytes, stored_fence == 0)
+            .map_err(failed("setting the size of"))?;
         let (mount, address) = match live {
             Some(live) => live,
             None => Mount::open(&self.ceph, (&subvolume.file_system, &found.path), staging, node_dir)

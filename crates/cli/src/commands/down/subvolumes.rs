@@ -30,7 +30,10 @@ pub(super) fn remove(data_dir: &Path, ceph: &Path, original: Option<&Path>) -> R
             _ if spec.reclaim == Reclaim::Retain => "its reclaim policy is Retain",
             Some(obstacle) => obstacle,
             None => match delete(&driver, &VolumeHandle::of(&spec.handle, &spec.parameters)) {
-                Ok(()) => continue,
+                Ok(()) => {
+                    print::note(format!("subvolume {} is deleted", spec.handle));
+                    continue;
+                }
                 Err(error @ VolumeError::Ceph { source: CephError::Silent, .. }) => {
                     return Err(refusal(&[error], ceph));
                 }
