@@ -407,3 +407,24 @@ fn an_edit_is_not_saved_into_a_new_object_of_the_same_name() {
     assert!(said.code == Some(1) && said.stderr.contains("was deleted and created again"), "{said:#?}");
     assert_eq!(cluster.field("deploy", "web", "/spec/replicas"), Some(json!(0)));
 }
+
+#[test]
+fn manifests_name_the_objects_to_edit() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    let map = "{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {replicas: '0'}}";
+    cluster.apply(&cluster.file("web.yaml", &format!("{}\n---\n{map}", deployment("web", 0))));
+    let mut command = cluster.command(&["edit", "-f", "web.yaml"]);
+    command.env("KUBE_EDITOR", "sed -i '/^  replicas:/s/0/2/'").env("TMPDIR", cluster.working_dir());
+    assert_eq!(Said::from(command.output().unwrap()).stdout, "deployment.apps/web edited\nconfigmap/c edited\n");
+    assert_eq!(cluster.field("deploy", "web", "/spec/replicas"), Some(json!(2)));
+    assert_eq!(cluster.field("cm", "c", "/data/replicas"), Some(json!("2")));
+}
+
+#[test]
+fn nothing_is_asserted_of_an_object_that_does_not_exist() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    for line in ["delete node nope", "delete pod nope --force"] {
+        let said = run(&cluster, line);
+        assert!(said.stderr.contains("not found") && !said.stderr.contains("warning"), "{said:#?}");
+    }
+}

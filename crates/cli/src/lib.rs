@@ -8,6 +8,7 @@
 //! * `past/` reads the files that local clusters and runs of scenarios leave behind.
 
 mod any_object;
+mod assertion;
 pub mod assignments;
 pub mod commands;
 mod conflicts;
@@ -35,4 +36,3 @@ mod stuck_claims;
 pub mod targets;
 pub mod terminal;
 pub mod verb;
-mod written_endpoints;

@@ -70,7 +70,7 @@ impl StoredObject<'_> {
         let options = WriteOptions { expected_revision, request_id: self.request_id.cloned(), dry_run: false };
         let changed = dynamic::patch(self.client, resource, self.namespace, self.name, patch, &options).await;
         let changed = changed.map_err(|error| self.kind.error_about(self.name, error))?;
-        changed.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+        print::warnings(&changed.warnings);
         Ok(changed.is_changed)
     }
 
@@ -86,7 +86,7 @@ impl StoredObject<'_> {
         let options =
             WriteOptions { expected_revision: object.revision(), request_id: self.request_id.cloned(), dry_run: false };
         let changed = dynamic::apply(self.client, &after.into(), &options).await?;
-        changed.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+        print::warnings(&changed.warnings);
         Ok(changed.is_changed)
     }
 
@@ -97,9 +97,8 @@ impl StoredObject<'_> {
         }
         let options =
             ApplyOptions { request_id: self.request_id.cloned(), ..ApplyOptions::default() }.changing(object, &changed);
-        let removals = crate::written_endpoints::warnings(self.client, Some(object), &changed).await?;
         let (_, warnings) = objects::apply(self.client, changed, &options).await?;
-        warnings.iter().chain(&removals).for_each(|warning| print::note(format!("warning: {warning}")));
+        print::warnings(&warnings);
         Ok(())
     }
 

@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
+use api::manifest::Object;
 use api::selector::Selector;
 use api::v1;
 use api::v1::pods_client::PodsClient;
 use api::v1::services_client::ServicesClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
-use client::{Client, Resource, read};
+use client::{Client, Resource, objects, read};
 use serde_json::{Value, json};
 
 use crate::any_object::{self, Pages};
 use crate::error::CliError;
 use crate::kinds::{ALL, Catalogue, Kind, built_in_rows, parse_kind, parse_list};
 use crate::output::print;
-use crate::written_endpoints;
 
 /// The kinds or objects that a command line names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,24 +157,35 @@ pub(crate) async fn find_objects_to_change(
     selection: &Selection,
     namespace: &str,
 ) -> Result<Vec<(Kind, String)>, CliError> {
+    let found = find_objects(client, words, selection, namespace).await?;
+    let mut endpoints = Kind::Typed(Resource::Endpoints);
+    if found.iter().any(|(kind, _)| *kind == endpoints) {
+        endpoints = endpoints.for_changes(client).await?;
+    }
     let mut objects = Vec::new();
-    for (kind, name) in find_objects(client, words, selection, namespace).await? {
-        let is_endpoints = kind == Kind::Typed(Resource::Endpoints);
-        let kind = kind.for_changes(client).await?;
-        // `--all` and `-l` mean the objects that can be changed.
-        if let Kind::Dynamic(resource) = &kind
-            && is_endpoints
-            && selection.is_given()
-            && !written_endpoints::exist(client, resource, namespace, &name).await?
-        {
+    for (kind, name) in found {
+        if kind != Kind::Typed(Resource::Endpoints) || kind == endpoints {
+            objects.push((kind, name));
             continue;
         }
-        objects.push((kind, name));
+        // `--all` and `-l` mean the objects that can be changed.
+        if !selection.is_given() || are_written(client, &endpoints, namespace, &name).await? {
+            objects.push((endpoints.clone(), name));
+        }
     }
     if objects.is_empty() {
         print::note("No resources found");
     }
     Ok(objects)
+}
+
+/// Whether a user has written the Endpoints of this name. The others follow from a service.
+async fn are_written(client: &Client, endpoints: &Kind, namespace: &str, name: &str) -> Result<bool, CliError> {
+    let has_selector = match objects::find(client, Resource::Service, namespace, name).await? {
+        Some(Object::Service(service)) => service.spec.is_some_and(|spec| !spec.selector.is_empty()),
+        _ => false,
+    };
+    Ok(!has_selector && any_object::find(client, endpoints, namespace, name).await?.is_some())
 }
 
 /// The container that a verb works on.

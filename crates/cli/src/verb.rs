@@ -104,7 +104,8 @@ pub enum Verb {
     Patch(Patch),
     /// Change an object in an editor.
     ///
-    /// The editor is that of KUBE_EDITOR, VISUAL or EDITOR, or else vi.
+    /// The editor is that of KUBE_EDITOR, VISUAL or EDITOR, or else vi. With -f or -k, it opens each object that the manifests
+    /// name, one after another, as the cluster has it.
     Edit(Edit),
     /// Show the changes that apply would make; exit code 1 if any.
     Diff(Diff),
@@ -192,7 +193,7 @@ pub async fn run(verb: Verb, globals: &Globals) -> Result<u8, CliError> {
             commands::label::run(&Client::new(&address), &args, MetadataField::Annotations, namespace, id).await
         }
         Verb::Patch(args) => commands::patch::run(&Client::new(&address), &args, namespace, id).await,
-        Verb::Edit(args) => commands::edit::run(&Client::new(&address), &args, namespace).await,
+        Verb::Edit(args) => commands::edit::run(&Client::new(&address), &args, given_namespace).await,
         Verb::Diff(args) => commands::diff::run(&Client::new(&address), &args, given_namespace).await,
         Verb::Drain(args) => commands::drain::run(&Client::new(&address), &args).await,
         Verb::Rollout(verb) => commands::rollout::run(&Client::new(&address), &verb, namespace, id).await,

@@ -218,6 +218,12 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
             let reply = change!(client, StatefulSetsClient.apply(request))?;
             return Ok((Object::from(reply.object.unwrap_or(*set)), reply.warnings));
         }
+        Object::Service(service) => {
+            let object = Some((*service).clone());
+            let request = v1::ApplyServiceRequest { object, request_id, expected_revision, dry_run, update_mask };
+            let reply = change!(client, ServicesClient.apply(request))?;
+            return Ok((Object::from(reply.object.unwrap_or(*service)), reply.warnings));
+        }
         Object::PersistentVolumeClaim(claim) => {
             let names = claim.metadata.as_ref().map_or_else(Vec::new, |metadata| metadata.finalizers.clone());
             let are_meant =
@@ -234,7 +240,6 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
         Object::PodDisruptionBudget(budget) => put!(DisruptionsClient.apply(ApplyBudgetRequest, budget)),
         Object::ConfigMap(config) => put!(ConfigsClient.apply_config_map(ApplyConfigMapRequest, config)),
         Object::Secret(secret) => put!(ConfigsClient.apply_secret(ApplySecretRequest, secret)),
-        Object::Service(service) => put!(ServicesClient.apply(ApplyServiceRequest, service)),
         other => return Err(Error::NotApplicable(other.kind().kind)),
     };
     Ok((applied, Vec::new()))

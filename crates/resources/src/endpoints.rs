@@ -5,16 +5,21 @@ use api::convert::{address_text, service_to_wire};
 use domain::id::{Key, Name, Uid};
 use domain::names::{Endpoint, NamedService};
 use domain::object::{Meta, Service};
-use domain::{State, uid_text};
+use domain::{ObjectKind, State, StoredKind, uid_text};
 use serde_json::{Value, json};
 
 /// The label by which a slice names its service.
 pub(crate) const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 
-/// The warning for written Endpoints, or a written slice, whose service gets a selector.
+/// The warnings for the written Endpoints and the written slice that a service replaces if it gets a selector.
 #[must_use]
-pub fn replaced_by_selector(kind: &str, name: &str) -> String {
-    format!("the written {kind} {name} is removed with its annotations: the selector finds the pods")
+pub fn replaced_by_selector(state: &State, service: &Key) -> Vec<String> {
+    let kinds = [StoredKind::Endpoints, StoredKind::EndpointSlice].map(ObjectKind::Stored);
+    let written = kinds.into_iter().filter(|kind| state.meta(*kind, service).is_some());
+    let name = &service.name;
+    written
+        .map(|kind| format!("the written {kind} {name} is removed with its annotations: the selector finds the pods"))
+        .collect()
 }
 
 /// `bare` has no objects.

@@ -159,9 +159,8 @@ pub(crate) async fn send(
                 Some(before) => options.clone().changing(before, &object),
                 None => options.clone(),
             };
-            let removals = crate::written_endpoints::warnings(client, before, &object).await?;
             let (after, warnings) = objects::apply(client, object, &options).await?;
-            Ok((AnyObject::Typed(after), [warnings, removals].concat()))
+            Ok((AnyObject::Typed(after), warnings))
         }
         AnyObject::Dynamic(object) => {
             let revision = before.and_then(|before| before.metadata()?.resource_version.parse().ok());
@@ -229,9 +228,7 @@ async fn apply_entries(
     for given in given {
         let applied = apply_one(client, given, options).await;
         let (before, after, warnings) = applied.map_err(|error| with_location(given.manifest, error))?;
-        for warning in warnings {
-            print::note(format!("warning: {warning}"));
-        }
+        print::warnings(&warnings);
         let word = match before {
             _ if report == Report::ServerSide => "serverside-applied",
             None => "created",

@@ -250,7 +250,7 @@ async fn create_all(
     let is_dry = options.dry_run != DryRun::None;
     for (index, given) in given.iter().enumerate() {
         let (object, warnings) = create(given, is_dry, id).await?;
-        warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+        print::warnings(&warnings);
         let name = given.output_name();
         match options.output.as_deref() {
             Some("yaml") => {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use api::manifest::Object;
-use api::v1;
 use clap::{Args, ValueEnum};
 use client::dynamic::{self, ApiResource, Propagation, WriteOptions};
 use client::objects::{self, DeleteOptions};
@@ -11,6 +10,7 @@ use client::{Client, Resource};
 use tokio::time::Instant;
 
 use crate::any_object::{self, AnyObject};
+use crate::assertion;
 use crate::commands::why;
 use crate::deletion::{PendingDeletion, kept_by};
 use crate::error::CliError;
@@ -103,7 +103,7 @@ pub(crate) async fn run(
     };
     let (mut pending, mut missing) = (Vec::new(), Vec::new());
     for (kind, namespace, name) in &objects {
-        let failed_check = warn_of_assertion(client, kind, (namespace, name), args.force).await;
+        let failed_check = assertion::warn(client, kind, (namespace, name), args.force).await;
         // The uid must be read before the deletion: afterwards the name may belong to the pod's successor.
         let wait_for = match args.wait {
             true => Some(PendingDeletion::find(client, kind.clone(), namespace, name.clone()).await?),
@@ -120,9 +120,7 @@ pub(crate) async fn run(
         };
         // A deletion that is refused has the same error as its dry run, so this is printed only afterwards.
         if let Some(error) = failed_check {
-            print::note(format!(
-                "warning: the storage may not be fenced: the dry run that checks this has failed: {error}"
-            ));
+            print::note(assertion::unchecked(&error));
         }
         let word = if is_gone { "deleted" } else { "deletion requested" };
         match args.output {
@@ -178,7 +176,7 @@ async fn delete_one(
         write: WriteOptions { request_id: options.request_id.clone(), ..WriteOptions::default() },
     };
     let deleted = dynamic::delete(client, &resource, namespace, name, &options).await?;
-    deleted.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+    print::warnings(&deleted.warnings);
     Ok(deleted.is_gone)
 }
 
@@ -240,74 +238,6 @@ async fn first_not_given(client: &Client, namespace: &str, given: &[Entry<'_>]) 
         }
     }
     Ok(None)
-}
-
-/// Warns that the caller asserts something that the cluster cannot check, and says what the volumes of the pods do if that is false.
-/// If the servers do not say that, the warning is that for volumes which refuse nobody, and their error is returned.
-async fn warn_of_assertion(
-    client: &Client,
-    kind: &Kind,
-    (namespace, name): (&str, &str),
-    is_forced: bool,
-) -> Option<client::Error> {
-    let resource = kind.as_typed()?;
-    let (assertion, pods) = match resource {
-        Resource::Pod if is_forced => {
-            let pod = objects::find(client, Resource::Pod, namespace, name).await.ok().flatten();
-            (format!("every process of pod/{name} is dead"), Vec::from_iter(pod))
-        }
-        Resource::Node => {
-            let mut pods = objects::list(client, Resource::Pod, "", "").await.map(|(_, pods)| pods).unwrap_or_default();
-            pods.retain(|pod| hold_of(pod).is_some_and(|hold| hold.node == name));
-            (format!("node/{name} is gone for good, and with it every process of its pods"), pods)
-        }
-        _ => return None,
-    };
-    let volumes: Vec<_> = pods.iter().filter_map(hold_of).flat_map(|hold| &hold.volumes).collect();
-    let tried = storage_warnings(client, resource, (namespace, name), is_forced).await;
-    let (mut details, failure) = tried.map_or_else(|error| (Vec::new(), Some(error)), |details| (details, None));
-    let risk = match &volumes[..] {
-        _ if failure.is_some() => "two copies may write to the same volume",
-        [] if !details.is_empty() => "two copies may write to the same volume, unless that refuses the old one",
-        [_, ..] if volumes.iter().all(|volume| volume.refuses_old_writer) => {
-            "its volumes refuse it, but it may go on talking to others"
-        }
-        _ => "two copies may write to the same volume",
-    };
-    print::note(format!("warning: you assert that {assertion}. If one still runs, {risk}."));
-    if details.is_empty() {
-        details.extend(volumes.iter().map(|volume| volume.message.clone()));
-    }
-    details.iter().for_each(|detail| print::note(format!("  {detail}")));
-    failure
-}
-
-/// The servers' warnings about the storage that an exit concerns, from a dry run. They also know pods that are not held, and the
-/// mounts that a restore has lost. Servers without the service `Objects` have no such storage.
-async fn storage_warnings(
-    client: &Client,
-    resource: Resource,
-    (namespace, name): (&str, &str),
-    force: bool,
-) -> Result<Vec<String>, client::Error> {
-    let resource = match ApiResource::find(client, resource.plural()).await {
-        Err(client::Error::NotServed(_)) => return Ok(Vec::new()),
-        found => found?,
-    };
-    let options = dynamic::DeleteOptions {
-        propagation: Propagation::Background,
-        grace_period_seconds: force.then_some(0),
-        force,
-        write: WriteOptions { dry_run: true, ..WriteOptions::default() },
-    };
-    let tried = dynamic::delete(client, &resource, namespace, name, &options).await?;
-    // The first one repeats the assertion.
-    Ok(tried.warnings.into_iter().skip(1).collect())
-}
-
-fn hold_of(pod: &Object) -> Option<&v1::Hold> {
-    let Object::Pod(pod) = pod else { return None };
-    pod.status.as_ref()?.hold.as_ref()
 }
 
 /// Names the hold and the finalizers that keep an object. If it cannot be read, the deletion has succeeded all the same.

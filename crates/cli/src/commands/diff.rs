@@ -42,7 +42,7 @@ pub(crate) async fn run(client: &Client, args: &Diff, namespace: Option<&str>) -
         let options = ApplyOptions { dry_run: true, ..ApplyOptions::default() };
         let (live, merged, warnings) =
             apply_one(client, given, &options).await.map_err(|error| with_location(given.manifest, error))?;
-        warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+        print::warnings(&warnings);
         let (live, merged) = mask_secrets(live, merged);
         let old = live.as_ref().map(text).transpose()?.unwrap_or_default();
         let new = text(&merged)?;

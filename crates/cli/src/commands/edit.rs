@@ -13,25 +13,42 @@ use serde_json::{Map, Value};
 
 use crate::any_object;
 use crate::error::{Cause, CliError, Failure};
-use crate::manifests::read_value;
+use crate::kinds::Kind;
+use crate::manifests::{Sources, read_value};
 use crate::output::print;
+use crate::served::{Entry, Served};
 use crate::stored_object::StoredObject;
 use crate::targets::Targets;
 
 /// The flags of `edit`.
 #[derive(Debug, Args)]
+#[command(mut_group("Sources", |sources| sources.conflicts_with("target")))]
 pub struct Edit {
     /// The object: KIND NAME or KIND/NAME.
-    #[arg(required = true, num_args = 1..=2)]
+    #[arg(required_unless_present_any = ["files", "kustomize"], num_args = 1..=2)]
     pub target: Vec<String>,
+    #[command(flatten)]
+    sources: Sources,
 }
 
-/// Changes an object in an editor.
-pub(crate) async fn run(client: &Client, args: &Edit, namespace: &str) -> Result<(), CliError> {
-    let (kind, name) = Targets::resolve(client, &args.target).await?.one()?;
-    let kind = kind.for_changes(client).await?;
-    let (_, object) = any_object::get(client, &kind, namespace, &name).await?;
-    let stored = StoredObject { client, kind: &kind, namespace, name: &name, request_id: None };
+/// Changes an object in an editor, or those of manifests one after another.
+pub(crate) async fn run(client: &Client, args: &Edit, namespace: Option<&str>) -> Result<(), CliError> {
+    if args.sources.is_empty() {
+        let (kind, name) = Targets::resolve(client, &args.target).await?.one()?;
+        return edit(client, &kind.for_changes(client).await?, namespace.unwrap_or("default"), &name).await;
+    }
+    let given = args.sources.read(namespace)?;
+    let served = Served::find(client, &given.objects).await?;
+    served.print_skipped();
+    for Entry { kind, object, .. } in &served.entries {
+        edit(client, kind, object.namespace(), object.name()).await?;
+    }
+    Ok(())
+}
+
+async fn edit(client: &Client, kind: &Kind, namespace: &str, name: &str) -> Result<(), CliError> {
+    let (_, object) = any_object::get(client, kind, namespace, name).await?;
+    let stored = StoredObject { client, kind, namespace, name, request_id: None };
     let before = serde_json::to_value(&object)?;
     let shown = manifest::to_yaml(&object)?;
     let mut text =

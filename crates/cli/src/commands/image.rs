@@ -45,7 +45,7 @@ pub fn run(verb: &Image) -> Result<(), CliError> {
                 .for_each(|lack| print::note(format!("warning: all files of the image belong to its root: {lack}")));
             let refused = |error| CliError::refused(format!("cannot load {}: {error}", file.display()));
             let loaded = store.load(file, tag.as_deref(), owners).map_err(refused)?;
-            loaded.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+            print::warnings(&loaded.warnings);
             loaded.names.iter().for_each(|name| print::line(format!("image/{name} loaded")));
         }
         Image::Ls => {

@@ -91,7 +91,7 @@ async fn show_cluster(client: &Client, reply: &v1::StatusReply, is_stale: bool) 
             reply.answered_by
         ));
     }
-    reply.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+    print::warnings(&reply.warnings);
     show_status(reply);
     if !is_stale {
         if let Some(outdated) = outdated_servers(reply) {

@@ -188,6 +188,11 @@ pub fn note(text: impl AsRef<str>) {
     error_data((text + "\n").as_bytes());
 }
 
+/// Writes each text to stderr as a warning.
+pub(crate) fn warnings(texts: &[String]) {
+    texts.iter().for_each(|text| note(format!("warning: {text}")));
+}
+
 /// Writes to stderr, as it is.
 pub fn error_data(bytes: &[u8]) {
     if record(bytes) {

@@ -1,7 +1,6 @@
 //! Warnings about what a write does here, and would not do in Kubernetes.
 
 use super::Deletion;
-use crate::endpoints::replaced_by_selector;
 use crate::json::elements;
 use crate::objects::template_place;
 use crate::pod::hold_message;
@@ -88,14 +87,6 @@ fn repeated_variables(pod: &Value) -> Vec<String> {
         ))
     };
     containers.filter_map(warn).collect()
-}
-
-/// The warnings for the written objects that a service replaces when it gets a selector.
-pub(super) fn of_selector(state: &State, kind: ObjectKind, key: &Key, object: &Value) -> Vec<String> {
-    let has_selector = kind == ObjectKind::Service && object["spec"]["selector"].is_object();
-    let written = [StoredKind::Endpoints, StoredKind::EndpointSlice].map(ObjectKind::Stored).into_iter();
-    let replaced = written.filter(|kind| has_selector && state.meta(*kind, key).is_some());
-    replaced.map(|kind| replaced_by_selector(kind.as_str(), key.name.as_str())).collect()
 }
 
 /// What an exit means for the volumes of a pod, or why a deletion will wait. The first warning of an exit is about the

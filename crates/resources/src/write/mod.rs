@@ -330,7 +330,9 @@ impl Planning<'_> {
         warnings.extend(advice::of_new(self.kind).filter(|_| self.live.is_none()));
         if self.former().is_none_or(|former| body(former) != body(&object)) {
             warnings.extend(advice::of_content(self.kind, &object));
-            warnings.extend(advice::of_selector(self.state, self.kind, &self.key, &object));
+            if self.kind == ObjectKind::Service && object["spec"]["selector"].is_object() {
+                warnings.extend(crate::replaced_by_selector(self.state, &self.key));
+            }
         }
         Ok(Some((Command::Put { kind: self.kind, object: self.key.clone(), commands }, json_bytes)))
     }

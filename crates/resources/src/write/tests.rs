@@ -484,12 +484,12 @@ fn only_an_export_keeps_the_spelling_of_an_object_that_was_created_on_a_whole_se
 }
 
 #[test]
-fn the_deletion_of_a_node_names_the_volumes_of_all_its_pods() {
+fn the_deletion_of_a_node_names_the_volumes_of_a_thousand_pods_and_counts_the_others() {
     let mut cluster = Cluster::new();
     let capacity = Resources { cpu_milli: 1_000, memory_bytes: 1 << 30 };
-    let registration = Registration { boot_id: "b".into(), capacity, pods_max: 20, ..Registration::default() };
+    let registration = Registration { boot_id: "b".into(), capacity, pods_max: 2_000, ..Registration::default() };
     cluster.submit(Command::RegisterNode { node: "n2".into(), registration, running: Vec::new() });
-    for number in 0..12 {
+    for number in 0..1_002 {
         let (metadata, size) = (json!({"name": format!("a{number}")}), json!({"storage": "1Mi"}));
         let volume =
             json!({"hostPath": {"path": format!("/a{number}")}, "capacity": size, "accessModes": ["ReadWriteOnce"]});
@@ -502,5 +502,6 @@ fn the_deletion_of_a_node_names_the_volumes_of_all_its_pods() {
     }
     let node = domain::record::Store::Nodes.find(cluster.state(), &Key::cluster_wide("n2")).unwrap();
     let warnings = advice::of_deletion(cluster.state(), &node, &Deletion::default());
-    assert_eq!(warnings.iter().filter(|warning| warning.contains("cannot refuse")).count(), 12, "{warnings:#?}");
+    assert_eq!(warnings.iter().filter(|warning| warning.contains("cannot refuse")).count(), 1_000);
+    assert_eq!(warnings.last().unwrap(), "2 more pods with volumes are left out");
 }

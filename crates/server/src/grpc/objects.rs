@@ -30,7 +30,7 @@ macro_rules! replies {
         $(impl ObjectReply for v1::$one {
             type Object = v1::$object;
 
-            #[allow(clippy::needless_update, reason = "the reply with a set has warnings, too")]
+            #[allow(clippy::needless_update, reason = "the replies with a set or a service have warnings, too")]
             fn new(revision: u64, object: Option<v1::$object>) -> Self {
                 Self { revision, object, ..Self::default() }
             }

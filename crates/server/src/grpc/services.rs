@@ -2,8 +2,10 @@
 
 use super::objects::{changed, deleted};
 use super::{Api, requests};
+use api::convert::namespace_of;
 use api::kinds::SERVICE;
 use api::v1;
+use domain::id::Key;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone, Debug)]
@@ -11,7 +13,18 @@ pub(super) struct Services(pub(super) Api);
 
 impl v1::services_server::Services for Services {
     async fn apply(&self, request: Request<v1::ApplyServiceRequest>) -> Result<Response<v1::ServiceReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_service).await?)
+        // The change removes the objects that the warnings are about, so they are looked for before it.
+        let metadata = request.get_ref().object.as_ref().and_then(|service| service.metadata.as_ref());
+        let warnings = metadata.map_or_else(Vec::new, |metadata| {
+            let key = Key::new(namespace_of(&metadata.namespace), &metadata.name);
+            resources::replaced_by_selector(&self.0.registry.forward().core().state(), &key)
+        });
+        let mut reply = changed::<v1::ServiceReply>(&self.0.execute(request, requests::apply_service).await?)?;
+        let spec = reply.get_ref().object.as_ref().and_then(|service| service.spec.as_ref());
+        if spec.is_some_and(|spec| !spec.selector.is_empty()) {
+            reply.get_mut().warnings = warnings;
+        }
+        Ok(reply)
     }
 
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ServiceReply>, Status> {
