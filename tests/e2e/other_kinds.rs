@@ -428,3 +428,22 @@ fn nothing_is_asserted_of_an_object_that_does_not_exist() {
         assert!(said.stderr.contains("not found") && !said.stderr.contains("warning"), "{said:#?}");
     }
 }
+
+#[test]
+fn a_server_that_lags_warns_of_the_written_endpoints_too() {
+    let cluster = Cluster::up_with(&["--agents=0"]);
+    let (leader, followers) = cluster.leader();
+    let follower = followers[0];
+    let client = |server| client::Client::new(&client::ClusterAddress::Servers(vec![cluster.address(server)]));
+    ok(&cluster, &format!("fault delay {follower} 200ms"));
+    let service =
+        "{apiVersion: v1, kind: Service, metadata: {name: outside}, spec: {clusterIP: None, selector: {a: b}}}";
+    let service = api::manifest::parse("manifest", service).unwrap().remove(0).object;
+    let written = api::manifest::parse_value("manifest", WRITTEN_ENDPOINTS).unwrap().into();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (_, warnings) = runtime.block_on(Box::pin(async {
+        client::dynamic::apply(&client(leader), &written, &client::dynamic::WriteOptions::default()).await.unwrap();
+        client::objects::apply(&client(follower), service, &client::objects::ApplyOptions::default()).await.unwrap()
+    }));
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+}

@@ -145,6 +145,12 @@ fn limits_of_others() -> Vec<Limit> {
             read: |object| marks_of(&serde_json::from_value(object.clone()).unwrap(), &[].into()).map(drop),
         },
         Limit {
+            path: "metadata.generateName",
+            max: 512,
+            object: |count| json!({"metadata": {"name": "a", "generateName": ".".repeat(count)}, "spec": {"clusterIP": "None"}}),
+            read: |object| service_from_wire(&serde_json::from_value(object.clone()).unwrap()).map(drop),
+        },
+        Limit {
             path: "annotations",
             max: 256 << 10,
             object: texts,

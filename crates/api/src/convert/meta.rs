@@ -2,7 +2,7 @@
 
 use super::check::{At, FieldError, labels_to_wire, once};
 use super::owners::reference_to_wire;
-use crate::name::{NameError, check_label, check_label_key, check_subdomain};
+use crate::name::{NameError, check_label, check_label_key};
 use crate::time::{format_ms, format_with_ms};
 use crate::v1;
 use domain::State;
@@ -14,8 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// More finalizers than this are refused: each is the word of a program that has to remove it.
 const FINALIZERS_MAX: usize = 100;
-/// How much of `generateName` a generated name has.
-const PREFIX_CHARS_USED: usize = 58;
+/// The longest `generateName`. Nothing else of it is checked: it has no effect beside a name, and the prefix of a workload's pod need
+/// not be a valid name.
+const PREFIX_BYTES_MAX: usize = 512;
 
 /// The namespace of objects that name none.
 pub const DEFAULT_NAMESPACE: &str = "default";
@@ -36,7 +37,7 @@ pub(super) struct Marks {
 /// Reads metadata, and checks its finalizers.
 pub(super) fn marks_from_wire(
     meta: Option<&v1::ObjectMeta>,
-    check_name: impl Fn(&str) -> Result<(), NameError>,
+    check_name: impl FnOnce(&str) -> Result<(), NameError>,
 ) -> Result<Marks, FieldError> {
     let at = At::root("metadata");
     finalizers_from_wire(&at.required(meta)?.finalizers, at)?;
@@ -54,25 +55,19 @@ pub(super) fn refuse_finalizers(meta: &v1::ObjectMeta, at: At<'_>) -> Result<(),
 /// Reads metadata of an object that has a namespace.
 pub(super) fn all_marks_from_wire(
     meta: Option<&v1::ObjectMeta>,
-    check_name: impl Fn(&str) -> Result<(), NameError>,
+    check_name: impl FnOnce(&str) -> Result<(), NameError>,
 ) -> Result<Marks, FieldError> {
     let at = At::root("metadata");
     let meta = at.required(meta)?;
     let namespace = at.to("namespace").name(namespace_of(&meta.namespace), check_label)?;
-    if !meta.generate_name.is_empty() {
-        check_prefix(&meta.generate_name, &check_name).map_err(|error| at.to("generateName").refuse(error))?;
+    if meta.generate_name.len() > PREFIX_BYTES_MAX {
+        return Err(at.to("generateName").refuse(format_args!("may have {PREFIX_BYTES_MAX} bytes")));
     }
     Ok(Marks {
         key: Key { namespace, name: at.to("name").name(&meta.name, check_name)? },
         labels: at.to("labels").labels(&meta.labels)?,
         annotations: at.to("annotations").annotations(&meta.annotations)?,
     })
-}
-
-/// A generated name goes on after its prefix, which may therefore end in a dash. A long prefix is cut.
-fn check_prefix(prefix: &str, check_name: impl Fn(&str) -> Result<(), NameError>) -> Result<(), NameError> {
-    check_subdomain(&prefix.strip_suffix('-').map_or_else(|| prefix.to_owned(), |stem| format!("{stem}a")))?;
-    check_name(&prefix.chars().take(PREFIX_CHARS_USED).chain(['a']).collect::<String>())
 }
 
 /// Reads labels and annotations by themselves.
@@ -160,27 +155,5 @@ pub(super) fn spoken(key: &Key) -> String {
     match key.namespace.as_str() {
         "" | DEFAULT_NAMESPACE => key.name.to_string(),
         _ => key.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_prefix_must_begin_a_valid_name() {
-        let (long, too_long) = ("a".repeat(253), "a".repeat(254));
-        let table = [
-            ("web-", true),
-            ("web", true),
-            (&long, true),
-            (&too_long, false),
-            ("Web-", false),
-            ("web.", false),
-            ("a.b-", false),
-        ];
-        for (prefix, is_valid) in table {
-            assert_eq!(check_prefix(prefix, check_label).is_ok(), is_valid, "{prefix}");
-        }
     }
 }

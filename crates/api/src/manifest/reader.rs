@@ -308,7 +308,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         if let Some(prefix) =
             entries.iter().find(|entry| lacks_name && entry.name == "generateName" && !entry.value.is_empty())
         {
-            let message = "`generateName` is not supported here: give the object a name";
+            let message = "`generateName` is not supported here: give the object a name, or use kubectl create";
             self.note(prefix.key.place, prefix.path.clone(), message.to_owned(), None);
         }
         // As in Kubernetes, the name of an account overrides its deprecated alias.

@@ -43,6 +43,15 @@ def test_an_object_without_a_message_is_applied_changed_watched_and_deleted(clus
 
 
 @small
+def test_an_update_keeps_or_removes_the_prefix_of_a_name(cluster: LocalCluster) -> None:
+    cluster.apply(v1.ConfigMap(metadata=v1.ObjectMeta(name="made-a", generate_name="made-")))
+    changed = cluster.update(v1.ConfigMap, "made-a", lambda found: found.data.update(a="b"))
+    assert changed.metadata.generate_name == "made-"
+    changed = cluster.update(v1.ConfigMap, "made-a", lambda found: found.metadata.ClearField("generate_name"))
+    assert (changed.metadata.generate_name, dict(changed.data)) == ("", {"a": "b"})
+
+
+@small
 def test_an_update_removes_the_last_finalizer(cluster: LocalCluster) -> None:
     cluster.apply(v1.ConfigMap(metadata=v1.ObjectMeta(name="kept", finalizers=["example.com/a"]), data={"a": "b"}))
     assert not cluster.dynamic.delete("cm", "kept").gone

@@ -1,7 +1,7 @@
 //! Services, which give names to pods, and their endpoints.
 
 use super::objects::{changed, deleted};
-use super::{Api, requests};
+use super::{Api, context, requests};
 use api::convert::namespace_of;
 use api::kinds::SERVICE;
 use api::v1;
@@ -14,14 +14,16 @@ pub(super) struct Services(pub(super) Api);
 impl v1::services_server::Services for Services {
     async fn apply(&self, request: Request<v1::ApplyServiceRequest>) -> Result<Response<v1::ServiceReply>, Status> {
         // The change removes the objects that the warnings are about, so they are looked for before it.
-        let metadata = request.get_ref().object.as_ref().and_then(|service| service.metadata.as_ref());
-        let warnings = metadata.map_or_else(Vec::new, |metadata| {
-            let key = Key::new(namespace_of(&metadata.namespace), &metadata.name);
-            resources::replaced_by_selector(&self.0.registry.forward().core().state(), &key)
-        });
+        let mut warnings = Vec::new();
+        if let Some(given) = request.get_ref().object.as_ref().filter(|given| has_selector(given))
+            && let Some(metadata) = &given.metadata
+        {
+            let state = Box::pin(self.0.registry.read(&context(&request), &SERVICE, false)).await?;
+            warnings =
+                resources::replaced_by_selector(&state, &Key::new(namespace_of(&metadata.namespace), &metadata.name));
+        }
         let mut reply = changed::<v1::ServiceReply>(&self.0.execute(request, requests::apply_service).await?)?;
-        let spec = reply.get_ref().object.as_ref().and_then(|service| service.spec.as_ref());
-        if spec.is_some_and(|spec| !spec.selector.is_empty()) {
+        if reply.get_ref().object.as_ref().is_some_and(has_selector) {
             reply.get_mut().warnings = warnings;
         }
         Ok(reply)
@@ -49,4 +51,8 @@ impl v1::services_server::Services for Services {
     ) -> Result<Response<v1::ListEndpointsReply>, Status> {
         self.0.list(request).await
     }
+}
+
+fn has_selector(service: &v1::Service) -> bool {
+    service.spec.as_ref().is_some_and(|spec| !spec.selector.is_empty())
 }
