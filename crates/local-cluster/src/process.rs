@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command as StdCommand, Stdio};
 
+use agent::volume::{abort_ceph_mounts, has_ceph_mounts};
 use anyhow::Context as _;
 use container_runtime::container_dir::{SHIM_FILE, ShimFile};
 use container_runtime::files::read_json;
@@ -249,8 +250,13 @@ pub(crate) fn networks(layout: &Layout, file: &ClusterFile) -> anyhow::Result<BT
 ///
 /// Returns only when none is left, so that the caller may give the node a new boot id.
 pub(crate) fn kill_node(layout: &Layout, file: &ClusterFile, name: ProcessName) -> anyhow::Result<()> {
-    procfs::kill_families(of_node(layout, file, name))
-        .with_context(|| format!("processes of {name} are still running"))?;
+    /// A process that takes longer may wait for a mount whose program was killed with it.
+    const WITHIN_MS: u64 = 2_000;
+    let (is_of_node, dir) = (of_node(layout, file, name), layout.process_dir(name));
+    if has_ceph_mounts(&dir) && procfs::kill_families_within(WITHIN_MS, &is_of_node).is_err() {
+        abort_ceph_mounts(&dir).with_context(|| format!("ending the mounts of {name}"))?;
+    }
+    procfs::kill_families(is_of_node).with_context(|| format!("processes of {name} are still running"))?;
     crate::record::note(layout, &Observation::NodeDied { at_ms: instruments::true_ms(), node: name.to_string() });
     Ok(())
 }

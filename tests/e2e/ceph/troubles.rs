@@ -1,6 +1,13 @@
 //! A Ceph that is away, full or set up wrongly, and mounts that die.
 
+#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
+
+use std::io::Read as _;
+
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+
 use super::*;
+use crate::harness::Follower;
 
 fn restarts(cluster: &Cluster, pod: &str) -> u64 {
     cluster.field("pod", pod, "/status/containerStatuses/0/restartCount").and_then(|count| count.as_u64()).unwrap_or(0)
@@ -72,6 +79,45 @@ fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
     wait_why(&cluster, "web-0", "run: ceph config rm mon.a mon_osd_blocklist_default_expire");
     ceph.ok("config rm mon.a mon_osd_blocklist_default_expire");
     cluster.wait_ready(&["web-0"]);
+}
+
+/// Does what a child of the client can do: it holds the connection to the kernel, while a call of the pod has been received and is
+/// not answered. Returns the client, the connection and the caller.
+fn leave_a_call_unanswered(cluster: &Cluster) -> (i32, fs::File, Follower) {
+    const LOOKUP_AND_GETATTR: [u8; 2] = [1, 3];
+    let client = clients(cluster, "n1")[0];
+    let entries = |dir: &str| fs::read_dir(format!("/proc/{client}/{dir}")).unwrap().map(|entry| entry.unwrap().path());
+    let device = entries("fd").find(|fd| fs::read_link(fd).is_ok_and(|file| file == Path::new("/dev/fuse"))).unwrap();
+    let number = device.file_name().unwrap().to_str().unwrap().parse().unwrap();
+    let process = pidfd_open(Pid::from_raw(client).unwrap(), PidfdFlags::empty()).unwrap();
+    let mut connection = fs::File::from(pidfd_getfd(process, number, PidfdGetfdFlags::empty()).unwrap());
+    send(client, Signal::STOP);
+    let is_stopped =
+        |thread: PathBuf| fs::read_to_string(thread.join("status")).is_ok_and(|text| text.contains("(stopped)"));
+    cluster.wait("the client has stopped", || entries("task").all(is_stopped));
+    let caller = Follower::start(cluster, &["exec", "web-0", "--", "cat", "/data/missing"]);
+    let mut request = vec![0; 2 << 20];
+    while !LOOKUP_AND_GETATTR.contains(&request[4]) {
+        assert!(connection.read(&mut request).unwrap() > 4);
+    }
+    (client, connection, caller)
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn a_connection_that_outlives_its_client_blocks_neither_a_pod_nor_a_reboot() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    cluster.wait_ready(&["web-0"]);
+    let (client, _connection, _caller) = leave_a_call_unanswered(&cluster);
+    send(client, Signal::KILL);
+    cluster.wait("the container is started again", || restarts(&cluster, "web-0") > 0 && cluster.is_ready("web-0"));
+
+    let uid = cluster.uid("web-0");
+    let _held = leave_a_call_unanswered(&cluster);
+    ok(&cluster, "fault restart n1 --new-boot");
+    cluster.wait("the pod is back", || cluster.is_replaced("web-0", &uid));
 }
 
 /// A pod on this node that writes to a claim all the time.

@@ -33,7 +33,9 @@ use domain::id::Name;
 use domain::spec::Labels;
 use thiserror::Error;
 
-pub use cephfs::{CephDriver, CephError, NO_CEPH, close_ceph_mounts, has_ceph_mounts, is_ceph_client};
+pub use cephfs::{
+    CephDriver, CephError, NO_CEPH, abort_ceph_mounts, close_ceph_mounts, has_ceph_mounts, is_ceph_client,
+};
 pub use dir::DirDriver;
 pub(crate) use dir::usage_bytes;
 pub use faults::UsedVolume;

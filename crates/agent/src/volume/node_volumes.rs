@@ -91,7 +91,7 @@ pub(crate) fn drivers(storage_root: &Path, images: Result<(), String>) -> Vec<Su
 pub fn release_volumes(dir: &Path, nodes: &[PathBuf]) -> io::Result<()> {
     let dir = fs::canonicalize(dir)?;
     loop_device::release_below(&dir)?;
-    nodes.iter().try_for_each(|node| cephfs::abort_all(node))?;
+    nodes.iter().try_for_each(|node| cephfs::abort_ceph_mounts(node))?;
     nodes.iter().try_for_each(|node| memory::release_memory_below(node))?;
     // The walk below must not enter a volume.
     if let Some(mounted) = mounted_below(&staging_of(&dir))?.first() {

@@ -153,9 +153,14 @@ fn keep_live_mount(staging: &Path, former: &[FormerClient]) -> io::Result<Option
     Ok(live)
 }
 
-/// The address of the live client whose content is at this path.
+/// The address of the live client whose content is at this path. A dead one is disconnected, so that its pods can be killed.
 pub(super) fn client_at(content: &Path) -> io::Result<Option<String>> {
-    Mount::at(content).map_or(Ok(None), |mount| mount.live_address())
+    let Some(mount) = Mount::at(content) else { return Ok(None) };
+    let address = mount.live_address()?;
+    if address.is_none() {
+        mount.disconnect_if_dead()?;
+    }
+    Ok(address)
 }
 
 /// Unmounts a volume. Returns the address of its client if that has written all its data.
@@ -207,6 +212,6 @@ pub fn close_ceph_mounts(node_dir: &Path) -> Result<(), VolumeError> {
 }
 
 /// Ends all mounts of a node at once.
-pub(super) fn abort_all(node_dir: &Path) -> io::Result<()> {
+pub fn abort_ceph_mounts(node_dir: &Path) -> io::Result<()> {
     stagings(node_dir).iter().try_for_each(|staging| abort(staging))
 }

@@ -208,13 +208,29 @@ impl Mount {
         if !have_ended(&running, Instant::now() + UNMOUNT_WITHIN) {
             return Err(io::Error::other(format!("{PROGRAM} is still running after SIGKILL")));
         }
-        if self.is_mounted()? {
-            unmount(self.path(), UnmountFlags::DETACH | UnmountFlags::NOFOLLOW)?;
-        }
+        self.disconnect()?;
         // This fails if something is still mounted there, so no file of a volume is removed below.
         match fs::remove_dir(self.path()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => files::remove_tree(&self.dir),
+        }
+    }
+
+    /// Fails the calls that wait for a program that has died.
+    pub(super) fn disconnect_if_dead(&self) -> io::Result<()> {
+        if self.processes().is_empty() { self.disconnect() } else { Ok(()) }
+    }
+
+    /// Unmounts by force. The end of the program is not enough: it sometimes runs `mount`, which inherits its connection to the
+    /// kernel. If that child waits for the mount, it keeps the connection open for ever, and no signal ends a waiting process.
+    fn disconnect(&self) -> io::Result<()> {
+        if !self.is_mounted()? {
+            return Ok(());
+        }
+        match unmount(self.path(), UnmountFlags::FORCE | UnmountFlags::DETACH | UnmountFlags::NOFOLLOW) {
+            // The check for another pod was faster.
+            Err(_) if !self.is_mounted()? => Ok(()),
+            unmounted => Ok(unmounted?),
         }
     }
 
