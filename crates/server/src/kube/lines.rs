@@ -11,6 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The size of all cached lines. Those of the oldest revisions are dropped first.
 const CACHE_BYTES_MAX: usize = 4 << 20;
+/// A line is dropped when one is cached that is so many revisions newer. Otherwise rare watches would fill the cache over days.
+const CACHE_REVISIONS_MAX: u64 = 16_384;
 
 /// What has happened to an object, the object, and its new version.
 pub(super) type Sight = (Seen, Item, Revision);
@@ -36,10 +38,10 @@ impl Cache {
     fn insert(&mut self, revision: Revision, cached: Cached) {
         self.bytes += cached.line.len();
         self.by_revision.entry(revision).or_default().push(cached);
-        while self.bytes > CACHE_BYTES_MAX
-            && let Some((_, oldest)) = self.by_revision.pop_first()
+        while let Some(oldest) = self.by_revision.first_entry()
+            && (self.bytes > CACHE_BYTES_MAX || oldest.key().0 + CACHE_REVISIONS_MAX <= revision.0)
         {
-            self.bytes -= oldest.iter().map(|cached| cached.line.len()).sum::<usize>();
+            self.bytes -= oldest.remove().iter().map(|cached| cached.line.len()).sum::<usize>();
         }
     }
 }
@@ -139,5 +141,7 @@ mod tests {
         }
         (2..20).for_each(|revision| drop(first.of_change(&sight(Seen::Added, revision))));
         assert_eq!([1, 19].map(|revision| first.cached(&sight(Seen::Added, revision)).is_some()), [false, true]);
+        first.of_change(&sight(Seen::Added, 18 + CACHE_REVISIONS_MAX));
+        assert_eq!([18, 19].map(|revision| first.cached(&sight(Seen::Added, revision)).is_some()), [false, true]);
     }
 }
