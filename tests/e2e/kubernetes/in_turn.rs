@@ -133,7 +133,10 @@ fn the_prefix_of_a_generated_name_stays_in_exports_and_over_grpc() {
     }
 
     // This prefix is no valid name of a pod here.
-    kubectl.ok("create job my.job --image=busybox");
+    let template = "{spec: {restartPolicy: Never, containers: [{name: a, image: busybox}]}}";
+    kubectl.apply(&format!(
+        "{{apiVersion: batch/v1, kind: Job, metadata: {{name: my.job}}, spec: {{template: {template}}}}}"
+    ));
     let export = || cluster.ok(&["get", "pods", "-l", "job-name", "-o", "yaml"]);
     cluster.wait("the job has a pod", || export().contains("generateName: my.job-"));
     cluster.apply(&cluster.file("exported.yaml", &export()));
