@@ -2,7 +2,7 @@
 //! is a real obstacle), `nothing-leaks` (nothing is left of deleted objects), and `explained` (`why` has a reason for
 //! every object that is not as wanted).
 
-use super::ownership::is_leaving;
+use super::ownership::{awaits_dependents, is_leaving};
 use super::replicas::count;
 use super::{Checker, fit, is_available, member};
 use crate::history::{Fact, What};
@@ -291,7 +291,9 @@ impl NothingLeaks {
     fn judge_storage(&mut self, scene: &Scene, state: &State) -> Result<(), String> {
         for (key, claim) in state.claims.iter().filter(|(_, claim)| claim.deleting_at_ms.is_some()) {
             self.judged_count += 1;
-            if !state.users(key).any(|(_, pod)| pod.binding.is_some()) {
+            // `collection` judges whether a dependent has a reason to stay.
+            let waits = awaits_dependents(state, ObjectKind::PersistentVolumeClaim, key);
+            if !waits && !state.users(key).any(|(_, pod)| pod.binding.is_some()) {
                 return Err(format!(
                     "claim {key} (volume {:?}) is still being deleted, and no pod uses it",
                     claim.volume
