@@ -152,7 +152,7 @@ impl Survey {
     }
 
     /// Refuses a cluster that the remaining servers cannot continue.
-    fn refuse_lost_majority(&self, layout: &Layout, survivor: &Survivor) -> Refused {
+    pub(crate) fn refuse_lost_majority(&self, layout: &Layout, survivor: &Survivor) -> Refused {
         let (name, revision) = (ProcessName::Server(survivor.id), survivor.server.end().state.revision);
         Refused::new(format!(
             "too many servers have lost their data: {}. {name} still has everything up to revision {revision}, and would be \

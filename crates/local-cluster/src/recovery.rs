@@ -104,7 +104,11 @@ impl Recovery {
 pub(crate) fn take_over(layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<()> {
     let survey = Survey::of(layout, file);
     match &survey.survivor {
+        None if survey.has_unreadable_data() => Err(survey.refuse_total_loss(layout).into()),
         Some(survivor) if survey.has_begun(layout, file) => {
+            if !survivor.loss.has_majority {
+                return Err(survey.refuse_lost_majority(layout, survivor).into());
+            }
             begin_from(survivor.server.end().state.clone(), layout, file).map(drop)
         }
         Some(_) | None => Ok(()),
@@ -180,6 +184,15 @@ mod tests {
 
     fn refusal(result: anyhow::Result<Recovery>) -> String {
         result.unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_copy_takes_nothing_over_without_a_readable_majority() {
+        let (_dir, layout, mut file) = fixture();
+        let mut refusal = || take_over(&layout, &mut file).unwrap_err().to_string();
+        assert!(refusal().contains("too many servers have lost their data"));
+        std::fs::write(layout.process_dir(ProcessName::Server(3)).join("journal/floor"), "damaged").unwrap();
+        assert!(refusal().contains("all servers have lost their data"));
     }
 
     #[test]
