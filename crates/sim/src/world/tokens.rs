@@ -18,6 +18,8 @@ pub(super) struct Tokens {
     of_people: BTreeSet<(Name, Revision)>,
     /// By machine, the newest first. An agent without any is let in, as by an open cluster.
     of_agents: BTreeMap<u64, Vec<Name>>,
+    /// The authorities of which each agent has ever had a token.
+    ever_of_agents: BTreeSet<(u64, Name)>,
 }
 
 /// What a server keeps about the tokens of people.
@@ -35,13 +37,17 @@ impl Tokens {
         self.of_people.extend(of_people.map(|(key, token)| (key.clone(), token.number)));
     }
 
-    /// After a restore, people give the agents new join tokens if an authority of the backup was removed later.
+    /// After a restore, people give the agents new join tokens if an authority of the backup was removed later. They also
+    /// give one to an agent whose first token is of a later authority.
     pub(super) fn help_after_restore(&mut self, saved: &State, lost: &State) {
         let is_known = |state: &State, name: &Name| state.access.authorities.iter().any(|one| one.fingerprint == *name);
         let saved = &saved.access.authorities;
         if saved.is_empty() || !saved.iter().all(|authority| is_known(lost, &authority.fingerprint)) {
             self.of_agents.clear();
         }
+        let has_had =
+            |machine: u64| saved.iter().any(|one| self.ever_of_agents.contains(&(machine, one.fingerprint.clone())));
+        self.of_agents.retain(|machine, _| has_had(*machine));
     }
 
     /// The authority of which every agent with a token has one, if it is the same for all.
@@ -115,6 +121,7 @@ impl World<'_> {
         if let Some(renewal) =
             access.renewal(held).filter(|_| access.authorities == self.newest_ever.access.authorities)
         {
+            self.tokens.ever_of_agents.insert((machine, renewal.newest.clone()));
             self.tokens.of_agents.insert(machine, [vec![renewal.newest], renewal.former].concat());
             self.tally("token renewed");
         }
