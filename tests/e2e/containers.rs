@@ -131,14 +131,17 @@ fn probes_say_when_a_container_is_ready_and_when_it_must_start_again() {
         "      containers:
       - name: main
         image: busybox
-        command: [sh, -c, 'env; touch $HOLDFAST_ROOT/alive; exec sleep 100000']
+        command: [sh, -c, 'env; exec sleep 100000']
         readinessProbe:
           exec: {command: [sh, -c, 'test -f $HOLDFAST_ROOT/ready']}
           periodSeconds: 1
+          timeoutSeconds: 600
           failureThreshold: 1
+        # Its first check may come before the program has done anything. It fails only when the test asks for that, and only once.
         livenessProbe:
-          exec: {command: [sh, -c, 'test -f $HOLDFAST_ROOT/alive']}
+          exec: {command: [sh, -c, '! rm $HOLDFAST_ROOT/ill']}
           periodSeconds: 1
+          timeoutSeconds: 600
           failureThreshold: 1
       - name: web
         image: holdfast/httpd
@@ -168,7 +171,7 @@ fn probes_say_when_a_container_is_ready_and_when_it_must_start_again() {
     assert!(cluster.ok(&["get", "pod", "probed-0"]).contains("3/3"));
 
     let process = container(&cluster, "probed-0", "/containerID");
-    let said = cluster.run(&["exec", "probed-0", "-c", "main", "--", "sh", "-c", "rm $HOLDFAST_ROOT/alive"]);
+    let said = cluster.run(&["exec", "probed-0", "-c", "main", "--", "sh", "-c", "touch $HOLDFAST_ROOT/ill"]);
     // The probe may end the container before the command has ended, which is then killed with it.
     assert!(matches!(said.code, Some(0 | 137 | 143)), "{said:#?}");
     cluster.wait("main is started again", || container(&cluster, "probed-0", "/restartCount") == Some(1.into()));

@@ -66,6 +66,7 @@ spec:
         readinessProbe:
           exec: {command: [sh, -c, "! test -e $HOLDFAST_MOUNT_DATA/away"]}
           periodSeconds: 1
+          timeoutSeconds: 600
           failureThreshold: 1
         volumeMounts: [{name: data, mountPath: /data}]
   volumeClaimTemplates:

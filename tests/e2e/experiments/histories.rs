@@ -22,7 +22,7 @@ apply:
         - name: main
           image: busybox
           command: [sh, -c, 'echo $POD_NAME says $((6 * 7)); exec sleep 1000']
-          readinessProbe: {exec: {command: [sh, -c, 'test ! -e $HOLDFAST_MOUNT_DATA/ill']}, periodSeconds: 1, failureThreshold: 1}
+          readinessProbe: {exec: {command: [sh, -c, 'test ! -e $HOLDFAST_MOUNT_DATA/ill']}, periodSeconds: 1, timeoutSeconds: 600, failureThreshold: 1}
           volumeMounts: [{name: data, mountPath: /data}]
     volumeClaimTemplates:
     - metadata: {name: data}
