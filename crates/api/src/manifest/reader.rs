@@ -17,6 +17,10 @@ use super::unsupported::{Treatment, treatment};
 use super::value::to_json;
 use crate::text::shown;
 
+/// The refusal of an object that has a `generateName` and no name.
+pub(super) const ONLY_A_PREFIX: &str =
+    "`generateName` is not supported here: give the object a name, or use kubectl create";
+
 /// Something wrong at a place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Finding {
@@ -301,15 +305,14 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         let mut entries = self.distinct_entries();
-        // Only the Kubernetes API generates names. The name of a pod template has no effect, and neither has its prefix.
+        // Only the Kubernetes API generates names. A pod template needs no name.
         let lacks_name = name == "ObjectMeta"
             && !self.path.ends_with("template.metadata")
             && self.node.text("name").is_none_or(str::is_empty);
         if let Some(prefix) =
             entries.iter().find(|entry| lacks_name && entry.name == "generateName" && !entry.value.is_empty())
         {
-            let message = "`generateName` is not supported here: give the object a name, or use kubectl create";
-            self.note(prefix.key.place, prefix.path.clone(), message.to_owned(), None);
+            self.note(prefix.key.place, prefix.path.clone(), ONLY_A_PREFIX.to_owned(), None);
         }
         // As in Kubernetes, the name of an account overrides its deprecated alias.
         let account = self.node.text("serviceAccountName").filter(|account| name == "PodSpec" && !account.is_empty());

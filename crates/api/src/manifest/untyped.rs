@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::node::{Node, Place, Value};
-use super::reader::{Finding, child_path};
+use super::reader::{Finding, ONLY_A_PREFIX, child_path};
 use super::{ManifestError, errors, known, nearest_place, value};
 use crate::text::{quoted, shown};
 
@@ -27,9 +27,12 @@ impl UntypedDocument {
         let mistakes = findings.into_iter().map(|finding| (finding.place, finding.message)).collect();
         let mut document = Self { json, line: node.place.line, places, mistakes };
         if document.name().is_empty() {
-            document
-                .mistakes
-                .push((document.place("metadata.name"), "metadata.name: must be given, as a string".to_owned()));
+            let (path, message) = if document.json["metadata"]["generateName"].is_string() {
+                ("metadata.generateName", ONLY_A_PREFIX)
+            } else {
+                ("metadata.name", "metadata.name: must be given, as a string")
+            };
+            document.mistakes.push((document.place(path), message.to_owned()));
         }
         document
     }
