@@ -203,27 +203,19 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
     let request_id = request_id_or_new(options.request_id.as_ref())?;
     let ApplyOptions { dry_run, expected_revision, .. } = *options;
     let update_mask = (!options.update_mask.is_empty()).then(|| v1::FieldMask { paths: options.update_mask.clone() });
+    let mut warnings = Vec::new();
     macro_rules! put {
-        ($client:ident.$method:ident($request:ident, $object:expr)) => {{
+        ($client:ident.$method:ident($request:ident, $object:expr) $(, $warnings:ident)?) => {{
             let object = Some((*$object).clone());
             let request = v1::$request { object, request_id, expected_revision, dry_run, update_mask };
             let reply = change!(client, $client.$method(request))?;
+            $($warnings = reply.warnings;)?
             Object::from(reply.object.unwrap_or(*$object))
         }};
     }
     let applied = match object {
-        Object::StatefulSet(set) => {
-            let object = Some((*set).clone());
-            let request = v1::ApplyStatefulSetRequest { object, request_id, expected_revision, dry_run, update_mask };
-            let reply = change!(client, StatefulSetsClient.apply(request))?;
-            return Ok((Object::from(reply.object.unwrap_or(*set)), reply.warnings));
-        }
-        Object::Service(service) => {
-            let object = Some((*service).clone());
-            let request = v1::ApplyServiceRequest { object, request_id, expected_revision, dry_run, update_mask };
-            let reply = change!(client, ServicesClient.apply(request))?;
-            return Ok((Object::from(reply.object.unwrap_or(*service)), reply.warnings));
-        }
+        Object::StatefulSet(set) => put!(StatefulSetsClient.apply(ApplyStatefulSetRequest, set), warnings),
+        Object::Service(service) => put!(ServicesClient.apply(ApplyServiceRequest, service), warnings),
         Object::PersistentVolumeClaim(claim) => {
             let names = claim.metadata.as_ref().map_or_else(Vec::new, |metadata| metadata.finalizers.clone());
             let are_meant =
@@ -242,7 +234,7 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
         Object::Secret(secret) => put!(ConfigsClient.apply_secret(ApplySecretRequest, secret)),
         other => return Err(Error::NotApplicable(other.kind().kind)),
     };
-    Ok((applied, Vec::new()))
+    Ok((applied, warnings))
 }
 
 /// How an object is deleted.

@@ -17,6 +17,14 @@ pub(crate) fn resource<T: Typed>() -> Resource {
     Resource::of_kind(T::KIND.kind).expect("invariant: every kind is a resource")
 }
 
+/// Logs the warnings of an apply, and returns its object.
+fn logged<T: Typed>((object, warnings): (Object, Vec<String>)) -> Result<T, Error> {
+    for warning in warnings {
+        tracing::warn!("{} {}: {warning}", T::KIND.kind, object.name());
+    }
+    typed(object)
+}
+
 fn typed<T: Typed>(object: Object) -> Result<T, Error> {
     T::of(object).ok_or(Error::NoObject)
 }
@@ -39,12 +47,13 @@ impl Client {
         objects::list(self, resource::<T>(), namespace, selector).await?.1.into_iter().map(typed).collect()
     }
 
-    /// Creates an object, or makes it as it is given. To change one that was read, use [`Client::update`].
+    /// Creates an object, or makes it as it is given. To change one that was read, use [`Client::update`]. Both pass the
+    /// server's warnings to `tracing`.
     ///
     /// # Errors
     /// As [`objects::apply`].
     pub async fn apply<T: Typed>(&self, object: T) -> Result<T, Error> {
-        typed(objects::apply(self, object.into(), &ApplyOptions::default()).await?.0)
+        logged(objects::apply(self, object.into(), &ApplyOptions::default()).await?)
     }
 
     /// Reads an object, lets `change` change it, and writes the fields that differ. Fields that are newer than this program stay.
@@ -67,7 +76,7 @@ impl Client {
             let options = ApplyOptions::default().changing(&before, &after);
             match objects::apply(self, after, &options).await {
                 Err(error) if error.is_conflict() && conflicts < CONFLICTS_MAX => conflicts += 1,
-                applied => return typed(applied?.0),
+                applied => return logged(applied?),
             }
         }
     }

@@ -52,6 +52,15 @@ def test_an_update_keeps_or_removes_the_prefix_of_a_name(cluster: LocalCluster) 
 
 
 @small
+def test_the_warnings_of_an_apply_are_logged(cluster: LocalCluster, caplog: pytest.LogCaptureFixture) -> None:
+    cluster.apply(v1.Service(metadata=v1.ObjectMeta(name="db"), spec=v1.ServiceSpec(cluster_ip="None")))
+    cluster.dynamic.apply({"apiVersion": "v1", "kind": "Endpoints", "metadata": {"name": "db"}})
+    assert not caplog.messages
+    cluster.update(v1.Service, "db", lambda found: found.spec.selector.update(app="db"))
+    assert "Service db: the written Endpoints db is removed" in caplog.text
+
+
+@small
 def test_an_update_removes_the_last_finalizer(cluster: LocalCluster) -> None:
     cluster.apply(v1.ConfigMap(metadata=v1.ObjectMeta(name="kept", finalizers=["example.com/a"]), data={"a": "b"}))
     assert not cluster.dynamic.delete("cm", "kept").gone

@@ -16,7 +16,7 @@ from ..errors import Conflict, RolloutStuck
 from .cache import Cache
 from .dynamic import Dynamic
 from .runtime import sleep
-from .servers import Servers, Stop
+from .servers import LOG, Servers, Stop
 
 # An apply without any of these keeps the stored ones, unless its mask names them.
 KEPT_IF_ABSENT = ("finalizers", "owner_references", "generate_name")
@@ -104,7 +104,10 @@ class Client:
     async def apply(
         self, object: Object, *, mask: Sequence[str] = (), expected_revision: int | None = None, dry_run: bool = False
     ) -> Object:
-        """Creates an object, or makes it as it is given. With a mask, only the fields with these paths are changed."""
+        """Creates an object, or makes it as it is given. With a mask, only the fields with these paths are changed.
+
+        The server's warnings go to the logger `holdfast_client`.
+        """
         method = calls_for(type(object)).apply
         if method is None:
             raise TypeError(f"a {type(object).__name__} cannot be applied: the cluster creates it")
@@ -115,7 +118,10 @@ class Client:
         if isinstance(object, v1.PersistentVolumeClaim) and object.metadata.uid and not mask:
             # It was read, so it has all finalizers that it shall have, even if there are none.
             request.finalizers.CopyFrom(v1.Finalizers(names=object.metadata.finalizers))
-        return cast(Object, (await self.call(method, request)).object)
+        reply = await self.call(method, request)
+        for warning in getattr(reply, "warnings", ()):
+            LOG.warning("%s %s: %s", type(object).__name__, object.metadata.name, warning)
+        return cast(Object, reply.object)
 
     async def update(self, kind: type[Object], name: str, change: Callable[[Object], object]) -> Object:
         """Reads an object, lets `change` change it, and writes it. If somebody else is faster, it all begins again.
