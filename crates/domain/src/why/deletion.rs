@@ -7,7 +7,7 @@ use crate::id::{Key, VolumeName};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
 
-/// So many objects in a row are followed to the cause. Objects may wait for each other in a circle.
+/// So many objects in a row are followed to the cause.
 const CHAIN_MAX: usize = 8;
 
 pub(super) fn name_of(key: &Key) -> String {
@@ -17,8 +17,16 @@ pub(super) fn name_of(key: &Key) -> String {
 pub(super) fn explain(state: &State, kind: ObjectKind, key: &Key) -> Explanation {
     let own = format!("{} {} is being deleted", kind.word(), name_of(key));
     let since_ms = state.meta(kind, key).and_then(|meta| meta.extra().deleting_at_ms);
-    let chain = std::iter::successors(awaited(state, kind, key), |(kind, key)| awaited(state, *kind, key));
-    let Some((last_kind, last)) = chain.take(CHAIN_MAX).last() else {
+    let mut chain = vec![(kind, key.clone())];
+    while chain.len() <= CHAIN_MAX
+        && let Some(next) = chain.last().and_then(|(kind, key)| awaited(state, *kind, key))
+    {
+        if let Some(first) = chain.iter().position(|seen| *seen == next) {
+            return Explanation { since_ms, ..circle(&chain[first..], &own) };
+        }
+        chain.push(next);
+    }
+    let Some((last_kind, last)) = chain.into_iter().skip(1).next_back() else {
         return Explanation { since_ms, ..kept(state, kind, key, &own) };
     };
     let inner = match last_kind {
@@ -40,6 +48,18 @@ pub(super) fn explain_storage(volume: &Key) -> Explanation {
             .to_owned(),
     ];
     Explanation { reason: Reason::Finalizing, sentence, evidence, ..Explanation::default() }
+}
+
+/// Each of these objects waits for the next one, and the last for the first. Any of them can end that.
+fn circle(members: &[(ObjectKind, Key)], own: &str) -> Explanation {
+    let names: Vec<String> = members.iter().map(|(kind, key)| format!("{} {}", kind.word(), name_of(key))).collect();
+    Explanation {
+        reason: Reason::WaitsForDependent,
+        sentence: format!("{own}, and waits for a circle of owners, in which none can go first: {}", names.join(", ")),
+        blocking: members.last().cloned(),
+        exits: members.iter().map(|(kind, key)| Exit::RemoveFinalizers(kind.word(), key.clone())).collect(),
+        ..Explanation::default()
+    }
 }
 
 /// An object that waits for no other.

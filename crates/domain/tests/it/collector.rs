@@ -80,6 +80,20 @@ fn a_deletion_in_the_foreground_waits_for_the_finalizers_of_a_dependent() {
 }
 
 #[test]
+fn owners_that_wait_for_each_other_are_named_as_a_circle() {
+    let (mut story, [a, b, c]) = chain();
+    story.set_finalizers(&c, &[FINALIZER]);
+    story.delete(&a, Propagation::Foreground);
+    story.own(&a, &b);
+    story.set_finalizers(&c, &[]);
+    let why = story.why(&a);
+    assert!(why.sentence.ends_with("a circle of owners, in which none can go first: role a, role b"), "{why:?}");
+    assert_eq!(why.exits, ["a", "b"].map(|name| Exit::RemoveFinalizers("role", key(name))));
+    story.set_finalizers(&b, &[]);
+    assert_eq!(removals(&story), ["c", "b", "a"]);
+}
+
+#[test]
 fn only_a_blocking_reference_that_leads_to_the_owner_delays_it() {
     let mut story = Story::at_newest_level();
     let [owner, lenient] = story.make_roles(["owner", "lenient"]);
