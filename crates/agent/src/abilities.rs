@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{AgentError, RuntimeChoice};
 use crate::layout;
 use crate::node_context::NodeContext;
-use crate::volume::{self, CephDriver, CephError, LoopDriver, Support};
+use crate::volume::{self, CephDriver, LoopDriver, Support};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The start of an agent waits so long for Ceph.
@@ -105,7 +105,7 @@ pub(crate) async fn find_ceph(
         tokio::time::timeout(CEPH_WAIT_MAX, tokio::task::spawn_blocking(move || asked.check_settings())).await;
     let description = match checked {
         Ok(Ok(Ok(()))) => "on".to_owned(),
-        Ok(Ok(Err(error @ (CephError::ShortExpiry { .. } | CephError::NotBlocking { .. })))) => {
+        Ok(Ok(Err(error))) if error.is_wrong_setting() => {
             format!("off: {error}; then start the agent again")
         }
         // Each mount checks the settings again.

@@ -77,7 +77,25 @@ fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
     ceph.ok("config set mon.a mon_osd_blocklist_default_expire 3600");
     ceph.ok("config rm mds mds_session_blocklist_on_evict");
     wait_why(&cluster, "web-0", "run: ceph config rm mon.a mon_osd_blocklist_default_expire");
+    // These override the central settings, as a daemon's own file does.
+    let own = [
+        ("mon.a", "mon_osd_blocklist_default_expire", "3600", "315360000"),
+        ("mds.a", "mds_session_blocklist_on_timeout", "false", "true"),
+    ];
+    for (daemon, name, wrong, _) in own {
+        ceph.ok(&format!("tell {daemon} config set {name} {wrong}"));
+        cluster.wait("the daemon has reported it", || {
+            ceph.ok(&format!("config show {daemon}"))
+                .lines()
+                .any(|line| line.contains(name) && line.contains("override"))
+        });
+    }
     ceph.ok("config rm mon.a mon_osd_blocklist_default_expire");
+    for (daemon, name, _, right) in own {
+        let mend = format!("tell {daemon} config set {name} {right}");
+        wait_why(&cluster, "web-0", &format!("run: ceph {mend}"));
+        ceph.ok(&mend);
+    }
     cluster.wait_ready(&["web-0"]);
 }
 

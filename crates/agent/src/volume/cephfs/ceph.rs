@@ -29,6 +29,8 @@ const BLOCK_SECONDS: u64 = 10 * 365 * 86_400;
 const EXPIRY_OPTION: &str = "mon_osd_blocklist_default_expire";
 /// Without these, Ceph evicts a client and does not block it. Its mount then hangs, and looks alive.
 const BLOCKING_OPTIONS: [&str; 2] = ["mds_session_blocklist_on_evict", "mds_session_blocklist_on_timeout"];
+/// The source of a daemon's setting that comes from `ceph config set`.
+const CENTRAL_SOURCE: &str = "mon";
 /// The exit code of `ceph` for something that does not exist.
 const NOT_FOUND_CODE: i32 = 2;
 
@@ -48,6 +50,11 @@ pub enum CephError {
     ShortExpiry { seconds: u64 },
     #[error("Ceph does not block the clients that it evicts for a year; run: ceph config rm {section} {name}")]
     NotBlocking { section: String, name: String },
+    #[error(
+        "Ceph does not block the clients that it evicts for a year, because {daemon} has a setting of its own; take {name} out of \
+         its ceph.conf and its arguments, and run: ceph tell {daemon} config set {name} {right}"
+    )]
+    DaemonNotBlocking { daemon: String, name: String, right: String },
     #[error(
         "Ceph blocks the client {address} only until {until}, and cannot prolong that; to go on at once, run: ceph osd blocklist \
          rm {address}"
@@ -82,11 +89,42 @@ pub(super) struct Found {
     bytes_quota: Value,
 }
 
+impl CephError {
+    /// Whether Ceph has settings that would let an evicted client come back.
+    pub(crate) const fn is_wrong_setting(&self) -> bool {
+        matches!(self, Self::ShortExpiry { .. } | Self::NotBlocking { .. } | Self::DaemonNotBlocking { .. })
+    }
+}
+
 #[derive(Debug, Deserialize)]
 struct Setting {
+    /// Only a central setting has one.
+    #[serde(default)]
     section: String,
+    /// Where a daemon has got it from.
+    #[serde(default)]
+    source: String,
     name: String,
     value: String,
+}
+
+impl Setting {
+    fn is_short_expiry(&self) -> bool {
+        self.name == EXPIRY_OPTION
+            && self.value.parse().is_ok_and(|seconds: f64| seconds < (BLOCK_MS_MIN / 1_000) as f64)
+    }
+
+    fn turns_blocking_off(&self) -> bool {
+        BLOCKING_OPTIONS.contains(&self.name.as_str()) && self.value == "false"
+    }
+}
+
+/// The names of the monitors and the metadata servers, by their hosts.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Daemons {
+    mon: BTreeMap<String, Vec<String>>,
+    mds: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -135,13 +173,32 @@ impl Ceph {
             return Err(CephError::ShortExpiry { seconds });
         }
         // A single monitor may have a value of its own.
-        let is_short = |one: &Setting| {
-            let is_own = one.name == EXPIRY_OPTION && one.section.starts_with("mon.");
-            is_own && one.value.parse().is_ok_and(|seconds: f64| seconds < (BLOCK_MS_MIN / 1_000) as f64)
+        let is_wrong =
+            |one: &Setting| one.turns_blocking_off() || (one.is_short_expiry() && one.section.starts_with("mon."));
+        let wrong = self.read::<Vec<Setting>>(&["config", "dump"])?.into_iter().find(is_wrong);
+        if let Some(Setting { section, name, .. }) = wrong {
+            return Err(CephError::NotBlocking { section, name });
+        }
+        let Daemons { mon, mds } = self.read(&["node", "ls"])?;
+        for name in mon.into_values().flatten() {
+            self.check_daemon(format!("mon.{name}"), Setting::is_short_expiry, BLOCK_SECONDS.to_string())?;
+        }
+        for name in mds.into_values().flatten() {
+            self.check_daemon(format!("mds.{name}"), Setting::turns_blocking_off, true.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// Checks the settings of a running daemon that override the central ones: those of its file, its arguments and `ceph tell`.
+    fn check_daemon(&self, daemon: String, is_wrong: fn(&Setting) -> bool, right: String) -> Result<(), CephError> {
+        let settings: Vec<Setting> = match self.read(&["config", "show", &daemon]) {
+            // It does not run.
+            Err(CephError::Refused { is_not_found: true, .. }) => return Ok(()),
+            settings => settings?,
         };
-        let is_off = |one: &Setting| BLOCKING_OPTIONS.contains(&one.name.as_str()) && one.value == "false";
-        let off = self.read::<Vec<Setting>>(&["config", "dump"])?.into_iter().find(|one| is_off(one) || is_short(one));
-        off.map_or(Ok(()), |Setting { section, name, .. }| Err(CephError::NotBlocking { section, name }))
+        // A daemon reports a central change some seconds late.
+        let wrong = settings.into_iter().find(|one| one.source != CENTRAL_SOURCE && is_wrong(one));
+        wrong.map_or(Ok(()), |Setting { name, .. }| Err(CephError::DaemonNotBlocking { daemon, name, right }))
     }
 
     pub(super) fn locate(&self, handle: &VolumeHandle) -> Result<Subvolume, CephError> {
