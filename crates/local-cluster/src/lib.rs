@@ -48,6 +48,7 @@ pub use fault::{Damage, Direction, Endpoint, Fault, FaultKind, VolumeFault};
 pub use faults::{Begun, Faults};
 pub use held_port::HeldPort;
 pub use layout::{ClusterFile, Layout, NodeRecord, ProcessName};
+pub use network::restore_bridge;
 pub use network_choice::NetworkChoice;
 pub use recovery::Recovery;
 pub use running::{RunningCluster, running_clusters};

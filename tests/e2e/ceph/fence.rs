@@ -122,4 +122,6 @@ fn no_old_byte_comes_after_a_new_one_and_no_synced_record_is_lost() {
             }
         }
     }
+    ok(&cluster, "down");
+    assert!(cluster.run(&["down", "--purge"]).stderr.contains(" is deleted"), "Ceph is reached without the cluster");
 }

@@ -95,9 +95,7 @@ impl Network {
         found: &BTreeMap<ProcessName, PathBuf>,
     ) -> io::Result<Self> {
         let (names, host) = (Names::of(&file.cluster_id), Netlink::open()?);
-        host.add_bridge(&names.bridge, pods.wire_address())?;
-        host.add_address(&names.bridge, pods.host(), PodNetwork::BITS)?;
-        host.set_up(&names.bridge)?;
+        add_bridge(&host, &names, pods)?;
         host.add_nobody(&names.bridge, pods.nobody())?;
         let mut network = Self { pods, names, host, nodes: BTreeMap::new(), cut: BTreeSet::new() };
         for &node in file.nodes.keys() {
@@ -201,6 +199,22 @@ impl Network {
         }
         Ok(())
     }
+}
+
+fn add_bridge(host: &Netlink, names: &Names, pods: PodNetwork) -> io::Result<()> {
+    host.add_bridge(&names.bridge, pods.wire_address())?;
+    host.add_address(&names.bridge, pods.host(), PodNetwork::BITS)?;
+    host.set_up(&names.bridge)
+}
+
+/// Makes the bridge of a stopped cluster again, if it had one, so that this machine reaches the programs that listen on its address.
+/// The next [`down`](crate::down) removes it. A range that another network has taken since then is left to that network.
+pub fn restore_bridge(file: &ClusterFile) -> io::Result<()> {
+    let Some(pods) = file.network else { return Ok(()) };
+    if is_routed(pods.host(), &std::fs::read_to_string("/proc/net/route")?) {
+        return Ok(());
+    }
+    add_bridge(&Netlink::open()?, &Names::of(&file.cluster_id), pods)
 }
 
 /// Removes the network devices of a cluster from the host. Its processes must have ended, or they lose their network.

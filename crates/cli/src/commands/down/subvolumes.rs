@@ -6,6 +6,7 @@ use agent::volume::{CephDriver, CephError, VolumeError, VolumeHandle};
 use container_runtime::errors::with_causes;
 use domain::driver::DRIVER_CEPHFS;
 use domain::spec::Reclaim;
+use local_cluster::ClusterFile;
 
 use crate::error::CliError;
 use crate::output::print;
@@ -15,13 +16,24 @@ use crate::past::logs::newest_state;
 const TRIES_MAX: u32 = 6;
 
 /// Deletes those that the cluster has provisioned with the policy `Delete`, and lists the others. The cluster must be stopped.
+/// Its bridge is made again, because Ceph may listen there.
 ///
 /// If this directory is a copy of an `original`, which may have moved, all are only listed.
-pub(super) fn remove(data_dir: &Path, ceph: &Path, original: Option<&Path>) -> Result<(), CliError> {
+pub(super) fn remove(
+    data_dir: &Path,
+    file: &ClusterFile,
+    ceph: &Path,
+    original: Option<&Path>,
+) -> Result<(), CliError> {
     let state = newest_state(data_dir)?;
     let doubt =
         original.map(|other| format!("this is a copy of the cluster that was last started in {}", other.display()));
     let (driver, obstacle) = (CephDriver::new(ceph), doubt.or_else(|| CephDriver::check_machine(ceph).err()));
+    if obstacle.is_none() {
+        local_cluster::restore_bridge(file).map_err(|error| {
+            CliError::refused(format!("the cluster is stopped, and its data is kept: making its bridge: {error}"))
+        })?;
+    }
     let mut errors = Vec::new();
     for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {
         let spec = &volume.spec;
