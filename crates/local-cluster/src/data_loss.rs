@@ -151,8 +151,14 @@ impl Survey {
         ))
     }
 
+    /// The server from which the cluster goes on. Refuses a cluster in which no majority has readable data.
+    pub(crate) fn survivor_of_majority(&self, layout: &Layout) -> Result<&Survivor, Refused> {
+        let survivor = self.survivor.as_ref().ok_or_else(|| self.refuse_total_loss(layout))?;
+        if survivor.loss.has_majority { Ok(survivor) } else { Err(self.refuse_lost_majority(layout, survivor)) }
+    }
+
     /// Refuses a cluster that the remaining servers cannot continue.
-    pub(crate) fn refuse_lost_majority(&self, layout: &Layout, survivor: &Survivor) -> Refused {
+    fn refuse_lost_majority(&self, layout: &Layout, survivor: &Survivor) -> Refused {
         let (name, revision) = (ProcessName::Server(survivor.id), survivor.server.end().state.revision);
         Refused::new(format!(
             "too many servers have lost their data: {}. {name} still has everything up to revision {revision}, and would be \
@@ -207,11 +213,7 @@ fn check(layout: &Layout, mut file: ClusterFile) -> anyhow::Result<BTreeSet<u64>
     if !survey.has_begun(layout, &file) {
         return Ok(BTreeSet::new());
     }
-    let Some(survivor) = &survey.survivor else { return Err(survey.refuse_total_loss(layout).into()) };
-    let Loss { lost, removed, has_majority } = &survivor.loss;
-    if !has_majority {
-        return Err(survey.refuse_lost_majority(layout, survivor).into());
-    }
+    let Loss { lost, removed, .. } = &survey.survivor_of_majority(layout)?.loss;
     if !removed.is_empty() {
         removed.iter().for_each(|&id| file.remove_server(id));
         file.write(layout)?;

@@ -103,16 +103,11 @@ impl Recovery {
 /// the name of a later subvolume, and with it the data. The caller must hold the launcher's lock.
 pub(crate) fn take_over(layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<()> {
     let survey = Survey::of(layout, file);
-    match &survey.survivor {
-        None if survey.has_unreadable_data() => Err(survey.refuse_total_loss(layout).into()),
-        Some(survivor) if survey.has_begun(layout, file) => {
-            if !survivor.loss.has_majority {
-                return Err(survey.refuse_lost_majority(layout, survivor).into());
-            }
-            begin_from(survivor.server.end().state.clone(), layout, file).map(drop)
-        }
-        Some(_) | None => Ok(()),
+    let is_unreadable = survey.survivor.is_none() && survey.has_unreadable_data();
+    if is_unreadable || survey.has_begun(layout, file) {
+        begin_from(survey.survivor_of_majority(layout)?.server.end().state.clone(), layout, file)?;
     }
+    Ok(())
 }
 
 /// Replaces all servers by a new one, which goes on from this state with higher numbers.

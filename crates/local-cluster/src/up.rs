@@ -292,10 +292,7 @@ pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::R
     // From here on, a signal does not end this process at once, so no half-started cluster is left behind.
     let signals = Signals::new()?;
     let (layout, lock) = open(&options)?;
-    let mut lost_servers = check_data(&layout, &options, &mut progress).await?;
-    if options.moved && take_over(&layout).await? {
-        lost_servers.clear();
-    }
+    let lost_servers = check_data(&layout, &options, &mut progress).await?;
     let mut held_ports = BTreeMap::new();
     let mut file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
     let access = open_access(&layout, &file, &mut progress).await?;
@@ -432,20 +429,21 @@ async fn check_data(
 ) -> anyhow::Result<BTreeSet<u64>> {
     if options.new_cluster {
         new_cluster::begin(layout, progress).await?;
-    } else if let Some(file) = ClusterFile::read(layout)?.filter(|_| !options.moved) {
+    } else if options.moved {
+        take_over(layout).await?;
+    } else if let Some(file) = ClusterFile::read(layout)? {
         new_cluster::refuse_copy_on_ceph(layout, &file)?;
     }
     data_loss::find_lost_servers(layout, progress).await
 }
 
-/// Gives a copy with volumes on Ceph new servers; returns whether it is one. It stays a copy until its launcher writes the
+/// Gives a copy with volumes on Ceph new servers. It stays a copy until its launcher writes the
 /// description, so after an earlier failure `down --purge` still spares the volumes.
-async fn take_over(layout: &Layout) -> anyhow::Result<bool> {
+async fn take_over(layout: &Layout) -> anyhow::Result<()> {
     let is_copy_on_ceph = |file: &ClusterFile| file.ceph.is_some() && file.copied_from(layout).is_some();
-    let Some(mut file) = ClusterFile::read(layout)?.filter(is_copy_on_ceph) else { return Ok(false) };
+    let Some(mut file) = ClusterFile::read(layout)?.filter(is_copy_on_ceph) else { return Ok(()) };
     let layout = layout.clone();
-    tokio::task::spawn_blocking(move || recovery::take_over(&layout, &mut file)).await??;
-    Ok(true)
+    tokio::task::spawn_blocking(move || recovery::take_over(&layout, &mut file)).await?
 }
 
 /// Whether a launcher runs the cluster of a data directory, which must not belong to another user. A cluster that root has
