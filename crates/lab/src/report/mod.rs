@@ -210,8 +210,8 @@ impl Outcome {
 
     /// The error of a run that has not passed.
     pub(crate) fn error(&self) -> Option<CliError> {
-        let missed: Vec<&str> =
-            self.expectations.iter().filter(|one| !one.is_met).map(|one| one.place.as_str()).collect();
+        let missed = self.expectations.iter().filter(|one| !one.is_met);
+        let missed: Vec<String> = missed.map(|one| format!("{} ({})", one.text, one.place)).collect();
         Some(CliError::refused(match (self.verdict, &self.failure) {
             (Verdict::Passed, _) => return None,
             _ if !self.checkers.is_met => self.checkers.seen.clone(),
