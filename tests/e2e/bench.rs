@@ -66,9 +66,11 @@ fn local_clusters_are_measured_with_their_pods_and_faults() {
     assert!(found.pointer("/network/3/gbit_s").and_then(Value::as_f64).is_some_and(|rate| 0.0 < rate), "{found}");
     let found = measured(&["exit", "--rounds", "1"]);
     assert_eq!(found["exit"].as_array().map(Vec::len), Some(5), "{found}");
-    let found = measured(&["failover", "--link", "1", "--kills", "1", "--clients", "2", "--calm", "1"]);
+    let found = measured(&["failover", "--link", "1", "--kills", "1", "--clients", "2", "--calm", "1", "--slow", "0"]);
     assert_eq!(found.pointer("/calm/0/elections"), Some(&Value::from(0)), "{found}");
     assert_eq!(found.pointer("/failover/0/kills"), Some(&Value::from(1)), "{found}");
+    let of_slow = |column: &str| found["slow"][0][column].as_u64().unwrap();
+    assert!(0 < of_slow("elections") && of_slow("disk_ms") <= of_slow("ms"), "{found}");
     let found = measured(&["up", "--rounds", "1", "--idle", "1"]);
     assert_eq!(found["idle"].as_array().map(Vec::len), Some(7), "{found}");
 }

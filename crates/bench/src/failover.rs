@@ -1,6 +1,7 @@
 //! Measures the pause in acknowledged changes after the leader is killed under load, and counts elections without a
 //! fault.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -19,11 +20,10 @@ use super::load::Latencies;
 use super::local::Local;
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
+use super::stalls::{self, SyncProbe};
 
 /// The duration of the load before and after a kill.
 const STRETCH: Duration = Duration::from_millis(500);
-/// Each kill with a longer pause is listed.
-const SLOW: Duration = Duration::from_millis(100);
 
 /// The flags of `bench failover`.
 #[derive(Debug, Args)]
@@ -45,6 +45,9 @@ pub struct Failover {
     /// Time of a message between two servers, one way.
     #[arg(long, value_name = "MS", default_value_t = 0)]
     link: u64,
+    /// List each kill with a longer pause, with its elections and the stalls of the machine.
+    #[arg(long, value_name = "MS", default_value_t = 100)]
+    slow: u64,
     /// Compare with the etcd that is installed on this machine.
     #[arg(long, conflicts_with = "link")]
     against_etcd: bool,
@@ -66,6 +69,16 @@ impl Load {
     fn now_us(&self) -> u64 {
         u64::try_from(self.began_at.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
+}
+
+/// The pause in acknowledged changes after a kill.
+#[derive(Debug)]
+struct Pause {
+    length: Duration,
+    /// The part of it in which an idle program waited for the disk, too.
+    disk: Duration,
+    /// The processor time that the host of a virtual machine withheld meanwhile.
+    stolen: Duration,
 }
 
 pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
@@ -92,18 +105,21 @@ pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
     }
     let calm = stay_calm(&local, &load, args.calm).await?;
     let mut gaps = Latencies::default();
-    let mut slow = Rows::new("slow", &["SLOW KILL", "LEADER", "TERM", "MS"]);
+    let mut slow = Rows::new("slow", &["SLOW KILL", "LEADER", "TERM", "MS", "ELECTIONS", "DISK MS", "STOLEN MS"]);
     for number in 1..=args.kills {
         tokio::time::sleep(STRETCH).await;
         let (leader, term) = local.leader().await?;
-        let gap = kill(&local, &load, leader).await?;
-        gaps.add(gap);
-        if gap > SLOW {
+        let Pause { length, disk, stolen } = kill(&local, &load, leader, &args.common.scratch).await?;
+        gaps.add(length);
+        if length > Duration::from_millis(args.slow) {
             slow.push(vec![
                 Cell::count(number),
                 Cell::word(leader.to_string()),
                 Cell::count(term),
-                Cell::count(gap.as_millis()),
+                Cell::count(length.as_millis()),
+                Cell::count(local.leader().await?.1 - term),
+                Cell::count(disk.as_millis()),
+                Cell::count(stolen.as_millis()),
             ]);
         }
     }
@@ -156,22 +172,28 @@ async fn stay_calm(local: &Local, load: &Load, seconds: u64) -> Result<Rows, Cli
 }
 
 /// Kills the leader, waits for the first acknowledgement of a later change, and starts the server again.
-async fn kill(local: &Local, load: &Load, target: ProcessName) -> Result<Duration, CliError> {
+async fn kill(local: &Local, load: &Load, target: ProcessName, scratch: &Path) -> Result<Pause, CliError> {
+    let failed = |error| CliError::refused(format!("watching the machine: {error}"));
+    let probe = SyncProbe::start(scratch).map_err(failed)?;
     local.fault(&Request::Kill { target }).await?;
+    let stolen_before = stalls::stolen().map_err(failed)?;
     let killed_us = load.now_us();
     load.asked_after_us.store(killed_us, Ordering::Release);
-    let gap_us = loop {
+    let acknowledged_us = loop {
         let at_us = load.acknowledged_us.load(Ordering::Acquire);
         if killed_us < at_us {
-            break at_us - killed_us;
+            break at_us;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     };
+    let stolen = stalls::stolen().map_err(failed)?.saturating_sub(stolen_before);
+    let slow_syncs = tokio::task::block_in_place(|| probe.end()).map_err(failed)?;
+    let [from, to] = [killed_us, acknowledged_us].map(|us| load.began_at + Duration::from_micros(us));
     tokio::time::sleep(STRETCH).await;
     local.fault(&Request::Restart { target, new_boot: false }).await?;
     // The next kill must find a complete group.
     local.wait_for_servers().await?;
-    Ok(Duration::from_micros(gap_us))
+    Ok(Pause { length: to - from, disk: stalls::covered(&(from..to), &slow_syncs), stolen })
 }
 
 async fn change_on_and_on(client: Client, number: u64, load: Arc<Load>) -> Result<(), CliError> {

@@ -23,6 +23,7 @@ mod report;
 mod rollout;
 mod schedule;
 mod sim;
+mod stalls;
 mod start;
 mod state;
 mod up;

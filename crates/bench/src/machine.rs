@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use super::load::Latencies;
 
 /// The approximate size of the journal's record of a small change.
-const SYNCED_BYTES: usize = 512;
+pub(super) const SYNCED_BYTES: usize = 512;
 const SYNCS: usize = 200;
 /// Clock ticks per second in `/proc`: fixed for programs on every Linux that we run on.
-const TICKS_PER_SECOND: f64 = 100.0;
+pub(super) const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The properties of the machine that the results depend on.
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
 use api::manifest;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use client::{Client, new_request_id};
 use serde_json::{Map, Value};
 
@@ -23,9 +23,10 @@ use crate::targets::Targets;
 /// The flags of `edit`.
 #[derive(Debug, Args)]
 #[command(mut_group("Sources", |sources| sources.conflicts_with("target")))]
+#[command(group = ArgGroup::new("objects").args(["target", "files", "kustomize"]).multiple(true).required(true))]
 pub struct Edit {
     /// The object: KIND NAME or KIND/NAME.
-    #[arg(required_unless_present_any = ["files", "kustomize"], num_args = 1..=2)]
+    #[arg(num_args = 1..=2)]
     pub target: Vec<String>,
     #[command(flatten)]
     sources: Sources,
