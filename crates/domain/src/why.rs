@@ -66,6 +66,8 @@ pub enum Exit {
     ResumeRollout(Key),
     /// Remove the finalizers of an object of this kind: a person asserts that their tasks are done.
     RemoveFinalizers(&'static str, Key),
+    /// An object of this kind is deleted again, and no longer waits for its dependents.
+    DeleteInBackground(&'static str, Key),
     /// A person answers for it that the nodes which have not answered the roll call run no unknown pods.
     EndRollCall,
 }
@@ -90,6 +92,9 @@ impl Exit {
             Self::ResumeRollout(key) => Some(pod("rollout resume statefulset", key)),
             Self::RemoveFinalizers(kind, key) => {
                 Some(format!("{} -p '{{\"metadata\":{{\"finalizers\":null}}}}'", pod(&format!("patch {kind}"), key)))
+            }
+            Self::DeleteInBackground(kind, key) => {
+                Some(format!("{} --cascade=background", pod(&format!("delete {kind}"), key)))
             }
             Self::RestartNode(_) | Self::Heal(_) | Self::EndFormerCopies(_) => None,
         }
@@ -124,6 +129,7 @@ impl Exit {
                 "you assert that no machine runs a pod that the cluster does not show there".to_owned()
             }
             Self::RemoveFinalizers(..) => "you assert that their work is done".to_owned(),
+            Self::DeleteInBackground(..) => "it then goes before its dependents".to_owned(),
             Self::DeletePod(_) | Self::Uncordon(_) | Self::ReadLogs(..) | Self::ResumeRollout(_) => String::new(),
         }
     }
@@ -160,7 +166,11 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         }),
         ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => None,
     };
-    let found = if kind == ObjectKind::Pod { pod::with_former_copies(state, key, found?) } else { found? };
+    let found = match kind {
+        ObjectKind::Pod => pod::with_former_copies(state, key, deletion::with_dependents(state, kind, key, found?)),
+        ObjectKind::PersistentVolumeClaim => deletion::with_dependents(state, kind, key, found?),
+        _ => found?,
+    };
     Some(revoked::with_revoked_tokens(state, found))
 }
 

@@ -56,6 +56,7 @@ pub(super) fn exit_to_wire(exit: &Exit) -> v1::Exit {
         | Exit::Uncordon(_)
         | Exit::ReadLogs(..)
         | Exit::ResumeRollout(_)
+        | Exit::DeleteInBackground(..)
         | Exit::RemoveFinalizers(..) => "",
     };
     v1::Exit { r#type: kind.to_owned(), command: exit.command().unwrap_or_default(), message: exit.meaning() }

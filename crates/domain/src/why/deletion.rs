@@ -1,14 +1,16 @@
-//! Why an object that is being deleted is still there. Pods and claims have explanations of their own.
+//! Why an object that is being deleted is still there. Pods and claims have explanations of their own, unless only
+//! their dependents keep them.
 
 use super::{Exit, Explanation, Reason, listed};
 use crate::draft::display_name;
 use crate::extra::FOREGROUND;
 use crate::id::{Key, VolumeName};
 use crate::object_kind::ObjectKind;
+use crate::plan::claim::keeper;
 use crate::state::State;
 
 /// So many objects in a row are followed to the cause.
-const CHAIN_MAX: usize = 8;
+const CHAIN_MAX: usize = 64;
 
 pub(super) fn name_of(key: &Key) -> String {
     if key.namespace.as_str().is_empty() { key.name.to_string() } else { display_name(key) }
@@ -30,7 +32,7 @@ pub(super) fn explain(state: &State, kind: ObjectKind, key: &Key) -> Explanation
         return Explanation { since_ms, ..kept(state, kind, key, &own) };
     };
     let inner = match last_kind {
-        ObjectKind::Pod | ObjectKind::PersistentVolumeClaim => {
+        ObjectKind::Pod | ObjectKind::PersistentVolumeClaim if awaited(state, last_kind, &last).is_none() => {
             super::explain(state, last_kind, &last).unwrap_or_default()
         }
         _ => kept(state, last_kind, &last, "it is being deleted"),
@@ -38,6 +40,14 @@ pub(super) fn explain(state: &State, kind: ObjectKind, key: &Key) -> Explanation
     let sentence =
         format!("{own}, and waits until {} {} is gone: {}", last_kind.word(), name_of(&last), inner.sentence);
     Explanation { reason: Reason::WaitsForDependent, sentence, blocking: Some((last_kind, last)), since_ms, ..inner }
+}
+
+/// Adds the dependents that a pod or a claim waits for to its own explanation.
+pub(super) fn with_dependents(state: &State, kind: ObjectKind, key: &Key, own: Explanation) -> Explanation {
+    match awaited(state, kind, key) {
+        Some(_) => Explanation { reason: own.reason, since_ms: own.since_ms, ..explain(state, kind, key) },
+        None => own,
+    }
 }
 
 pub(super) fn explain_storage(volume: &Key) -> Explanation {
@@ -50,14 +60,14 @@ pub(super) fn explain_storage(volume: &Key) -> Explanation {
     Explanation { reason: Reason::Finalizing, sentence, evidence, ..Explanation::default() }
 }
 
-/// Each of these objects waits for the next one, and the last for the first. Any of them can end that.
+/// Each of these objects waits for the next one, and the last for the first.
 fn circle(members: &[(ObjectKind, Key)], own: &str) -> Explanation {
     let names: Vec<String> = members.iter().map(|(kind, key)| format!("{} {}", kind.word(), name_of(key))).collect();
     Explanation {
         reason: Reason::WaitsForDependent,
         sentence: format!("{own}, and waits for a circle of owners, in which none can go first: {}", names.join(", ")),
         blocking: members.last().cloned(),
-        exits: members.iter().map(|(kind, key)| Exit::RemoveFinalizers(kind.word(), key.clone())).collect(),
+        exits: members.iter().take(1).map(|(kind, key)| Exit::DeleteInBackground(kind.word(), key.clone())).collect(),
         ..Explanation::default()
     }
 }
@@ -79,7 +89,15 @@ fn kept(state: &State, kind: ObjectKind, key: &Key, own: &str) -> Explanation {
 
 /// An object that has to go before this one: a held pod, if there is one.
 fn awaited(state: &State, kind: ObjectKind, key: &Key) -> Option<(ObjectKind, Key)> {
-    state.meta(kind, key).filter(|meta| meta.is_deleting())?;
+    // A pod that has not ended, and a claim that is in use, have a nearer obstacle.
+    let may_go = match kind {
+        ObjectKind::Pod => state.pods.get(key)?.end.is_some(),
+        ObjectKind::PersistentVolumeClaim => state.is_deleting(kind, key) && keeper(state, key).is_none(),
+        _ => state.meta(kind, key)?.is_deleting(),
+    };
+    if !may_go {
+        return None;
+    }
     let mut all: Vec<(ObjectKind, Key)> = Vec::new();
     if state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND) {
         all.extend(state.blockers(kind, key).map(|(kind, key)| (kind, key.clone())));

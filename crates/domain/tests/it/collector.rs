@@ -88,9 +88,25 @@ fn owners_that_wait_for_each_other_are_named_as_a_circle() {
     story.set_finalizers(&c, &[]);
     let why = story.why(&a);
     assert!(why.sentence.ends_with("a circle of owners, in which none can go first: role a, role b"), "{why:?}");
-    assert_eq!(why.exits, ["a", "b"].map(|name| Exit::RemoveFinalizers("role", key(name))));
-    story.set_finalizers(&b, &[]);
-    assert_eq!(removals(&story), ["c", "b", "a"]);
+    assert_eq!(why.exits, [Exit::DeleteInBackground("role", key("a"))]);
+    story.delete(&a, Propagation::Background);
+    assert_eq!(removals(&story), ["c", "a", "b"]);
+}
+
+#[test]
+fn a_claim_and_a_pod_name_the_dependent_that_they_wait_for() {
+    let (with_claim, claim, _) = with_volume();
+    let owners = [(with_claim, claim), (with_set().0, object(ObjectKind::Pod, "web-0"))];
+    for (mut story, owner) in owners {
+        let [dependent] = story.make_roles(["dependent"]);
+        story.own(&dependent, &owner);
+        story.set_finalizers(&dependent, &[FINALIZER]);
+        story.delete(&owner, Propagation::Foreground);
+        story.rest();
+        let why = story.why(&owner);
+        assert_eq!(why.blocking, Some(dependent.clone()), "{why:?}");
+        assert_eq!(why.exits, [Exit::RemoveFinalizers("role", key("dependent"))]);
+    }
 }
 
 #[test]
