@@ -136,6 +136,28 @@ fn claim_templates_from_wire(
     Ok(templates)
 }
 
+/// The warnings for the metadata of templates that [`set_from_wire`] leaves out.
+#[must_use]
+pub fn dropped_metadata(set: &v1::StatefulSetSpec) -> Vec<String> {
+    let of_pods = set.template.iter().map(|template| ("template".to_owned(), &template.metadata, false));
+    let claims = set.volume_claim_templates.iter().take(CLAIM_TEMPLATES_MAX).enumerate();
+    let of_claims = claims.map(|(index, claim)| (format!("volumeClaimTemplates[{index}]"), &claim.metadata, true));
+    let mut warnings = Vec::new();
+    for (path, meta, keeps_name) in of_pods.chain(of_claims) {
+        let Some(meta) = meta else { continue };
+        let fields = [
+            ("name", !meta.name.is_empty() && !keeps_name),
+            ("generateName", !meta.generate_name.is_empty()),
+            ("namespace", !meta.namespace.is_empty()),
+            ("ownerReferences", !meta.owner_references.is_empty()),
+        ];
+        warnings.extend(fields.into_iter().filter(|(_, is_dropped)| *is_dropped).map(|(field, _)| {
+            format!("spec.{path}.metadata.{field} is dropped: it has no effect, and only the Kubernetes API stores it")
+        }));
+    }
+    warnings
+}
+
 fn retention_from_wire(
     wire: Option<&v1::StatefulSetPersistentVolumeClaimRetentionPolicy>,
     at: At<'_>,

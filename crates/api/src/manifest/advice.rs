@@ -3,7 +3,6 @@
 use domain::security::CONTAINER_CAPABILITIES;
 
 use super::object::Object;
-use crate::v1;
 
 /// The path of each such field of an object, and a sentence.
 pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
@@ -39,7 +38,6 @@ pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
             format!("`{field}` has no effect: a pod has its own name as host name, below the service of its set");
         advice.push((format!("{top}.{field}"), sentence));
     }
-    advice.extend(set.spec.iter().flat_map(dropped_metadata));
     let mounts: Vec<_> =
         spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts).collect();
     for (index, claim) in set.spec.iter().flat_map(|spec| &spec.volume_claim_templates).enumerate() {
@@ -48,29 +46,6 @@ pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
             let sentence = format!("no container mounts the claim template {}", crate::text::quoted(&unused.name));
             advice.push((format!("spec.volumeClaimTemplates[{index}]"), sentence));
         }
-    }
-    advice
-}
-
-/// The metadata that a set does not store in its templates.
-fn dropped_metadata(set: &v1::StatefulSetSpec) -> Vec<(String, String)> {
-    let of_pods = set.template.iter().map(|template| ("spec.template".to_owned(), &template.metadata, false));
-    let of_claims = (set.volume_claim_templates.iter().enumerate())
-        .map(|(index, claim)| (format!("spec.volumeClaimTemplates[{index}]"), &claim.metadata, true));
-    let mut advice = Vec::new();
-    for (path, meta, keeps_name) in of_pods.chain(of_claims) {
-        let Some(meta) = meta else { continue };
-        let fields = [
-            ("name", meta.name.is_empty() || keeps_name),
-            ("generateName", meta.generate_name.is_empty()),
-            ("namespace", meta.namespace.is_empty()),
-            ("ownerReferences", meta.owner_references.is_empty()),
-        ];
-        advice.extend(fields.into_iter().filter(|(_, is_right)| !is_right).map(|(field, _)| {
-            let sentence =
-                format!("`{field}` of a template is dropped: the set gives its pods and claims their names and owners");
-            (format!("{path}.metadata.{field}"), sentence)
-        }));
     }
     advice
 }

@@ -375,33 +375,6 @@ fn a_prefix_without_a_name_is_refused_for_a_kind_without_a_message_too() {
 }
 
 #[test]
-fn metadata_that_templates_do_not_store_gets_a_warning() {
-    let warned = |pod: &str, claim: &str| {
-        let text = format!(
-            "apiVersion: apps/v1\nkind: StatefulSet\nmetadata: {{name: a}}\nspec:
-  template: {{metadata: {{{pod}}}, spec: {{containers: [{{name: a, volumeMounts: [{{name: d, mountPath: /d}}]}}]}}}}
-  volumeClaimTemplates: [{{metadata: {{name: d, {claim}}}}}]"
-        );
-        let content = read("f", &text);
-        assert_eq!(content.mistakes, []);
-        content.warnings.iter().map(ToString::to_string).collect::<Vec<_>>()
-    };
-    assert_eq!(warned("labels: {a: b}", "labels: {a: b}"), [""; 0]);
-    for (pod, claim, line, field) in [
-        ("name: b", "", 5, "name"),
-        ("generateName: b-", "", 5, "generateName"),
-        ("namespace: b", "", 5, "namespace"),
-        ("ownerReferences: [{name: b}]", "", 5, "ownerReferences"),
-        ("", "generateName: b-", 6, "generateName"),
-    ] {
-        let warnings = warned(pod, claim);
-        let [warning] = warnings.as_slice() else { panic!("{pod}{claim}: {warnings:?}") };
-        let sentence = format!("`{field}` of a template is dropped");
-        assert!(warning.contains(&format!("f:{line}:")) && warning.contains(&sentence), "{warning}");
-    }
-}
-
-#[test]
 fn a_deep_definition_is_read() {
     let deep = format!("{}1{}", "{a: ".repeat(node::DEPTH_MAX - 2), "}".repeat(node::DEPTH_MAX - 2));
     let content =

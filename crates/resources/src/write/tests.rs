@@ -484,6 +484,15 @@ fn only_an_export_keeps_the_spelling_of_an_object_that_was_created_on_a_whole_se
 }
 
 #[test]
+fn the_owners_of_a_claim_template_get_a_warning() {
+    let templates = json!([{"metadata": {"name": "a"}}, {"metadata": {"ownerReferences": [{"name": "b"}]}}]);
+    assert_eq!(
+        advice::of_content(domain::ObjectKind::StatefulSet, &json!({"spec": {"volumeClaimTemplates": templates}})),
+        ["spec.volumeClaimTemplates[1].metadata.ownerReferences: the claims do not get these owners"]
+    );
+}
+
+#[test]
 fn the_deletion_of_a_node_names_the_volumes_of_a_thousand_pods_and_counts_the_others() {
     let mut cluster = Cluster::new();
     let capacity = Resources { cpu_milli: 1_000, memory_bytes: 1 << 30 };

@@ -3,7 +3,7 @@
 use super::objects::{changed, deleted};
 use super::{Api, requests, rollout_of};
 use crate::registry::Found;
-use api::convert::set_revisions_to_wire;
+use api::convert::{dropped_metadata, set_revisions_to_wire};
 use api::kinds::STATEFUL_SET;
 use api::v1;
 use tonic::{Request, Response, Status};
@@ -16,10 +16,13 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
         &self,
         request: Request<v1::ApplyStatefulSetRequest>,
     ) -> Result<Response<v1::StatefulSetReply>, Status> {
+        let given = request.get_ref().object.as_ref().and_then(|set| set.spec.as_ref());
+        let mut warnings = given.map(dropped_metadata).unwrap_or_default();
         let outcome = self.0.execute(request, requests::apply_set).await?;
         let mut reply = changed::<v1::StatefulSetReply>(&outcome)?;
         let state = &outcome.committed.state;
-        reply.get_mut().warnings = domain::why::missing_classes(state, &state.sets[&outcome.key].spec);
+        warnings.extend(domain::why::missing_classes(state, &state.sets[&outcome.key].spec));
+        reply.get_mut().warnings = warnings;
         Ok(reply)
     }
 
