@@ -276,6 +276,38 @@ fn finalizers_and_owners_of_the_kinds_with_messages_are_set_and_removed() {
 }
 
 #[test]
+fn a_deletion_in_the_background_ends_one_in_the_foreground() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    ok(&cluster, "create configmap owner");
+    ok(&cluster, "create configmap dependent");
+    let uid = cluster.field("configmap", "owner", "/metadata/uid");
+    let owner =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": uid, "blockOwnerDeletion": true});
+    let patch = json!({"metadata": {"ownerReferences": [owner], "finalizers": ["example.com/backup"]}});
+    ok(&cluster, &format!("patch configmap dependent -p {patch}"));
+    shows(&cluster, "delete configmap owner --cascade=foreground", "deletion requested");
+    shows(&cluster, "delete configmap owner", "deleted");
+    assert!(cluster.get("configmap", "owner").is_none() && cluster.get("configmap", "dependent").is_some());
+}
+
+#[test]
+fn a_change_of_a_set_warns_of_its_fields_without_effect() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    cluster.apply(&cluster.file("web.yaml", &idle("web", 0, "")));
+    let table = [
+        (json!({"metadata": {"name": "a"}}), "spec.template.metadata.name is dropped", "patched (no change)\n"),
+        (json!({"metadata": {"generateName": "a-"}}), "metadata.generateName is dropped", "patched (no change)\n"),
+        (json!({"spec": {"schedulerName": "mine"}}), "`schedulerName` is kept, and has no effect", "patched\n"),
+        (json!({"metadata": {"namespace": "a"}}), "metadata.namespace is dropped", "patched (no change)\n"),
+    ];
+    for (template, warning, word) in table {
+        let said = run(&cluster, &format!("patch sts web -p {}", json!({"spec": {"template": template}})));
+        assert!(said.stderr.contains(warning) && said.stderr.lines().count() == 1, "{said:#?}");
+        assert!(said.stdout.ends_with(word), "{said:#?}");
+    }
+}
+
+#[test]
 fn the_events_of_a_deployment_have_the_steps_of_its_rollout() {
     let cluster = Cluster::up_with(&SMALL);
     cluster.file("web.yaml", &[deployment("web", 1), deployment("web-2", 2)].join("---\n"));
@@ -418,6 +450,8 @@ fn manifests_name_the_objects_to_edit() {
     assert_eq!(Said::from(command.output().unwrap()).stdout, "deployment.apps/web edited\nconfigmap/c edited\n");
     assert_eq!(cluster.field("deploy", "web", "/spec/replicas"), Some(json!(2)));
     assert_eq!(cluster.field("cm", "c", "/data/replicas"), Some(json!("2")));
+    cluster.file("other.yaml", "{apiVersion: example.com/v1, kind: Unknown, metadata: {name: u}}");
+    fails(&cluster, "edit -f other.yaml", "1 object was skipped");
 }
 
 #[test]

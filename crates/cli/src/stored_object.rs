@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::any_object::{self, AnyObject};
 use crate::error::CliError;
 use crate::kinds::Kind;
+use crate::merge::without_server_fields;
 use crate::output::print;
 
 /// How often a change is repeated because somebody else has changed the object meanwhile.
@@ -50,7 +51,7 @@ impl StoredObject<'_> {
                 AnyObject::Typed(Object::Pod(_) | Object::Node(_)) => {
                     self.put_metadata(&before, &after, revision).await.map(|()| true)
                 }
-                AnyObject::Typed(object) => self.put(object, &after).await.map(|()| true),
+                AnyObject::Typed(object) => self.put(object, &before, &after).await,
                 AnyObject::Dynamic(object) => self.replace(object, after).await,
             };
             match written {
@@ -90,16 +91,21 @@ impl StoredObject<'_> {
         Ok(changed.is_changed)
     }
 
-    async fn put(&self, object: &Object, after: &Value) -> Result<(), CliError> {
-        let changed = parse(after)?;
+    /// Returns whether the server has found a difference.
+    async fn put(&self, object: &Object, before: &Value, after: &Value) -> Result<bool, CliError> {
+        let (changed, mut warnings) = parse(after)?;
+        // Only the change is warned of. An object of an earlier release may have a mistake that this change corrects.
+        let known = parse(before).map(|(_, known)| known).unwrap_or_default();
+        warnings.retain(|warning| !known.contains(warning));
         if (changed.kind(), changed.namespace(), changed.name()) != (object.kind(), object.namespace(), object.name()) {
             return Err(renamed());
         }
         let options =
             ApplyOptions { request_id: self.request_id.cloned(), ..ApplyOptions::default() }.changing(object, &changed);
-        let (_, warnings) = objects::apply(self.client, changed, &options).await?;
-        print::warnings(&warnings);
-        Ok(())
+        let (stored, of_server) = objects::apply(self.client, changed, &options).await?;
+        print::warnings(&[warnings, of_server].concat());
+        Ok(without_server_fields(&AnyObject::Typed(stored))?
+            != without_server_fields(&AnyObject::Typed(object.clone()))?)
     }
 
     /// Writes labels, annotations, finalizers and owners: users can change nothing else of pods and nodes. The object was read at
@@ -178,13 +184,14 @@ fn renamed() -> CliError {
     CliError::refused("the kind, namespace and name of an object cannot be changed")
 }
 
-/// Parses a changed object, with the same checks as a manifest.
-fn parse(object: &Value) -> Result<Object, CliError> {
+/// Parses a changed object, with the same checks and warnings as a manifest.
+fn parse(object: &Value) -> Result<(Object, Vec<String>), CliError> {
     if object.is_null() {
         return Err(CliError::refused("the change removes the whole object"));
     }
-    manifest::parse_json(object).map_err(|errors| {
+    let (object, warnings) = manifest::read_json(object).map_err(|errors| {
         let mistakes = errors.iter().map(|error| format!("{}: {}", error.path, error.message));
         CliError::refused(format!("the changed object is invalid: {}", mistakes.collect::<Vec<_>>().join("; ")))
-    })
+    })?;
+    Ok((object, warnings.into_iter().map(|warning| warning.message).collect()))
 }

@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 use client::dynamic::{self, ApiResource, Propagation, WriteOptions};
 use client::objects::{self, DeleteOptions};
 use client::{Client, Resource};
+use domain::extra::{FOREGROUND, ORPHAN};
 use tokio::time::Instant;
 
 use crate::any_object::{self, AnyObject};
@@ -148,17 +149,21 @@ async fn delete_one(
     cascade: Cascade,
     options: &DeleteOptions,
 ) -> Result<bool, client::Error> {
-    let resource = match (kind, cascade) {
-        (Kind::Dynamic(resource), _) => resource.clone(),
-        (Kind::Typed(resource), Cascade::Background)
-        | (Kind::Typed(resource @ Resource::StatefulSet), Cascade::Orphan) => {
-            return objects::delete(client, *resource, namespace, name, options).await;
-        }
-        // The services of the kinds have no field for this.
-        (Kind::Typed(resource), Cascade::Foreground | Cascade::Orphan) => {
+    let resource = match kind {
+        Kind::Dynamic(resource) => resource.clone(),
+        Kind::Typed(resource) => {
+            // The services of the kinds have no field for a propagation, and keep that of an earlier deletion.
+            let is_typed = match cascade {
+                Cascade::Background => !has_propagation(client, *resource, namespace, name).await?,
+                Cascade::Orphan => *resource == Resource::StatefulSet,
+                Cascade::Foreground => false,
+            };
+            if is_typed {
+                return objects::delete(client, *resource, namespace, name, options).await;
+            }
             match ApiResource::find(client, resource.plural()).await {
                 // In such a cluster, only sets own objects.
-                Err(client::Error::NotServed(_)) if cascade == Cascade::Orphan => {
+                Err(client::Error::NotServed(_)) if cascade != Cascade::Foreground => {
                     return objects::delete(client, *resource, namespace, name, options).await;
                 }
                 found => found?,
@@ -178,6 +183,18 @@ async fn delete_one(
     let deleted = dynamic::delete(client, &resource, namespace, name, &options).await?;
     print::warnings(&deleted.warnings);
     Ok(deleted.is_gone)
+}
+
+/// Whether an object has the finalizer of a deletion in the foreground, or of one that orphans.
+async fn has_propagation(
+    client: &Client,
+    resource: Resource,
+    namespace: &str,
+    name: &str,
+) -> Result<bool, client::Error> {
+    let object = objects::find(client, resource, namespace, name).await?;
+    let mut finalizers = object.iter().filter_map(Object::metadata).flat_map(|metadata| &metadata.finalizers);
+    Ok(finalizers.any(|name| [FOREGROUND, ORPHAN].contains(&name.as_str())))
 }
 
 async fn named_objects(

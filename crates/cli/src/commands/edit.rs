@@ -40,11 +40,10 @@ pub(crate) async fn run(client: &Client, args: &Edit, namespace: Option<&str>) -
     }
     let given = args.sources.read(namespace)?;
     let served = Served::find(client, &given.objects).await?;
-    served.print_skipped();
     for Entry { kind, object, .. } in &served.entries {
         edit(client, kind, object.namespace(), object.name()).await?;
     }
-    Ok(())
+    served.check_skipped()
 }
 
 async fn edit(client: &Client, kind: &Kind, namespace: &str, name: &str) -> Result<(), CliError> {
