@@ -65,18 +65,23 @@ fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
     ceph.ok(&format!("osd blocklist rm {address}"));
     cluster.wait_ready(&["web-0"]);
 
+    assert_wrong_settings_are_refused(&ceph, &cluster);
+}
+
+/// The pod names the command for each wrong setting, and starts when all are mended.
+fn assert_wrong_settings_are_refused(ceph: &Ceph, cluster: &Cluster) {
     ceph.ok("config set mon mon_osd_blocklist_default_expire 3600");
     let mend = "ceph config set mon mon_osd_blocklist_default_expire 315360000";
-    ok(&cluster, "delete pod web-0");
-    wait_why(&cluster, "web-0", mend);
-    ok(&cluster, "fault restart n1");
-    cluster.wait("the node says so", || ok(&cluster, "describe node n1").contains("off: Ceph forgets"));
-    ceph.ok("config set mds mds_session_blocklist_on_evict false");
+    ok(cluster, "delete pod web-0");
+    wait_why(cluster, "web-0", mend);
+    ok(cluster, "fault restart n1");
+    cluster.wait("the node says so", || ok(cluster, "describe node n1").contains("off: Ceph forgets"));
+    ceph.ok("config set mds/host:a mds_session_blocklist_on_evict false");
     ceph.ok(mend.trim_start_matches("ceph "));
-    wait_why(&cluster, "web-0", "run: ceph config rm mds mds_session_blocklist_on_evict");
+    wait_why(cluster, "web-0", "run: ceph config rm mds/host:a mds_session_blocklist_on_evict");
     ceph.ok("config set mon.a mon_osd_blocklist_default_expire 3600");
-    ceph.ok("config rm mds mds_session_blocklist_on_evict");
-    wait_why(&cluster, "web-0", "run: ceph config rm mon.a mon_osd_blocklist_default_expire");
+    ceph.ok("config rm mds/host:a mds_session_blocklist_on_evict");
+    wait_why(cluster, "web-0", "run: ceph config rm mon.a mon_osd_blocklist_default_expire");
     // These override the central settings, as a daemon's own file does.
     let own = [
         ("mon.a", "mon_osd_blocklist_default_expire", "3600", "315360000"),
@@ -93,7 +98,7 @@ fn a_mount_outlives_its_agent_and_a_dead_one_is_replaced() {
     ceph.ok("config rm mon.a mon_osd_blocklist_default_expire");
     for (daemon, name, _, right) in own {
         let mend = format!("tell {daemon} config set {name} {right}");
-        wait_why(&cluster, "web-0", &format!("run: ceph {mend}"));
+        wait_why(cluster, "web-0", &format!("run: ceph {mend}"));
         ceph.ok(&mend);
     }
     cluster.wait_ready(&["web-0"]);

@@ -8,6 +8,7 @@ use agent_core::{BLOCK_MS_MIN, is_lasting_block};
 use domain::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP};
 use domain::storage_client::{Blocked, FormerClient};
 use jiff::Timestamp;
+use jiff::civil::DateTime;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -101,6 +102,9 @@ struct Setting {
     /// Only a central setting has one.
     #[serde(default)]
     section: String,
+    /// Narrows the section, such as to one host.
+    #[serde(default)]
+    mask: String,
     /// Where a daemon has got it from.
     #[serde(default)]
     source: String,
@@ -153,9 +157,7 @@ impl Ceph {
             // `timeout` kills itself with its group.
             None => Err(CephError::Silent),
             Some(code) => {
-                // Lines of its log, with their times, may come first.
-                let from = ["Error ", "[errno "].iter().filter_map(|mark| ended.last_line.find(mark)).min();
-                let said = ended.last_line[from.unwrap_or(0)..].to_owned();
+                let said = without_log(&ended.last_line).to_owned();
                 Err(CephError::Refused { is_not_found: code == NOT_FOUND_CODE && said.contains("ENOENT"), said })
             }
         }
@@ -172,11 +174,13 @@ impl Ceph {
         if seconds < BLOCK_MS_MIN / 1_000 {
             return Err(CephError::ShortExpiry { seconds });
         }
-        // A single monitor may have a value of its own.
-        let is_wrong =
-            |one: &Setting| one.turns_blocking_off() || (one.is_short_expiry() && one.section.starts_with("mon."));
+        // A single monitor, or those of one host, may have another value.
+        let is_wrong = |one: &Setting| {
+            one.turns_blocking_off() || (one.is_short_expiry() && one.section.split('.').next() == Some("mon"))
+        };
         let wrong = self.read::<Vec<Setting>>(&["config", "dump"])?.into_iter().find(is_wrong);
-        if let Some(Setting { section, name, .. }) = wrong {
+        if let Some(Setting { section, mask, name, .. }) = wrong {
+            let section = if mask.is_empty() { section } else { format!("{section}/{mask}") };
             return Err(CephError::NotBlocking { section, name });
         }
         let Daemons { mon, mds } = self.read(&["node", "ls"])?;
@@ -288,6 +292,15 @@ impl Subvolume {
     }
 }
 
+/// The error in a line. Lines of the log, which begin with their times, may come before it and after it.
+fn without_log(line: &str) -> &str {
+    let Some(from) = ["Error ", "[errno "].iter().filter_map(|mark| line.find(mark)).min() else { return line };
+    let is_time = |at: &usize| {
+        line.get(*at..at + "2000-01-01T00:00:00".len()).is_some_and(|text| text.parse::<DateTime>().is_ok())
+    };
+    line[from..(from..line.len()).find(is_time).unwrap_or(line.len())].trim_end()
+}
+
 /// Some answers are several documents, such as the blocklist with its ranges.
 fn first_value<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let first = serde_json::Deserializer::from_str(text).into_iter().next();
@@ -326,6 +339,16 @@ mod tests {
             assert!(matches!(day(short), Err(CephError::ShortEntry { .. })), "{short}");
         }
         assert!(matches!(day("soon"), Err(CephError::Unreadable { .. })));
+    }
+
+    #[test]
+    fn an_error_is_the_same_at_each_attempt() {
+        let (error, log) =
+            ("[errno 2] RADOS object not found (é)", "2026-12-29T17:06:22.845+0000 7f0a -1 monclient: no");
+        for line in [error.to_owned(), format!("{log}{error}"), format!("{error}{log}"), format!("{log} {error} {log}")]
+        {
+            assert_eq!(without_log(&line), error);
+        }
     }
 
     #[test]
