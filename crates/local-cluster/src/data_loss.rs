@@ -172,6 +172,15 @@ impl Survey {
     }
 }
 
+/// The last state of a stopped cluster, from its members alone, and whether that is certain to have every acknowledged change.
+#[must_use]
+pub fn last_state(layout: &Layout, file: &ClusterFile) -> (State, bool) {
+    let survey = Survey::of(layout, file);
+    let is_new = !survey.has_begun(layout, file) && !survey.has_unreadable_data();
+    let is_whole = is_new || survey.survivor_of_majority(layout).is_ok();
+    (survey.survivor.map(|survivor| survivor.server.end().state.clone()).unwrap_or_default(), is_whole)
+}
+
 /// Whether a directory has any content of a cluster.
 pub(crate) fn has_content(directory: &Path) -> bool {
     // A directory that cannot be read counts as empty: most of them do not exist.

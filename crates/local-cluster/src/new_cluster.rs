@@ -1,17 +1,18 @@
 //! Begins a new cluster in a directory that has the data of another one: in a copy, which keeps its objects, or after all
 //! servers have lost their data. The new id keeps the volumes, addresses and processes of both clusters apart.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use api::cluster_file::DirectoryId;
 use container_runtime::files;
 use domain::access::Access;
 use domain::id::{Name, NodeName, ServerId};
 
 use crate::data_loss::{Survey, Survivor, has_content};
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
-use crate::{Refused, kubeconfig, shell_word, stop};
+use crate::{Refused, kubeconfig, process, shell_word, stop};
 
 /// Begins the new cluster. The caller must hold the launcher's lock.
 pub(crate) async fn begin(layout: &Layout, progress: &mut impl FnMut(&str)) -> anyhow::Result<()> {
@@ -70,6 +71,24 @@ pub(crate) fn refuse_copy_on_ceph(layout: &Layout, file: &ClusterFile) -> Result
     );
     let hint = "add --new-cluster to start without these volumes, or --moved if the original will never run again";
     Err(Refused::new(text).hint(hint))
+}
+
+/// Refuses a directory while a copy runs in its place, if the two have their volumes on Ceph or their bridge in common. Even
+/// stopping this one would remove the bridge.
+pub(crate) fn refuse_original_of_running(layout: &Layout, file: &ClusterFile) -> Result<(), Refused> {
+    if file.ceph.is_none() && file.network.is_none() {
+        return Ok(());
+    }
+    let is_other = |root: &PathBuf| DirectoryId::of(root).ok() != DirectoryId::of(layout.root()).ok();
+    let shares = |root: &PathBuf| {
+        let other = Layout::open(root).ok().and_then(|other| ClusterFile::read_with_original(&other).ok()?);
+        other.is_some_and(|(other, _)| {
+            (file.ceph.is_some() && other.ceph.is_some()) || (file.network.is_some() && other.network.is_some())
+        })
+    };
+    let Some(copy) = process::directories_of(file).into_iter().filter(is_other).find(shares) else { return Ok(()) };
+    let text = format!("{} runs in the place of the cluster in {}", copy.display(), layout.root().display());
+    Err(Refused::new(text).hint("leave this directory alone, or remove it with rm -r"))
 }
 
 /// Refuses a directory that has no cluster.

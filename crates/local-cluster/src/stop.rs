@@ -20,7 +20,7 @@ use rustix::process::Signal;
 use crate::control::{Control, Request, Response};
 use crate::layout::{ClusterFile, Layout};
 use crate::procfs;
-use crate::{ProcessName, Refused, access, network, process};
+use crate::{ProcessName, Refused, access, network, new_cluster, process};
 
 /// How long servers and agents may take to end in order before they are killed.
 const STOP_MS_MAX: u64 = 3_000;
@@ -112,7 +112,11 @@ fn down_without_launcher(layout: &Layout, purge: bool) -> anyhow::Result<Stopped
         }
         std::thread::sleep(Duration::from_millis(10));
     };
-    let ran = file.launcher.is_some() || !running(layout, &file)?.is_empty();
+    let running = running(layout, &file)?;
+    let ran = file.launcher.is_some() || !running.is_empty();
+    if running.is_empty() {
+        new_cluster::refuse_original_of_running(layout, &file)?;
+    }
     end_cluster(layout, &mut file)?;
     if purge {
         self::purge(layout, &file)?;

@@ -292,6 +292,9 @@ pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::R
     // From here on, a signal does not end this process at once, so no half-started cluster is left behind.
     let signals = Signals::new()?;
     let (layout, lock) = open(&options)?;
+    if options.moved {
+        take_over(&layout).await?;
+    }
     let lost_servers = check_data(&layout, &options, &mut progress).await?;
     let mut held_ports = BTreeMap::new();
     let mut file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
@@ -353,8 +356,13 @@ async fn open_access(layout: &Layout, file: &ClusterFile, progress: &mut impl Fn
 pub async fn up_detached(options: UpOptions, mut progress: impl FnMut(&str), within_ms: u64) -> anyhow::Result<Status> {
     let data_dir = &options.data_dir;
     let (layout, lock) = open(&options)?;
-    // Errors are reported here rather than in the launcher's log.
-    check_data(&layout, &options, &mut progress).await?;
+    // Errors are reported here rather than in the launcher's log. A lost server is no news if the launcher replaces all.
+    check_data(&layout, &options, &mut |line| {
+        if !options.moved {
+            progress(line)
+        }
+    })
+    .await?;
     if options.network == Some(NetworkChoice::Netns) {
         network::probe()?;
     }
@@ -429,10 +437,11 @@ async fn check_data(
 ) -> anyhow::Result<BTreeSet<u64>> {
     if options.new_cluster {
         new_cluster::begin(layout, progress).await?;
-    } else if options.moved {
-        take_over(layout).await?;
     } else if let Some(file) = ClusterFile::read(layout)? {
-        new_cluster::refuse_copy_on_ceph(layout, &file)?;
+        if !options.moved {
+            new_cluster::refuse_copy_on_ceph(layout, &file)?;
+        }
+        new_cluster::refuse_original_of_running(layout, &file)?;
     }
     data_loss::find_lost_servers(layout, progress).await
 }

@@ -2,6 +2,33 @@
 
 use super::*;
 
+/// The directories of its servers, also of former ones.
+fn servers_of(cluster: &Cluster) -> Vec<PathBuf> {
+    let entries = fs::read_dir(cluster.data_dir()).expect("it exists").map(|entry| entry.expect("it is read").path());
+    entries.filter(|path| path.join("journal").is_dir()).collect()
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn a_purge_deletes_nothing_by_the_state_of_a_former_server() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    cluster.wait_ready(&["web-0"]);
+    let web = volume_name(&cluster, "data-web-0");
+    ok(&cluster, "down");
+    let copy = copy_of(&cluster);
+    fs::remove_dir_all(cluster.data_dir()).unwrap();
+    let former = servers_of(&copy);
+    ok(&copy, "up --detach --moved");
+    ok(&copy, &format!(r#"patch pv {web} -p {{"spec":{{"persistentVolumeReclaimPolicy":"Retain"}}}}"#));
+    ok(&copy, "down");
+    servers_of(&copy).iter().filter(|dir| !former.contains(dir)).for_each(|dir| fs::remove_dir_all(dir).unwrap());
+    let purged = copy.run(&["down", "--purge"]);
+    assert!(purged.code == Some(0) && purged.stderr.contains("all subvolumes stay in Ceph"), "{purged:#?}");
+    assert_eq!(ceph.subvolumes(""), [web]);
+}
+
 #[test]
 #[ignore = "needs root, FUSE and Ceph"]
 fn an_older_copy_takes_its_volumes_over_and_no_later_one() {
@@ -18,14 +45,21 @@ fn an_older_copy_takes_its_volumes_over_and_no_later_one() {
     cluster.wait_ready(&["late-0"]);
     let late = volume_name(&cluster, "data-late-0");
     ok(&cluster, "down");
-    fs::rename(cluster.data_dir(), cluster.working_dir().join("aside")).unwrap();
+    let aside = cluster.working_dir().join("aside");
+    fs::rename(cluster.data_dir(), &aside).unwrap();
 
     // After a start that has failed, it still counts as a copy.
     let failed = copy.run(&["up", "--detach", "--moved", "--images", "missing.yaml"]);
     assert_eq!(failed.code, Some(1), "{failed:#?}");
     assert!(copy.try_up().stderr.contains("would take the volumes on Ceph"));
 
+    let before = servers_of(&copy).len();
     ok(&copy, "up --detach --moved");
+    assert_eq!(servers_of(&copy).len(), before + 1, "it is taken over once");
+    for verb in ["down", "down --purge", "up --detach"] {
+        let said = copy.run(&verb.split(' ').chain(["--data-dir", aside.to_str().unwrap()]).collect::<Vec<_>>());
+        assert!(said.code == Some(1) && said.stderr.contains("runs in the place of"), "{verb}: {said:#?}");
+    }
     copy.wait("the pod is back", || copy.is_replaced("web-0", &uid));
     assert_eq!(shell_ok(&copy, "web-0", "cat /data/file"), "kept\n");
     apply(&copy, &idle_set("late", "csi-fs-sc"));

@@ -6,28 +6,26 @@ use agent::volume::{CephDriver, CephError, VolumeError, VolumeHandle};
 use container_runtime::errors::with_causes;
 use domain::driver::DRIVER_CEPHFS;
 use domain::spec::Reclaim;
-use local_cluster::ClusterFile;
+use local_cluster::{ClusterFile, Layout};
 
 use crate::error::CliError;
 use crate::output::print;
-use crate::past::logs::newest_state;
 
 /// Ceph waits a minute for a client that was killed, before it deletes that client's files. That takes several tries.
 const TRIES_MAX: u32 = 6;
+const DATA_LOST: &str = "too many servers have lost their data";
 
 /// Deletes those that the cluster has provisioned with the policy `Delete`, and lists the others. The cluster must be stopped.
 /// Its bridge is made again, because Ceph may listen there.
 ///
-/// If this directory is a copy of an `original`, which may have moved, all are only listed.
-pub(super) fn remove(
-    data_dir: &Path,
-    file: &ClusterFile,
-    ceph: &Path,
-    original: Option<&Path>,
-) -> Result<(), CliError> {
-    let state = newest_state(data_dir)?;
-    let doubt =
-        original.map(|other| format!("this is a copy of the cluster that was last started in {}", other.display()));
+/// All are only listed if this directory is a copy, whose original may have moved, or if its state may lack a later policy.
+pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result<(), CliError> {
+    let (state, is_whole) = local_cluster::last_state(layout, file);
+    if !is_whole {
+        print::note(format!("warning: {DATA_LOST}, so all subvolumes stay in Ceph; see: ceph fs subvolume ls"));
+    }
+    let as_copy = |other: &Path| format!("this is a copy of the cluster that was last started in {}", other.display());
+    let doubt = file.copied_from(layout).map(as_copy).or_else(|| (!is_whole).then(|| DATA_LOST.to_owned()));
     let (driver, obstacle) = (CephDriver::new(ceph), doubt.or_else(|| CephDriver::check_machine(ceph).err()));
     if obstacle.is_none() {
         local_cluster::restore_bridge(file).map_err(|error| {
