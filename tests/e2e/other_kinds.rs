@@ -276,6 +276,23 @@ fn finalizers_and_owners_of_the_kinds_with_messages_are_set_and_removed() {
 }
 
 #[test]
+fn a_class_and_a_volume_that_needs_it_are_made_from_one_file() {
+    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
+    for verb in ["apply", "create"] {
+        let (metadata, driver) = (json!({"name": verb}), "cephfs.holdfast.dev");
+        let class = |driver| json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata, "provisioner": driver});
+        let spec = json!({"storageClassName": verb, "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"],
+            "csi": {"driver": driver, "volumeHandle": verb}});
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec});
+        cluster.file("both.yaml", &format!("{}\n---\n{volume}", class("dir.holdfast.dev")));
+        fails(&cluster, &format!("{verb} -f both.yaml"), "name a class of driver");
+        assert!(cluster.get("storageclass", verb).is_none());
+        cluster.file("both.yaml", &format!("{}\n---\n{volume}", class(driver)));
+        shows(&cluster, &format!("{verb} -f both.yaml"), &format!("persistentvolume/{verb} created"));
+    }
+}
+
+#[test]
 fn a_deletion_in_the_background_ends_one_in_the_foreground() {
     let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
     ok(&cluster, "create configmap owner");

@@ -25,6 +25,19 @@ impl Entry<'_> {
     pub(crate) fn output_name(&self) -> String {
         self.kind.output_name(self.object.name())
     }
+
+    /// Whether the dry run of this new volume has failed only for lack of a class that one of the `earlier` manifests makes.
+    pub(crate) fn awaits_class(&self, refusal: &CliError, earlier: &[Entry<'_>]) -> bool {
+        let Some(Object::PersistentVolume(volume)) = self.object.as_typed() else { return false };
+        let Some((spec, source)) = volume.spec.as_ref().and_then(|spec| Some((spec, spec.csi.as_ref()?))) else {
+            return false;
+        };
+        let is_its_class = |entry: &Entry<'_>| {
+            matches!(entry.object.as_typed(), Some(Object::StorageClass(class)) if class.provisioner == source.driver)
+                && entry.object.name() == spec.storage_class_name
+        };
+        refusal.message.contains(domain::NEEDS_CLASS) && earlier.iter().any(is_its_class)
+    }
 }
 
 /// The manifests for one cluster.

@@ -51,6 +51,7 @@ pub use apply::{ANNOTATION_CHANGE_CAUSE, LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_
 pub use budget::{BudgetState, budget_state};
 pub use command::{Command, Rejection, Request};
 pub use custom_kind::CustomKind;
+pub use decide::NEEDS_CLASS;
 pub use draft::{Draft, Outcome};
 pub use event::{Batch, Event, revisions_of};
 pub use id::uid_text;

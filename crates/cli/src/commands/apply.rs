@@ -218,8 +218,9 @@ async fn apply_entries(
     report: Report,
 ) -> Result<(), CliError> {
     let (check, mut refused) = (ApplyOptions { dry_run: true, ..ApplyOptions::default() }, Vec::new());
-    for given in given {
+    for (earlier, given) in given.iter().enumerate().map(|(index, one)| (&given[..index], one)) {
         match apply_one(client, given, &check).await {
+            Err(error) if given.awaits_class(&error, earlier) => {}
             Err(error) if error.is_refusal() => refused.push((given.manifest, with_location(given.manifest, error))),
             checked => drop(checked.map_err(|error| with_location(given.manifest, error))?),
         }

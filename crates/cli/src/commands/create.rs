@@ -240,8 +240,10 @@ async fn create_all(
     };
     let mut refused = Vec::new();
     // A repeated request finds its own object.
-    for given in given.iter().filter(|_| id.is_none()) {
+    for (earlier, given) in given.iter().enumerate().map(|(index, one)| (&given[..index], one)).filter(|_| id.is_none())
+    {
         match create(given, true, None).await {
+            Err(error) if given.awaits_class(&error, earlier) => {}
             Err(error) if error.is_refusal() => refused.push((given.manifest, error)),
             checked => drop(checked?),
         }
