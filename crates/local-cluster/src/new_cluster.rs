@@ -32,6 +32,7 @@ fn begin_blocking(layout: &Layout) -> anyhow::Result<String> {
         file.refuse_copy_of_running(layout)?;
     }
     if original.is_none() {
+        refuse_original_of_running(layout, &file)?;
         // The servers of a launcher that was killed run on. The description of a copy names processes of the original.
         stop::end_servers_and_agents(layout, &mut file)?;
     }
@@ -139,8 +140,11 @@ fn begin_empty(layout: &Layout, file: &ClusterFile) -> anyhow::Result<String> {
     stop::clear_nodes(layout, file)?;
     forget_authority(layout)?;
     new.write(layout)?;
-    let in_ceph =
-        if file.ceph.is_some() { "\nits subvolumes stay in Ceph even then; see: ceph fs subvolume ls" } else { "" };
+    let in_ceph = if file.ceph.is_some() {
+        "\nits subvolumes stay in Ceph even then; see: ceph fs subvolume ls FILE_SYSTEM [GROUP]"
+    } else {
+        ""
+    };
     Ok(format!(
         "an empty cluster begins in {}; the volumes of the former one stay in {} until: holdfast down --purge --data-dir {}{in_ceph}",
         layout.root().display(),

@@ -11,7 +11,7 @@ use journal::DirLock;
 use crate::data_loss::{Survey, Survivor};
 use crate::layout::{ClusterFile, Layout, ProcessName};
 use crate::up::check_directory;
-use crate::{Refused, shell_word, stop};
+use crate::{Refused, new_cluster, shell_word, stop};
 
 /// A stopped cluster that cannot start without a recovery. No other command can start it while this exists.
 #[derive(Debug)]
@@ -143,6 +143,7 @@ fn lock_stopped(data_dir: &Path) -> anyhow::Result<(Layout, ClusterFile, DirLock
     if !stop::running(&layout, &file)?.is_empty() {
         return Err(runs().into());
     }
+    new_cluster::refuse_original_of_running(&layout, &file)?;
     Ok((layout, file, lock))
 }
 

@@ -292,8 +292,8 @@ pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::R
     // From here on, a signal does not end this process at once, so no half-started cluster is left behind.
     let signals = Signals::new()?;
     let (layout, lock) = open(&options)?;
-    if options.moved {
-        take_over(&layout).await?;
+    if let Some(file) = copy_to_take_over(&layout, &options)? {
+        take_over(&layout, file).await?;
     }
     let lost_servers = check_data(&layout, &options, &mut progress).await?;
     let mut held_ports = BTreeMap::new();
@@ -356,13 +356,12 @@ async fn open_access(layout: &Layout, file: &ClusterFile, progress: &mut impl Fn
 pub async fn up_detached(options: UpOptions, mut progress: impl FnMut(&str), within_ms: u64) -> anyhow::Result<Status> {
     let data_dir = &options.data_dir;
     let (layout, lock) = open(&options)?;
-    // Errors are reported here rather than in the launcher's log. A lost server is no news if the launcher replaces all.
-    check_data(&layout, &options, &mut |line| {
-        if !options.moved {
-            progress(line)
-        }
-    })
-    .await?;
+    // Errors are reported here rather than in the launcher's log.
+    match copy_to_take_over(&layout, &options)? {
+        // A lost server is no news, because the launcher replaces all.
+        Some(_) => check_data(&layout, &options, &mut |_| {}).await?,
+        None => check_data(&layout, &options, &mut progress).await?,
+    };
     if options.network == Some(NetworkChoice::Netns) {
         network::probe()?;
     }
@@ -446,11 +445,15 @@ async fn check_data(
     data_loss::find_lost_servers(layout, progress).await
 }
 
-/// Gives a copy with volumes on Ceph new servers. It stays a copy until its launcher writes the
-/// description, so after an earlier failure `down --purge` still spares the volumes.
-async fn take_over(layout: &Layout) -> anyhow::Result<()> {
-    let is_copy_on_ceph = |file: &ClusterFile| file.ceph.is_some() && file.copied_from(layout).is_some();
-    let Some(mut file) = ClusterFile::read(layout)?.filter(is_copy_on_ceph) else { return Ok(()) };
+/// The description of a copy that is to take the volumes on Ceph.
+fn copy_to_take_over(layout: &Layout, options: &UpOptions) -> anyhow::Result<Option<ClusterFile>> {
+    let file = if options.moved { ClusterFile::read(layout)? } else { None };
+    Ok(file.filter(|file| file.ceph.is_some() && file.copied_from(layout).is_some()))
+}
+
+/// Gives such a copy new servers. It stays a copy until its launcher writes the description, so after an earlier failure
+/// `down --purge` still spares the volumes.
+async fn take_over(layout: &Layout, mut file: ClusterFile) -> anyhow::Result<()> {
     let layout = layout.clone();
     tokio::task::spawn_blocking(move || recovery::take_over(&layout, &mut file)).await?
 }

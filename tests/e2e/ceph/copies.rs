@@ -56,8 +56,9 @@ fn an_older_copy_takes_its_volumes_over_and_no_later_one() {
     let before = servers_of(&copy).len();
     ok(&copy, "up --detach --moved");
     assert_eq!(servers_of(&copy).len(), before + 1, "it is taken over once");
-    for verb in ["down", "down --purge", "up --detach"] {
-        let said = copy.run(&verb.split(' ').chain(["--data-dir", aside.to_str().unwrap()]).collect::<Vec<_>>());
+    for verb in ["down", "down --purge", "up --detach", "up --detach --new-cluster", "recover --yes"] {
+        let flag = if verb.starts_with("recover") { "--cluster" } else { "--data-dir" };
+        let said = copy.run(&verb.split(' ').chain([flag, aside.to_str().unwrap()]).collect::<Vec<_>>());
         assert!(said.code == Some(1) && said.stderr.contains("runs in the place of"), "{verb}: {said:#?}");
     }
     copy.wait("the pod is back", || copy.is_replaced("web-0", &uid));

@@ -22,7 +22,9 @@ const DATA_LOST: &str = "too many servers have lost their data";
 pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result<(), CliError> {
     let (state, is_whole) = local_cluster::last_state(layout, file);
     if !is_whole {
-        print::note(format!("warning: {DATA_LOST}, so all subvolumes stay in Ceph; see: ceph fs subvolume ls"));
+        print::note(format!(
+            "warning: {DATA_LOST}, so all subvolumes stay in Ceph; see: ceph fs subvolume ls FILE_SYSTEM [GROUP]"
+        ));
     }
     let as_copy = |other: &Path| format!("this is a copy of the cluster that was last started in {}", other.display());
     let doubt = file.copied_from(layout).map(as_copy).or_else(|| (!is_whole).then(|| DATA_LOST.to_owned()));
