@@ -51,14 +51,14 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
     let unknown = operations.iter().filter(|one| one.function == Function::Add && one.outcome == Kind::Info);
     let (count, taken) =
         (unknown.clone().count(), unknown.clone().filter(|add| present.contains(&add.values[0])).count());
-    verdict
-        .evidence
-        .extend((count != 0).then(|| format!("the last read has {taken} of {count} writes with an unknown outcome")));
+    verdict.evidence.extend((count != 0).then(|| {
+        format!("writes without a clear answer, which may be kept or not: {count}. The last read has {taken} of them")
+    }));
     let seen: HashSet<Symbol> = reads.iter().flat_map(|read| read.values.iter().copied()).collect();
     let gone = unknown.map(|add| add.values[0]).filter(|value| seen.contains(value) && !present.contains(value));
     let gone: Vec<_> = gone.collect();
     verdict.evidence.extend((!gone.is_empty()).then(|| {
-        format!("writes with an unknown outcome that were read, and are gone: {}", some(words, gone.into_iter()))
+        format!("writes without a clear answer that were read, and are gone: {}", some(words, gone.into_iter()))
     }));
     verdict.evidence.extend(invisibility(words, kept, &reads));
     verdict.blamed.sort_unstable();
@@ -177,7 +177,7 @@ fn invisibility(words: &Words<'_>, mut kept: Vec<&Operation>, reads: &[&Operatio
         String::new()
     };
     Some(format!(
-        "writes that were invisible for a while: {}. At {moment}, {} did not see {}{late}",
+        "writes that were invisible for a while: {}. At {moment}, {} did not see the value {}{late}",
         missed.len(),
         history.client(read),
         history.text(add.values[0])

@@ -43,7 +43,7 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
         (
             "1 invoke read; 1 ok read []; 2 invoke read; 2 ok read [1]",
             Right,
-            "did not see 1, 1.0s after its acknowledgement",
+            "did not see the value 1, 1.0s after its acknowledgement",
         ),
         ("1 invoke read; 1 ok read [1,2]", Wrong, "read 2, which nobody had written"),
         ("1 invoke read; 1 ok read [1,2]; 0 invoke add 2; 0 ok add 2", Wrong, "which nobody had written"),
@@ -52,7 +52,7 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
         (
             "0 invoke add 2; 0 info add 2; 1 invoke read; 1 ok read [1,2]",
             Right,
-            "has 1 of 1 writes with an unknown outcome",
+            "may be kept or not: 1. The last read has 1 of them",
         ),
         ("0 invoke add 2; 1 invoke read; 1 ok read [1]", Right, "2 ok, 0 failed, 1 unknown"),
         ("1 invoke read; 0 invoke add 2; 0 ok add 2; 1 ok read [1]", Undecided, "no read has followed 1 of 2"),
