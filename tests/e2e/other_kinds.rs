@@ -288,7 +288,10 @@ fn a_class_and_a_volume_that_needs_it_are_made_from_one_file() {
         fails(&cluster, &format!("{verb} -f both.yaml"), "name a class of driver");
         assert!(cluster.get("storageclass", verb).is_none());
         cluster.file("both.yaml", &format!("{}\n---\n{volume}", class(driver)));
-        shows(&cluster, &format!("{verb} -f both.yaml"), &format!("persistentvolume/{verb} created"));
+        assert!(run(&cluster, "diff -f both.yaml").stdout.contains("+kind: PersistentVolume"));
+        for flag in ["--dry-run=server", "--dry-run=none"] {
+            shows(&cluster, &format!("{verb} {flag} -f both.yaml"), &format!("persistentvolume/{verb} created"));
+        }
     }
 }
 
@@ -303,7 +306,11 @@ fn a_deletion_in_the_background_ends_one_in_the_foreground() {
     let patch = json!({"metadata": {"ownerReferences": [owner], "finalizers": ["example.com/backup"]}});
     ok(&cluster, &format!("patch configmap dependent -p {patch}"));
     shows(&cluster, "delete configmap owner --cascade=foreground", "deletion requested");
-    shows(&cluster, "delete configmap owner", "deleted");
+    for _ in 0..2 {
+        shows(&cluster, "delete configmap owner --request-id again", "deleted");
+    }
+    ok(&cluster, "create configmap other");
+    fails(&cluster, "delete configmap other --request-id again", "belongs to the change of revision");
     assert!(cluster.get("configmap", "owner").is_none() && cluster.get("configmap", "dependent").is_some());
 }
 

@@ -15,7 +15,7 @@ use crate::served::Entry;
 /// Refuses manifests with such fields.
 pub(crate) async fn refuse(client: &Client, given: &[Entry<'_>]) -> Result<(), CliError> {
     let mut details = Vec::new();
-    for Entry { manifest: given, kind, object } in given {
+    for Entry { manifest: given, kind, object, .. } in given {
         check_applicable(kind)?;
         let Some(live) = any_object::find(client, kind, object.namespace(), object.name()).await? else {
             continue;

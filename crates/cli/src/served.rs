@@ -2,10 +2,12 @@
 
 use api::manifest::Object;
 use client::dynamic::ApiResource;
+use client::objects::ApplyOptions;
 use client::{Client, Resource};
 use serde_json::Value;
 
 use crate::any_object::AnyObject;
+use crate::commands::apply::send;
 use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::manifests::{Body, Manifest, nothing_changed};
@@ -18,6 +20,8 @@ pub(crate) struct Entry<'a> {
     pub(crate) kind: Kind,
     /// The object of the manifest.
     pub(crate) object: AnyObject,
+    /// Whether it is a volume whose class is among the earlier manifests.
+    follows_its_class: bool,
 }
 
 impl Entry<'_> {
@@ -26,18 +30,34 @@ impl Entry<'_> {
         self.kind.output_name(self.object.name())
     }
 
-    /// Whether the dry run of this new volume has failed only for lack of a class that one of the `earlier` manifests makes.
-    pub(crate) fn awaits_class(&self, refusal: &CliError, earlier: &[Entry<'_>]) -> bool {
-        let Some(Object::PersistentVolume(volume)) = self.object.as_typed() else { return false };
-        let Some((spec, source)) = volume.spec.as_ref().and_then(|spec| Some((spec, spec.csi.as_ref()?))) else {
-            return false;
-        };
-        let is_its_class = |entry: &Entry<'_>| {
-            matches!(entry.object.as_typed(), Some(Object::StorageClass(class)) if class.provisioner == source.driver)
-                && entry.object.name() == spec.storage_class_name
-        };
-        refusal.message.contains(domain::NEEDS_CLASS) && earlier.iter().any(is_its_class)
+    /// Sends the object, or a version of it, as [`send`] does. The dry run of a new volume does not fail for lack of a class that
+    /// an earlier manifest makes.
+    pub(crate) async fn send(
+        &self,
+        client: &Client,
+        object: AnyObject,
+        before: Option<&AnyObject>,
+        options: &ApplyOptions,
+    ) -> Result<(AnyObject, Vec<String>), CliError> {
+        let assumed = (options.dry_run && self.follows_its_class).then(|| object.clone());
+        match (send(client, object, before, options).await, assumed) {
+            (Err(error), Some(object)) if error.message.contains(domain::NEEDS_CLASS) => Ok((object, Vec::new())),
+            (sent, _) => sent,
+        }
     }
+}
+
+/// Whether these are a class, and a volume of that class and its driver.
+fn is_class_of(class: &AnyObject, volume: &AnyObject) -> bool {
+    let (Some(Object::StorageClass(given)), Some(Object::PersistentVolume(volume))) =
+        (class.as_typed(), volume.as_typed())
+    else {
+        return false;
+    };
+    volume.spec.as_ref().is_some_and(|spec| {
+        spec.storage_class_name == class.name()
+            && spec.csi.as_ref().is_some_and(|source| source.driver == given.provisioner)
+    })
 }
 
 /// The manifests for one cluster.
@@ -74,7 +94,8 @@ impl<'a> Served<'a> {
                     mistakes.extend(document.mistakes(&manifest.file).iter().map(ToString::to_string));
                     let json = as_request(document.json.clone(), resource, manifest.namespace.as_deref());
                     let object = AnyObject::Dynamic(json.into());
-                    served.entries.push(Entry { manifest, kind: Kind::Dynamic(resource.clone()), object });
+                    let kind = Kind::Dynamic(resource.clone());
+                    served.entries.push(Entry { manifest, kind, object, follows_its_class: false });
                 }
                 None if document.is_needless() => print::note(format!("warning: {}", left_out())),
                 None => served.skipped.push(left_out()),
@@ -100,7 +121,9 @@ impl<'a> Served<'a> {
                 return Ok(());
             }
         };
-        self.entries.push(Entry { manifest, kind, object });
+        let follows_its_class =
+            resource == Resource::Volume && self.entries.iter().any(|earlier| is_class_of(&earlier.object, &object));
+        self.entries.push(Entry { manifest, kind, object, follows_its_class });
         Ok(())
     }
 

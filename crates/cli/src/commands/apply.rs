@@ -187,7 +187,7 @@ pub(crate) async fn apply_one(
     let mut conflicts = 0;
     loop {
         let before = any_object::find(client, kind, object.namespace(), object.name()).await?;
-        match send(client, merge(object, before.as_ref())?, before.as_ref(), &options).await {
+        match given.send(client, merge(object, before.as_ref())?, before.as_ref(), &options).await {
             Err(error) if error.is_conflict() && conflicts < CONFLICTS_MAX => conflicts += 1,
             result => {
                 let (after, warnings) = result?;
@@ -218,9 +218,8 @@ async fn apply_entries(
     report: Report,
 ) -> Result<(), CliError> {
     let (check, mut refused) = (ApplyOptions { dry_run: true, ..ApplyOptions::default() }, Vec::new());
-    for (earlier, given) in given.iter().enumerate().map(|(index, one)| (&given[..index], one)) {
+    for given in given {
         match apply_one(client, given, &check).await {
-            Err(error) if given.awaits_class(&error, earlier) => {}
             Err(error) if error.is_refusal() => refused.push((given.manifest, with_location(given.manifest, error))),
             checked => drop(checked.map_err(|error| with_location(given.manifest, error))?),
         }

@@ -7,7 +7,7 @@ use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
 use serde_json::{Value, json};
 
-use super::apply::{DryRun, check_applicable, print_node_ports, refuse_all, send};
+use super::apply::{DryRun, check_applicable, print_node_ports, refuse_all};
 use crate::any_object;
 use crate::error::CliError;
 use crate::kustomize::{Generator, generate};
@@ -216,7 +216,7 @@ async fn create_all(
         )));
     }
     let create = async |entry: &Entry<'_>, dry_run: bool, request_id: Option<&String>| {
-        let Entry { manifest: given, kind, object } = entry;
+        let Entry { manifest: given, kind, object, .. } = entry;
         check_applicable(kind)?;
         let sent = if options.save_config { merge(object, None)? } else { object.clone() };
         if options.dry_run == DryRun::Client {
@@ -232,7 +232,7 @@ async fn create_all(
             request_id: request_id.cloned(),
             update_mask: Vec::new(),
         };
-        send(&client, sent, None, &request).await.map_err(|error| match error.is_conflict() {
+        entry.send(&client, sent, None, &request).await.map_err(|error| match error.is_conflict() {
             true => CliError::refused(format!("{} already exists", entry.output_name()))
                 .hint("holdfast apply changes objects"),
             false => with_location(given, error),
@@ -240,10 +240,8 @@ async fn create_all(
     };
     let mut refused = Vec::new();
     // A repeated request finds its own object.
-    for (earlier, given) in given.iter().enumerate().map(|(index, one)| (&given[..index], one)).filter(|_| id.is_none())
-    {
+    for given in given.iter().filter(|_| id.is_none()) {
         match create(given, true, None).await {
-            Err(error) if given.awaits_class(&error, earlier) => {}
             Err(error) if error.is_refusal() => refused.push((given.manifest, error)),
             checked => drop(checked?),
         }

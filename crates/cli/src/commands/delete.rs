@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::manifest::Object;
+use api::reason;
 use clap::{Args, ValueEnum};
 use client::dynamic::{self, ApiResource, Propagation, WriteOptions};
 use client::objects::{self, DeleteOptions};
@@ -159,7 +160,11 @@ async fn delete_one(
                 Cascade::Foreground => false,
             };
             if is_typed {
-                return objects::delete(client, *resource, namespace, name, options).await;
+                match objects::delete(client, *resource, namespace, name, options).await {
+                    // The request that is repeated may have gone the other way, and removed that finalizer.
+                    Err(error) if error.reason() == reason::REQUEST_ID_REUSED => {}
+                    deleted => return deleted,
+                }
             }
             match ApiResource::find(client, resource.plural()).await {
                 // In such a cluster, only sets own objects.
@@ -209,7 +214,7 @@ async fn named_objects(
         // A namespace takes its objects along, and they would be reported as missing.
         served.entries.sort_by_key(|entry| entry.kind.is_namespace());
         let mut named = Vec::new();
-        for Entry { kind, object, manifest } in &served.entries {
+        for Entry { kind, object, manifest, .. } in &served.entries {
             let name = object.name();
             // Released scripts delete such objects without having created them.
             if manifest.is_needless() && any_object::find(client, kind, object.namespace(), name).await?.is_none() {
