@@ -70,7 +70,7 @@ fn local_clusters_are_measured_with_their_pods_and_faults() {
     assert_eq!(found.pointer("/calm/0/elections"), Some(&Value::from(0)), "{found}");
     assert_eq!(found.pointer("/failover/0/kills"), Some(&Value::from(1)), "{found}");
     let of_slow = |column: &str| found["slow"][0][column].as_u64().unwrap();
-    assert!(0 < of_slow("elections") && of_slow("disk_ms") <= of_slow("ms"), "{found}");
+    assert!(of_slow("term") < of_slow("next_term") && of_slow("disk_ms") <= of_slow("ms"), "{found}");
     let found = measured(&["up", "--rounds", "1", "--idle", "1"]);
     assert_eq!(found["idle"].as_array().map(Vec::len), Some(7), "{found}");
 }

@@ -45,7 +45,7 @@ pub struct Failover {
     /// Time of a message between two servers, one way.
     #[arg(long, value_name = "MS", default_value_t = 0)]
     link: u64,
-    /// List each kill with a longer pause, with its elections and the stalls of the machine.
+    /// List each kill with a longer pause, with its terms and the stalls of the machine.
     #[arg(long, value_name = "MS", default_value_t = 100)]
     slow: u64,
     /// Compare with the etcd that is installed on this machine.
@@ -71,10 +71,12 @@ impl Load {
     }
 }
 
-/// The pause in acknowledged changes after a kill.
+/// The time from the order to kill the leader until a change is acknowledged that was sent after its end.
 #[derive(Debug)]
 struct Pause {
     length: Duration,
+    /// The term of the next leader.
+    term: u64,
     /// The part of it in which an idle program waited for the disk, too.
     disk: Duration,
     /// The processor time that the host of a virtual machine withheld meanwhile.
@@ -105,11 +107,11 @@ pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
     }
     let calm = stay_calm(&local, &load, args.calm).await?;
     let mut gaps = Latencies::default();
-    let mut slow = Rows::new("slow", &["SLOW KILL", "LEADER", "TERM", "MS", "ELECTIONS", "DISK MS", "STOLEN MS"]);
+    let mut slow = Rows::new("slow", &["SLOW KILL", "LEADER", "TERM", "MS", "NEXT TERM", "DISK MS", "STOLEN MS"]);
     for number in 1..=args.kills {
         tokio::time::sleep(STRETCH).await;
         let (leader, term) = local.leader().await?;
-        let Pause { length, disk, stolen } = kill(&local, &load, leader, &args.common.scratch).await?;
+        let Pause { length, term: next_term, disk, stolen } = kill(&local, &load, leader, &args.common.scratch).await?;
         gaps.add(length);
         if length > Duration::from_millis(args.slow) {
             slow.push(vec![
@@ -117,7 +119,7 @@ pub(super) async fn run(args: &Failover) -> Result<Report, CliError> {
                 Cell::word(leader.to_string()),
                 Cell::count(term),
                 Cell::count(length.as_millis()),
-                Cell::count(local.leader().await?.1 - term),
+                Cell::count(next_term),
                 Cell::count(disk.as_millis()),
                 Cell::count(stolen.as_millis()),
             ]);
@@ -175,8 +177,8 @@ async fn stay_calm(local: &Local, load: &Load, seconds: u64) -> Result<Rows, Cli
 async fn kill(local: &Local, load: &Load, target: ProcessName, scratch: &Path) -> Result<Pause, CliError> {
     let failed = |error| CliError::refused(format!("watching the machine: {error}"));
     let probe = SyncProbe::start(scratch).map_err(failed)?;
+    let (stolen_before, from) = (stalls::stolen().map_err(failed)?, Instant::now());
     local.fault(&Request::Kill { target }).await?;
-    let stolen_before = stalls::stolen().map_err(failed)?;
     let killed_us = load.now_us();
     load.asked_after_us.store(killed_us, Ordering::Release);
     let acknowledged_us = loop {
@@ -188,12 +190,13 @@ async fn kill(local: &Local, load: &Load, target: ProcessName, scratch: &Path) -
     };
     let stolen = stalls::stolen().map_err(failed)?.saturating_sub(stolen_before);
     let slow_syncs = tokio::task::block_in_place(|| probe.end()).map_err(failed)?;
-    let [from, to] = [killed_us, acknowledged_us].map(|us| load.began_at + Duration::from_micros(us));
+    let to = load.began_at + Duration::from_micros(acknowledged_us);
+    let (_, term) = local.leader().await?;
     tokio::time::sleep(STRETCH).await;
     local.fault(&Request::Restart { target, new_boot: false }).await?;
     // The next kill must find a complete group.
     local.wait_for_servers().await?;
-    Ok(Pause { length: to - from, disk: stalls::covered(&(from..to), &slow_syncs), stolen })
+    Ok(Pause { length: to - from, term, disk: stalls::covered(&(from..to), &slow_syncs), stolen })
 }
 
 async fn change_on_and_on(client: Client, number: u64, load: Arc<Load>) -> Result<(), CliError> {
