@@ -139,6 +139,7 @@ fn assert_same_cost(apply: impl Fn(u32, u64) -> Command) {
     });
     for (what, small, large) in [("eviction", small.0, large.0), ("rollout", small.1, large.1)] {
         let factors = [ratio(large.count_total, small.count_total), ratio(large.bytes_total, small.bytes_total)];
+        println!("{what}: {factors:.2?} times the blocks and bytes");
         assert!(factors.iter().all(|factor| *factor <= FACTOR_MAX), "{what}: {factors:.2?} times the blocks and bytes");
     }
 }
