@@ -128,7 +128,7 @@ impl Checker for NobodyLockedOut {
                 self.refused.remove(node);
             }
             What::AgentChecked { node, counts: false, .. } => drop(self.refused.insert(node.clone())),
-            // A server that was paused may refuse an old attempt of an agent that another has admitted since.
+            // An agent with a join token is let in without such a check.
             What::Assigned { node, .. } => drop(self.refused.remove(node)),
             What::Rest => {
                 if let Some(node) = self.refused.first() {

@@ -110,7 +110,10 @@ impl World<'_> {
             return true;
         };
         let counts = state.access.authorities.iter().any(|authority| held.contains(&authority.fingerprint));
-        self.tell(What::AgentChecked { server, node: node.name.clone(), counts });
+        // The refusal of a server that lags locks nobody out: the agent may have a session with another one.
+        if counts || state.access.authorities == self.newest_ever.access.authorities {
+            self.tell(What::AgentChecked { server, node: node.name.clone(), counts });
+        }
         counts
     }
 
