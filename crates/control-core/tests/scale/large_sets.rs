@@ -126,6 +126,7 @@ fn budget(size: u32) -> Command {
     Command::ApplyBudget { budget: Key::new("default", &name), labels: Labels::new(), annotations: Labels::new(), spec }
 }
 
+#[allow(clippy::print_stdout, reason = "the documents give these figures")]
 fn assert_same_cost(apply: impl Fn(u32, u64) -> Command) {
     let [small, large] = [SMALL, LARGE].map(|size| {
         let mut cluster = Cluster::with_room_for(LARGE);
