@@ -31,6 +31,35 @@ fn a_purge_deletes_nothing_by_the_state_of_a_former_server() {
 
 #[test]
 #[ignore = "needs root, FUSE and Ceph"]
+fn a_purge_says_which_subvolumes_were_in_ceph() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    let sets = ["deleted", "kept", "gone", "kept-gone"];
+    sets.iter().for_each(|set| apply(&cluster, &idle_set(set, "csi-fs-sc")));
+    cluster.wait_ready(&["deleted-0", "kept-0", "gone-0", "kept-gone-0"]);
+    let [deleted, kept, gone, kept_gone] = sets.map(|set| volume_name(&cluster, &format!("data-{set}-0")));
+    for volume in [&kept, &kept_gone] {
+        ok(&cluster, &format!(r#"patch pv {volume} -p {{"spec":{{"persistentVolumeReclaimPolicy":"Retain"}}}}"#));
+    }
+    ok(&cluster, "down");
+    for volume in [&gone, &kept_gone] {
+        ceph.ok(&format!("fs subvolume rm fs {volume}"));
+    }
+    let purged = cluster.run(&["down", "--purge"]);
+    let table = [
+        (&deleted, "is deleted"),
+        (&kept, "stays in Ceph: "),
+        (&gone, "is not in the file system fs"),
+        (&kept_gone, "is not in the file system fs"),
+    ];
+    for (volume, words) in table {
+        assert!(purged.stderr.contains(&format!("subvolume {volume} {words}")), "{purged:#?}");
+    }
+    assert_eq!(ceph.subvolumes(""), [kept]);
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
 fn an_older_copy_takes_its_volumes_over_and_no_later_one() {
     let ceph = Ceph::start();
     let cluster = ceph.cluster(&["--agents=1"]);

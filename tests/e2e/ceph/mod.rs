@@ -63,17 +63,16 @@ impl Ceph {
         Cluster::up_with(&[&["--servers=1", "--ceph", &self.dir.path().display().to_string()], flags].concat())
     }
 
+    fn program(&self, name: &str) -> Command {
+        let mut command = Command::new(name);
+        command.env("CEPH_CONF", self.dir.path().join("ceph.conf"));
+        command
+    }
+
     /// Runs `ceph` as the administrator.
     #[track_caller]
     fn ok(&self, line: &str) -> String {
-        let mut command = Command::new("ceph");
-        let said = Said::from(
-            command
-                .env("CEPH_CONF", self.dir.path().join("ceph.conf"))
-                .args(line.split(' '))
-                .output()
-                .expect("ceph starts"),
-        );
+        let said = Said::from(self.program("ceph").args(line.split(' ')).output().expect("ceph starts"));
         assert_eq!(said.code, Some(0), "{line}: {said:#?}");
         said.stdout
     }
@@ -90,9 +89,13 @@ impl Ceph {
     /// Sends a signal to all its daemons.
     fn signal(&self, signal: Signal) {
         for daemon in ["mon", "osd", "mds", "mgr"] {
-            let pid = fs::read_to_string(self.dir.path().join(format!("small-ceph/{daemon}.pid"))).expect("it runs");
-            send(pid.trim().parse().expect("it is a number"), signal);
+            send(self.process(daemon), signal);
         }
+    }
+
+    fn process(&self, daemon: &str) -> i32 {
+        let pid = fs::read_to_string(self.dir.path().join(format!("small-ceph/{daemon}.pid"))).expect("it runs");
+        pid.trim().parse().expect("it is a number")
     }
 }
 

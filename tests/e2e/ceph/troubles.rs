@@ -96,12 +96,74 @@ fn assert_wrong_settings_are_refused(ceph: &Ceph, cluster: &Cluster) {
         });
     }
     ceph.ok("config rm mon.a mon_osd_blocklist_default_expire");
+    // The daemon may have ended since its report, so the node gets its driver back.
+    ok(cluster, "fault restart n1");
+    cluster.wait("the driver is on", || !ok(cluster, "describe node n1").contains("off: Ceph"));
     for (daemon, name, _, right) in own {
         let mend = format!("tell {daemon} config set {name} {right}");
         wait_why(cluster, "web-0", &format!("run: ceph {mend}"));
         ceph.ok(&mend);
     }
     cluster.wait_ready(&["web-0"]);
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn a_mount_waits_for_the_settings_of_a_daemon_as_long_as_it_runs() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    // Without rights at the manager, this standby reports nothing.
+    let keyring = ceph.dir.path().join("standby.keyring");
+    let rights = ["mon", "allow profile mds", "osd", "allow *", "mds", "allow *", "-o"];
+    let made = ceph.program("ceph").args(["auth", "get-or-create", "mds.b"]).args(rights).arg(&keyring).status();
+    assert!(made.unwrap().success());
+    let mut standby = ceph.program("ceph-mds");
+    standby.args(["-f", "--id", "b", "--keyring"]).arg(&keyring);
+    let standby = Follower::of(standby);
+    cluster.wait("the standby runs", || ceph.ok("mds stat").contains("standby"));
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    wait_why(&cluster, "web-0", "mds.b has not reported its settings");
+    drop(standby);
+    ceph.ok("mds fail b");
+    cluster.wait_ready(&["web-0"]);
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn a_metadata_server_that_comes_back_is_checked_before_it_serves_a_mount() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    // Otherwise a new monitor calls no server laggy for a minute.
+    ceph.ok("config set global mds_beacon_mon_down_grace 1");
+    ceph.ok("tell mds.a config set mds_session_blocklist_on_evict false");
+    cluster.wait("it has reported that", || ceph.ok("config show mds.a").contains("mds_session_blocklist_on_evict"));
+    send(ceph.process("mds"), Signal::STOP);
+    cluster.wait("the monitor has noticed", || ceph.ok("mds stat").contains("laggy"));
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    let asks =
+        |pid: &i32| fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.contains("subvolume"));
+    cluster.wait("the agent waits for the server", || procs::of_directory(ceph.dir.path()).iter().any(asks));
+    send(ceph.process("mds"), Signal::CONT);
+    wait_why(&cluster, "web-0", "mds.a has a setting of its own");
+    assert_eq!(clients(&cluster, "n1"), [0; 0]);
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn a_subvolume_of_which_only_snapshots_are_left_is_missing_storage() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    cluster.wait_ready(&["web-0"]);
+    let volume = volume_name(&cluster, "data-web-0");
+    ok(&cluster, "scale sts web --replicas=0");
+    cluster.wait("it is unmounted", || cluster.get("pod", "web-0").is_none() && clients(&cluster, "n1").is_empty());
+    ceph.ok(&format!("fs subvolume snapshot create fs {volume} last"));
+    ceph.ok(&format!("fs subvolume rm fs {volume} --retain-snapshots"));
+    ok(&cluster, "scale sts web --replicas=1");
+    wait_why(&cluster, "web-0", "accept-loss");
+    // The purge of the cluster would be refused.
+    ceph.ok(&format!("fs subvolume snapshot rm fs {volume} last"));
 }
 
 /// Does what a child of the client can do: it holds the connection to the kernel, while a call of the pod has been received and is

@@ -53,9 +53,11 @@ pub enum CephError {
     NotBlocking { section: String, name: String },
     #[error(
         "Ceph does not block the clients that it evicts for a year, because {daemon} has a setting of its own; take {name} out of \
-         its ceph.conf and its arguments, and run: ceph tell {daemon} config set {name} {right}"
+         its ceph.conf and its arguments, and restart it or run: ceph tell {daemon} config set {name} {right}"
     )]
     DaemonNotBlocking { daemon: String, name: String, right: String },
+    #[error("{daemon} has not reported its settings to the manager of Ceph; see: ceph config show {daemon}")]
+    NotReported { daemon: String },
     #[error(
         "Ceph blocks the client {address} only until {until}, and cannot prolong that; to go on at once, run: ceph osd blocklist \
          rm {address}"
@@ -91,9 +93,9 @@ pub(super) struct Found {
 }
 
 impl CephError {
-    /// Whether Ceph has settings that would let an evicted client come back.
+    /// Whether Ceph has central settings that would let an evicted client come back.
     pub(crate) const fn is_wrong_setting(&self) -> bool {
-        matches!(self, Self::ShortExpiry { .. } | Self::NotBlocking { .. } | Self::DaemonNotBlocking { .. })
+        matches!(self, Self::ShortExpiry { .. } | Self::NotBlocking { .. })
     }
 }
 
@@ -123,12 +125,9 @@ impl Setting {
     }
 }
 
-/// The names of the monitors and the metadata servers, by their hosts.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Daemons {
-    mon: BTreeMap<String, Vec<String>>,
-    mds: BTreeMap<String, Vec<String>>,
+#[derive(Debug, Deserialize)]
+struct Quorum {
+    quorum_names: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -164,10 +163,10 @@ impl Ceph {
     }
 
     fn read<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T, CephError> {
-        first_value(&self.run(words)?).map_err(|reason| CephError::Unreadable { command: words.join(" "), reason })
+        parse(words, &self.run(words)?)
     }
 
-    /// Refuses a Ceph that would let an evicted client come back.
+    /// Refuses a Ceph whose central settings would let an evicted client come back.
     pub(super) fn check_settings(&self) -> Result<(), CephError> {
         let value: Value = self.read(&["config", "get", "mon", EXPIRY_OPTION])?;
         let seconds = value.as_f64().or_else(|| value.as_str()?.parse().ok()).unwrap_or_default() as u64;
@@ -183,11 +182,16 @@ impl Ceph {
             let section = if mask.is_empty() { section } else { format!("{section}/{mask}") };
             return Err(CephError::NotBlocking { section, name });
         }
-        let Daemons { mon, mds } = self.read(&["node", "ls"])?;
-        for name in mon.into_values().flatten() {
+        Ok(())
+    }
+
+    /// The same for the settings of the daemons that run.
+    pub(super) fn check_daemons(&self) -> Result<(), CephError> {
+        // The manager also knows daemons that have ended, so the monitors say which run.
+        for name in self.read::<Quorum>(&["quorum_status"])?.quorum_names {
             self.check_daemon(format!("mon.{name}"), Setting::is_short_expiry, BLOCK_SECONDS.to_string())?;
         }
-        for name in mds.into_values().flatten() {
+        for name in running_metadata_servers(&self.read(&["fs", "dump"])?) {
             self.check_daemon(format!("mds.{name}"), Setting::turns_blocking_off, true.to_string())?;
         }
         Ok(())
@@ -195,11 +199,14 @@ impl Ceph {
 
     /// Checks the settings of a running daemon that override the central ones: those of its file, its arguments and `ceph tell`.
     fn check_daemon(&self, daemon: String, is_wrong: fn(&Setting) -> bool, right: String) -> Result<(), CephError> {
-        let settings: Vec<Setting> = match self.read(&["config", "show", &daemon]) {
-            // It does not run.
-            Err(CephError::Refused { is_not_found: true, .. }) => return Ok(()),
-            settings => settings?,
+        let words = ["config", "show", &daemon];
+        // A manager that has just started gives one of these two answers.
+        let report = match self.run(&words) {
+            Err(CephError::Refused { is_not_found: true, .. }) => return Err(CephError::NotReported { daemon }),
+            Ok(report) if report.trim().is_empty() => return Err(CephError::NotReported { daemon }),
+            report => report?,
         };
+        let settings: Vec<Setting> = parse(&words, &report)?;
         // A daemon reports a central change some seconds late.
         let wrong = settings.into_iter().find(|one| one.source != CENTRAL_SOURCE && is_wrong(one));
         wrong.map_or(Ok(()), |Setting { name, .. }| Err(CephError::DaemonNotBlocking { daemon, name, right }))
@@ -218,11 +225,18 @@ impl Ceph {
         Ok(Subvolume { file_system, group: handle.parameters.get(CEPHFS_GROUP).cloned(), name: handle.id.clone() })
     }
 
-    pub(super) fn find(&self, subvolume: &Subvolume) -> Result<Option<Found>, CephError> {
+    /// Ceph's description of a subvolume, if it has one.
+    pub(super) fn describe(&self, subvolume: &Subvolume) -> Result<Option<Value>, CephError> {
         match self.read(&subvolume.command("info", &[])) {
             Err(CephError::Refused { is_not_found: true, .. }) => Ok(None),
             found => found.map(Some),
         }
+    }
+
+    /// A subvolume of which only snapshots are left is not found.
+    pub(super) fn find(&self, subvolume: &Subvolume) -> Result<Option<Found>, CephError> {
+        let info = self.describe(subvolume)?.filter(|info| info["state"] != "snapshot-retained");
+        info.map(|info| parse(&subvolume.command("info", &[]), &info.to_string())).transpose()
     }
 
     /// The size is set apart from this: a late repeat would take a growth back.
@@ -301,6 +315,18 @@ fn without_log(line: &str) -> &str {
     line[from..(from..line.len()).find(is_time).unwrap_or(line.len())].trim_end()
 }
 
+/// The names of the metadata servers that the monitors hear of, also of standbys, in the answer to `fs dump`.
+fn running_metadata_servers(map: &Value) -> impl Iterator<Item = &str> {
+    let file_systems = map["filesystems"].as_array().into_iter().flatten();
+    let active = file_systems.filter_map(|one| one["mdsmap"]["info"].as_object()).flat_map(|all| all.values());
+    let all = active.chain(map["standbys"].as_array().into_iter().flatten());
+    all.filter(|server| server["laggy_since"].is_null()).filter_map(|server| server["name"].as_str())
+}
+
+fn parse<T: DeserializeOwned>(words: &[&str], answer: &str) -> Result<T, CephError> {
+    first_value(answer).map_err(|reason| CephError::Unreadable { command: words.join(" "), reason })
+}
+
 /// Some answers are several documents, such as the blocklist with its ranges.
 fn first_value<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let first = serde_json::Deserializer::from_str(text).into_iter().next();
@@ -349,6 +375,16 @@ mod tests {
         {
             assert_eq!(without_log(&line), error);
         }
+    }
+
+    #[test]
+    fn a_metadata_server_that_is_silent_does_not_run() {
+        let silent = serde_json::json!({"name": "b", "laggy_since": "2026-12-29T17:06:22.845+0000"});
+        let map = serde_json::json!({
+            "standbys": [{"name": "c"}],
+            "filesystems": [{"mdsmap": {"info": {"gid_1": {"name": "a"}}}}, {"mdsmap": {"info": {"gid_2": silent}}}],
+        });
+        assert_eq!(running_metadata_servers(&map).collect::<Vec<_>>(), ["a", "c"]);
     }
 
     #[test]

@@ -65,7 +65,8 @@ impl CephDriver {
         Ok(())
     }
 
-    /// Refuses a Ceph whose settings would let an evicted client write again.
+    /// Refuses a Ceph whose central settings would let an evicted client write again. Those of single daemons are checked at each mount:
+    /// their last reports may be out of date.
     pub fn check_settings(&self) -> Result<(), CephError> {
         self.ceph.check_settings()
     }
@@ -101,9 +102,13 @@ impl CephDriver {
             .map_err(failed("setting the size of"))?;
         let (mount, address) = match live {
             Some(live) => live,
-            None => Mount::open(&self.ceph, (&subvolume.file_system, &found.path), staging, node_dir)
-                .map_err(VolumeError::io(id, "mounting"))?
-                .map_err(failed("mounting"))?,
+            None => {
+                // This comes last, because the calls above wait for a metadata server that is away.
+                self.ceph.check_daemons().map_err(failed("mounting"))?;
+                Mount::open(&self.ceph, (&subvolume.file_system, &found.path), staging, node_dir)
+                    .map_err(VolumeError::io(id, "mounting"))?
+                    .map_err(failed("mounting"))?
+            }
         };
         ended
             .iter()
@@ -114,6 +119,14 @@ impl CephDriver {
             mount.path(),
             MountReport { volume: wanted.volume.as_str().into(), client: address.into(), fenced, unblocked },
         ))
+    }
+
+    /// The file system in which a subvolume belongs, and whether it is there. For a class that names none, that is the current default.
+    pub fn look_for(&self, handle: &VolumeHandle) -> Result<(String, bool), VolumeError> {
+        let failed = |source| VolumeError::Ceph { handle: handle.id.clone(), doing: "looking for", source };
+        let subvolume = self.ceph.locate(handle).map_err(failed)?;
+        let is_there = self.ceph.describe(&subvolume).map_err(failed)?.is_some();
+        Ok((subvolume.file_system, is_there))
     }
 
     /// Deletes a subvolume with its content.

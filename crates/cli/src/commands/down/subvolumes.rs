@@ -34,31 +34,46 @@ pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result
             CliError::refused(format!("the cluster is stopped, and its data is kept: making its bridge: {error}"))
         })?;
     }
-    let mut errors = Vec::new();
+    let (mut errors, mut may_ask) = (Vec::new(), obstacle.is_none());
     for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {
         let spec = &volume.spec;
-        let kept = match &obstacle {
-            _ if !state.has_provisioned(&spec.handle) => "this cluster has not made it",
-            _ if spec.reclaim == Reclaim::Retain => "its reclaim policy is Retain",
-            Some(obstacle) => obstacle,
-            None => match delete(&driver, &VolumeHandle::of(&spec.handle, &spec.parameters)) {
-                Ok(()) => {
-                    print::note(format!("subvolume {} is deleted", spec.handle));
-                    continue;
+        let handle = VolumeHandle::of(&spec.handle, &spec.parameters);
+        let reason_to_keep = match &obstacle {
+            _ if !state.has_provisioned(&spec.handle) => Some("this cluster has not made it"),
+            _ if spec.reclaim == Reclaim::Retain => Some("its reclaim policy is Retain"),
+            obstacle => obstacle.as_deref(),
+        };
+        let place: String = spec.parameters.iter().map(|(key, value)| format!(" ({key} {value})")).collect();
+        let result = match reason_to_keep {
+            // A Ceph that is away keeps only a cluster that has something to delete.
+            Some(reason) => match may_ask.then(|| driver.look_for(&handle)) {
+                Some(Ok((_, true))) => format!("stays in Ceph: {reason}"),
+                Some(Ok((file_system, false))) => not_in(&file_system),
+                unknown => {
+                    may_ask &= !unknown.is_some_and(|asked| asked.as_ref().is_err_and(is_silence));
+                    format!("stays in Ceph, if it is there: {reason}")
                 }
-                Err(error @ VolumeError::Ceph { source: CephError::Silent, .. }) => {
-                    return Err(refusal(&[error], ceph));
-                }
+            },
+            None => match delete(&driver, &handle) {
+                Ok(result) => result,
+                Err(error) if is_silence(&error) => return Err(refusal(&[error], ceph)),
                 Err(error) => {
                     errors.push(error);
                     continue;
                 }
             },
         };
-        let place: String = spec.parameters.iter().map(|(key, value)| format!(" ({key} {value})")).collect();
-        print::note(format!("subvolume {}{place} stays in Ceph: {kept}", spec.handle));
+        print::note(format!("subvolume {}{place} {result}", spec.handle));
     }
     if errors.is_empty() { Ok(()) } else { Err(refusal(&errors, ceph)) }
+}
+
+fn not_in(file_system: &str) -> String {
+    format!("is not in the file system {file_system}")
+}
+
+const fn is_silence(error: &VolumeError) -> bool {
+    matches!(error, VolumeError::Ceph { source: CephError::Silent, .. })
 }
 
 fn refusal(errors: &[VolumeError], ceph: &Path) -> CliError {
@@ -67,16 +82,28 @@ fn refusal(errors: &[VolumeError], ceph: &Path) -> CliError {
         .hint(format!("mend that and try again; to leave the subvolumes in Ceph, move {} away", ceph.display()))
 }
 
-fn delete(driver: &CephDriver, handle: &VolumeHandle) -> Result<(), VolumeError> {
+/// Returns the words for the result.
+fn delete(driver: &CephDriver, handle: &VolumeHandle) -> Result<String, VolumeError> {
+    let mut first_look = None;
+    let mut attempt = || {
+        let result = match first_look.take().map_or_else(|| driver.look_for(handle), Ok) {
+            Ok(found) => match first_look.insert(found) {
+                (_, true) => "is deleted".to_owned(),
+                (file_system, false) => not_in(file_system),
+            },
+            Err(error) if is_silence(&error) => return Err(error),
+            // Ceph may refuse to describe a subvolume that was made only in part, and still deletes it.
+            Err(_) => "is gone".to_owned(),
+        };
+        driver.delete(handle).map(|()| result)
+    };
     for _ in 1..TRIES_MAX {
-        match driver.delete(handle) {
-            Err(VolumeError::Ceph { source: CephError::Silent, .. })
-                if !matches!(driver.check_settings(), Err(CephError::Silent)) =>
-            {
+        match attempt() {
+            Err(error) if is_silence(&error) && !matches!(driver.check_settings(), Err(CephError::Silent)) => {
                 print::note(format!("waiting for Ceph to delete subvolume {}", handle.id));
             }
             done => return done,
         }
     }
-    driver.delete(handle)
+    attempt()
 }
