@@ -1,9 +1,10 @@
 //! The measurements run, and count what they should; how fast is nobody's business here.
 
-use crate::harness::{Cluster, Follower, SMALL, Turn, without_cluster};
+use crate::harness::{Cluster, Follower, PRESENT, SMALL, Turn, without_cluster};
 use crate::sandbox::sandboxes_with;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use std::process::Command;
 
 fn measured(arguments: &[&str]) -> Value {
     let _turn = Turn::take();
@@ -123,12 +124,36 @@ fn an_interrupted_measurement_deletes_its_objects() {
     let cluster = Cluster::up_with(&SMALL);
     let kubeconfig = format!("--kubeconfig={}", cluster.path("kubeconfig").display());
     let endless = ["bench", "kubernetes", &kubeconfig, "--cases=patch", "--serial-writes=1", "--rounds=100000"];
-    let bench = Follower::start(&cluster, &endless);
-    cluster.wait("the definition", || cluster.ok(&["get", "customresourcedefinitions"]).contains("holdfast-bench"));
-    kill_process(Pid::from_raw(bench.id()).unwrap(), Signal::INT).unwrap();
-    let said = bench.end(&cluster);
-    assert_eq!(said.code, Some(1), "{said:#?}");
-    assert!(!has_objects_of_a_measurement(&cluster), "{said:#?}");
+    for signal in [Signal::INT, Signal::HUP] {
+        // The tests may run under `nohup`.
+        let mut command = Command::new("env");
+        command.args(["--default-signal=HUP", PRESENT]).args(endless).env_remove("HOLDFAST_CLUSTER");
+        let bench = Follower::of(command);
+        cluster.wait("the definition", || cluster.ok(&["get", "customresourcedefinitions"]).contains("holdfast-bench"));
+        kill_process(Pid::from_raw(bench.id()).unwrap(), signal).unwrap();
+        let said = bench.end(&cluster);
+        assert_eq!(said.code, Some(1), "{said:#?}");
+        assert!(!has_objects_of_a_measurement(&cluster), "{said:#?}");
+    }
+}
+
+#[test]
+fn a_measurement_that_cannot_work_ends_with_the_reason() {
+    let table = [
+        ("kubernetes --server-argument=--nonsense", 1, "unexpected argument '--nonsense'"),
+        ("kubernetes --kubeconfig=missing --server-argument=--history=0", 1, "--server-argument has no effect"),
+        ("kubernetes --kubeconfig=missing -n shop", 1, "--namespace has no effect"),
+        ("failover --clients=0", 2, "--clients"),
+        ("commit --clients=1,0", 2, "--clients"),
+        ("watch --objects=0", 2, "--objects"),
+        ("schedule --agents=0", 2, "--agents"),
+        ("schedule --sets=0", 2, "--sets"),
+        ("state --pods=0", 2, "--pods"),
+    ];
+    for (line, code, words) in table {
+        let said = without_cluster(&["bench"].into_iter().chain(line.split(' ')).collect::<Vec<_>>());
+        assert!(said.code == Some(code) && said.stderr.contains(words), "{line}: {said:#?}");
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use access::{Authority, Dialer, Grant, Role, private_file};
+use anyhow::Context as _;
 use api::v1;
 use cli::error::CliError;
 use client::{Channel, Client, ClusterAddress, objects};
@@ -61,7 +62,8 @@ struct Watched {
 struct Own {
     root: PathBuf,
     authority: Authority,
-    children: Vec<Child>,
+    /// Each with its log.
+    children: Vec<(Child, PathBuf)>,
     /// The command of each server, by its name.
     servers: BTreeMap<String, Start>,
     /// A server that lacks the generated state, and does not run yet.
@@ -88,8 +90,21 @@ impl Own {
     /// Starts a process, and returns its id.
     fn spawn(&mut self, start: &Start) -> Result<u32, CliError> {
         let (child, started) = process::spawn(&start.executable, &start.arguments, &start.log, Stdio::null(), false)?;
-        self.children.push(child);
+        self.children.push((child, start.log.clone()));
         Ok(started.pid.unsigned_abs())
+    }
+
+    /// Fails with the end of its log if a process has ended. The log is removed with the cluster.
+    fn check_running(&mut self) -> Result<(), CliError> {
+        for (child, log) in &mut self.children {
+            if let Some(status) = child.try_wait().context("waiting for a process")? {
+                let said = local_cluster::last_lines(log, 0);
+                return Err(CliError::refused(format!(
+                    "a process exited before the cluster was ready ({status}){said}"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The token of an administrator of this cluster.
@@ -102,7 +117,7 @@ impl Own {
 
 impl Drop for Own {
     fn drop(&mut self) {
-        for child in &mut self.children {
+        for (child, _) in &mut self.children {
             // A process that has ended already needs no signal.
             let _ = child.start_kill();
         }
@@ -116,7 +131,10 @@ impl Cluster {
     /// Connects to the given cluster, or starts a new one with this number of simulated agents.
     pub(super) async fn get(common: &Common, given: Option<&str>, agents: u32) -> Result<Self, CliError> {
         match given {
-            Some(_) => Self::join(given).await,
+            Some(_) => {
+                common.warn_of_server_arguments();
+                Self::join(given).await
+            }
             None => Self::start(common, SERVERS, agents).await,
         }
     }
@@ -183,16 +201,18 @@ impl Cluster {
     async fn ready(
         client: Client,
         pids: BTreeMap<String, u32>,
-        own: Option<Own>,
+        mut own: Option<Own>,
         agents: u32,
     ) -> Result<Self, CliError> {
         let deadline = Instant::now() + READY_WITHIN;
         // Each server announces its address soon after the group has started.
-        let is_late = |member: &v1::Member| own.as_ref().is_some_and(|own| own.late == Some(member.name.clone()));
+        let late = own.as_ref().and_then(|own| own.late.clone());
+        let is_late = |member: &v1::Member| late.as_ref() == Some(&member.name);
         let is_reached = |status: &v1::StatusReply| {
             status.members.iter().all(|member| !member.address.is_empty() || is_late(member))
         };
         let status = loop {
+            own.as_mut().map_or(Ok(()), Own::check_running)?;
             match objects::status(&client, false, ANSWER_MS_MAX).await {
                 Ok(status) if !status.leader.is_empty() && agents <= status.nodes_ready && is_reached(&status) => {
                     break status;
@@ -317,7 +337,7 @@ impl Cluster {
     pub(super) async fn restart_follower(&mut self) -> Result<Duration, CliError> {
         let follower = self.addresses.keys().find(|name| **name != self.leader).cloned().unwrap_or_default();
         let pid = self.watched.get(&follower).map_or(0, |watched| watched.pid);
-        for child in self.own()?.children.iter_mut().filter(|child| child.id() == Some(pid)) {
+        for (child, _) in self.own()?.children.iter_mut().filter(|(child, _)| child.id() == Some(pid)) {
             // Waited for: the next one needs its directory.
             let _ = child.kill().await;
         }
@@ -373,7 +393,8 @@ impl Cluster {
             if status.is_ok_and(|status| status.answered_by == follower) {
                 return Ok(began_at.elapsed());
             }
-            let has_ended = self.own()?.children.last_mut().is_some_and(|child| !matches!(child.try_wait(), Ok(None)));
+            let has_ended =
+                self.own()?.children.last_mut().is_some_and(|(child, _)| !matches!(child.try_wait(), Ok(None)));
             if has_ended || RESTARTED_WITHIN < began_at.elapsed() {
                 return Err(CliError::unreachable(format!("{follower} does not answer after its restart")));
             }
@@ -398,7 +419,7 @@ impl Cluster {
         let [state, empty] =
             making.await.map_err(|error| CliError::refused(format!("generating the state: {error}")))?;
         let mut own = self.own.take().ok_or_else(not_own)?;
-        for mut child in own.children.drain(..) {
+        for (mut child, _) in own.children.drain(..) {
             // Waited for: the next one needs its directory.
             let _ = child.kill().await;
         }
@@ -448,7 +469,7 @@ impl Cluster {
     /// Ends the processes of a new cluster, and deletes its files.
     pub(super) async fn end(mut self) {
         let Some(own) = &mut self.own else { return };
-        for child in &mut own.children {
+        for (child, _) in &mut own.children {
             // The end of the process is awaited, because its files are deleted next.
             let _ = child.kill().await;
         }

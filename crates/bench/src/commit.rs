@@ -30,7 +30,7 @@ pub struct Commit {
     #[command(flatten)]
     pub(super) common: Common,
     /// Numbers of clients; each is measured separately.
-    #[arg(long, value_name = "COUNTS", value_delimiter = ',', default_value = "1,16,256,1024")]
+    #[arg(long, value_name = "COUNTS", value_delimiter = ',', default_value = "1,16,256,1024", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     clients: Vec<usize>,
     /// One call per change, streams of changes, streams with batches of changes, or linearizable reads.
     #[arg(long, value_delimiter = ',', default_value = "unary,stream,batch,read")]

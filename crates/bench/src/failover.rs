@@ -34,7 +34,7 @@ pub struct Failover {
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     kills: u32,
     /// Number of clients that send changes.
-    #[arg(long, value_name = "COUNT", default_value_t = 16)]
+    #[arg(long, value_name = "COUNT", default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..))]
     clients: u64,
     /// Before the kills, load the cluster for this time without faults, and count the elections.
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]

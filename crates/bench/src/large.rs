@@ -175,8 +175,8 @@ async fn beside<T, F: Future<Output = Result<(), Status>> + Send + 'static>(
     let result = loop {
         tokio::select! {
             biased;
-            _ = period.tick() => {
-                let (due_at, change, under_way) = (Instant::now(), small(), Arc::clone(&under_way));
+            due_at = period.tick() => {
+                let (change, under_way) = (small(), Arc::clone(&under_way));
                 changes.spawn(async move {
                     let _place = under_way.acquire().await;
                     change.await.map(|()| due_at.elapsed())

@@ -32,6 +32,10 @@ mod week;
 
 use clap::{Args, Subcommand};
 use cli::error::CliError;
+use cli::globals::Globals;
+use cli::output::print;
+use container_runtime::processes::ignored_signals;
+use rustix::process::Signal;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -97,6 +101,13 @@ impl Common {
     fn is_json(&self) -> bool {
         self.output == Some(Form::Json)
     }
+
+    /// The servers of a given cluster run already.
+    fn warn_of_server_arguments(&self) {
+        if !self.server_arguments.is_empty() {
+            print::note("warning: --server-argument has no effect on a cluster that runs already");
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -105,21 +116,29 @@ enum Form {
 }
 
 /// Runs a benchmark, on the given cluster or on one of its own.
-pub async fn run(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
-    let measuring = Box::pin(measure(bench, cluster));
+pub async fn run(bench: &Bench, globals: &Globals) -> Result<(), CliError> {
+    if globals.namespace.is_some() {
+        print::note("warning: --namespace has no effect: a benchmark chooses its own");
+    }
+    let measuring = Box::pin(measure(bench, globals.cluster.as_deref()));
     // This benchmark handles signals itself, because it must still delete its objects after one.
     if matches!(bench, Bench::Kubernetes(_)) { measuring.await } else { until_signal(measuring).await }
 }
 
-/// Cancels the work at SIGINT or SIGTERM.
+/// Cancels the work at SIGINT, SIGTERM or SIGHUP.
 async fn until_signal<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let listen = |kind| signal(kind).map_err(|error| CliError::refused(format!("cannot listen for signals: {error}")));
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    // Under `nohup`, the signal stays ignored.
+    let ignored =
+        ignored_signals().map_err(|error| CliError::refused(format!("cannot read the ignored signals: {error}")))?;
+    let mut hangup = (!ignored.contains(&Signal::HUP)).then(|| listen(SignalKind::hangup())).transpose()?;
     // If a benchmark is cancelled, it ends the processes that it has started.
     tokio::select! {
         done = work => done,
         _ = interrupt.recv() => Err(CliError::refused("interrupted")),
         _ = terminate.recv() => Err(CliError::refused("interrupted")),
+        Some(()) = async { hangup.as_mut()?.recv().await } => Err(CliError::refused("interrupted")),
     }
 }
 

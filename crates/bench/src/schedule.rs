@@ -43,7 +43,7 @@ pub(super) struct Workload {
     #[arg(long, value_name = "COUNT", default_value_t = 1_000)]
     pub(super) pods: u32,
     /// Number of sets, among which the pods are divided.
-    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) sets: u32,
     /// Number of claims per pod.
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
@@ -63,6 +63,9 @@ pub(super) struct Seen {
 }
 
 pub(super) async fn run(args: &Schedule, given: Option<&str>) -> Result<Report, CliError> {
+    if given.is_none() && args.agents == 0 && 0 < args.workload.pods {
+        return Err(CliError::usage("--agents must be at least 1: no pod becomes ready without a node"));
+    }
     let machine = Machine::look(&args.common.scratch)?;
     let cluster = Cluster::get(&args.common, given, args.agents).await?;
     let began_at = Instant::now();

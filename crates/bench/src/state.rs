@@ -37,7 +37,7 @@ pub struct State {
     #[command(flatten)]
     pub(super) common: Common,
     /// Numbers of pods in the state; each is measured on its own cluster.
-    #[arg(long, value_name = "COUNTS", value_delimiter = ',', default_value = "1000,10000,100000")]
+    #[arg(long, value_name = "COUNTS", value_delimiter = ',', default_value = "1000,10000,100000", value_parser = clap::value_parser!(u32).range(1..))]
     pods: Vec<u32>,
     /// Number of claims per pod.
     #[arg(long, value_name = "COUNT", default_value_t = 1)]

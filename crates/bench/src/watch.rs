@@ -37,7 +37,7 @@ pub struct Watch {
     #[arg(long, value_name = "COUNT", default_value_t = 10_000)]
     watchers: usize,
     /// Number of objects, among which the watchers are divided.
-    #[arg(long, value_name = "COUNT", default_value_t = 10_000)]
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     objects: usize,
     /// Number of changes per second.
     #[arg(long, value_name = "COUNT", default_value_t = 1_000)]

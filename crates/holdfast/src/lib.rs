@@ -165,7 +165,7 @@ async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
 async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
     let address = globals.exact_cluster()?;
     let done = match verb {
-        Verb::Bench(verb) => Box::pin(bench::run(&verb, globals.cluster.as_deref())).await,
+        Verb::Bench(verb) => Box::pin(bench::run(&verb, globals)).await,
         Verb::Sim(args) => tokio::task::block_in_place(|| lab::sim::run(&args)),
         Verb::Example(args) => {
             cli::commands::example::run(&args);

@@ -56,7 +56,7 @@ pub use running::{RunningCluster, running_clusters};
 pub use stop::{Stopped, down};
 pub use up::{
     AGENTS_DEFAULT, AGENTS_MAX, HISTORY_BYTES_DEFAULT, Notice, Running, SERVERS_DEFAULT, SERVERS_MAX, UpOptions,
-    is_running, status_when_ready, up, up_detached,
+    is_running, last_lines, status_when_ready, up, up_detached,
 };
 
 // The hints that only inspect a cluster.

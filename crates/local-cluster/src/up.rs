@@ -647,8 +647,9 @@ fn last_error(log: &Path) -> String {
     error.map(|error| format!(": {error}")).unwrap_or_default()
 }
 
-/// The last lines of a log after its first `offset` bytes.
-fn last_lines(log: &Path, offset: u64) -> String {
+/// The last lines of a log after its first `offset` bytes, each after a line break.
+#[must_use]
+pub fn last_lines(log: &Path, offset: u64) -> String {
     let bytes = fs::read(log).unwrap_or_default();
     let new = bytes.get(usize::try_from(offset).unwrap_or(usize::MAX)..).unwrap_or_default();
     let text = String::from_utf8_lossy(new);

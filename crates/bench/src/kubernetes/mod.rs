@@ -98,7 +98,10 @@ pub(super) async fn run(args: &Kubernetes) -> Result<Report, CliError> {
 async fn measure(args: &Kubernetes, sides: &mut Vec<Side>) -> Result<Report, CliError> {
     let machine = Machine::look(&args.common.scratch)?;
     sides.push(match &args.kubeconfig {
-        Some(path) => Side::join(path, &args.pids).await?,
+        Some(path) => {
+            args.common.warn_of_server_arguments();
+            Side::join(path, &args.pids).await?
+        }
         None => Side::start(&args.common).await?,
     });
     if let Some(path) = &args.against {

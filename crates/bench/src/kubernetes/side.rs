@@ -1,5 +1,6 @@
 //! One of the clusters that are compared.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +53,7 @@ impl Side {
             ensure!(mib > 0.0, "process {pid} does not run");
             Ok(mib)
         };
-        self.pids.iter().map(of_process).sum()
+        BTreeSet::from_iter(&self.pids).into_iter().map(of_process).sum()
     }
 
     /// Stops a new cluster, or deletes the objects of this measurement from a given one.

@@ -52,7 +52,10 @@ struct Peaks {
 pub(super) async fn run(args: &Week) -> Result<Report, CliError> {
     let machine = Machine::look(&args.common.scratch)?;
     let mut common = args.common.clone();
-    common.server_arguments.push("--history=0".into());
+    if !common.server_arguments.iter().any(|argument| argument.to_string_lossy().split('=').next() == Some("--history"))
+    {
+        common.server_arguments.push("--history=0".into());
+    }
     let mut cluster = Cluster::get(&common, None, 1).await?;
     let operator = Operator::install(cluster.kubernetes()?.connect().await?, args.workload).await?;
     let mut rows = Rows::new("week", COLUMNS);
