@@ -34,17 +34,17 @@ const SHOP: &str = "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings,
 {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: reader}}
 ";
 
-fn run(cluster: &Cluster, line: &str) -> Said {
+pub(crate) fn run(cluster: &Cluster, line: &str) -> Said {
     cluster.run(&line.split(' ').collect::<Vec<_>>())
 }
 
 #[track_caller]
-fn ok(cluster: &Cluster, line: &str) -> String {
+pub(crate) fn ok(cluster: &Cluster, line: &str) -> String {
     cluster.ok(&line.split(' ').collect::<Vec<_>>())
 }
 
 #[track_caller]
-fn shows(cluster: &Cluster, line: &str, part: &str) {
+pub(crate) fn shows(cluster: &Cluster, line: &str, part: &str) {
     let text = ok(cluster, line).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains(part), "{line}: {part:?} is not in\n{text}");
 }
@@ -312,23 +312,6 @@ fn a_deletion_in_the_background_ends_one_in_the_foreground() {
     ok(&cluster, "create configmap other");
     fails(&cluster, "delete configmap other --request-id again", "belongs to the change of revision");
     assert!(cluster.get("configmap", "owner").is_none() && cluster.get("configmap", "dependent").is_some());
-}
-
-#[test]
-fn a_change_of_a_set_warns_of_its_fields_without_effect() {
-    let cluster = Cluster::up_with(&["--servers=1", "--agents=0"]);
-    cluster.apply(&cluster.file("web.yaml", &idle("web", 0, "")));
-    let table = [
-        (json!({"metadata": {"name": "a"}}), "spec.template.metadata.name is dropped", "patched (no change)\n"),
-        (json!({"metadata": {"generateName": "a-"}}), "metadata.generateName is dropped", "patched (no change)\n"),
-        (json!({"spec": {"schedulerName": "mine"}}), "`schedulerName` is kept, and has no effect", "patched\n"),
-        (json!({"metadata": {"namespace": "a"}}), "metadata.namespace is dropped", "patched (no change)\n"),
-    ];
-    for (template, warning, word) in table {
-        let said = run(&cluster, &format!("patch sts web -p {}", json!({"spec": {"template": template}})));
-        assert!(said.stderr.contains(warning) && said.stderr.lines().count() == 1, "{said:#?}");
-        assert!(said.stdout.ends_with(word), "{said:#?}");
-    }
 }
 
 #[test]

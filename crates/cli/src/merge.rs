@@ -93,6 +93,11 @@ pub(crate) fn without_server_fields(object: &AnyObject) -> Result<Value, CliErro
     Ok(value)
 }
 
+/// Whether two versions of an object differ in more than the fields that servers write.
+pub(crate) fn is_changed(before: &AnyObject, after: &AnyObject) -> Result<bool, CliError> {
+    Ok(without_server_fields(before)? != without_server_fields(after)?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

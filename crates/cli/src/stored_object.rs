@@ -6,14 +6,15 @@ use api::v1;
 use api::v1::nodes_client::NodesClient;
 use api::v1::pods_client::PodsClient;
 use client::dynamic::{self, ApiResource, DynamicObject, Patch, WriteOptions};
-use client::objects::{self, ApplyOptions};
+use client::objects::ApplyOptions;
 use client::{Client, Resource, change, request_id_or_new};
 use serde_json::{Value, json};
 
 use crate::any_object::{self, AnyObject};
+use crate::commands::apply::send;
 use crate::error::CliError;
 use crate::kinds::Kind;
-use crate::merge::without_server_fields;
+use crate::merge::is_changed;
 use crate::output::print;
 
 /// How often a change is repeated because somebody else has changed the object meanwhile.
@@ -51,7 +52,7 @@ impl StoredObject<'_> {
                 AnyObject::Typed(Object::Pod(_) | Object::Node(_)) => {
                     self.put_metadata(&before, &after, revision).await.map(|()| true)
                 }
-                AnyObject::Typed(object) => self.put(object, &before, &after).await,
+                AnyObject::Typed(object) => self.put(object, &after).await,
                 AnyObject::Dynamic(object) => self.replace(object, after).await,
             };
             match written {
@@ -92,20 +93,19 @@ impl StoredObject<'_> {
     }
 
     /// Returns whether the server has found a difference.
-    async fn put(&self, object: &Object, before: &Value, after: &Value) -> Result<bool, CliError> {
-        let (changed, mut warnings) = parse(after)?;
-        // Only the change is warned of. An object of an earlier release may have a mistake that this change corrects.
-        let known = parse(before).map(|(_, known)| known).unwrap_or_default();
-        warnings.retain(|warning| !known.contains(warning));
+    async fn put(&self, object: &Object, after: &Value) -> Result<bool, CliError> {
+        let changed = parse(after)?;
         if (changed.kind(), changed.namespace(), changed.name()) != (object.kind(), object.namespace(), object.name()) {
             return Err(renamed());
         }
-        let options =
-            ApplyOptions { request_id: self.request_id.cloned(), ..ApplyOptions::default() }.changing(object, &changed);
-        let (stored, of_server) = objects::apply(self.client, changed, &options).await?;
+        // Only the change is warned of.
+        let (mut warnings, known) = (manifest::warnings(&changed), manifest::warnings(object));
+        warnings.retain(|warning| !known.contains(warning));
+        let (before, changed) = (AnyObject::Typed(object.clone()), AnyObject::Typed(changed));
+        let options = ApplyOptions { request_id: self.request_id.cloned(), ..ApplyOptions::default() };
+        let (stored, of_server) = send(self.client, changed, Some(&before), &options).await?;
         print::warnings(&[warnings, of_server].concat());
-        Ok(without_server_fields(&AnyObject::Typed(stored))?
-            != without_server_fields(&AnyObject::Typed(object.clone()))?)
+        is_changed(&before, &stored)
     }
 
     /// Writes labels, annotations, finalizers and owners: users can change nothing else of pods and nodes. The object was read at
@@ -184,14 +184,13 @@ fn renamed() -> CliError {
     CliError::refused("the kind, namespace and name of an object cannot be changed")
 }
 
-/// Parses a changed object, with the same checks and warnings as a manifest.
-fn parse(object: &Value) -> Result<(Object, Vec<String>), CliError> {
+/// Parses a changed object, with the same checks as a manifest.
+fn parse(object: &Value) -> Result<Object, CliError> {
     if object.is_null() {
         return Err(CliError::refused("the change removes the whole object"));
     }
-    let (object, warnings) = manifest::read_json(object).map_err(|errors| {
+    manifest::parse_json(object).map_err(|errors| {
         let mistakes = errors.iter().map(|error| format!("{}: {}", error.path, error.message));
         CliError::refused(format!("the changed object is invalid: {}", mistakes.collect::<Vec<_>>().join("; ")))
-    })?;
-    Ok((object, warnings.into_iter().map(|warning| warning.message).collect()))
+    })
 }

@@ -224,11 +224,12 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
             let request =
                 v1::ApplyClaimRequest { object, request_id, expected_revision, dry_run, finalizers, update_mask };
             let reply = change!(client, StorageClient.apply_claim(request))?;
+            warnings = reply.warnings;
             Object::from(reply.object.unwrap_or(*claim))
         }
-        Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod)),
-        Object::PersistentVolume(volume) => put!(StorageClient.apply_volume(ApplyVolumeRequest, volume)),
-        Object::StorageClass(class) => put!(StorageClient.apply_class(ApplyClassRequest, class)),
+        Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod), warnings),
+        Object::PersistentVolume(volume) => put!(StorageClient.apply_volume(ApplyVolumeRequest, volume), warnings),
+        Object::StorageClass(class) => put!(StorageClient.apply_class(ApplyClassRequest, class), warnings),
         Object::PodDisruptionBudget(budget) => put!(DisruptionsClient.apply(ApplyBudgetRequest, budget)),
         Object::ConfigMap(config) => put!(ConfigsClient.apply_config_map(ApplyConfigMapRequest, config)),
         Object::Secret(secret) => put!(ConfigsClient.apply_secret(ApplySecretRequest, secret)),

@@ -16,7 +16,7 @@ use domain::command::{Command, PodReport, Request, VolumeSize};
 use domain::config::{Config, ConfigKind, ConfigRef, ConfigSpec};
 use domain::cron::{Concurrency, CronSpec, Schedule};
 use domain::event::{Batch, Event, Registration, RemovalCause};
-use domain::extra::{Details, Extra, Owner, Propagation};
+use domain::extra::{Details, Extra, Owner, Propagation, TemplateMeta};
 use domain::facts::{Backend, Backends, Facts};
 use domain::id::Key;
 use domain::job::{IndexRange, JobSpec, Run, Step, Verdict};
@@ -352,7 +352,8 @@ record! {
         8: job_labels, 9: job_annotations,
     }
     Schedule { 1: minutes, 2: hours, 3: days, 4: months, 5: weekdays, 6: is_either_day }
-    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links }
+    PodOptions { 1: pull_policies, 2: has_no_token, 3: has_no_service_links, 4: metadata since 3 }
+    TemplateMeta { 1: name, 2: generate_name, 3: namespace, 4: owners }
     Rollout { 1: rolling, 2: revision_history_max, 3: progress_deadline_ms, 4: is_paused }
     Rolling { 1: max_surge, 2: max_unavailable }
     Requirement { 1: key, 2: operator, 3: values }
@@ -390,7 +391,7 @@ record! {
     Toleration { 1: key, 2: value, 3: effect }
     Taint { 1: key, 2: value, 3: effect }
     AntiAffinity { 1: labels, 2: weight }
-    ClaimTemplate { 1: name, 2: labels, 3: spec, 4: annotations }
+    ClaimTemplate { 1: name, 2: labels, 3: spec, 4: annotations, 5: metadata since 3 }
     ClaimSpec { 1: access, 2: class, 3: request_bytes, 4: volume, 5: selector, 6: kept since 1 }
     AccessModes { 1: read_write_once, 2: read_write_once_pod, 3: read_only_many, 4: read_write_many }
     VolumeSpec {

@@ -179,9 +179,8 @@ pub fn set_of(number: u32, replicas: u32) -> Command {
     let access = AccessModes { read_write_once_pod: true, ..AccessModes::default() };
     let claim = ClaimTemplate {
         name: "data".into(),
-        labels: Labels::new(),
         spec: ClaimSpec { access, request_bytes: 64 << 20, ..ClaimSpec::default() },
-        annotations: Labels::new(),
+        ..ClaimTemplate::default()
     };
     let spec = SetSpec {
         replicas,

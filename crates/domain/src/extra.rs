@@ -2,7 +2,7 @@
 //! shows.
 
 use crate::config::Blob;
-use crate::id::{Key, Name, Uid};
+use crate::id::{Key, Name, Uid, uid_text};
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
 use std::sync::LazyLock;
@@ -80,6 +80,17 @@ impl Owner {
         }
     }
 
+    /// The same with a number in place of the text of its identity, if that is one of the cluster with this name.
+    #[must_use]
+    pub fn in_cluster(self, cluster: &Name) -> Self {
+        let text = self.foreign_uid.as_str();
+        let number = text.rsplit('-').next().and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        match number.map(Uid).filter(|uid| *uid != Uid(0) && uid_text(cluster, *uid) == text) {
+            Some(uid) => Self { uid, foreign_uid: Name::default(), ..self },
+            None => self,
+        }
+    }
+
     /// Where the state has it, if it exists. `None` if it cannot be looked for.
     #[must_use]
     pub fn place(&self, dependent: &Key) -> Option<(ObjectKind, Key)> {
@@ -90,6 +101,35 @@ impl Owner {
             (false, _) => Name::default(),
         };
         Some((kind, Key { namespace, name: self.name.clone() }))
+    }
+}
+
+/// The metadata of a template in a set, beside its labels, annotations and finalizers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TemplateMeta {
+    /// The name of a pod template. That of a claim template is a field of its own.
+    pub name: Name,
+    /// Its `generateName`.
+    pub generate_name: Name,
+    /// Its `namespace`.
+    pub namespace: Name,
+    /// Its owners. A reference may be incomplete.
+    pub owners: Vec<Owner>,
+}
+
+impl TemplateMeta {
+    /// Takes the fields that it lacks from the stored one, so a client that does not know of them loses none.
+    pub(crate) fn complete_from(&mut self, stored: &Self) {
+        for (own, stored) in
+            [(&mut self.generate_name, &stored.generate_name), (&mut self.namespace, &stored.namespace)]
+        {
+            if own.as_str().is_empty() {
+                own.clone_from(stored);
+            }
+        }
+        if self.owners.is_empty() {
+            self.owners.clone_from(&stored.owners);
+        }
     }
 }
 

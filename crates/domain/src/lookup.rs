@@ -156,6 +156,13 @@ impl State {
         self.meta(*kind, key).is_some_and(|meta| meta.uid == owner.uid || is_on(Mutant::OwnerFoundByName))
     }
 
+    /// A reference with its kind, also if a definition has added that.
+    pub(crate) fn with_custom_kind(&self, owner: &Owner) -> Owner {
+        let group = owner.api_version.as_str().split_once('/').map_or("", |(group, _)| group);
+        let custom = || self.custom_kind(owner.kind.as_str(), group).map(Into::into);
+        Owner { known: owner.known.or_else(custom), ..owner.clone() }
+    }
+
     /// The objects that name an owner. The pods of a set are not among them.
     pub fn dependents(&self, owner: Uid) -> impl Iterator<Item = (ObjectKind, &Key)> {
         let from_first = self.index.dependents.range((owner, ObjectKind::ALL[0], Key::default())..);

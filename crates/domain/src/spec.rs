@@ -3,6 +3,7 @@
 
 use crate::affinity::{NodeTerm, PodTerm, Requirement};
 use crate::config::{Blob, ConfigRef};
+use crate::extra::TemplateMeta;
 use crate::id::{ClassName, Key, Name, NodeName, Ordinal};
 pub use crate::labels::Labels;
 use crate::security::{ContainerSecurity, PodSecurity};
@@ -39,6 +40,15 @@ pub struct SetSpec {
 }
 
 impl SetSpec {
+    /// The same with the owners of its claim templates [in a cluster](crate::extra::Owner::in_cluster).
+    #[must_use]
+    pub fn in_cluster(mut self, cluster: &Name) -> Self {
+        for owner in self.claim_templates.iter_mut().flat_map(|template| &mut template.metadata.owners) {
+            *owner = std::mem::take(owner).in_cluster(cluster);
+        }
+        self
+    }
+
     /// The ordinals that should exist.
     pub fn kept(&self) -> impl DoubleEndedIterator<Item = Ordinal> + use<> {
         (self.start.0..self.start.0 + self.replicas).map(Ordinal)
@@ -188,7 +198,7 @@ pub struct Template {
     pub options: PodOptions,
 }
 
-/// The fields of a template that servers before event level 2 accept and drop. They count neither in its meaning nor in its digest,
+/// The fields of a template that older servers accept and drop. They count neither in its meaning nor in its digest,
 /// because the same manifest would otherwise replace its pods after an upgrade.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodOptions {
@@ -198,6 +208,8 @@ pub struct PodOptions {
     pub has_no_token: bool,
     /// `enableServiceLinks: false`.
     pub has_no_service_links: bool,
+    /// The further metadata of a set's template. No pod gets it.
+    pub metadata: TemplateMeta,
 }
 
 /// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect. Agents
@@ -820,6 +832,8 @@ pub struct ClaimTemplate {
     pub spec: ClaimSpec,
     /// Annotations of the claims.
     pub annotations: Labels,
+    /// Its further metadata. The claims get only the owners.
+    pub metadata: TemplateMeta,
 }
 
 /// A wish for a volume.

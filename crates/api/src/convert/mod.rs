@@ -42,9 +42,7 @@ pub use record::record_to_wire;
 pub(crate) use security::capability_name;
 pub use service::{WantedService, endpoints_to_wire, service_from_wire, service_to_wire};
 pub(crate) use set::revision_to_wire;
-pub use set::{
-    REPLICAS_MAX, dropped_metadata, replicas_from_wire, set_from_wire, set_onto, set_revisions_to_wire, set_to_wire,
-};
+pub use set::{REPLICAS_MAX, replicas_from_wire, set_from_wire, set_onto, set_revisions_to_wire, set_to_wire};
 pub use storage::{
     access_to_wire, attachment_to_wire, claim_from_wire, claim_onto, claim_to_wire, class_from_wire, class_to_wire,
     drops_claim, volume_from_wire, volume_onto, volume_to_wire,

@@ -2,6 +2,7 @@
 
 use super::check::{At, FieldError, labels_to_wire, once};
 use super::meta::{Marks, condition, marks_from_wire, meta_to_wire, owner_to_wire, refuse_finalizers};
+use super::owners::{template_meta_from_wire, template_meta_to_wire};
 use super::storage::{claim_spec_from_wire, claim_spec_to_wire};
 use super::template::template_from_wire;
 use super::template_out::template_to_wire;
@@ -10,7 +11,8 @@ use crate::time::format_ms;
 use crate::v1;
 use codec::template_hash;
 use domain::State;
-use domain::id::{Key, Ordinal};
+use domain::extra::TemplateMeta;
+use domain::id::{Key, Name, Ordinal};
 use domain::object::Set;
 use domain::spec::{
     Amount, ClaimRetention, ClaimTemplate, Labels, PodManagement, Retention, SetSpec, Template, UpdateStrategy,
@@ -40,12 +42,15 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<(Key, Labels, Labels, Set
     let selector = selector_from_wire(spec.selector.as_ref(), at.to("selector"))?;
     let claim_templates = claim_templates_from_wire(&spec.volume_claim_templates, spec.replicas.unwrap_or(1), at)?;
     let names: Vec<_> = claim_templates.iter().map(|claim| claim.name.as_str()).collect();
-    let template = template_from_wire(spec.template.as_ref(), &names, at.to("template"))?;
+    let mut template = template_from_wire(spec.template.as_ref(), &names, at.to("template"))?;
+    if let Some(meta) = spec.template.as_ref().and_then(|template| template.metadata.as_ref()) {
+        template.options.metadata = template_meta_from_wire(meta, at.to("template").to("metadata"))?;
+    }
     check_selector(&selector, &template, at)?;
     let start = spec.ordinals.as_ref().map_or(0, |ordinals| ordinals.start);
     let start = Ordinal(at.to("ordinals").to("start").count(start)?);
     let service_name = match spec.service_name.as_str() {
-        "" => domain::id::Name::default(),
+        "" => Name::default(),
         name => at.to("serviceName").name(name, check_label)?,
     };
     let policies = [("OrderedReady", PodManagement::OrderedReady), ("Parallel", PodManagement::Parallel)];
@@ -131,31 +136,10 @@ fn claim_templates_from_wire(
         }
         let labels = meta_at.to("labels").labels(&meta.labels)?;
         let annotations = meta_at.to("annotations").annotations(&meta.annotations)?;
-        templates.push(ClaimTemplate { name, labels, spec, annotations });
+        let metadata = TemplateMeta { name: Name::default(), ..template_meta_from_wire(meta, meta_at)? };
+        templates.push(ClaimTemplate { name, labels, spec, annotations, metadata });
     }
     Ok(templates)
-}
-
-/// The warnings for the metadata of templates that [`set_from_wire`] leaves out.
-#[must_use]
-pub fn dropped_metadata(set: &v1::StatefulSetSpec) -> Vec<String> {
-    let of_pods = set.template.iter().map(|template| ("template".to_owned(), &template.metadata, false));
-    let claims = set.volume_claim_templates.iter().take(CLAIM_TEMPLATES_MAX).enumerate();
-    let of_claims = claims.map(|(index, claim)| (format!("volumeClaimTemplates[{index}]"), &claim.metadata, true));
-    let mut warnings = Vec::new();
-    for (path, meta, keeps_name) in of_pods.chain(of_claims) {
-        let Some(meta) = meta else { continue };
-        let fields = [
-            ("name", !meta.name.is_empty() && !keeps_name),
-            ("generateName", !meta.generate_name.is_empty()),
-            ("namespace", !meta.namespace.is_empty()),
-            ("ownerReferences", !meta.owner_references.is_empty()),
-        ];
-        warnings.extend(fields.into_iter().filter(|(_, is_dropped)| *is_dropped).map(|(field, _)| {
-            format!("spec.{path}.metadata.{field} is dropped: it has no effect, and only the Kubernetes API stores it")
-        }));
-    }
-    warnings
 }
 
 fn retention_from_wire(
@@ -237,17 +221,21 @@ pub fn set_to_wire(state: &State, key: &Key, set: &Set) -> v1::StatefulSet {
         api_version: "apps/v1".to_owned(),
         kind: "StatefulSet".to_owned(),
         metadata: Some(meta_to_wire(state, key, &set.meta)),
-        spec: Some(spec_to_wire(&set.spec)),
+        spec: Some(spec_to_wire(&state.cluster, &set.spec)),
         status: Some(status_to_wire(state, key, set)),
     }
 }
 
-fn spec_to_wire(spec: &SetSpec) -> v1::StatefulSetSpec {
+fn spec_to_wire(cluster: &Name, spec: &SetSpec) -> v1::StatefulSetSpec {
     v1::StatefulSetSpec {
         replicas: Some(number(spec.replicas)),
         selector: Some(v1::StatefulSetSelector { match_labels: labels_to_wire(&spec.selector) }),
         template: Some(template_to_wire(&spec.template)),
-        volume_claim_templates: spec.claim_templates.iter().map(claim_template_to_wire).collect(),
+        volume_claim_templates: spec
+            .claim_templates
+            .iter()
+            .map(|claim| claim_template_to_wire(cluster, claim))
+            .collect(),
         service_name: spec.service_name.to_string(),
         pod_management_policy: match spec.policy {
             PodManagement::OrderedReady => "OrderedReady".to_owned(),
@@ -262,13 +250,13 @@ fn spec_to_wire(spec: &SetSpec) -> v1::StatefulSetSpec {
     }
 }
 
-fn claim_template_to_wire(template: &ClaimTemplate) -> v1::PersistentVolumeClaim {
+fn claim_template_to_wire(cluster: &Name, template: &ClaimTemplate) -> v1::PersistentVolumeClaim {
     v1::PersistentVolumeClaim {
         metadata: Some(v1::ObjectMeta {
             name: template.name.to_string(),
             labels: labels_to_wire(&template.labels),
             annotations: labels_to_wire(&template.annotations),
-            ..v1::ObjectMeta::default()
+            ..template_meta_to_wire(cluster, &template.metadata)
         }),
         spec: Some(claim_spec_to_wire(&template.spec)),
         ..v1::PersistentVolumeClaim::default()

@@ -157,6 +157,7 @@ fn options_from_wire(spec: &v1::PodSpec, at: At<'_>) -> Result<PodOptions, Field
         pull_policies,
         has_no_token: is_disabled(MOUNTS_TOKEN),
         has_no_service_links: is_disabled(LINKS_SERVICES),
+        ..PodOptions::default()
     })
 }
 

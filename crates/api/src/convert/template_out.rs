@@ -23,7 +23,8 @@ pub fn template_to_wire(template: &Template) -> v1::PodTemplateSpec {
             labels: labels_to_wire(&template.labels),
             annotations: labels_to_wire(&template.annotations),
             finalizers: template.finalizers.iter().map(ToString::to_string).collect(),
-            ..v1::ObjectMeta::default()
+            // Its owners have the texts of their uids, so they need no cluster.
+            ..super::owners::template_meta_to_wire(&Name::default(), &template.options.metadata)
         }),
         spec: Some(spec_to_wire(template)),
     }

@@ -175,6 +175,17 @@ pub fn read_json(value: &serde_json::Value) -> Result<(Object, Vec<ManifestError
     }
 }
 
+/// The sentences about the fields of an object that have no effect, or less than in Kubernetes.
+#[must_use]
+pub fn warnings(object: &Object) -> Vec<String> {
+    let json = serde_json::to_value(object).expect("invariant: every message can be written as JSON");
+    let mut found = Found::default();
+    found.read(&Node::of_json(&json));
+    let mut seen = BTreeSet::new();
+    let warnings = errors("", found.warnings).into_iter().map(|warning| warning.message);
+    warnings.filter(|sentence| seen.insert(sentence.clone())).collect()
+}
+
 /// The first mistakes, in the order of the file.
 fn errors(file_name: &str, mut findings: Vec<Finding>) -> Vec<ManifestError> {
     findings.sort_by_key(|finding| finding.place);

@@ -1,6 +1,6 @@
 //! `apply`: creates and changes objects as manifests say. All manifests are checked before the first is applied.
 
-use api::manifest::Object;
+use api::manifest::{self, Object};
 use clap::{Args, ValueEnum};
 use client::dynamic::{self, WriteOptions};
 use client::objects::{self, ApplyOptions};
@@ -12,7 +12,7 @@ use crate::deployments::Deployment;
 use crate::error::CliError;
 use crate::kinds::Kind;
 use crate::manifests::{Body, Manifest, Sources, nothing_changed, with_location};
-use crate::merge::{merge, without_server_fields};
+use crate::merge::{is_changed, merge};
 use crate::output::duration;
 use crate::output::print;
 use crate::served::{Entry, Served};
@@ -145,7 +145,7 @@ pub enum Report {
 }
 
 /// Sends an object. With `before`, it is refused if the object has changed since, and only the fields that differ are changed.
-/// Returns the new object, and warnings.
+/// Returns the new object, and the warnings that only a server can give: the reader of manifests has given the others.
 pub(crate) async fn send(
     client: &Client,
     object: AnyObject,
@@ -159,7 +159,9 @@ pub(crate) async fn send(
                 Some(before) => options.clone().changing(before, &object),
                 None => options.clone(),
             };
-            let (after, warnings) = objects::apply(client, object, &options).await?;
+            let of_fields = manifest::warnings(&object);
+            let (after, mut warnings) = objects::apply(client, object, &options).await?;
+            warnings.retain(|warning| !of_fields.contains(warning));
             Ok((AnyObject::Typed(after), warnings))
         }
         AnyObject::Dynamic(object) => {
@@ -232,8 +234,8 @@ async fn apply_entries(
         let word = match before {
             _ if report == Report::ServerSide => "serverside-applied",
             None => "created",
-            Some(before) if without_server_fields(&before)? == without_server_fields(&after)? => "unchanged",
-            Some(_) => "configured",
+            Some(before) if is_changed(&before, &after)? => "configured",
+            Some(_) => "unchanged",
         };
         let suffix = if options.dry_run { " (dry run)" } else { "" };
         if report != Report::Nothing {

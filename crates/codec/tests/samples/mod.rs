@@ -285,7 +285,7 @@ fn set_spec() -> SetSpec {
             name: "www".into(),
             labels: labels(&[("app", "web")]),
             spec: claim_spec(),
-            annotations: Labels::new(),
+            ..ClaimTemplate::default()
         }],
         min_ready_ms: 5_000,
         revision_history_max: 10,

@@ -41,7 +41,12 @@ fn taints() -> Vec<Taint> {
 
 fn workload_spec() -> WorkloadSpec {
     let pull_policies = [("web".into(), "Never".into())].into();
-    let options = domain::spec::PodOptions { pull_policies, has_no_token: true, has_no_service_links: true };
+    let options = domain::spec::PodOptions {
+        pull_policies,
+        has_no_token: true,
+        has_no_service_links: true,
+        ..Default::default()
+    };
     let rolling = Some(Rolling { max_surge: Amount::Count(0), max_unavailable: Amount::Percent(50) });
     WorkloadSpec {
         replicas: 3,

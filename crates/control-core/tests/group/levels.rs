@@ -8,6 +8,8 @@ use domain::EventLevel;
 use domain::access::Role;
 use domain::agent::ToAgent;
 use domain::command::{Command, Rejection, Request};
+use domain::extra::TemplateMeta;
+use domain::spec::ClaimTemplate;
 
 const OLD: EventLevel = EventLevel(0);
 const NEW: EventLevel = EventLevel::NEWEST;
@@ -180,4 +182,24 @@ fn a_caller_that_some_servers_do_not_know_is_left_out() {
     done(world.answer(leader, ticket));
     world.steps(20);
     world.assert_equal_states();
+}
+
+#[test]
+fn the_further_metadata_of_templates_is_left_out_until_all_servers_know_it() {
+    let mut world = World::with(3, |config| config.event_level = EventLevel(2));
+    let mut command = apply_set("web", 0);
+    let Command::ApplySet { set, spec, .. } = &mut command else { panic!("it applies a set") };
+    let metadata = TemplateMeta { namespace: "shop".into(), ..TemplateMeta::default() };
+    std::sync::Arc::make_mut(&mut spec.template).options.metadata = metadata.clone();
+    spec.claim_templates =
+        vec![ClaimTemplate { name: "data".into(), metadata: metadata.clone(), ..ClaimTemplate::default() }];
+    let set = set.clone();
+    for (id, expected) in [("early", TemplateMeta::default()), ("late", metadata)] {
+        let leader = world.elect();
+        done(ask(&mut world, leader, id, command.clone()));
+        let stored = &world.control(leader).state().sets[&set].spec;
+        assert_eq!([&stored.template.options.metadata, &stored.claim_templates[0].metadata], [&expected; 2]);
+        (1..=3).for_each(|id| upgrade(&mut world, id));
+        wait_raised(&mut world);
+    }
 }

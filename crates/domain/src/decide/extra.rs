@@ -25,12 +25,7 @@ fn refuse_for_node(kind: ObjectKind, key: &Key, field: &'static str) -> Result<(
 }
 
 pub(super) fn set_owners(state: &State, kind: ObjectKind, key: &Key, owners: &[Owner]) -> Decision {
-    let with_kind = |owner: &Owner| {
-        let group = owner.api_version.as_str().split_once('/').map_or("", |(group, _)| group);
-        let custom = || state.custom_kind(owner.kind.as_str(), group).map(Into::into);
-        Owner { known: owner.known.or_else(custom), ..owner.clone() }
-    };
-    let owners: Vec<Owner> = owners.iter().map(with_kind).collect();
+    let owners: Vec<Owner> = owners.iter().map(|owner| state.with_custom_kind(owner)).collect();
     if find(state, kind, key)?.owners() == owners {
         return Ok(Vec::new());
     }

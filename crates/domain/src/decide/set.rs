@@ -14,13 +14,14 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 pub(super) fn apply(state: &State, key: &Key, labels: &Labels, annotations: &Labels, spec: &SetSpec) -> Decision {
+    let mut spec = spec.clone().in_cluster(&state.cluster);
     let Some(set) = state.sets.get(key) else {
-        set_size::check(key, None, spec)?;
-        refuse_collision(state, key, spec)?;
+        set_size::check(key, None, &spec)?;
+        refuse_collision(state, key, &spec)?;
         // Pods that a former set of this name has left may be adopted.
-        let mut events = no_longer_available(state, key, spec);
+        let mut events = no_longer_available(state, key, &spec);
         let (set, labels, annotations) = (key.clone(), labels.clone(), annotations.clone());
-        events.push(Event::SetCreated { set, labels, annotations, spec: spec.clone() });
+        events.push(Event::SetCreated { set, labels, annotations, spec });
         return Ok(events);
     };
     let immutable = |field| Rejection::Immutable { kind: "statefulset", name: key.name.to_string(), field };
@@ -33,12 +34,14 @@ pub(super) fn apply(state: &State, key: &Key, labels: &Labels, annotations: &Lab
     if set.spec.policy != spec.policy {
         return Err(immutable("spec.podManagementPolicy"));
     }
+    for (new, old) in spec.claim_templates.iter_mut().zip(&set.spec.claim_templates) {
+        new.metadata.complete_from(&old.metadata);
+    }
     if !is_resize(&set.spec.claim_templates, &spec.claim_templates) {
         return Err(immutable("spec.volumeClaimTemplates"));
     }
     refuse_resize(state, key, &set.spec.claim_templates, &spec.claim_templates)?;
-    set_size::check(key, Some(&set.spec), spec)?;
-    let mut spec = spec.clone();
+    set_size::check(key, Some(&set.spec), &spec)?;
     let known = &set.spec.template;
     // A template that comes without a spelling keeps the former one.
     if spec.template.spelling.is_empty() && !known.spelling.is_empty() {
@@ -85,18 +88,20 @@ fn claims_without_pods(state: &State, key: &Key, set: &Set, spec: &SetSpec) -> V
     ordinals.flat_map(|ordinal| claims_after_scale_down(state, key, &after, ordinal)).collect()
 }
 
-/// Whether claim templates differ only in their size, which may grow.
+/// Whether claim templates differ only in their size, which may grow, and in metadata that has no effect. One without owners
+/// may get some, because older servers have dropped those of its manifest.
 fn is_resize(old: &[ClaimTemplate], new: &[ClaimTemplate]) -> bool {
     old.len() == new.len()
         && old.iter().zip(new).all(|(old, new)| {
             let spec = ClaimSpec { request_bytes: new.spec.request_bytes, ..old.spec.clone() };
-            *new == ClaimTemplate { spec, ..old.clone() }
+            let has_same_owners = old.metadata.owners.is_empty() || old.metadata.owners == new.metadata.owners;
+            has_same_owners && *new == ClaimTemplate { spec, metadata: new.metadata.clone(), ..old.clone() }
         })
 }
 
 /// Refuses smaller claims, and larger ones whose class does not allow volumes to grow.
 fn refuse_resize(state: &State, key: &Key, old: &[ClaimTemplate], new: &[ClaimTemplate]) -> Result<(), Rejection> {
-    for (old, new) in old.iter().zip(new).filter(|(old, new)| old != new) {
+    for (old, new) in old.iter().zip(new).filter(|(old, new)| old.spec != new.spec) {
         let (name, class) = (new.name.as_str(), class_of(state, new.spec.class.as_ref()));
         let rule = if new.spec.request_bytes < old.spec.request_bytes {
             format!("the size of {name:?} can grow but not shrink")

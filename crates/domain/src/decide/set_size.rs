@@ -3,6 +3,7 @@
 //! cluster may be beyond a limit: it is only kept from growing.
 
 use crate::command::Rejection;
+use crate::extra::Owner;
 use crate::id::Key;
 use crate::spec::{Labels, SetSpec};
 
@@ -37,7 +38,7 @@ pub(super) fn check_kind(kind: &'static str, key: &Key, old: Option<&SetSpec>, n
     if is_beyond(COPIED_BYTES_MAX, copied_bytes) {
         let each = copied_bytes(new);
         return refuse(format!(
-            "{replicas} pods with {each} bytes of labels and annotations each, their claims included, are too many: a set may \
+            "{replicas} pods with {each} bytes of labels, annotations and owners each, their claims included, are too many: a set may \
              have {COPIED_BYTES_MAX} bytes in all"
         ));
     }
@@ -48,12 +49,19 @@ fn claims_of_pod(spec: &SetSpec) -> u64 {
     (spec.claim_templates.len() + spec.template.volumes.len()) as u64
 }
 
+fn owner_bytes(owner: &Owner) -> u64 {
+    [&owner.api_version, &owner.kind, &owner.name].iter().map(|text| text.as_str().len() as u64 + PAIR_BYTES).sum()
+}
+
 /// The size of the texts that every pod and its claims get a copy of.
 fn copied_bytes(spec: &SetSpec) -> u64 {
     let bytes = |labels: &Labels| -> u64 {
         labels.iter().map(|(key, value)| (key.as_str().len() + value.as_str().len()) as u64 + PAIR_BYTES).sum()
     };
     let selector = bytes(&spec.selector);
-    let claims = spec.claim_templates.iter().map(|claim| bytes(&claim.labels) + bytes(&claim.annotations) + selector);
+    let claims = spec.claim_templates.iter().map(|claim| {
+        let owners: u64 = claim.metadata.owners.iter().map(owner_bytes).sum();
+        bytes(&claim.labels) + bytes(&claim.annotations) + selector + owners
+    });
     bytes(&spec.template.labels) + bytes(&spec.template.annotations) + claims.sum::<u64>()
 }

@@ -50,6 +50,29 @@ pub(super) fn awaits_dependents(state: &State, kind: ObjectKind, key: &Key) -> b
     state.is_deleting(kind, key) && state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND)
 }
 
+/// For each owner of a template, the reference that a new claim in the namespace of `key` gets, or else that owner and the reason
+/// against it. If the owner is gone or going, the collector would delete the claim, and the set make it again, without end.
+pub(crate) fn inherited<'a>(
+    state: &'a State,
+    key: &'a Key,
+    owners: &'a [Owner],
+) -> impl Iterator<Item = Result<Owner, (&'a Owner, &'static str)>> {
+    let mut has_controller = false;
+    owners.iter().map(move |given| {
+        let owner = state.with_custom_kind(given);
+        let place =
+            owner.place(key).filter(|place| !owner.api_version.as_str().is_empty() && state.has_owner(&owner, place));
+        match place {
+            None => Err((given, "no object has its apiVersion, kind, name and uid")),
+            Some((kind, key)) if awaits_dependents(state, kind, &key) => Err((given, "it is being deleted")),
+            Some(_) if owner.is_controller == Some(true) && std::mem::replace(&mut has_controller, true) => {
+                Err((given, "an object may have only one controller"))
+            }
+            Some(_) => Ok(owner),
+        }
+    })
+}
+
 /// Deletes an object if no owner keeps it. Otherwise it forgets the owners that do not.
 fn check_owners(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> Vec<Event> {
     let mut is_awaited = false;

@@ -24,6 +24,7 @@ mod zones;
 
 pub(crate) use assignment::assigned;
 pub use assignment::{Assignments, assignment};
+pub(crate) use collector::inherited;
 pub(crate) use stateful_set::claim::{claim_deletions, claims_after_scale_down, claims_of_leaving};
 pub use touched::{Touch, Touched};
 pub(crate) use waits::{Awaited, Dirty, note_changes};

@@ -3,14 +3,19 @@
 use super::{Exit, Explanation, Reason, listed};
 use crate::draft::{class_of, class_or_default, display_name};
 use crate::driver::{self, DRIVER_DIR, DriverInfo};
+use crate::extra::Owner;
 use crate::id::{ClassName, Key, Name, VolumeName};
 use crate::object::{Claim, Class, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::plan::claim::{Misfit, has_driver, misfit};
+use crate::plan::inherited;
 use crate::spec::SetSpec;
 use crate::state::State;
 use crate::storage_client::CLIENTS_SINCE;
 use std::collections::BTreeSet;
+
+/// The most warnings about the owners in one set.
+const OWNER_WARNINGS_MAX: usize = 100;
 
 pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
     let claim = state.claims.get(key)?;
@@ -160,6 +165,33 @@ fn missing_class(state: &State, class: &ClassName) -> String {
         _ => format!("the existing ones are: {} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX),
     };
     format!("storage class {class} does not exist ({known})")
+}
+
+/// Warnings about the owners of a set's claim templates: those that new claims do not get, and those that its first claims lack.
+#[must_use]
+pub fn missing_owners(state: &State, set: &Key, spec: &SetSpec) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for template in spec.claim_templates.iter().filter(|template| !template.metadata.owners.is_empty()) {
+        let first = set.claim(&template.name, spec.start);
+        let lacks = |owner: &Owner| {
+            state.claims.get(&first).is_some_and(|claim| claim.meta.owners().iter().all(|own| own.uid != owner.uid))
+        };
+        let named = |owner: &Owner| format!("the owner {:?} of kind {:?}", owner.name.as_str(), owner.kind.as_str());
+        warnings.extend(inherited(state, set, &template.metadata.owners).filter_map(|owner| match owner {
+            Ok(owner) => lacks(&owner).then(|| {
+                format!(
+                    "claim {} lacks {}: only new claims get the owners of their template",
+                    first.name,
+                    named(&owner)
+                )
+            }),
+            Err((owner, reason)) => {
+                Some(format!("the claims of the template {} do not get {}: {reason}", template.name, named(owner)))
+            }
+        }));
+    }
+    warnings.truncate(OWNER_WARNINGS_MAX);
+    warnings
 }
 
 /// Warnings about the claim templates of a set: their storage classes do not exist, and neither do volumes with the

@@ -3,7 +3,7 @@
 use crate::story::objects::{FINALIZER, Object, apply_claim, apply_stored, bounds, object, workload};
 use crate::story::{Story, key, set, template};
 use domain::extra::{FOREGROUND, ORPHAN, Owner, Propagation};
-use domain::id::Key;
+use domain::id::{Key, Uid};
 use domain::object::VolumePhase;
 use domain::spec::{ClaimRetention, Labels, Reclaim, Retention, SetSpec, VolumeSpec};
 use domain::why::Exit;
@@ -380,4 +380,56 @@ fn a_volume_whose_storage_is_being_removed_gets_no_finalizer() {
     story.delete(&volume, Propagation::Foreground);
     assert_eq!(story.log, []);
     assert!(story.why(&volume).sentence.contains("removed its storage"));
+}
+
+/// A set with claims whose template has these owners.
+fn set_with_owned_claims(replicas: u32, owners: Vec<Owner>) -> SetSpec {
+    let mut spec = set(replicas);
+    spec.claim_templates[0].metadata.owners = owners;
+    spec
+}
+
+fn owners_of_claim(story: &Story, name: &str) -> Vec<Owner> {
+    story.draft.state().claims[&key(name)].meta.owners().to_vec()
+}
+
+#[test]
+fn a_claim_gets_the_owners_of_its_template_that_exist() {
+    let mut story = Story::at_newest_level();
+    let [there, gone] = story.make_roles(["there", "gone"]);
+    let (own, former) = (story.reference(&there), story.reference(&gone));
+    story.delete(&gone, Propagation::Background);
+    let as_written = Owner {
+        uid: Uid(0),
+        foreign_uid: domain::uid_text(&story.draft.state().cluster, own.uid).into(),
+        ..own.clone()
+    };
+    let unknown = Owner { kind: "Queue".into(), known: None, ..own.clone() };
+    let incomplete = Owner { api_version: "".into(), ..own.clone() };
+    let [first, second] =
+        story.make_roles(["first", "second"]).map(|role| Owner { is_controller: Some(true), ..story.reference(&role) });
+    let owners = vec![former, as_written, unknown, incomplete, first.clone(), second, Owner::default()];
+    story.apply("web", set_with_owned_claims(1, owners));
+    story.rest();
+    assert_eq!(owners_of_claim(&story, "www-web-0"), [own, first]);
+    let state = story.draft.state();
+    assert_eq!(domain::why::missing_owners(state, &key("web"), &state.sets[&key("web")].spec).len(), 5);
+}
+
+#[test]
+fn a_set_that_outlives_the_owner_of_its_claims_makes_the_next_ones_without_it() {
+    for propagation in [Propagation::Background, Propagation::Foreground] {
+        let mut story = Story::at_newest_level();
+        let [owner, other] = story.make_roles(["owner", "other"]);
+        story.own(&other, &owner);
+        story.set_finalizers(&other, &[FINALIZER]);
+        story.apply("web", set_with_owned_claims(1, vec![story.reference(&owner)]));
+        story.rest();
+        story.delete(&owner, propagation);
+        assert!(story.is_deleting(&object(ObjectKind::PersistentVolumeClaim, "www-web-0")), "its pod keeps it");
+        story.scale("web", 2);
+        story.delete(&object(ObjectKind::Pod, "web-0"), Propagation::Unsaid);
+        story.rest();
+        assert_eq!(["www-web-0", "www-web-1"].map(|claim| owners_of_claim(&story, claim)), [[], []]);
+    }
 }

@@ -62,28 +62,17 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
         ObjectKind::Stored(StoredKind::EndpointSlice) if object["addressType"] != "IPv4" => {
             vec!["this EndpointSlice is stored, and has no effect: services lead only to addresses of IPv4".to_owned()]
         }
-        ObjectKind::StatefulSet => [repeated_variables(&object["spec"]["template"]), owners_of_claims(object)].concat(),
         ObjectKind::Pod => repeated_variables(object),
         ObjectKind::CronJob
         | ObjectKind::DaemonSet
         | ObjectKind::Deployment
         | ObjectKind::Job
-        | ObjectKind::ReplicaSet => {
+        | ObjectKind::ReplicaSet
+        | ObjectKind::StatefulSet => {
             object.pointer(template_place(kind)).map(|spec| repeated_variables(&spec["template"])).unwrap_or_default()
         }
         _ => Vec::new(),
     }
-}
-
-/// Kubernetes copies the owners of a claim template to its claims.
-fn owners_of_claims(set: &Value) -> Vec<String> {
-    let templates = elements(&set["spec"]["volumeClaimTemplates"]).iter().enumerate();
-    let owned = templates.filter(|(_, template)| !elements(&template["metadata"]["ownerReferences"]).is_empty());
-    owned
-        .map(|(at, _)| {
-            format!("spec.volumeClaimTemplates[{at}].metadata.ownerReferences: the claims do not get these owners")
-        })
-        .collect()
 }
 
 /// Patches merge the variables of a container by name, so the removal of one entry removes both.

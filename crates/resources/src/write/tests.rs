@@ -484,12 +484,12 @@ fn only_an_export_keeps_the_spelling_of_an_object_that_was_created_on_a_whole_se
 }
 
 #[test]
-fn the_owners_of_a_claim_template_get_a_warning() {
-    let templates = json!([{"metadata": {"name": "a"}}, {"metadata": {"ownerReferences": [{"name": "b"}]}}]);
-    assert_eq!(
-        advice::of_content(domain::ObjectKind::StatefulSet, &json!({"spec": {"volumeClaimTemplates": templates}})),
-        ["spec.volumeClaimTemplates[1].metadata.ownerReferences: the claims do not get these owners"]
-    );
+fn the_name_of_a_template_is_removed_over_grpc_too() {
+    let (mut cluster, mut set) = (Cluster::new(), set());
+    cluster.put(&set).unwrap();
+    assert_eq!(crate::json::take(&mut set["spec"]["template"]["metadata"], "name"), "named");
+    cluster.apply_typed(&set);
+    assert_eq!((&cluster.get(&set)["spec"]["template"]["metadata"]["name"], cluster.revisions()), (&Value::Null, 1));
 }
 
 #[test]

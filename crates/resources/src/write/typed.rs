@@ -9,6 +9,7 @@ use api::manifest::{self, Object, Typed as _};
 use api::v1;
 use domain::ObjectKind;
 use domain::config::{Config, ConfigKind};
+use domain::extra::TemplateMeta;
 use domain::object::{Budget, Claim, Class, Pod, Service, Set, Volume};
 use domain::record::{Record, Value as Typed};
 use domain::spec::{Amount, Template};
@@ -40,7 +41,8 @@ impl Planning<'_> {
             (ObjectKind::ReplicaSet, _) => self.workload(WorkloadKind::ReplicaSet, object, warnings)?,
             _ => match (read(object, warnings)?, known) {
                 (Object::StatefulSet(wire), _) => {
-                    let mut spec = convert::set_from_wire(&wire).map_err(cause_of)?.3;
+                    let mut spec = convert::set_from_wire(&wire).map_err(cause_of)?.3.in_cluster(&self.state.cluster);
+                    warnings.extend(domain::why::missing_owners(self.state, &self.key, &spec));
                     // Kubernetes has no such field.
                     spec.is_paused = matches!(known, Some(Typed::Set(known)) if known.spec.is_paused);
                     let meaning = |former: &Value| {
@@ -97,7 +99,13 @@ impl Planning<'_> {
         if !has_none || !validation::check(object, None).is_empty() {
             return false;
         }
-        let Ok(Converted { value, .. }) = self.convert(object, &mut Vec::new()) else { return false };
+        let Ok(Converted { mut value, .. }) = self.convert(object, &mut Vec::new()) else { return false };
+        if let (Typed::Set(new), Typed::Set(known)) = (&mut value, &live.record.value) {
+            // An older server has dropped the further metadata of the same manifest.
+            let pairs = Arc::make_mut(new).spec.claim_templates.iter_mut().zip(&known.spec.claim_templates);
+            let dropped = pairs.filter(|(_, known)| known.metadata == TemplateMeta::default());
+            dropped.for_each(|(new, _)| new.metadata = TemplateMeta::default());
+        }
         let mut meant = object.clone();
         meant["spec"] = match &value {
             Typed::Pod(pod) => objects::meant_template(&pod.template)["spec"].take(),

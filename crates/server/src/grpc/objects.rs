@@ -5,7 +5,7 @@ use crate::registry::{Change, Found, ListOptions, Outcome, Page, key_of};
 use api::ApiError;
 use api::convert::record_to_wire;
 use api::kinds::ApiResource;
-use api::manifest::{Object, Typed};
+use api::manifest::{self, Object, Typed};
 use api::v1::{self, DeleteReply, GetRequest, ListRequest};
 use domain::State;
 use domain::record::Record;
@@ -30,7 +30,7 @@ macro_rules! replies {
         $(impl ObjectReply for v1::$one {
             type Object = v1::$object;
 
-            #[allow(clippy::needless_update, reason = "the replies with a set or a service have warnings, too")]
+            #[allow(clippy::needless_update, reason = "some replies have warnings, too")]
             fn new(revision: u64, object: Option<v1::$object>) -> Self {
                 Self { revision, object, ..Self::default() }
             }
@@ -105,6 +105,19 @@ pub(super) fn changed<R: ObjectReply>(outcome: &Outcome) -> Result<Response<R>, 
     let committed = &outcome.committed;
     let object = outcome.record().map(|record| message(&record, &committed.state));
     Ok(Response::new(R::new(committed.revision.0, object)))
+}
+
+/// The same for an apply. The warnings about the fields of the object go into the list that `warnings` picks.
+pub(super) fn applied<R: ObjectReply>(
+    outcome: &Outcome,
+    warnings: fn(&mut R) -> &mut Vec<String>,
+) -> Result<Response<R>, Status> {
+    let committed = &outcome.committed;
+    let object = outcome.record().map(|record| record_to_wire(&committed.state, &record));
+    let sentences = object.as_ref().map(manifest::warnings).unwrap_or_default();
+    let mut reply = R::new(committed.revision.0, object.map(typed));
+    *warnings(&mut reply) = sentences;
+    Ok(Response::new(reply))
 }
 
 /// The reply to a deletion.

@@ -1,6 +1,6 @@
 //! Pods, and the streams to their containers.
 
-use super::objects::{changed, deleted};
+use super::objects::{applied, changed, deleted};
 use super::stream::Replies;
 use super::{Api, context, exec, logs, port_forward, requests};
 use api::v1;
@@ -25,7 +25,7 @@ impl v1::pods_server::Pods for Pods {
     }
 
     async fn apply(&self, request: Request<v1::ApplyPodRequest>) -> Result<Response<v1::PodReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_pod).await?)
+        applied::<v1::PodReply>(&self.0.execute(request, requests::apply_pod).await?, |reply| &mut reply.warnings)
     }
 
     async fn mark(&self, request: Request<v1::MarkRequest>) -> Result<Response<v1::PodReply>, Status> {

@@ -1,6 +1,6 @@
 //! Services, which give names to pods, and their endpoints.
 
-use super::objects::{changed, deleted};
+use super::objects::{applied, deleted};
 use super::{Api, context, requests};
 use api::convert::namespace_of;
 use api::kinds::SERVICE;
@@ -22,9 +22,10 @@ impl v1::services_server::Services for Services {
             warnings =
                 resources::replaced_by_selector(&state, &Key::new(namespace_of(&metadata.namespace), &metadata.name));
         }
-        let mut reply = changed::<v1::ServiceReply>(&self.0.execute(request, requests::apply_service).await?)?;
+        let outcome = self.0.execute(request, requests::apply_service).await?;
+        let mut reply = applied::<v1::ServiceReply>(&outcome, |reply| &mut reply.warnings)?;
         if reply.get_ref().object.as_ref().is_some_and(has_selector) {
-            reply.get_mut().warnings = warnings;
+            reply.get_mut().warnings.extend(warnings);
         }
         Ok(reply)
     }

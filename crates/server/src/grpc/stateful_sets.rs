@@ -1,11 +1,12 @@
 //! StatefulSets, their rollouts and their revisions.
 
-use super::objects::{changed, deleted};
+use super::objects::{applied, changed, deleted};
 use super::{Api, requests, rollout_of};
 use crate::registry::Found;
-use api::convert::{dropped_metadata, set_revisions_to_wire};
+use api::convert::set_revisions_to_wire;
 use api::kinds::STATEFUL_SET;
 use api::v1;
+use domain::why::{missing_classes, missing_owners};
 use tonic::{Request, Response, Status};
 
 #[derive(Clone, Debug)]
@@ -16,13 +17,23 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
         &self,
         request: Request<v1::ApplyStatefulSetRequest>,
     ) -> Result<Response<v1::StatefulSetReply>, Status> {
-        let given = request.get_ref().object.as_ref().and_then(|set| set.spec.as_ref());
-        let mut warnings = given.map(dropped_metadata).unwrap_or_default();
+        let unowned = claim_templates_without_owners(request.get_ref());
         let outcome = self.0.execute(request, requests::apply_set).await?;
-        let mut reply = changed::<v1::StatefulSetReply>(&outcome)?;
-        let state = &outcome.committed.state;
-        warnings.extend(domain::why::missing_classes(state, &state.sets[&outcome.key].spec));
-        reply.get_mut().warnings = warnings;
+        let mut reply = applied::<v1::StatefulSetReply>(&outcome, |reply| &mut reply.warnings)?;
+        let (state, warnings) = (&outcome.committed.state, &mut reply.get_mut().warnings);
+        // The set is gone if it has lost its last finalizer.
+        if let Some(set) = state.sets.get(&outcome.key) {
+            warnings.extend(missing_classes(state, &set.spec));
+            warnings.extend(missing_owners(state, &outcome.key, &set.spec));
+            let owned = set.spec.claim_templates.iter().filter(|template| !template.metadata.owners.is_empty());
+            let kept = owned.filter(|template| unowned.iter().any(|name| name == template.name.as_str()));
+            warnings.extend(kept.map(|template| {
+                format!(
+                    "the claim template {} keeps its owners: they cannot be removed from it, only from each claim",
+                    template.name
+                )
+            }));
+        }
         Ok(reply)
     }
 
@@ -103,4 +114,11 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
     ) -> Result<Response<v1::ListRevisionsReply>, Status> {
         self.0.list(request).await
     }
+}
+
+/// The names of those in a request.
+fn claim_templates_without_owners(request: &v1::ApplyStatefulSetRequest) -> Vec<String> {
+    let templates = request.object.iter().flat_map(|set| &set.spec).flat_map(|spec| &spec.volume_claim_templates);
+    let unowned = templates.flat_map(|template| &template.metadata).filter(|meta| meta.owner_references.is_empty());
+    unowned.map(|meta| meta.name.clone()).collect()
 }

@@ -1,6 +1,6 @@
 //! Claims, volumes, classes and attachments.
 
-use super::objects::{changed, deleted};
+use super::objects::{applied, deleted};
 use super::{Api, requests};
 use crate::agents::tunnels::Piece;
 use crate::engine::forward::deadline;
@@ -20,7 +20,7 @@ pub(super) struct Storage(pub(super) Api);
 
 impl v1::storage_server::Storage for Storage {
     async fn apply_claim(&self, request: Request<v1::ApplyClaimRequest>) -> Result<Response<v1::ClaimReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_claim).await?)
+        applied::<v1::ClaimReply>(&self.0.execute(request, requests::apply_claim).await?, |reply| &mut reply.warnings)
     }
 
     async fn get_claim(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ClaimReply>, Status> {
@@ -39,7 +39,7 @@ impl v1::storage_server::Storage for Storage {
         &self,
         request: Request<v1::ApplyVolumeRequest>,
     ) -> Result<Response<v1::VolumeReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_volume).await?)
+        applied::<v1::VolumeReply>(&self.0.execute(request, requests::apply_volume).await?, |reply| &mut reply.warnings)
     }
 
     async fn get_volume(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::VolumeReply>, Status> {
@@ -55,7 +55,7 @@ impl v1::storage_server::Storage for Storage {
     }
 
     async fn apply_class(&self, request: Request<v1::ApplyClassRequest>) -> Result<Response<v1::ClassReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_class).await?)
+        applied::<v1::ClassReply>(&self.0.execute(request, requests::apply_class).await?, |reply| &mut reply.warnings)
     }
 
     async fn get_class(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ClassReply>, Status> {

@@ -10,6 +10,7 @@ use crate::id::{Key, Ordinal};
 use crate::object::{Claim, Pod, PodClaim, Set};
 use crate::object_kind::ObjectKind;
 use crate::plan::claim::volume_growth;
+use crate::plan::inherited;
 use crate::spec::{ClaimSpec, ClaimTemplate, Retention};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -24,7 +25,7 @@ pub(super) fn creation(state: &State, key: &Key, set: &Set, ordinal: Ordinal) ->
         match state.claims.get(&claim) {
             Some(found) if found.deleting_at_ms.is_some() => return Vec::new(),
             Some(_) => {}
-            None => events.push(claim_creation(state, set, template, &claim)),
+            None => events.extend(claim_creation(state, set, template, &claim)),
         }
         claims.push(PodClaim { volume: template.name.clone(), claim });
     }
@@ -41,12 +42,19 @@ pub(super) fn creation(state: &State, key: &Key, set: &Set, ordinal: Ordinal) ->
     events
 }
 
-fn claim_creation(state: &State, set: &Set, template: &ClaimTemplate, claim: &Key) -> Event {
+fn claim_creation(state: &State, set: &Set, template: &ClaimTemplate, claim: &Key) -> Vec<Event> {
     let mut labels = template.labels.clone();
     labels.extend(set.spec.selector.clone());
     let class = class_or_default(state, template.spec.class.as_ref());
     let spec = ClaimSpec { class, ..template.spec.clone() };
-    Event::ClaimCreated { claim: claim.clone(), labels, spec, annotations: template.annotations.clone() }
+    let mut events =
+        vec![Event::ClaimCreated { claim: claim.clone(), labels, spec, annotations: template.annotations.clone() }];
+    // A write of the set has warned of the others.
+    let owners: Vec<Owner> = inherited(state, claim, &template.metadata.owners).filter_map(Result::ok).collect();
+    if !owners.is_empty() {
+        events.push(Event::OwnersChanged { kind: ObjectKind::PersistentVolumeClaim, object: claim.clone(), owners });
+    }
+    events
 }
 
 /// Creates claims again that were deleted while their pod had no node yet.
@@ -59,7 +67,7 @@ pub(super) fn missing(step: Step<'_>) -> Vec<Event> {
 pub(super) fn missing_at(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Vec<Event> {
     let claims = set.spec.claim_templates.iter().map(|template| (template, key.claim(&template.name, ordinal)));
     let missing = claims.filter(|(_, claim)| !state.claims.contains_key(claim));
-    missing.map(|(template, claim)| claim_creation(state, set, template, &claim)).collect()
+    missing.flat_map(|(template, claim)| claim_creation(state, set, template, &claim)).collect()
 }
 
 /// The bound claims of an ordinal that are smaller than their templates request, each with the requested size.

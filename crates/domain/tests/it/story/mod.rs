@@ -54,9 +54,8 @@ pub(crate) fn set(replicas: u32) -> SetSpec {
         template: template("a"),
         claim_templates: vec![ClaimTemplate {
             name: "www".into(),
-            labels: Labels::new(),
             spec: ClaimSpec { access, request_bytes: 1 << 30, ..ClaimSpec::default() },
-            annotations: Labels::new(),
+            ..ClaimTemplate::default()
         }],
         revision_history_max: 10,
         ..SetSpec::default()

@@ -120,7 +120,8 @@ class Client:
             request.finalizers.CopyFrom(v1.Finalizers(names=object.metadata.finalizers))
         reply = await self.call(method, request)
         for warning in getattr(reply, "warnings", ()):
-            LOG.warning("%s %s: %s", type(object).__name__, object.metadata.name, warning)
+            suffix = " (dry run)" if dry_run else ""
+            LOG.warning("%s %s%s: %s", type(object).__name__, object.metadata.name, suffix, warning)
         return cast(Object, reply.object)
 
     async def update(self, kind: type[Object], name: str, change: Callable[[Object], object]) -> Object:
