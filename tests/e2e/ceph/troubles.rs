@@ -112,15 +112,18 @@ fn assert_wrong_settings_are_refused(ceph: &Ceph, cluster: &Cluster) {
 fn a_mount_waits_for_the_settings_of_a_daemon_as_long_as_it_runs() {
     let ceph = Ceph::start();
     let cluster = ceph.cluster(&["--agents=1"]);
-    // Without rights at the manager, this standby reports nothing.
     let keyring = ceph.dir.path().join("standby.keyring");
-    let rights = ["mon", "allow profile mds", "osd", "allow *", "mds", "allow *", "-o"];
+    let rights = ["mon", "allow profile mds", "mgr", "allow profile mds", "osd", "allow *", "mds", "allow *", "-o"];
     let made = ceph.program("ceph").args(["auth", "get-or-create", "mds.b"]).args(rights).arg(&keyring).status();
     assert!(made.unwrap().success());
     let mut standby = ceph.program("ceph-mds");
     standby.args(["-f", "--id", "b", "--keyring"]).arg(&keyring);
     let standby = Follower::of(standby);
     cluster.wait("the standby runs", || ceph.ok("mds stat").contains("standby"));
+    // The monitor must not give it up, and the new manager hears nothing of it.
+    ceph.ok("config set global mds_beacon_grace 3600");
+    send(standby.id(), Signal::STOP);
+    ceph.ok("mgr fail a");
     apply(&cluster, &idle_set("web", "csi-fs-sc"));
     wait_why(&cluster, "web-0", "mds.b has not reported its settings");
     drop(standby);
