@@ -6,7 +6,7 @@ use super::workload::{self, NAMESPACE, node_name};
 use crate::checker::counter;
 use crate::scenario::ObjectChange;
 use domain::config::Blob;
-use domain::extra::{Owner, Propagation};
+use domain::extra::{Owner, Propagation, TEMPLATE_META_SINCE};
 use domain::facts::Facts;
 use domain::id::{Key, Name, Revision, Uid};
 use domain::spec::{Labels, Taint};
@@ -79,7 +79,7 @@ pub(super) fn command(change: &ObjectChange, state: &State) -> Option<Command> {
         }
         ObjectChange::SuspendJob { pick, is_suspended } => job_changes::suspend_job(state, pick, is_suspended)?,
         ObjectChange::SuspendCronJob => job_changes::suspend_cron_job(state)?,
-        _ => return creation(change),
+        _ => return creation(change, state),
     })
 }
 
@@ -93,7 +93,7 @@ pub(super) fn clean_up(state: &State, nodes: u64) -> Vec<ObjectChange> {
     kept.map(|_| ObjectChange::Release { pick: 0 }).chain(taints).chain(schedules).collect()
 }
 
-fn creation(change: &ObjectChange) -> Option<Command> {
+fn creation(change: &ObjectChange, state: &State) -> Option<Command> {
     let key = |namespace, name| Some(Key::new(one_of(&NAMESPACES, namespace)?, name));
     let (labels, annotations) = (Labels::new(), Labels::new());
     Some(match *change {
@@ -102,9 +102,15 @@ fn creation(change: &ObjectChange) -> Option<Command> {
             let (workload, spec) = (key(namespace, name)?, workload_spec(kind, name, replicas, flavor));
             put(kind.kind(), workload.clone(), Command::ApplyWorkload { kind, workload, labels, annotations, spec })
         }
-        ObjectChange::Set { namespace, name, replicas, flavor } => {
-            let name = one_of(&SETS, name)?;
-            let (set, spec) = (key(namespace, name)?, workload::spec(name, replicas, flavor));
+        ObjectChange::Set { namespace, name: pick, replicas, flavor } => {
+            let name = one_of(&SETS, pick)?;
+            let (set, mut spec) = (key(namespace, name)?, workload::spec(name, replicas, flavor));
+            // Every other new set names an owner for its claims.
+            let pick = pick / SETS.len() as u64;
+            if pick % 2 == 1 && TEMPLATE_META_SINCE <= state.event_level && !state.sets.contains_key(&set) {
+                let owners = Vec::from_iter(reference(state, &set, pick / 2, flavor == 0));
+                spec.claim_templates.iter_mut().for_each(|claim| claim.metadata.owners.clone_from(&owners));
+            }
             put(ObjectKind::StatefulSet, set.clone(), Command::ApplySet { set, labels, annotations, spec })
         }
         ObjectChange::Claim { namespace } => {
@@ -150,13 +156,19 @@ fn changed_workload(
     Some(Command::ApplyWorkload { kind, workload, labels: meta.labels, annotations: meta.annotations, spec })
 }
 
-/// Adds an owner from the namespace of the object, or from none.
-fn ownership(state: &State, (kind, object): Object, pick: u64, blocks: bool, is_former: bool) -> Option<Command> {
+/// A reference to an owner from the namespace of an object, or from none.
+fn reference(state: &State, object: &Key, pick: u64, blocks: bool) -> Option<Owner> {
     let is_near = |(_, owner): &Object| owner.namespace == object.namespace || owner.namespace.as_str().is_empty();
-    let (owner_kind, owner) = picked(state, pick, is_near)?;
-    let uid = Uid(state.meta(owner_kind, &owner)?.uid.0 - u64::from(is_former));
-    let added =
-        Owner { is_controller: None, blocks_deletion: Some(blocks), ..Owner::controller(owner_kind, &owner.name, uid) };
+    let (kind, owner) = picked(state, pick, is_near)?;
+    let uid = state.meta(kind, &owner)?.uid;
+    Some(Owner { is_controller: None, blocks_deletion: Some(blocks), ..Owner::controller(kind, &owner.name, uid) })
+}
+
+/// Adds an owner to an object.
+fn ownership(state: &State, (kind, object): Object, pick: u64, blocks: bool, is_former: bool) -> Option<Command> {
+    let present = reference(state, &object, pick, blocks)?;
+    let uid = Uid(present.uid.0 - u64::from(is_former));
+    let added = Owner { uid, ..present };
     let owners = state.meta(kind, &object)?.owners().iter().filter(|known| known.uid != uid).cloned().chain([added]);
     Some(Command::SetOwners { kind, owners: owners.collect(), object })
 }
