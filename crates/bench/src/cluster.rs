@@ -94,17 +94,8 @@ impl Own {
         Ok(started.pid.unsigned_abs())
     }
 
-    /// Fails with the end of its log if a process has ended. The log is removed with the cluster.
     fn check_running(&mut self) -> Result<(), CliError> {
-        for (child, log) in &mut self.children {
-            if let Some(status) = child.try_wait().context("waiting for a process")? {
-                let said = local_cluster::last_lines(log, 0);
-                return Err(CliError::refused(format!(
-                    "a process exited before the cluster was ready ({status}){said}"
-                )));
-            }
-        }
-        Ok(())
+        self.children.iter_mut().try_for_each(check_running)
     }
 
     /// The token of an administrator of this cluster.
@@ -113,6 +104,13 @@ impl Own {
             Grant { role: Role::Admin, name: domain::access::ADMINISTRATOR.to_owned(), number: 0, expires_at_s: 0 };
         grant.sign(&self.authority.fingerprint(), self.authority.token_key())
     }
+}
+
+/// Fails with the end of its log if a process has ended. The log is removed with the cluster.
+fn check_running((child, log): &mut (Child, PathBuf)) -> Result<(), CliError> {
+    let Some(status) = child.try_wait().context("waiting for a process")? else { return Ok(()) };
+    let said = local_cluster::last_lines(log, 0);
+    Err(CliError::refused(format!("a process exited before the cluster was ready ({status}){said}")))
 }
 
 impl Drop for Own {
@@ -393,9 +391,8 @@ impl Cluster {
             if status.is_ok_and(|status| status.answered_by == follower) {
                 return Ok(began_at.elapsed());
             }
-            let has_ended =
-                self.own()?.children.last_mut().is_some_and(|(child, _)| !matches!(child.try_wait(), Ok(None)));
-            if has_ended || RESTARTED_WITHIN < began_at.elapsed() {
+            self.own()?.children.last_mut().map_or(Ok(()), check_running)?;
+            if RESTARTED_WITHIN < began_at.elapsed() {
                 return Err(CliError::unreachable(format!("{follower} does not answer after its restart")));
             }
             tokio::time::sleep(POLL).await;

@@ -125,7 +125,7 @@ pub fn read(file_name: &str, text: &str) -> Content {
         all.untyped.extend(found.untyped);
         all.warnings.extend(found.warnings);
     }
-    let Found { documents, mut findings, untyped, mut warnings } = all;
+    let Found { documents, mut findings, untyped, warnings } = all;
     if documents.is_empty() && findings.is_empty() && untyped.is_empty() && warnings.is_empty() {
         findings.push(Finding::at(Place { line: 1, column: 1 }, "the file contains no object".to_owned()));
     }
@@ -134,9 +134,7 @@ pub fn read(file_name: &str, text: &str) -> Content {
     {
         findings.push(cause);
     }
-    let mut seen = BTreeSet::new();
-    warnings.retain(|warning| seen.insert(warning.message.clone()));
-    Content { documents, mistakes: errors(file_name, findings), untyped, warnings: errors(file_name, warnings) }
+    Content { documents, mistakes: errors(file_name, findings), untyped, warnings: each_once(file_name, warnings) }
 }
 
 /// Reads a file all of whose objects are needed.
@@ -178,12 +176,21 @@ pub fn read_json(value: &serde_json::Value) -> Result<(Object, Vec<ManifestError
 /// The sentences about the fields of an object that have no effect, or less than in Kubernetes.
 #[must_use]
 pub fn warnings(object: &Object) -> Vec<String> {
+    // These may be large, and have no such field.
+    if matches!(object, Object::ConfigMap(_) | Object::Secret(_)) {
+        return Vec::new();
+    }
     let json = serde_json::to_value(object).expect("invariant: every message can be written as JSON");
     let mut found = Found::default();
     found.read(&Node::of_json(&json));
+    each_once("", found.warnings).into_iter().map(|warning| warning.message).collect()
+}
+
+/// The first warnings, each sentence once.
+fn each_once(file_name: &str, mut warnings: Vec<Finding>) -> Vec<ManifestError> {
     let mut seen = BTreeSet::new();
-    let warnings = errors("", found.warnings).into_iter().map(|warning| warning.message);
-    warnings.filter(|sentence| seen.insert(sentence.clone())).collect()
+    warnings.retain(|warning| seen.insert(warning.message.clone()));
+    errors(file_name, warnings)
 }
 
 /// The first mistakes, in the order of the file.

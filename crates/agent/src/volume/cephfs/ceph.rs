@@ -236,7 +236,10 @@ impl Ceph {
     /// A subvolume of which only snapshots are left is not found.
     pub(super) fn find(&self, subvolume: &Subvolume) -> Result<Option<Found>, CephError> {
         let info = self.describe(subvolume)?.filter(|info| info["state"] != "snapshot-retained");
-        info.map(|info| parse(&subvolume.command("info", &[]), &info.to_string())).transpose()
+        info.map(serde_json::from_value).transpose().map_err(|error| CephError::Unreadable {
+            command: subvolume.command("info", &[]).join(" "),
+            reason: error.to_string(),
+        })
     }
 
     /// The size is set apart from this: a late repeat would take a growth back.

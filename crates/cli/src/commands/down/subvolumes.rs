@@ -84,19 +84,22 @@ fn refusal(errors: &[VolumeError], ceph: &Path) -> CliError {
 
 /// Returns the words for the result.
 fn delete(driver: &CephDriver, handle: &VolumeHandle) -> Result<String, VolumeError> {
-    let mut first_look = None;
-    let mut attempt = || {
-        let result = match first_look.take().map_or_else(|| driver.look_for(handle), Ok) {
-            Ok(found) => match first_look.insert(found) {
-                (_, true) => "is deleted".to_owned(),
-                (file_system, false) => not_in(file_system),
-            },
-            Err(error) if is_silence(&error) => return Err(error),
-            // Ceph may refuse to describe a subvolume that was made only in part, and still deletes it.
-            Err(_) => "is gone".to_owned(),
-        };
-        driver.delete(handle).map(|()| result)
+    let result = match patiently(driver, handle, || driver.look_for(handle)) {
+        Ok((_, true)) => "is deleted".to_owned(),
+        Ok((file_system, false)) => not_in(&file_system),
+        Err(error) if is_silence(&error) => return Err(error),
+        // Ceph may refuse to describe a subvolume that was made only in part, and still deletes it.
+        Err(_) => "is gone".to_owned(),
     };
+    patiently(driver, handle, || driver.delete(handle)).map(|()| result)
+}
+
+/// Repeats a step of a deletion that gets no answer, as long as Ceph answers otherwise.
+fn patiently<T>(
+    driver: &CephDriver,
+    handle: &VolumeHandle,
+    attempt: impl Fn() -> Result<T, VolumeError>,
+) -> Result<T, VolumeError> {
     for _ in 1..TRIES_MAX {
         match attempt() {
             Err(error) if is_silence(&error) && !matches!(driver.check_settings(), Err(CephError::Silent)) => {
