@@ -200,10 +200,11 @@ impl Control {
     pub fn step(&mut self, now_ms: u64, wall_ms: u64, inputs: impl IntoIterator<Item = Input>) -> Vec<Output> {
         let elapsed_ms = now_ms.saturating_sub(self.at.now_ms);
         self.at = Moment { now_ms, wall_ms };
-        if let Some(leader) = &mut self.leader
-            && self.config.grace_ms < elapsed_ms
-        {
-            leader.leases.restart(now_ms);
+        if let Some(leader) = &mut self.leader {
+            leader.was_dropped = false;
+            if self.config.grace_ms < elapsed_ms {
+                leader.leases.restart(now_ms);
+            }
         }
         for input in inputs {
             self.on_input(input);
@@ -416,7 +417,7 @@ impl Control {
     fn next_call(&mut self) -> Option<Call> {
         self.leader.as_ref().filter(|leader| leader.may_decide())?;
         loop {
-            let call = self.level_to_raise().or_else(|| self.identity_to_give()).or_else(|| self.calls.pop_front())?;
+            let call = self.upgrade_call().or_else(|| self.calls.pop_front())?;
             if let Some(call) = self.unless_data_is_old(call) {
                 return Some(call);
             }

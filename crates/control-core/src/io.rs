@@ -4,7 +4,8 @@ use crate::callers::AgentCaller;
 use crate::heartbeats::HeartbeatAges;
 use bytes::Bytes;
 use domain::agent::{FromAgent, ToAgent};
-use domain::id::{Name, Revision};
+use domain::id::{Key, Name, Revision};
+use domain::object::Set;
 use domain::{AppliedBatch, EventLevel, Rejection, Request, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,6 +32,9 @@ pub struct Config {
     pub drawn_identity: Name,
     /// The commands with which a new cluster begins, such as those for its storage classes.
     pub first_commands: Vec<domain::Command>,
+    /// The command that brings a set of an older version up to date, if it needs one. The core cannot do that itself: it does not read
+    /// the JSON in which such a set has the further metadata of its templates.
+    pub migration: fn(&State, &Key, &Arc<Set>) -> Option<domain::Command>,
     /// Ticks without a leader before an election; the actual timeout is between this and twice this.
     pub election_ticks: usize,
     /// Ticks between the heartbeats that the leader sends to its peers.
@@ -66,6 +70,7 @@ impl Config {
             cluster,
             drawn_identity: Name::default(),
             first_commands: Vec::new(),
+            migration: |_, _, _| None,
             election_ticks: consensus::ELECTION_TICKS,
             peer_heartbeat_ticks: consensus::HEARTBEAT_TICKS,
             heartbeat_ms: domain::agent::HEARTBEAT_MS,

@@ -8,7 +8,7 @@ use crate::log_time::LogTime;
 use bytes::Bytes;
 use codec::EntryWriter;
 use domain::access::Role;
-use domain::id::{NodeName, Revision, ServerId};
+use domain::id::{Key, NodeName, Revision, ServerId};
 use domain::{Batch, Command, Draft, EventLevel, Outcome, Rejection, Request, Share, State};
 use std::collections::VecDeque;
 
@@ -109,6 +109,11 @@ pub(crate) struct Leader {
     pub(crate) leases: Leases,
     /// The event level at which something that an agent sent was decided without its newest fields.
     pub(crate) omitted_at: Option<EventLevel>,
+    /// Whether raft has dropped a proposal in this step, as it does during a transfer of the leadership. The leader's own requests
+    /// then wait for the next step: they would be made and dropped without end.
+    pub(crate) was_dropped: bool,
+    /// The sets after this key may need a migration. `None` once all were looked at.
+    pub(crate) unmigrated_after: Option<Key>,
     time: LogTime,
 }
 
@@ -126,6 +131,8 @@ impl Leader {
             sharing_until_ms: 0,
             leases,
             omitted_at: None,
+            was_dropped: false,
+            unmigrated_after: Some(Key::default()),
             time: LogTime::new(at),
         }
     }
@@ -287,6 +294,8 @@ impl Leader {
         }
         // Raft would drop the next proposal, too, so planning waits for a tick.
         self.planned_until = Revision(u64::MAX);
+        self.was_dropped = true;
+        self.unmigrated_after = Some(Key::default());
         self.draft = Some(Draft::resumed(state));
         // The end of a lease may have been among the dropped batches, and is reported only once.
         self.start_leases(committed);

@@ -1,6 +1,6 @@
 //! Requests of clients while some servers still run an older version of the program.
 
-use domain::extra::TemplateMeta;
+use domain::extra::TEMPLATE_META_SINCE;
 use domain::id::{Name, RequestId};
 use domain::spec::{PodOptions, SetSpec};
 use domain::status::NOTED_SINCE;
@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 /// Older servers do not know the callers of requests, and would take the checksum in an id for a part of its name.
 const CALLERS_SINCE: EventLevel = EventLevel(1);
-/// Older servers drop the further metadata of a set's templates.
-const TEMPLATE_META_SINCE: EventLevel = EventLevel(3);
 
 /// Removes the caller of a request and the checksum in its id, if some server does not know them. Its events are then recorded
 /// without these.
@@ -26,11 +24,6 @@ fn forget_options(command: &mut Command) {
     if let Command::ApplySet { spec: SetSpec { template, .. }, .. } | Command::ApplyPod { template, .. } = command {
         Arc::make_mut(template).options = PodOptions::default();
     }
-}
-
-fn forget_template_meta(spec: &mut SetSpec) {
-    Arc::make_mut(&mut spec.template).options.metadata = TemplateMeta::default();
-    spec.claim_templates.iter_mut().for_each(|claim| claim.metadata = TemplateMeta::default());
 }
 
 /// The request in a form that every server knows. If some server does not know the port names of probes and hooks,
@@ -50,7 +43,7 @@ pub fn known_to_all(state: &State, mut request: Request) -> Result<Request, Reje
     if state.event_level < TEMPLATE_META_SINCE
         && let Command::ApplySet { spec, .. } = &mut request.command
     {
-        forget_template_meta(spec);
+        spec.forget_template_meta();
     }
     let needed = |request: &Request| codec::encode_with_level(request).1;
     if state.event_level < needed(&request)

@@ -3,6 +3,7 @@
 
 use crate::config::Blob;
 use crate::id::{Key, Name, Uid, uid_text};
+use crate::level::EventLevel;
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
 use std::sync::LazyLock;
@@ -104,6 +105,9 @@ impl Owner {
     }
 }
 
+/// Older servers do not know [`TemplateMeta`].
+pub const TEMPLATE_META_SINCE: EventLevel = EventLevel(3);
+
 /// The metadata of a template in a set, beside its labels, annotations and finalizers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TemplateMeta {
@@ -127,7 +131,13 @@ impl TemplateMeta {
                 own.clone_from(stored);
             }
         }
-        if self.owners.is_empty() {
+        // Over gRPC, a `false` in a reference is absent.
+        let meaning = |owner: &Owner| Owner {
+            is_controller: owner.is_controller.filter(|is| *is),
+            blocks_deletion: owner.blocks_deletion.filter(|does| *does),
+            ..owner.clone()
+        };
+        if self.owners.is_empty() || self.owners.iter().map(meaning).eq(stored.owners.iter().map(meaning)) {
             self.owners.clone_from(&stored.owners);
         }
     }

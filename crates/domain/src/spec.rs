@@ -49,6 +49,12 @@ impl SetSpec {
         self
     }
 
+    /// Removes the further metadata of its templates.
+    pub fn forget_template_meta(&mut self) {
+        Arc::make_mut(&mut self.template).options.metadata = TemplateMeta::default();
+        self.claim_templates.iter_mut().for_each(|claim| claim.metadata = TemplateMeta::default());
+    }
+
     /// The ordinals that should exist.
     pub fn kept(&self) -> impl DoubleEndedIterator<Item = Ordinal> + use<> {
         (self.start.0..self.start.0 + self.replicas).map(Ordinal)

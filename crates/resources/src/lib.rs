@@ -11,6 +11,7 @@ mod filter;
 mod job;
 mod json;
 mod metadata;
+mod migration;
 mod objects;
 mod parsed;
 mod pod;
@@ -30,6 +31,7 @@ pub use endpoints::replaced_by_selector;
 pub use events::Notice;
 pub use filter::Filter;
 pub use json::to_text;
+pub use migration::migration;
 pub use resource::{Item, Resource, untyped_rows};
 pub use view::{Form, RowObject, View};
 

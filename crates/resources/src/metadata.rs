@@ -4,11 +4,12 @@ use crate::custom::DEFINITION;
 use crate::json::{elements, from_blob, put, text};
 use api::convert::reference_to_wire;
 use api::time::format_ms;
+use api::v1;
 use domain::extra::Owner;
 use domain::id::{Key, Name};
 use domain::object::Meta;
 use domain::record::{Record, Store, Value as Typed};
-use domain::spec::Labels;
+use domain::spec::{Labels, SetSpec};
 use domain::uid_text;
 use serde_json::{Value, json};
 
@@ -98,4 +99,31 @@ pub(crate) fn selects(selector: &Value, labels: &Labels) -> bool {
     let mut wanted = selector["matchLabels"].as_object().into_iter().flatten();
     wanted.all(|(name, value)| label(name) == Some(text(value)))
         && elements(&selector["matchExpressions"]).iter().all(holds)
+}
+
+/// A reference to an owner as a message.
+pub(crate) fn wire_reference(owner: &Value) -> v1::OwnerReference {
+    v1::OwnerReference {
+        api_version: text(&owner["apiVersion"]).to_owned(),
+        kind: text(&owner["kind"]).to_owned(),
+        name: text(&owner["name"]).to_owned(),
+        uid: text(&owner["uid"]).to_owned(),
+        controller: owner["controller"] == true,
+        block_owner_deletion: owner["blockOwnerDeletion"] == true,
+    }
+}
+
+/// Gives references the `false` that they were written with. A message does not tell it from an absent field.
+pub(crate) fn spell_owners(owners: &mut [Owner], written: &[Value]) {
+    for (owner, written) in owners.iter_mut().zip(written) {
+        owner.is_controller = written["controller"].as_bool();
+        owner.blocks_deletion = written["blockOwnerDeletion"].as_bool();
+    }
+}
+
+/// The same for the claim templates of a set, whose claims get these references.
+pub(crate) fn spell_claim_owners(spec: &mut SetSpec, written: &Value) {
+    for (claim, written) in spec.claim_templates.iter_mut().zip(elements(&written["volumeClaimTemplates"])) {
+        spell_owners(&mut claim.metadata.owners, elements(&written["metadata"]["ownerReferences"]));
+    }
 }

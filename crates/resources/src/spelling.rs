@@ -27,9 +27,20 @@ pub(crate) fn plain() -> Blob {
 /// Spells a value as it was written.
 pub(crate) fn restore(now: &mut Value, spelling: &Blob) {
     if !spelling.is_empty() {
-        let both = from_blob(spelling);
-        respell(now, &both[0], &both[1]);
+        let [meant, written] = versions(spelling);
+        respell(now, &meant, &written);
     }
+}
+
+/// The parts that differ: as the typed fields gave them, and as they were written. The spelling must not be empty.
+pub(crate) fn versions(spelling: &Blob) -> [Value; 2] {
+    let mut both = from_blob(spelling);
+    [0, 1].map(|at| both[at].take())
+}
+
+/// Whether a spelling has this word anywhere, which tells without parsing it that it has no such field.
+pub(crate) fn mentions(spelling: &Blob, word: &str) -> bool {
+    str::from_utf8(&spelling.0).is_ok_and(|text| text.contains(word))
 }
 
 /// The places of the elements of a list by their names, if each has one of its own.

@@ -173,6 +173,7 @@ impl ServerConfig {
             keep_entries: self.keep_entries,
             event_level: self.event_level,
             first_commands: self.first_commands.clone(),
+            migration: crate::migration::of_set,
             ..control_core::Config::new(self.id, self.founders.clone(), self.cluster_id.as_str().into(), seed)
         }
     }

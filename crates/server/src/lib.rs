@@ -11,6 +11,7 @@ mod engine;
 mod error;
 mod grpc;
 mod kube;
+mod migration;
 mod monitor;
 mod net;
 mod registry;

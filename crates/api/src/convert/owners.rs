@@ -36,6 +36,14 @@ pub(super) fn template_meta_from_wire(wire: &v1::ObjectMeta, at: At<'_>) -> Resu
     })
 }
 
+/// The same, apart from its set.
+///
+/// # Errors
+/// The first field that is beyond a limit.
+pub fn template_meta_of(wire: &v1::ObjectMeta) -> Result<TemplateMeta, FieldError> {
+    template_meta_from_wire(wire, At::root("metadata"))
+}
+
 pub(super) fn template_meta_to_wire(cluster: &Name, meta: &TemplateMeta) -> v1::ObjectMeta {
     v1::ObjectMeta {
         name: meta.name.to_string(),

@@ -2,8 +2,10 @@
 
 use super::Control;
 use crate::leader::Call;
+use domain::extra::TEMPLATE_META_SINCE;
 use domain::{Command, EventLevel};
 use mutants::{Mutant, is_on};
+use std::ops::Bound;
 
 /// Older servers do not know the identity of a cluster.
 const IDENTITY_SINCE: EventLevel = EventLevel(1);
@@ -30,18 +32,38 @@ impl Control {
         }
     }
 
+    /// The next request of the leader itself that raises the level, or follows from that.
+    pub(super) fn upgrade_call(&mut self) -> Option<Call> {
+        self.leader.as_ref().filter(|leader| !leader.was_dropped)?;
+        self.level_to_raise().or_else(|| self.identity_to_give()).or_else(|| self.next_migration())
+    }
+
     /// The request that gives the cluster its identity, as soon as the level allows it.
-    pub(super) fn identity_to_give(&self) -> Option<Call> {
+    fn identity_to_give(&self) -> Option<Call> {
         let (draft, identity) = (self.leader.as_ref()?.draft()?, &self.config.drawn_identity);
         let is_due =
             draft.identity.as_str().is_empty() && IDENTITY_SINCE <= draft.event_level && !identity.as_str().is_empty();
         is_due.then(|| Call::own(self.config.id, "server", Command::IdentifyCluster { identity: identity.clone() }))
     }
 
+    /// The next request that migrates a set, as soon as the level allows it. These precede all waiting calls, so no claim is made
+    /// without its owners in between. Each leader looks at all sets, because the former one may have ended halfway.
+    fn next_migration(&mut self) -> Option<Call> {
+        let leader = self.leader.as_mut()?;
+        leader.draft().filter(|draft| TEMPLATE_META_SINCE <= draft.event_level)?;
+        let after = leader.unmigrated_after.take()?;
+        let draft = leader.draft()?;
+        let mut sets = draft.sets.range((Bound::Excluded(after), Bound::Unbounded));
+        let (key, command) =
+            sets.find_map(|(key, set)| Some((key.clone(), (self.config.migration)(draft, key, set)?)))?;
+        leader.unmigrated_after = Some(key);
+        Some(Call::own(self.config.id, "server", command))
+    }
+
     /// The request to raise the level, as soon as every server knows a higher one. It precedes all waiting calls: the nodes of a
     /// new cluster would register at the lower level first, and then once more. A server that is down has not said what it
     /// knows, so it keeps the level as it is: it may come back with an old program.
-    pub(super) fn level_to_raise(&self) -> Option<Call> {
+    fn level_to_raise(&self) -> Option<Call> {
         let draft = self.leader.as_ref()?.draft().filter(|draft| draft.event_level < self.config.event_level)?;
         // Learners count, too: they apply the same events. So does a server until its removal is committed.
         let servers = draft.servers.keys().chain(self.state.servers.keys());

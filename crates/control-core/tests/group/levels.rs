@@ -9,6 +9,7 @@ use domain::access::Role;
 use domain::agent::ToAgent;
 use domain::command::{Command, Rejection, Request};
 use domain::extra::TemplateMeta;
+use domain::id::Key;
 use domain::spec::ClaimTemplate;
 
 const OLD: EventLevel = EventLevel(0);
@@ -202,4 +203,71 @@ fn the_further_metadata_of_templates_is_left_out_until_all_servers_know_it() {
         (1..=3).for_each(|id| upgrade(&mut world, id));
         wait_raised(&mut world);
     }
+}
+
+/// Three servers at level 2, whose migration scales a set without replicas to 2.
+fn migrating_group() -> World {
+    World::with(3, |config| {
+        config.event_level = EventLevel(2);
+        config.migration = |_, key, set| {
+            let scale = Command::ScaleSet { set: key.clone(), replicas: 2, current: None, force_unready: false };
+            (set.spec.replicas == 0).then_some(scale)
+        };
+    })
+}
+
+fn replicas(world: &World, id: u64) -> Vec<u32> {
+    world.control(id).state().sets.values().map(|set| set.spec.replicas).collect()
+}
+
+#[test]
+fn sets_are_migrated_after_the_raise_and_before_any_waiting_call() {
+    let mut world = migrating_group();
+    let leader = world.elect();
+    for (name, replicas) in [("a", 0), ("b", 1), ("c", 0)] {
+        done(ask(&mut world, leader, name, apply_set(name, replicas)));
+    }
+    upgrade(&mut world, 1);
+    upgrade(&mut world, 2);
+    let leader = world.elect();
+    done(ask(&mut world, leader, "d", apply_set("d", 0)));
+    assert_eq!(replicas(&world, leader), [0, 1, 0, 0]);
+
+    upgrade(&mut world, 3);
+    world.run_until("a server has the level", |world| world.servers().any(|id| level(world, id) == NEW));
+    let leader = world.elect();
+    let set = Key::new("default", "d");
+    done(ask(
+        &mut world,
+        leader,
+        "scale",
+        Command::ScaleSet { set, replicas: 3, current: Some(2), force_unready: false },
+    ));
+    assert_eq!(replicas(&world, leader), [2, 1, 2, 3]);
+}
+
+#[test]
+fn a_new_leader_migrates_what_the_former_one_has_left() {
+    let mut world = migrating_group();
+    (1..=3).for_each(|id| upgrade(&mut world, id));
+    wait_raised(&mut world);
+    let former = world.elect();
+    done(ask(&mut world, former, "left", apply_set("left", 0)));
+    world.stop(former);
+    let leader = world.elect_other_than(former);
+    world.run_until("it is migrated", |world| replicas(world, leader) == [2]);
+}
+
+#[test]
+fn a_leader_whose_proposals_are_dropped_does_not_repeat_its_own_without_end() {
+    let mut world = migrating_group();
+    (1..=3).for_each(|id| upgrade(&mut world, id));
+    wait_raised(&mut world);
+    let leader = world.elect();
+    done(ask(&mut world, leader, "left", apply_set("left", 0)));
+    let away = world.other_than(leader);
+    world.stop(away);
+    world.transfer(leader, Some(away));
+    world.call(leader, request("dropped", apply_set("dropped", 1)));
+    world.run_until("it is migrated after the transfer has failed", |world| replicas(world, leader) == [2]);
 }

@@ -6,7 +6,6 @@ use super::{Part, Planning, Refusal, facts, status};
 use crate::json::{body, elements, take, text, to_blob};
 use crate::{metadata, objects, posted, spelling};
 use api::convert::{finalizers_of, marks_of, owners_from_wire};
-use api::v1;
 use domain::config::Blob;
 use domain::extra::{Details, Owner};
 use domain::id::Name;
@@ -135,22 +134,10 @@ impl Planning<'_> {
     fn owners(&self, given: &Value, known: Option<&Record>) -> Result<Vec<Owner>, Vec<Cause>> {
         let has_set = matches!(known.map(|record| &record.value), Some(Typed::Pod(pod)) if pod.owner.is_some());
         let given = elements(given).get(has_set.into()..).unwrap_or_default();
-        let wire = |owner: &Value| v1::OwnerReference {
-            api_version: text(&owner["apiVersion"]).to_owned(),
-            kind: text(&owner["kind"]).to_owned(),
-            name: text(&owner["name"]).to_owned(),
-            uid: text(&owner["uid"]).to_owned(),
-            controller: owner["controller"] == true,
-            block_owner_deletion: owner["blockOwnerDeletion"] == true,
-        };
-        let owners =
-            owners_from_wire(&self.state.cluster, &given.iter().map(wire).collect::<Vec<_>>()).map_err(cause_of)?;
-        let exact = |(owner, given): (Owner, &Value)| Owner {
-            is_controller: given["controller"].as_bool(),
-            blocks_deletion: given["blockOwnerDeletion"].as_bool(),
-            ..owner
-        };
-        Ok(owners.into_iter().zip(given).map(exact).collect())
+        let wire: Vec<_> = given.iter().map(metadata::wire_reference).collect();
+        let mut owners = owners_from_wire(&self.state.cluster, &wire).map_err(cause_of)?;
+        metadata::spell_owners(&mut owners, given);
+        Ok(owners)
     }
 
     /// The command that gives the object this spec.

@@ -3,16 +3,16 @@
 use super::refusal::{cause, cause_of};
 use super::{Content, Live, Planning, copy};
 use crate::json::{put, take, text};
-use crate::{objects, spelling};
+use crate::{metadata, objects, spelling};
 use api::convert::{self, WantedService};
 use api::manifest::{self, Object, Typed as _};
 use api::v1;
 use domain::ObjectKind;
 use domain::config::{Config, ConfigKind};
-use domain::extra::TemplateMeta;
+use domain::extra::{TEMPLATE_META_SINCE, TemplateMeta};
 use domain::object::{Budget, Claim, Class, Pod, Service, Set, Volume};
 use domain::record::{Record, Value as Typed};
-use domain::spec::{Amount, Template};
+use domain::spec::{Amount, SetSpec, Template};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
 use schema::validation::{self, Cause};
 use serde_json::{Value, json};
@@ -41,8 +41,8 @@ impl Planning<'_> {
             (ObjectKind::ReplicaSet, _) => self.workload(WorkloadKind::ReplicaSet, object, warnings)?,
             _ => match (read(object, warnings)?, known) {
                 (Object::StatefulSet(wire), _) => {
-                    let mut spec = convert::set_from_wire(&wire).map_err(cause_of)?.3.in_cluster(&self.state.cluster);
-                    warnings.extend(domain::why::missing_owners(self.state, &self.key, &spec));
+                    let mut spec = convert::set_from_wire(&wire).map_err(cause_of)?.3;
+                    spec = self.with_usable_metadata(spec, object, warnings);
                     // Kubernetes has no such field.
                     spec.is_paused = matches!(known, Some(Typed::Set(known)) if known.spec.is_paused);
                     let meaning = |former: &Value| {
@@ -83,6 +83,25 @@ impl Planning<'_> {
             },
         };
         Ok(Converted { value, drops_claim })
+    }
+
+    /// While an older server runs, the further metadata of a set's templates is kept in its spelling, and [moved](crate::migration)
+    /// after the upgrade.
+    fn with_usable_metadata(&self, spec: SetSpec, object: &Value, warnings: &mut Vec<String>) -> SetSpec {
+        let mut spec = spec.in_cluster(&self.state.cluster);
+        metadata::spell_claim_owners(&mut spec, &object["spec"]);
+        if self.state.event_level < TEMPLATE_META_SINCE {
+            let owned = spec.claim_templates.iter().filter(|claim| !claim.metadata.owners.is_empty());
+            warnings.extend(owned.map(|claim| {
+                let (name, version) = (&claim.name, TEMPLATE_META_SINCE.version());
+                format!(
+                    "the claims of the template {name} do not get its owners until all servers have version {version}"
+                )
+            }));
+            spec.forget_template_meta();
+        }
+        warnings.extend(domain::why::missing_owners(self.state, &self.key, &spec));
+        spec
     }
 
     /// Whether an object that came over gRPC gets its first spelling, and its fixed fields differ only in that.

@@ -6,7 +6,11 @@ use crate::registry::Found;
 use api::convert::set_revisions_to_wire;
 use api::kinds::STATEFUL_SET;
 use api::v1;
+use domain::State;
+use domain::extra::TEMPLATE_META_SINCE;
+use domain::spec::{ClaimTemplate, SetSpec};
 use domain::why::{missing_classes, missing_owners};
+use std::collections::BTreeMap;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone, Debug)]
@@ -17,7 +21,7 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
         &self,
         request: Request<v1::ApplyStatefulSetRequest>,
     ) -> Result<Response<v1::StatefulSetReply>, Status> {
-        let unowned = claim_templates_without_owners(request.get_ref());
+        let given = given_owners(request.get_ref());
         let outcome = self.0.execute(request, requests::apply_set).await?;
         let mut reply = applied::<v1::StatefulSetReply>(&outcome, |reply| &mut reply.warnings)?;
         let (state, warnings) = (&outcome.committed.state, &mut reply.get_mut().warnings);
@@ -25,14 +29,7 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
         if let Some(set) = state.sets.get(&outcome.key) {
             warnings.extend(missing_classes(state, &set.spec));
             warnings.extend(missing_owners(state, &outcome.key, &set.spec));
-            let owned = set.spec.claim_templates.iter().filter(|template| !template.metadata.owners.is_empty());
-            let kept = owned.filter(|template| unowned.iter().any(|name| name == template.name.as_str()));
-            warnings.extend(kept.map(|template| {
-                format!(
-                    "the claim template {} keeps its owners: they cannot be removed from it, only from each claim",
-                    template.name
-                )
-            }));
+            warnings.extend(unchanged_owners(state, &set.spec, &given));
         }
         Ok(reply)
     }
@@ -116,9 +113,27 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
     }
 }
 
-/// The names of those in a request.
-fn claim_templates_without_owners(request: &v1::ApplyStatefulSetRequest) -> Vec<String> {
+/// For each claim template in a request, whether it has owners.
+fn given_owners(request: &v1::ApplyStatefulSetRequest) -> BTreeMap<String, bool> {
     let templates = request.object.iter().flat_map(|set| &set.spec).flat_map(|spec| &spec.volume_claim_templates);
-    let unowned = templates.flat_map(|template| &template.metadata).filter(|meta| meta.owner_references.is_empty());
-    unowned.map(|meta| meta.name.clone()).collect()
+    let metadata = templates.flat_map(|template| &template.metadata);
+    metadata.map(|meta| (meta.name.clone(), !meta.owner_references.is_empty())).collect()
+}
+
+/// Warnings about the claim templates that have not lost their owners, or have not got any.
+fn unchanged_owners(state: &State, stored: &SetSpec, given: &BTreeMap<String, bool>) -> Vec<String> {
+    let warning = |template: &ClaimTemplate| {
+        let name = template.name.as_str();
+        match given.get(name)? {
+            false if !template.metadata.owners.is_empty() => Some(format!(
+                "the claim template {name} keeps its owners: they cannot be removed from it, only from each claim"
+            )),
+            true if state.event_level < TEMPLATE_META_SINCE => Some(format!(
+                "the owners of the claim template {name} are dropped: apply the set again when all servers have version {}",
+                TEMPLATE_META_SINCE.version()
+            )),
+            _ => None,
+        }
+    };
+    stored.claim_templates.iter().filter_map(warning).collect()
 }
