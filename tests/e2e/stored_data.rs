@@ -1,6 +1,7 @@
 //! Data that a released program has stored opens in this one, whole. `tests/released` has it, with the scripts that made it.
 
 mod level_two;
+mod templates;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

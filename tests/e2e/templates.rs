@@ -25,7 +25,7 @@ fn set_with(of_pods: &Value, of_claims: &Value) -> Value {
 }
 
 /// Writes an object as a client of the Kubernetes API does. Returns the warnings.
-fn write_as_json(cluster: &Cluster, object: &Value) -> Vec<String> {
+pub(crate) fn write_as_json(cluster: &Cluster, object: &Value) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let _inside = runtime.enter();
     let client = client::Client::new(&client::ClusterAddress::parse(Some(&cluster.data_dir())));
@@ -96,6 +96,7 @@ fn a_claim_template_may_get_owners_and_then_keeps_them() {
     cluster.apply(&cluster.file("plain.yaml", &set_with(&json!({}), &json!({})).to_string()));
     let warnings = write_as_json(&cluster, &first);
     assert!(warnings.concat().contains(r#"claim data-web-0 lacks the owner "first""#), "{warnings:?}");
+    assert_eq!(run(&cluster, "label sts web a=b").stderr, "");
     cluster.file("second.yaml", &second.to_string());
     let said = run(&cluster, "apply -f second.yaml");
     assert!(said.code == Some(1) && said.stderr.contains("spec.volumeClaimTemplates"), "{said:#?}");

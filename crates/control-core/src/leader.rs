@@ -9,8 +9,9 @@ use bytes::Bytes;
 use codec::EntryWriter;
 use domain::access::Role;
 use domain::id::{Key, NodeName, Revision, ServerId};
-use domain::{Batch, Command, Draft, EventLevel, Outcome, Rejection, Request, Share, State};
+use domain::{Batch, Command, Draft, EventLevel, ObjectKind, Outcome, Rejection, Request, Share, State};
 use std::collections::VecDeque;
+use std::ops::Bound;
 
 /// How many batches may be proposed and not yet applied.
 pub const IN_FLIGHT_MAX: usize = 4_096;
@@ -31,6 +32,8 @@ const REFRESH_IN_FLIGHT: u64 = 16;
 /// that wait to be planned.
 const SHARING_MS: u64 = 10;
 const SHARING_AFTER_MEETING_MS: u64 = 1_000;
+
+const ALL_SETS: (Bound<Key>, Bound<Key>) = (Bound::Unbounded, Bound::Unbounded);
 
 /// The receiver of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,8 +115,8 @@ pub(crate) struct Leader {
     /// Whether raft has dropped a proposal in this step, as it does during a transfer of the leadership. The leader's own requests
     /// then wait for the next step: they would be made and dropped without end.
     pub(crate) was_dropped: bool,
-    /// The sets after this key may need a migration. `None` once all were looked at.
-    pub(crate) unmigrated_after: Option<Key>,
+    /// The sets that may need a migration. `None` once all were looked at.
+    pub(crate) unmigrated: Option<(Bound<Key>, Bound<Key>)>,
     time: LogTime,
 }
 
@@ -132,7 +135,7 @@ impl Leader {
             leases,
             omitted_at: None,
             was_dropped: false,
-            unmigrated_after: Some(Key::default()),
+            unmigrated: Some(ALL_SETS),
             time: LogTime::new(at),
         }
     }
@@ -190,6 +193,14 @@ impl Leader {
         let at_ms = self.time.at_ms(at);
         let Call { waiter, request } = call;
         let is_planning = request.command == Command::PassTime;
+        // An undo may bring back a template of an older version. A write may make a set small enough for its migration.
+        if let Command::UndoRollout { set, .. } | Command::Put { kind: ObjectKind::StatefulSet, object: set, .. } =
+            &request.command
+            && waiter != Waiter::Nobody
+        {
+            let only = (Bound::Included(set.clone()), Bound::Included(set.clone()));
+            self.unmigrated = Some(if self.unmigrated.is_some() { ALL_SETS } else { only });
+        }
         let known = self.known_to_all(&waiter, request);
         let share = self.share(at.now_ms);
         let draft = self.draft.as_mut().expect("invariant: asked only when it may decide");
@@ -295,7 +306,7 @@ impl Leader {
         // Raft would drop the next proposal, too, so planning waits for a tick.
         self.planned_until = Revision(u64::MAX);
         self.was_dropped = true;
-        self.unmigrated_after = Some(Key::default());
+        self.unmigrated = Some(ALL_SETS);
         self.draft = Some(Draft::resumed(state));
         // The end of a lease may have been among the dropped batches, and is reported only once.
         self.start_leases(committed);

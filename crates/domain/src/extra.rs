@@ -105,6 +105,11 @@ impl Owner {
     }
 }
 
+/// The most owners of an object.
+pub const OWNERS_MAX: usize = 100;
+/// The longest text in a reference to one.
+pub const OWNER_TEXT_BYTES_MAX: usize = 317;
+
 /// Older servers do not know [`TemplateMeta`].
 pub const TEMPLATE_META_SINCE: EventLevel = EventLevel(3);
 

@@ -18,7 +18,7 @@ mod workload;
 use crate::id::{Key, Name, NodeName};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
-pub use claim::{missing_classes, missing_owners, storage_refusal};
+pub use claim::{missing_classes, missing_owners, owners_without_effect, storage_refusal};
 pub use pod::exits;
 pub use problems::{Problem, problems};
 pub use reason::Reason;

@@ -31,7 +31,7 @@ pub use endpoints::replaced_by_selector;
 pub use events::Notice;
 pub use filter::Filter;
 pub use json::to_text;
-pub use migration::migration;
+pub use migration::{migration, with_spelled_owners};
 pub use resource::{Item, Resource, untyped_rows};
 pub use view::{Form, RowObject, View};
 

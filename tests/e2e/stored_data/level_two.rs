@@ -12,7 +12,7 @@ use crate::harness::{Cluster, PATIENCE, eventually};
 const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/levels/2");
 
 /// The present form of these objects in the Kubernetes API, with their managed fields.
-async fn read(cluster: &Cluster, objects: &[Value]) -> Vec<Value> {
+pub(super) async fn read(cluster: &Cluster, objects: &[Value]) -> Vec<Value> {
     let client = Client::new(&ClusterAddress::parse(Some(&cluster.data_dir())));
     let mut found = Vec::new();
     for object in objects.iter().cloned().map(DynamicObject::from) {
@@ -61,25 +61,4 @@ fn a_backup_is_restored() {
     let (_lock, cluster) = unpacked(Path::new(FIXTURE));
     restore(&cluster, Path::new(FIXTURE));
     has_every_object(&cluster);
-}
-
-#[test]
-fn the_metadata_that_kubectl_wrote_into_templates_takes_effect() {
-    let fixture = Path::new(FIXTURE).join("templates");
-    let (_lock, cluster) = unpacked(&fixture);
-    cluster.up_again();
-    let pod = cluster.uid("web-0");
-    cluster.ok(&["scale", "sts/web", "--replicas=2"]);
-    let owner = cluster.field("configmap", "owner", "/metadata/uid");
-    assert_eq!(cluster.field("pvc", "data-web-1", "/metadata/ownerReferences/0/uid"), owner);
-    assert_eq!(cluster.field("pvc", "data-web-0", "/metadata/ownerReferences"), None);
-    assert_eq!(cluster.field("sts", "web", "/spec/template/metadata/name"), Some("named".into()));
-    assert_eq!((cluster.uid("web-0"), cluster.list("controllerrevisions").len()), (pod, 2));
-    assert!(cluster.log("s1").contains("may have 317 bytes"), "the set `long` is named in the log");
-
-    cluster.ok(&["scale", "sts/web", "--replicas=1"]);
-    let expected = recorded(&fixture, "sets.json");
-    let found = tokio::runtime::Runtime::new().expect("there are threads").block_on(read(&cluster, &expected));
-    let specs = |sets: &[Value]| sets.iter().map(|set| set["spec"].clone()).collect::<Vec<_>>();
-    assert_eq!(specs(&found), specs(&expected));
 }

@@ -3,14 +3,9 @@
 use super::check::{At, FieldError};
 use crate::kinds::api_version_of;
 use crate::v1;
-use domain::extra::{Owner, TemplateMeta};
+use domain::extra::{OWNER_TEXT_BYTES_MAX, OWNERS_MAX, Owner, TemplateMeta};
 use domain::id::{Name, Uid};
 use domain::{ObjectKind, uid_text};
-
-/// The most owners of an object.
-const OWNERS_MAX: usize = 100;
-/// The longest text in a reference, or in the further metadata of a template.
-const TEXT_BYTES_MAX: usize = 317;
 
 /// Reads the references of an object in the cluster with this name.
 ///
@@ -21,27 +16,29 @@ pub fn owners_from_wire(cluster: &Name, wire: &[v1::OwnerReference]) -> Result<V
     if 1 < wire.iter().filter(|owner| owner.controller).count() {
         return Err(at.to("ownerReferences").refuse("may have only one controller"));
     }
-    let owners = references_from_wire(wire, at, |text, at| short_text(at.not_empty(text)?, at))?;
-    Ok(owners.into_iter().map(|owner| owner.in_cluster(cluster)).collect())
+    at.to("ownerReferences").at_most(OWNERS_MAX, wire.len())?;
+    for (index, wire) in wire.iter().enumerate() {
+        let at = at.item("ownerReferences", index);
+        let texts = [("uid", &wire.uid), ("apiVersion", &wire.api_version), ("kind", &wire.kind), ("name", &wire.name)];
+        for (field, text) in texts {
+            if OWNER_TEXT_BYTES_MAX < at.to(field).not_empty(text)?.len() {
+                return Err(at.to(field).refuse(format_args!("may have {OWNER_TEXT_BYTES_MAX} bytes")));
+            }
+        }
+    }
+    Ok(wire.iter().map(|wire| reference_from_wire(wire).in_cluster(cluster)).collect())
 }
 
-/// Reads the further metadata of a template. Earlier releases take incomplete references, and several controllers. Each
-/// reference keeps the text of its uid.
-pub(super) fn template_meta_from_wire(wire: &v1::ObjectMeta, at: At<'_>) -> Result<TemplateMeta, FieldError> {
-    Ok(TemplateMeta {
-        name: short_text(&wire.name, at.to("name"))?,
-        generate_name: short_text(&wire.generate_name, at.to("generateName"))?,
-        namespace: short_text(&wire.namespace, at.to("namespace"))?,
-        owners: references_from_wire(&wire.owner_references, at, short_text)?,
-    })
-}
-
-/// The same, apart from its set.
-///
-/// # Errors
-/// The first field that is beyond a limit.
-pub fn template_meta_of(wire: &v1::ObjectMeta) -> Result<TemplateMeta, FieldError> {
-    template_meta_from_wire(wire, At::root("metadata"))
+/// Reads the further metadata of a template. Earlier releases take any, also incomplete references and several controllers, so
+/// only a claim that is to get them has rules. Each reference keeps the text of its uid.
+#[must_use]
+pub fn template_meta_from_wire(wire: &v1::ObjectMeta) -> TemplateMeta {
+    TemplateMeta {
+        name: Name::new(&wire.name),
+        generate_name: Name::new(&wire.generate_name),
+        namespace: Name::new(&wire.namespace),
+        owners: wire.owner_references.iter().map(reference_from_wire).collect(),
+    }
 }
 
 pub(super) fn template_meta_to_wire(cluster: &Name, meta: &TemplateMeta) -> v1::ObjectMeta {
@@ -54,36 +51,19 @@ pub(super) fn template_meta_to_wire(cluster: &Name, meta: &TemplateMeta) -> v1::
     }
 }
 
-fn short_text(text: &str, at: At<'_>) -> Result<Name, FieldError> {
-    if text.len() <= TEXT_BYTES_MAX {
-        Ok(Name::new(text))
-    } else {
-        Err(at.refuse(format_args!("may have {TEXT_BYTES_MAX} bytes")))
+fn reference_from_wire(wire: &v1::OwnerReference) -> Owner {
+    let group = |api_version| str::split_once(api_version, '/').map_or("", |(group, _)| group);
+    Owner {
+        foreign_uid: Name::new(&wire.uid),
+        uid: Uid(0),
+        api_version: Name::new(&wire.api_version),
+        kind: Name::new(&wire.kind),
+        known: ObjectKind::from_name(&wire.kind)
+            .filter(|kind| api_version_of(*kind).map(group) == Some(group(&wire.api_version))),
+        name: Name::new(&wire.name),
+        is_controller: wire.controller.then_some(true),
+        blocks_deletion: wire.block_owner_deletion.then_some(true),
     }
-}
-
-fn references_from_wire(
-    wire: &[v1::OwnerReference],
-    at: At<'_>,
-    text: fn(&str, At<'_>) -> Result<Name, FieldError>,
-) -> Result<Vec<Owner>, FieldError> {
-    at.to("ownerReferences").at_most(OWNERS_MAX, wire.len())?;
-    let read = |(index, wire): (usize, &v1::OwnerReference)| {
-        let at = at.item("ownerReferences", index);
-        let group = |api_version| str::split_once(api_version, '/').map_or("", |(group, _)| group);
-        Ok(Owner {
-            foreign_uid: text(&wire.uid, at.to("uid"))?,
-            uid: Uid(0),
-            api_version: text(&wire.api_version, at.to("apiVersion"))?,
-            kind: text(&wire.kind, at.to("kind"))?,
-            known: ObjectKind::from_name(&wire.kind)
-                .filter(|kind| api_version_of(*kind).map(group) == Some(group(&wire.api_version))),
-            name: text(&wire.name, at.to("name"))?,
-            is_controller: wire.controller.then_some(true),
-            blocks_deletion: wire.block_owner_deletion.then_some(true),
-        })
-    };
-    wire.iter().enumerate().map(read).collect()
 }
 
 /// Writes a reference.

@@ -44,7 +44,7 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<(Key, Labels, Labels, Set
     let names: Vec<_> = claim_templates.iter().map(|claim| claim.name.as_str()).collect();
     let mut template = template_from_wire(spec.template.as_ref(), &names, at.to("template"))?;
     if let Some(meta) = spec.template.as_ref().and_then(|template| template.metadata.as_ref()) {
-        template.options.metadata = template_meta_from_wire(meta, at.to("template").to("metadata"))?;
+        template.options.metadata = template_meta_from_wire(meta);
     }
     check_selector(&selector, &template, at)?;
     let start = spec.ordinals.as_ref().map_or(0, |ordinals| ordinals.start);
@@ -136,7 +136,7 @@ fn claim_templates_from_wire(
         }
         let labels = meta_at.to("labels").labels(&meta.labels)?;
         let annotations = meta_at.to("annotations").annotations(&meta.annotations)?;
-        let metadata = TemplateMeta { name: Name::default(), ..template_meta_from_wire(meta, meta_at)? };
+        let metadata = TemplateMeta { name: Name::default(), ..template_meta_from_wire(meta) };
         templates.push(ClaimTemplate { name, labels, spec, annotations, metadata });
     }
     Ok(templates)

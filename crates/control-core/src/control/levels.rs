@@ -51,12 +51,12 @@ impl Control {
     fn next_migration(&mut self) -> Option<Call> {
         let leader = self.leader.as_mut()?;
         leader.draft().filter(|draft| TEMPLATE_META_SINCE <= draft.event_level)?;
-        let after = leader.unmigrated_after.take()?;
+        let (from, to) = leader.unmigrated.take()?;
         let draft = leader.draft()?;
-        let mut sets = draft.sets.range((Bound::Excluded(after), Bound::Unbounded));
+        let mut sets = draft.sets.range((from, to.clone()));
         let (key, command) =
             sets.find_map(|(key, set)| Some((key.clone(), (self.config.migration)(draft, key, set)?)))?;
-        leader.unmigrated_after = Some(key);
+        leader.unmigrated = Some((Bound::Excluded(key), to));
         Some(Call::own(self.config.id, "server", command))
     }
 

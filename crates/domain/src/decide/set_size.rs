@@ -45,6 +45,14 @@ pub(super) fn check_kind(kind: &'static str, key: &Key, old: Option<&SetSpec>, n
     Ok(())
 }
 
+impl SetSpec {
+    /// Whether the texts that all its pods and claims get a copy of are within their limit.
+    #[must_use]
+    pub fn is_within_copy_limit(&self) -> bool {
+        u64::from(self.replicas).saturating_mul(copied_bytes(self)) <= COPIED_BYTES_MAX
+    }
+}
+
 fn claims_of_pod(spec: &SetSpec) -> u64 {
     (spec.claim_templates.len() + spec.template.volumes.len()) as u64
 }

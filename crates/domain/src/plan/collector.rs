@@ -7,7 +7,7 @@ use super::waits::templates_of;
 use crate::decide::{deletion, finalizers_changed, removal, set_removal};
 use crate::draft::Draft;
 use crate::event::{Event, RemovalCause};
-use crate::extra::{FOREGROUND, ORPHAN, Owner, Propagation};
+use crate::extra::{FOREGROUND, ORPHAN, OWNER_TEXT_BYTES_MAX, OWNERS_MAX, Owner, Propagation};
 use crate::id::{Key, Name, Ordinal};
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
@@ -58,7 +58,10 @@ pub(crate) fn inherited<'a>(
     owners: &'a [Owner],
 ) -> impl Iterator<Item = Result<Owner, (&'a Owner, &'static str)>> {
     let mut has_controller = false;
-    owners.iter().map(move |given| {
+    owners.iter().enumerate().map(move |(index, given)| {
+        if OWNERS_MAX <= index || OWNER_TEXT_BYTES_MAX < given.api_version.as_str().len() {
+            return Err((given, "it is beyond the limits for the owners of an object"));
+        }
         let owner = state.with_custom_kind(given);
         let place =
             owner.place(key).filter(|place| !owner.api_version.as_str().is_empty() && state.has_owner(&owner, place));

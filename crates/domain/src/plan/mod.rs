@@ -25,9 +25,9 @@ mod zones;
 pub(crate) use assignment::assigned;
 pub use assignment::{Assignments, assignment};
 pub(crate) use collector::inherited;
-pub(crate) use stateful_set::claim::{claim_deletions, claims_after_scale_down, claims_of_leaving};
+pub(crate) use stateful_set::claim::{claim_deletions, claims_after_scale_down, claims_of_leaving, other_owner};
 pub use touched::{Touch, Touched};
-pub(crate) use waits::{Awaited, Dirty, note_changes};
+pub(crate) use waits::{Awaited, Dirty, note_changes, templates_of};
 
 use crate::event::Event;
 use crate::object_kind::ObjectKind;

@@ -375,7 +375,7 @@ fn sets_waiting_for<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item 
 }
 
 /// The sets that make claims of this name, `<template>-<set>-<ordinal>`, and their templates. Both names may contain dashes.
-pub(super) fn templates_of<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item = (Key, &'a ClaimTemplate)> {
+pub(crate) fn templates_of<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item = (Key, &'a ClaimTemplate)> {
     let stem = claim.name.as_str().rsplit_once('-').map_or("", |(stem, _)| stem);
     stem.match_indices('-').filter_map(move |(dash, _)| {
         let (template, set) =

@@ -3,13 +3,13 @@
 use super::{Exit, Explanation, Reason, listed};
 use crate::draft::{class_of, class_or_default, display_name};
 use crate::driver::{self, DRIVER_DIR, DriverInfo};
-use crate::extra::Owner;
-use crate::id::{ClassName, Key, Name, VolumeName};
+use crate::extra::{Owner, TEMPLATE_META_SINCE};
+use crate::id::{ClassName, Key, Name, Ordinal, VolumeName};
 use crate::object::{Claim, Class, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::plan::claim::{Misfit, has_driver, misfit};
-use crate::plan::inherited;
-use crate::spec::SetSpec;
+use crate::plan::{inherited, other_owner, templates_of};
+use crate::spec::{Retention, SetSpec};
 use crate::state::State;
 use crate::storage_client::CLIENTS_SINCE;
 use std::collections::BTreeSet;
@@ -48,7 +48,9 @@ pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
         (Some(volume), ..) => match storage_refusal(state, key) {
             Some(why) => pending(&name, claim, Reason::StorageNotMade, why.as_str()),
             None => {
-                Explanation { sentence: format!("claim {name} is Bound to volume {volume}"), ..Explanation::default() }
+                let kept = kept_by_owner(state, key, claim).unwrap_or_default();
+                let sentence = format!("claim {name} is Bound to volume {volume}{kept}");
+                Explanation { sentence, ..Explanation::default() }
             }
         },
         (None, ..) => {
@@ -59,6 +61,24 @@ pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
             pending(&name, claim, reason, &why)
         }
     })
+}
+
+/// The words for a claim that its set would delete, if it had no other owner.
+fn kept_by_owner(state: &State, key: &Key, claim: &Claim) -> Option<String> {
+    let ordinal = Ordinal(key.name.as_str().rsplit('-').next()?.parse().ok()?);
+    templates_of(state, key).find_map(|(set_key, _)| {
+        let set = state.sets.get(&set_key).filter(|set| deletes_claims(&set.spec))?;
+        let owner = named(other_owner(claim, &set_key, set, ordinal)?);
+        Some(format!("; the retention policy of set {} does not delete it while it has {owner}", set_key.name))
+    })
+}
+
+fn deletes_claims(spec: &SetSpec) -> bool {
+    [spec.retention.when_scaled, spec.retention.when_deleted].contains(&Retention::Delete)
+}
+
+fn named(owner: &Owner) -> String {
+    format!("the owner {:?} of kind {:?}", owner.name.as_str(), owner.kind.as_str())
 }
 
 fn pending(name: &str, claim: &Claim, reason: Reason, why: &str) -> Explanation {
@@ -167,7 +187,8 @@ fn missing_class(state: &State, class: &ClassName) -> String {
     format!("storage class {class} does not exist ({known})")
 }
 
-/// Warnings about the owners of a set's claim templates: those that new claims do not get, and those that its first claims lack.
+/// Warnings about the owners of a set's claim templates: those that new claims do not get, those that its first claims lack, and
+/// those that keep claims against its retention policy.
 #[must_use]
 pub fn missing_owners(state: &State, set: &Key, spec: &SetSpec) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -176,7 +197,15 @@ pub fn missing_owners(state: &State, set: &Key, spec: &SetSpec) -> Vec<String> {
         let lacks = |owner: &Owner| {
             state.claims.get(&first).is_some_and(|claim| claim.meta.owners().iter().all(|own| own.uid != owner.uid))
         };
-        let named = |owner: &Owner| format!("the owner {:?} of kind {:?}", owner.name.as_str(), owner.kind.as_str());
+        let mut given = inherited(state, set, &template.metadata.owners).filter_map(Result::ok);
+        let own = state.sets.get(set).map(|set| set.meta.uid);
+        if let Some(owner) = given.find(|owner| deletes_claims(spec) && Some(owner.uid) != own) {
+            warnings.push(format!(
+                "the retention policy does not delete the claims of the template {} while they have {}",
+                template.name,
+                named(&owner)
+            ));
+        }
         warnings.extend(inherited(state, set, &template.metadata.owners).filter_map(|owner| match owner {
             Ok(owner) => lacks(&owner).then(|| {
                 format!(
@@ -192,6 +221,18 @@ pub fn missing_owners(state: &State, set: &Key, spec: &SetSpec) -> Vec<String> {
     }
     warnings.truncate(OWNER_WARNINGS_MAX);
     warnings
+}
+
+/// The warning for a claim template that has its owners only in the spelling of its set.
+#[must_use]
+pub fn owners_without_effect(state: &State, template: &Name) -> String {
+    let until = match state.check_level(TEMPLATE_META_SINCE) {
+        Err(_) => format!("all servers have version {}", TEMPLATE_META_SINCE.version()),
+        Ok(()) => "kubectl scales the set down: the copies in all its claims would be too large".to_owned(),
+    };
+    format!(
+        "the claim template {template} keeps the owners that the Kubernetes API has written; they have no effect until {until}"
+    )
 }
 
 /// Warnings about the claim templates of a set: their storage classes do not exist, and neither do volumes with the

@@ -417,6 +417,38 @@ fn a_claim_gets_the_owners_of_its_template_that_exist() {
 }
 
 #[test]
+fn a_claim_gets_no_more_owners_of_its_template_than_an_object_may_have() {
+    let mut story = Story::at_newest_level();
+    let [role] = story.make_roles(["role"]);
+    let own = story.reference(&role);
+    let long = Owner { api_version: format!("{}{}", own.api_version, "1".repeat(317)).into(), ..own.clone() };
+    story.apply("web", set_with_owned_claims(1, [vec![long], vec![own.clone(); 100]].concat()));
+    story.rest();
+    assert_eq!(owners_of_claim(&story, "www-web-0"), vec![own; 99]);
+}
+
+#[test]
+fn an_owner_that_keeps_claims_against_the_retention_policy_is_named() {
+    for (when_scaled, is_named) in [(Retention::Delete, true), (Retention::Retain, false)] {
+        let mut story = Story::at_newest_level();
+        let [role] = story.make_roles(["keeper"]);
+        let retention = ClaimRetention { when_scaled, ..ClaimRetention::default() };
+        story.apply("web", SetSpec { retention, ..set_with_owned_claims(1, vec![story.reference(&role)]) });
+        story.rest();
+        story.scale("web", 0);
+        story.rest();
+        let state = story.draft.state();
+        let warnings = domain::why::missing_owners(state, &key("web"), &state.sets[&key("web")].spec).concat();
+        let why = domain::explain(state, ObjectKind::PersistentVolumeClaim, &key("www-web-0")).unwrap().sentence;
+        assert_eq!(
+            [&warnings, &why].map(|text| text.contains(r#"the owner "keeper""#)),
+            [is_named; 2],
+            "{warnings} {why}"
+        );
+    }
+}
+
+#[test]
 fn a_set_that_outlives_the_owner_of_its_claims_makes_the_next_ones_without_it() {
     for propagation in [Propagation::Background, Propagation::Foreground] {
         let mut story = Story::at_newest_level();

@@ -495,7 +495,7 @@ fn metadata_that_was_written_beside_an_older_server_is_moved_into_the_typed_fiel
     (claim["namespace"], claim["ownerReferences"]) = ("shop".into(), owners);
     cluster.put(&set).unwrap();
     let stored = |cluster: &Cluster| cluster.state().sets[&key].spec.clone();
-    let migration = |cluster: &Cluster| crate::migration(cluster.state(), &key, &cluster.state().sets[&key]).unwrap();
+    let migration = |cluster: &Cluster| crate::migration(cluster.state(), &key, &cluster.state().sets[&key]);
     assert_eq!(stored(&cluster).claim_templates[0].metadata, domain::extra::TemplateMeta::default());
     let shown = cluster.get(&set)["spec"].take();
     assert_eq!(shown["volumeClaimTemplates"][0]["metadata"], set["spec"]["volumeClaimTemplates"][0]["metadata"]);

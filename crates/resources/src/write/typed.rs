@@ -85,19 +85,15 @@ impl Planning<'_> {
         Ok(Converted { value, drops_claim })
     }
 
-    /// While an older server runs, the further metadata of a set's templates is kept in its spelling, and [moved](crate::migration)
-    /// after the upgrade.
+    /// While an older server runs, the further metadata of a set's templates is kept in its spelling, and [moved](crate::migration())
+    /// after the upgrade. It stays there as long as the set is too large for that, so that the set can be scaled down.
     fn with_usable_metadata(&self, spec: SetSpec, object: &Value, warnings: &mut Vec<String>) -> SetSpec {
         let mut spec = spec.in_cluster(&self.state.cluster);
         metadata::spell_claim_owners(&mut spec, &object["spec"]);
-        if self.state.event_level < TEMPLATE_META_SINCE {
+        let has_spelled = self.state.sets.get(&self.key).is_some_and(|set| !crate::with_spelled_owners(set).is_empty());
+        if self.state.event_level < TEMPLATE_META_SINCE || (has_spelled && !spec.is_within_copy_limit()) {
             let owned = spec.claim_templates.iter().filter(|claim| !claim.metadata.owners.is_empty());
-            warnings.extend(owned.map(|claim| {
-                let (name, version) = (&claim.name, TEMPLATE_META_SINCE.version());
-                format!(
-                    "the claims of the template {name} do not get its owners until all servers have version {version}"
-                )
-            }));
+            warnings.extend(owned.map(|claim| domain::why::owners_without_effect(self.state, &claim.name)));
             spec.forget_template_meta();
         }
         warnings.extend(domain::why::missing_owners(self.state, &self.key, &spec));

@@ -8,8 +8,9 @@ use api::kinds::STATEFUL_SET;
 use api::v1;
 use domain::State;
 use domain::extra::TEMPLATE_META_SINCE;
-use domain::spec::{ClaimTemplate, SetSpec};
-use domain::why::{missing_classes, missing_owners};
+use domain::object::Set;
+use domain::spec::ClaimTemplate;
+use domain::why::{missing_classes, missing_owners, owners_without_effect};
 use std::collections::BTreeMap;
 use tonic::{Request, Response, Status};
 
@@ -22,14 +23,18 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
         request: Request<v1::ApplyStatefulSetRequest>,
     ) -> Result<Response<v1::StatefulSetReply>, Status> {
         let given = given_owners(request.get_ref());
+        let paths = request.get_ref().update_mask.as_ref().map_or(&[][..], |mask| &mask.paths);
+        let writes_spec = paths.is_empty() || !paths.iter().all(|path| path.starts_with("metadata"));
         let outcome = self.0.execute(request, requests::apply_set).await?;
         let mut reply = applied::<v1::StatefulSetReply>(&outcome, |reply| &mut reply.warnings)?;
         let (state, warnings) = (&outcome.committed.state, &mut reply.get_mut().warnings);
         // The set is gone if it has lost its last finalizer.
         if let Some(set) = state.sets.get(&outcome.key) {
             warnings.extend(missing_classes(state, &set.spec));
-            warnings.extend(missing_owners(state, &outcome.key, &set.spec));
-            warnings.extend(unchanged_owners(state, &set.spec, &given));
+            if writes_spec {
+                warnings.extend(missing_owners(state, &outcome.key, &set.spec));
+                warnings.extend(unchanged_owners(state, set, &given));
+            }
         }
         Ok(reply)
     }
@@ -121,10 +126,14 @@ fn given_owners(request: &v1::ApplyStatefulSetRequest) -> BTreeMap<String, bool>
 }
 
 /// Warnings about the claim templates that have not lost their owners, or have not got any.
-fn unchanged_owners(state: &State, stored: &SetSpec, given: &BTreeMap<String, bool>) -> Vec<String> {
+fn unchanged_owners(state: &State, stored: &Set, given: &BTreeMap<String, bool>) -> Vec<String> {
+    let spelled = resources::with_spelled_owners(stored);
     let warning = |template: &ClaimTemplate| {
         let name = template.name.as_str();
         match given.get(name)? {
+            _ if template.metadata.owners.is_empty() && spelled.contains(&&template.name) => {
+                Some(owners_without_effect(state, &template.name))
+            }
             false if !template.metadata.owners.is_empty() => Some(format!(
                 "the claim template {name} keeps its owners: they cannot be removed from it, only from each claim"
             )),
@@ -135,5 +144,5 @@ fn unchanged_owners(state: &State, stored: &SetSpec, given: &BTreeMap<String, bo
             _ => None,
         }
     };
-    stored.claim_templates.iter().filter_map(warning).collect()
+    stored.spec.claim_templates.iter().filter_map(warning).collect()
 }

@@ -16,6 +16,7 @@ mod job_changes;
 mod late_changes;
 mod links;
 mod machine;
+pub(crate) mod migration;
 mod mounts;
 mod object_changes;
 mod object_specs;

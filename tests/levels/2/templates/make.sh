@@ -17,29 +17,31 @@ holdfast up --detach --runtime=process --network=host --history=0 --servers=1 --
     --server-argument=--segment-bytes-max=16384
 uid=$(kubectl create configmap owner -o jsonpath='{.metadata.uid}')
 
-# The name of a set, and more metadata of its pod template.
-create() {
-    kubectl create -f - <<END
+# The name of a set, its replicas and their policy, the name of its pod template, and that of the owner of its claims.
+apply() {
+    kubectl apply --server-side -f - <<END
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: $1}
 spec:
   selector: {matchLabels: {app: $1}}
-  podManagementPolicy: Parallel
+  replicas: $2
+  podManagementPolicy: $3
   template:
-    metadata: {labels: {app: $1}, $2}
-    spec: {containers: [{name: main, image: idle, command: [sleep, infinity], volumeMounts: [{name: data, mountPath: /data}]}]}
+    metadata: {name: $4, labels: {app: $1}}
+    spec: {containers: [{name: main, image: $4, command: [sleep, infinity], volumeMounts: [{name: data, mountPath: /data}]}]}
   volumeClaimTemplates:
   - metadata:
       name: data
-      ownerReferences: [{apiVersion: v1, kind: ConfigMap, name: owner, uid: "$uid", blockOwnerDeletion: false}]
+      ownerReferences: [{apiVersion: v1, kind: ConfigMap, name: $5, uid: "$uid", blockOwnerDeletion: false}]
     spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
 END
 }
-# This one is beyond a limit of level 3.
-create long "name: $(printf 'a%.0s' {1..400})"
-create web "name: named"
-for set in long web; do kubectl get sts "$set" -o json; done >"$here/sets.json"
+# With a copy of its owner in each claim, this one would be beyond the limit of a set.
+apply huge 20000 OrderedReady first "$(printf 'a%.0s' {1..15000})"
+apply web 1 Parallel first owner
+apply web 1 Parallel second owner
+for set in huge web; do kubectl get sts "$set" -o json; done >"$here/sets.json"
 
 holdfast down
 rm -rf data/{logs,routes,kubeconfig,launcher.*}

@@ -136,13 +136,18 @@ pub(crate) fn claims_after_scale_down(state: &State, key: &Key, set: &Set, ordin
     }
 }
 
-/// Deletes the claims that a set has at an ordinal. One that has another owner stays, and goes with that owner.
-pub(crate) fn claim_deletions(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Vec<Event> {
-    let claims = set.spec.claim_templates.iter().map(|template| key.claim(&template.name, ordinal));
+/// An owner of a claim that is neither its set nor its pod.
+pub(crate) fn other_owner<'a>(claim: &'a Claim, key: &Key, set: &Set, ordinal: Ordinal) -> Option<&'a Owner> {
     let is_own = |owner: &Owner| {
         owner.uid == set.meta.uid || owner.known == Some(ObjectKind::Pod) && owner.name == key.pod(ordinal).name
     };
-    let goes = |claim: &Claim| claim.deleting_at_ms.is_none() && claim.meta.owners().iter().all(is_own);
+    claim.meta.owners().iter().find(|owner| !is_own(owner))
+}
+
+/// Deletes the claims that a set has at an ordinal. One that has another owner stays, and goes with that owner.
+pub(crate) fn claim_deletions(state: &State, key: &Key, set: &Set, ordinal: Ordinal) -> Vec<Event> {
+    let claims = set.spec.claim_templates.iter().map(|template| key.claim(&template.name, ordinal));
+    let goes = |claim: &Claim| claim.deleting_at_ms.is_none() && other_owner(claim, key, set, ordinal).is_none();
     claims
         .filter(|claim| state.claims.get(claim).is_some_and(|claim| goes(claim)))
         .map(|claim| Event::ClaimDeletionRequested { claim })
