@@ -193,13 +193,8 @@ impl Leader {
         let at_ms = self.time.at_ms(at);
         let Call { waiter, request } = call;
         let is_planning = request.command == Command::PassTime;
-        // An undo may bring back a template of an older version. A write may make a set small enough for its migration.
-        if let Command::UndoRollout { set, .. } | Command::Put { kind: ObjectKind::StatefulSet, object: set, .. } =
-            &request.command
-            && waiter != Waiter::Nobody
-        {
-            let only = (Bound::Included(set.clone()), Bound::Included(set.clone()));
-            self.unmigrated = Some(if self.unmigrated.is_some() { ALL_SETS } else { only });
+        if waiter != Waiter::Nobody {
+            self.look_again_after(&request.command);
         }
         let known = self.known_to_all(&waiter, request);
         let share = self.share(at.now_ms);
@@ -233,6 +228,28 @@ impl Leader {
             }
             None => Submitted::Settled(waiter, answer),
         }
+    }
+
+    /// Notes a set that may need its migration after this command. An undo may bring back a template of an older version, and a
+    /// write may make a set small enough. Most writes are of sets that only gRPC has written, which have nothing to migrate.
+    fn look_again_after(&mut self, command: &Command) {
+        let is_spelled = |key| {
+            let set = self.draft().and_then(|draft| draft.sets.get(key));
+            set.is_some_and(|set| !set.meta.extra().details.spelling.is_empty())
+        };
+        let set = match command {
+            Command::UndoRollout { set, .. } => set,
+            Command::ApplySet { set, .. }
+            | Command::ScaleSet { set, .. }
+            | Command::Put { kind: ObjectKind::StatefulSet, object: set, .. }
+                if is_spelled(set) =>
+            {
+                set
+            }
+            _ => return,
+        };
+        let only = (Bound::Included(set.clone()), Bound::Included(set.clone()));
+        self.unmigrated = Some(if self.unmigrated.is_some() { ALL_SETS } else { only });
     }
 
     /// The request, if every server knows what it contains. Otherwise a client's request is refused. An agent may be newer

@@ -22,8 +22,10 @@ fn sets(cluster: &Cluster) -> Vec<Value> {
 fn new_claims_get_their_owners_and_both_apis_show_the_same() {
     let (_lock, cluster) = unpacked(Path::new(FIXTURE));
     cluster.up_again();
-    let specs = |sets: &[Value]| sets.iter().map(|set| set["spec"].clone()).collect::<Vec<_>>();
-    assert_eq!(specs(&sets(&cluster)), specs(&recorded(Path::new(FIXTURE), "sets.json")));
+    // With the same revision, no pod is replaced.
+    let lasting = |set: &Value| [set["spec"].clone(), set["status"]["updateRevision"].clone()];
+    let [found, expected] = [sets(&cluster), recorded(Path::new(FIXTURE), "sets.json")];
+    assert_eq!(Vec::from_iter(found.iter().map(lasting)), Vec::from_iter(expected.iter().map(lasting)));
     assert_eq!(cluster.field("sts", "web", "/spec/template/metadata/name"), Some("second".into()));
     assert_eq!(cluster.list("controllerrevisions").len(), 3);
 
@@ -37,19 +39,32 @@ fn new_claims_get_their_owners_and_both_apis_show_the_same() {
 }
 
 #[test]
-fn a_set_that_is_too_large_for_its_owners_is_named_and_can_be_scaled_down() {
-    let (_lock, cluster) = unpacked(Path::new(FIXTURE));
-    cluster.up_again();
-    let owners = "/spec/volumeClaimTemplates/0/metadata/ownerReferences";
-    let is_named = |line: &str| line.contains("stays without effect") && line.contains("huge");
-    assert!(cluster.log("s1").lines().any(is_named), "{}", cluster.log("s1"));
-    let said = run(&cluster, r#"patch sts huge --type=merge -p {"spec":{"minReadySeconds":1}}"#);
-    assert!(said.code == Some(0) && said.stderr.contains("have no effect until"), "{said:#?}");
-    for (replicas, has_effect) in [(19_000, false), (1, true)] {
-        let mut set = sets(&cluster).remove(0);
+fn a_set_that_is_too_large_for_its_owners_is_named_and_gets_them_after_a_scale_down() {
+    let scale_as_json = |cluster: &Cluster, replicas: u32| {
+        let mut set = sets(cluster).remove(0);
         set["spec"]["replicas"] = replicas.into();
-        let is_warned = write_as_json(&cluster, &set).concat().contains("have no effect until");
-        assert_eq!([cluster.field("sts", "huge", owners).is_some(), !is_warned], [has_effect; 2], "{replicas}");
+        write_as_json(cluster, &set).concat()
+    };
+    for is_typed in [false, true] {
+        let (_lock, cluster) = unpacked(Path::new(FIXTURE));
+        cluster.up_again();
+        let is_named = |line: &str| line.contains("stays without effect") && line.contains("huge");
+        assert!(cluster.log("s1").lines().any(is_named), "{}", cluster.log("s1"));
+        let owners = || cluster.field("sts", "huge", "/spec/volumeClaimTemplates/0/metadata/ownerReferences");
+
+        // gRPC does not show the owners, so an apply without them changes nothing of the spec.
+        cluster.file("shown.yaml", &ok(&cluster, "get sts huge -o yaml"));
+        let said = run(&cluster, "apply -f shown.yaml");
+        assert!(said.code == Some(0) && said.stderr.contains("have no effect until"), "{said:#?}");
+        assert!(scale_as_json(&cluster, 19_000).contains("have no effect until"));
+        assert_eq!(owners(), None);
+
+        if is_typed {
+            ok(&cluster, "scale sts huge --replicas=1");
+        } else {
+            assert!(!scale_as_json(&cluster, 1).contains("have no effect until"));
+        }
+        assert!(owners().is_some(), "over gRPC: {is_typed}");
+        assert_eq!(cluster.field("sts", "huge", "/spec/template/metadata/name"), Some("first".into()));
     }
-    assert_eq!(cluster.field("sts", "huge", "/spec/template/metadata/name"), Some("first".into()));
 }

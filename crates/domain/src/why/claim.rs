@@ -63,14 +63,14 @@ pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
     })
 }
 
-/// The words for a claim that its set would delete, if it had no other owner.
+/// The words for a claim with an owner beside its set and its pod. No retention policy deletes it, and its set may be gone.
 fn kept_by_owner(state: &State, key: &Key, claim: &Claim) -> Option<String> {
-    let ordinal = Ordinal(key.name.as_str().rsplit('-').next()?.parse().ok()?);
-    templates_of(state, key).find_map(|(set_key, _)| {
-        let set = state.sets.get(&set_key).filter(|set| deletes_claims(&set.spec))?;
-        let owner = named(other_owner(claim, &set_key, set, ordinal)?);
-        Some(format!("; the retention policy of set {} does not delete it while it has {owner}", set_key.name))
-    })
+    let ordinal = key.name.as_str().rsplit('-').next().and_then(|number| number.parse().ok());
+    let owner = match templates_of(state, key).next().zip(ordinal) {
+        Some(((set, _), ordinal)) => other_owner(claim, &set, &state.sets[&set], Ordinal(ordinal)),
+        None => claim.meta.owners().first(),
+    };
+    Some(format!(", and stays as long as {} does", named(owner?)))
 }
 
 fn deletes_claims(spec: &SetSpec) -> bool {
@@ -228,7 +228,7 @@ pub fn missing_owners(state: &State, set: &Key, spec: &SetSpec) -> Vec<String> {
 pub fn owners_without_effect(state: &State, template: &Name) -> String {
     let until = match state.check_level(TEMPLATE_META_SINCE) {
         Err(_) => format!("all servers have version {}", TEMPLATE_META_SINCE.version()),
-        Ok(()) => "kubectl scales the set down: the copies in all its claims would be too large".to_owned(),
+        Ok(()) => "the set is scaled down: the copies in all its claims would be too large".to_owned(),
     };
     format!(
         "the claim template {template} keeps the owners that the Kubernetes API has written; they have no effect until {until}"

@@ -429,22 +429,26 @@ fn a_claim_gets_no_more_owners_of_its_template_than_an_object_may_have() {
 
 #[test]
 fn an_owner_that_keeps_claims_against_the_retention_policy_is_named() {
-    for (when_scaled, is_named) in [(Retention::Delete, true), (Retention::Retain, false)] {
+    let (kept, deleted) = (Retention::Retain, Retention::Delete);
+    for (when_scaled, when_deleted, is_warned) in [(deleted, kept, true), (kept, deleted, true), (kept, kept, false)] {
         let mut story = Story::at_newest_level();
         let [role] = story.make_roles(["keeper"]);
-        let retention = ClaimRetention { when_scaled, ..ClaimRetention::default() };
-        story.apply("web", SetSpec { retention, ..set_with_owned_claims(1, vec![story.reference(&role)]) });
-        story.rest();
-        story.scale("web", 0);
+        let retention = ClaimRetention { when_scaled, when_deleted };
+        story.apply("web", SetSpec { retention, ..set_with_owned_claims(2, vec![story.reference(&role)]) });
         story.rest();
         let state = story.draft.state();
         let warnings = domain::why::missing_owners(state, &key("web"), &state.sets[&key("web")].spec).concat();
-        let why = domain::explain(state, ObjectKind::PersistentVolumeClaim, &key("www-web-0")).unwrap().sentence;
-        assert_eq!(
-            [&warnings, &why].map(|text| text.contains(r#"the owner "keeper""#)),
-            [is_named; 2],
-            "{warnings} {why}"
-        );
+        assert_eq!(warnings.contains(r#"the owner "keeper""#), is_warned, "{warnings}");
+        let is_named = |story: &Story, claim| {
+            let why = domain::explain(story.draft.state(), ObjectKind::PersistentVolumeClaim, &key(claim)).unwrap();
+            why.sentence.contains(r#"the owner "keeper""#)
+        };
+        story.scale("web", 1);
+        story.rest();
+        assert!(is_named(&story, "www-web-1"));
+        story.delete(&object(ObjectKind::StatefulSet, "web"), Propagation::Background);
+        story.rest();
+        assert!(is_named(&story, "www-web-0"));
     }
 }
 
