@@ -105,3 +105,6 @@ for informer in informers:
     uids = " ".join(thing["metadata"]["uid"] for (_, name), thing in true.items() if name != "kube-root-ca.crt")
     print(f"{informer.name}: {uids}; {informer.events} events, {informer.watches} watches, {informer.lists} lists")
 assert informers[2].events > 0, "nothing has happened"
+# The threads still read from their connections. A usual exit would clean up the TLS library under them, which can crash.
+sys.stdout.flush()
+os._exit(0)
