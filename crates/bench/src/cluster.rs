@@ -94,8 +94,14 @@ impl Own {
         Ok(started.pid.unsigned_abs())
     }
 
+    /// Fails if a process has ended.
     fn check_running(&mut self) -> Result<(), CliError> {
-        self.children.iter_mut().try_for_each(check_running)
+        for child in &mut self.children {
+            if let Some(end) = end_of(child)? {
+                return Err(CliError::refused(format!("a process exited before the cluster was ready {end}")));
+            }
+        }
+        Ok(())
     }
 
     /// The token of an administrator of this cluster.
@@ -106,11 +112,10 @@ impl Own {
     }
 }
 
-/// Fails with the end of its log if a process has ended. The log is removed with the cluster.
-fn check_running((child, log): &mut (Child, PathBuf)) -> Result<(), CliError> {
-    let Some(status) = child.try_wait().context("waiting for a process")? else { return Ok(()) };
-    let said = local_cluster::last_lines(log, 0);
-    Err(CliError::refused(format!("a process exited before the cluster was ready ({status}){said}")))
+/// The exit status and the end of the log of a process that has ended. The log is removed with the cluster.
+fn end_of((child, log): &mut (Child, PathBuf)) -> Result<Option<String>, CliError> {
+    let status = child.try_wait().context("waiting for a process")?;
+    Ok(status.map(|status| format!("({status}){}", local_cluster::last_lines(log, 0))))
 }
 
 impl Drop for Own {
@@ -391,7 +396,9 @@ impl Cluster {
             if status.is_ok_and(|status| status.answered_by == follower) {
                 return Ok(began_at.elapsed());
             }
-            self.own()?.children.last_mut().map_or(Ok(()), check_running)?;
+            if let Some(end) = self.own()?.children.last_mut().map_or(Ok(None), end_of)? {
+                return Err(CliError::unreachable(format!("{follower} exited after its restart {end}")));
+            }
             if RESTARTED_WITHIN < began_at.elapsed() {
                 return Err(CliError::unreachable(format!("{follower} does not answer after its restart")));
             }
