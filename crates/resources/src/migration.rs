@@ -1,7 +1,7 @@
 //! Before event level 3, the further metadata of a set's templates is only in its spelling, where it has no effect, and gRPC does not
 //! show it. This moves it into the typed fields. The Kubernetes API shows the same spec afterwards.
 
-use crate::json::{body, elements, text};
+use crate::json::{elements, text};
 use crate::resource::{Item, Resource};
 use crate::{metadata, objects, spelling};
 use api::convert::template_meta_from_wire;
@@ -29,21 +29,17 @@ pub fn migration(state: &State, key: &Key, set: &Arc<Set>) -> Option<Command> {
     let mut bare = State::default();
     bare.cluster = state.cluster.clone();
     let record = |set| Record { key: key.clone(), value: Typed::Set(set) };
-    let mut shown = objects::without_managers(resource, &bare, &Item::Record(record(Arc::clone(set))));
+    let shown = objects::without_managers(resource, &bare, &Item::Record(record(Arc::clone(set))));
     let mut spec = with_metadata(set.spec.clone(), &shown["spec"]).in_cluster(&state.cluster);
     if spec == set.spec {
         return None;
     }
     let written = objects::template(&set.spec.template);
     let template = Arc::make_mut(&mut spec.template);
-    template.spelling = spelling::of(objects::meant_template(template), written);
-    if template.spelling.is_empty() && !set.spec.template.spelling.is_empty() {
-        template.spelling = spelling::plain();
-    }
+    template.spelling = objects::spelling_of_template(template, written, Some(&set.spec.template));
 
     let moved = record(Arc::new(Set { spec: spec.clone(), ..Set::default() }));
-    objects::forget_template(&mut shown, &moved.value);
-    let spelling = spelling::of(body(&objects::meant(resource, &bare, &moved)), body(&shown));
+    let spelling = objects::spelling_of(resource, &bare, &moved, &shown);
     let (kind, details) = (ObjectKind::StatefulSet, Details { spelling, ..set.meta.extra().details.clone() });
     let (labels, annotations) = (set.meta.labels.clone(), set.meta.annotations.clone());
     let commands = vec![

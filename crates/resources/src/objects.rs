@@ -2,7 +2,7 @@
 //! status is the one that its record has noted.
 
 use crate::custom::DEFINITION;
-use crate::json::{from_blob, put, take};
+use crate::json::{body, from_blob, put, take};
 use crate::resource::{Item, Resource};
 use crate::{endpoints, filter, git_version, metadata, pod, posted, spelling, workload};
 use api::convert::{access_to_wire, record_to_wire, template_to_wire};
@@ -102,6 +102,24 @@ pub(crate) fn meant_template(template: &Template) -> Value {
         serde_json::to_value(template_to_wire(template)).expect("invariant: every message can be written as JSON");
     defaults::of_pod_spec(&mut shown["spec"]);
     shown
+}
+
+/// The spelling of a written object without its pod template. `record` has its typed fields.
+pub(crate) fn spelling_of(resource: &Resource, bare: &State, record: &Record, object: &Value) -> Blob {
+    let mut written = body(object);
+    forget_template(&mut written, &record.value);
+    spelling::of(body(&meant(resource, bare, record)), written)
+}
+
+/// The spelling of a written pod template. `of_set` is the present template, if it is that of a set: it would keep its spelling
+/// in place of an empty one.
+pub(crate) fn spelling_of_template(template: &Template, written: Value, of_set: Option<&Template>) -> Blob {
+    let spelling = spelling::of(meant_template(template), written);
+    if spelling.is_empty() && of_set.is_some_and(|known| !known.spelling.is_empty()) {
+        spelling::plain()
+    } else {
+        spelling
+    }
 }
 
 /// A pod template as it was written.

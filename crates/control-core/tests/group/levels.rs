@@ -216,12 +216,22 @@ fn migrating_group() -> World {
     })
 }
 
+/// An upgraded group and its leader, which has looked at all sets before it got the set `left`.
+fn with_unmigrated_set() -> (World, u64) {
+    let mut world = migrating_group();
+    (1..=3).for_each(|id| upgrade(&mut world, id));
+    wait_raised(&mut world);
+    let leader = world.elect();
+    done(ask(&mut world, leader, "left", apply_set("left", 0)));
+    (world, leader)
+}
+
 fn replicas(world: &World, id: u64) -> Vec<u32> {
     world.control(id).state().sets.values().map(|set| set.spec.replicas).collect()
 }
 
 #[test]
-fn sets_are_migrated_after_the_raise_and_before_any_waiting_call() {
+fn sets_are_migrated_after_the_raise_and_not_before() {
     let mut world = migrating_group();
     let leader = world.elect();
     for (name, replicas) in [("a", 0), ("b", 1), ("c", 0)] {
@@ -248,11 +258,7 @@ fn sets_are_migrated_after_the_raise_and_before_any_waiting_call() {
 
 #[test]
 fn a_new_leader_migrates_what_the_former_one_has_left() {
-    let mut world = migrating_group();
-    (1..=3).for_each(|id| upgrade(&mut world, id));
-    wait_raised(&mut world);
-    let former = world.elect();
-    done(ask(&mut world, former, "left", apply_set("left", 0)));
+    let (mut world, former) = with_unmigrated_set();
     world.stop(former);
     let leader = world.elect_other_than(former);
     world.run_until("it is migrated", |world| replicas(world, leader) == [2]);
@@ -260,14 +266,22 @@ fn a_new_leader_migrates_what_the_former_one_has_left() {
 
 #[test]
 fn a_leader_whose_proposals_are_dropped_does_not_repeat_its_own_without_end() {
-    let mut world = migrating_group();
-    (1..=3).for_each(|id| upgrade(&mut world, id));
-    wait_raised(&mut world);
-    let leader = world.elect();
-    done(ask(&mut world, leader, "left", apply_set("left", 0)));
+    let (mut world, leader) = with_unmigrated_set();
     let away = world.other_than(leader);
     world.stop(away);
     world.transfer(leader, Some(away));
     world.call(leader, request("dropped", apply_set("dropped", 1)));
     world.run_until("it is migrated after the transfer has failed", |world| replicas(world, leader) == [2]);
+}
+
+#[test]
+fn a_migration_precedes_a_call_that_waits_already() {
+    let (mut world, leader) = with_unmigrated_set();
+    let set = Key::new("default", "left");
+    let undo = Command::UndoRollout { set: set.clone(), to: None };
+    let scale = Command::ScaleSet { set, replicas: 3, current: Some(2), force_unready: false };
+    let (_, ticket) = world.call_both(leader, request("undo", undo), request("scale", scale));
+    world.run_until("the call is answered", |world| world.has_answer(leader, ticket));
+    done(world.answer(leader, ticket));
+    assert_eq!(replicas(&world, leader), [3]);
 }

@@ -3,12 +3,12 @@
 
 use super::namespace;
 use super::turn::CALL_WORK;
-use super::waits::templates_of;
+use super::waits::{ordinal_of, templates_of};
 use crate::decide::{deletion, finalizers_changed, removal, set_removal};
 use crate::draft::Draft;
 use crate::event::{Event, RemovalCause};
 use crate::extra::{FOREGROUND, ORPHAN, OWNER_TEXT_BYTES_MAX, OWNERS_MAX, Owner, Propagation};
-use crate::id::{Key, Name, Ordinal};
+use crate::id::{Key, Name};
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
 use crate::spec::Retention;
@@ -109,8 +109,7 @@ fn has_set(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) -> bool {
         ObjectKind::Pod => state.pods.get(key).is_some_and(|pod| pod.owner.is_some()),
         ObjectKind::PersistentVolumeClaim if meta.controller().is_none() => templates_of(state, key).any(|(set, _)| {
             let set = &state.sets[&set];
-            let ordinal = key.name.as_str().rsplit('-').next().and_then(|number| number.parse().ok());
-            let has_made = ordinal.is_some_and(|ordinal| set.incarnations.contains_key(&Ordinal(ordinal)));
+            let has_made = ordinal_of(key).is_some_and(|ordinal| set.incarnations.contains_key(&ordinal));
             has_made && set.spec.retention.when_deleted == Retention::Delete && !set.meta.is_deleting()
         }),
         _ => false,

@@ -27,7 +27,7 @@ pub use assignment::{Assignments, assignment};
 pub(crate) use collector::inherited;
 pub(crate) use stateful_set::claim::{claim_deletions, claims_after_scale_down, claims_of_leaving, other_owner};
 pub use touched::{Touch, Touched};
-pub(crate) use waits::{Awaited, Dirty, note_changes, templates_of};
+pub(crate) use waits::{Awaited, Dirty, note_changes, ordinal_of, templates_of};
 
 use crate::event::Event;
 use crate::object_kind::ObjectKind;

@@ -6,7 +6,7 @@
 use super::waits_of_owners::note_relatives;
 use crate::event::Event;
 use crate::extra::Extra;
-use crate::id::{ClassName, Key, Name, Uid, VolumeName};
+use crate::id::{ClassName, Key, Name, Ordinal, Uid, VolumeName};
 use crate::object::{Phase, Pod, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimTemplate, ClassSpec, Labels, PodManagement, SetSpec};
@@ -372,6 +372,11 @@ fn sets_waiting_for<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item 
         Some(record) => record.volume.is_some() && record.spec.request_bytes < template.spec.request_bytes,
     };
     templates_of(state, claim).filter(move |(_, template)| waits(template)).map(|(set, _)| set)
+}
+
+/// The ordinal at the end of the name of a set's claim.
+pub(crate) fn ordinal_of(claim: &Key) -> Option<Ordinal> {
+    claim.name.as_str().rsplit('-').next()?.parse().ok().map(Ordinal)
 }
 
 /// The sets that make claims of this name, `<template>-<set>-<ordinal>`, and their templates. Both names may contain dashes.

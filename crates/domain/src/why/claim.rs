@@ -4,11 +4,11 @@ use super::{Exit, Explanation, Reason, listed};
 use crate::draft::{class_of, class_or_default, display_name};
 use crate::driver::{self, DRIVER_DIR, DriverInfo};
 use crate::extra::{Owner, TEMPLATE_META_SINCE};
-use crate::id::{ClassName, Key, Name, Ordinal, VolumeName};
+use crate::id::{ClassName, Key, Name, VolumeName};
 use crate::object::{Claim, Class, Volume, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::plan::claim::{Misfit, has_driver, misfit};
-use crate::plan::{inherited, other_owner, templates_of};
+use crate::plan::{inherited, ordinal_of, other_owner, templates_of};
 use crate::spec::{Retention, SetSpec};
 use crate::state::State;
 use crate::storage_client::CLIENTS_SINCE;
@@ -65,9 +65,8 @@ pub(super) fn explain(state: &State, key: &Key) -> Option<Explanation> {
 
 /// The words for a claim with an owner beside its set and its pod. No retention policy deletes it, and its set may be gone.
 fn kept_by_owner(state: &State, key: &Key, claim: &Claim) -> Option<String> {
-    let ordinal = key.name.as_str().rsplit('-').next().and_then(|number| number.parse().ok());
-    let owner = match templates_of(state, key).next().zip(ordinal) {
-        Some(((set, _), ordinal)) => other_owner(claim, &set, &state.sets[&set], Ordinal(ordinal)),
+    let owner = match templates_of(state, key).next().zip(ordinal_of(key)) {
+        Some(((set, _), ordinal)) => other_owner(claim, &set, &state.sets[&set], ordinal),
         None => claim.meta.owners().first(),
     };
     Some(format!(", and stays as long as {} does", named(owner?)))

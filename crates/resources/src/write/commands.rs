@@ -4,7 +4,7 @@ use super::refusal::{cause, cause_of};
 use super::typed::Converted;
 use super::{Part, Planning, Refusal, facts, status};
 use crate::json::{body, elements, take, text, to_blob};
-use crate::{metadata, objects, posted, spelling};
+use crate::{metadata, objects, posted};
 use api::convert::{finalizers_of, marks_of, owners_from_wire};
 use domain::config::Blob;
 use domain::extra::{Details, Owner};
@@ -126,9 +126,7 @@ impl Planning<'_> {
             return Blob::default();
         }
         let record = Record { key: self.key.clone(), value: value.clone() };
-        let mut written = body(object);
-        objects::forget_template(&mut written, value);
-        spelling::of(body(&objects::meant(&self.write.resource, &self.bare, &record)), written)
+        objects::spelling_of(&self.write.resource, &self.bare, &record, object)
     }
 
     fn owners(&self, given: &Value, known: Option<&Record>) -> Result<Vec<Owner>, Vec<Cause>> {

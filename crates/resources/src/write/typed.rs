@@ -173,13 +173,8 @@ impl Planning<'_> {
             }
             _ => Arc::unwrap_or_clone(new),
         };
-        template.spelling = spelling::of(objects::meant_template(&template), written.clone());
-        if template.spelling.is_empty()
-            && self.kind == ObjectKind::StatefulSet
-            && known.is_some_and(|(known, _)| !known.spelling.is_empty())
-        {
-            template.spelling = spelling::plain();
-        }
+        let of_set = known.filter(|_| self.kind == ObjectKind::StatefulSet).map(|(known, _)| &**known);
+        template.spelling = objects::spelling_of_template(&template, written.clone(), of_set);
         Arc::new(template)
     }
 
