@@ -1,12 +1,16 @@
 //! Data that a released program has stored opens in this one, whole. `tests/released` has it, with the scripts that made it.
 
+mod level_three;
 mod level_two;
+mod of_02f4c64;
 mod templates;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use client::dynamic::{self, ApiResource, DynamicObject};
+use client::{Client, ClusterAddress};
 use serde_json::{Value, json};
 
 use crate::harness::{Cluster, PATIENCE, SERVERS, Said, eventually, without_cluster};
@@ -136,6 +140,30 @@ fn has_every_object(cluster: &Cluster, release: &Path) {
         differences.is_empty()
     });
     assert!(is_whole, "{}: {differences:#?}", release.display());
+}
+
+/// The present form of these objects in the Kubernetes API, with their managed fields.
+async fn read(cluster: &Cluster, objects: &[Value]) -> Vec<Value> {
+    let client = Client::new(&ClusterAddress::parse(Some(&cluster.data_dir())));
+    let mut found = Vec::new();
+    for object in objects.iter().cloned().map(DynamicObject::from) {
+        let kind = ApiResource::find(&client, object.kind()).await.expect("the kind is served");
+        let present = dynamic::find(&client, &kind, object.namespace(), object.name()).await;
+        found.extend(present.expect("the servers answer").map(DynamicObject::into_json));
+    }
+    found
+}
+
+/// Waits for these objects in the Kubernetes API: pods are made anew, so the statuses need a moment.
+#[track_caller]
+fn has_every_kubernetes_object(cluster: &Cluster, expected: &[Value]) {
+    let runtime = tokio::runtime::Runtime::new().expect("there are threads");
+    let mut differences = Vec::new();
+    let is_whole = eventually(PATIENCE, || {
+        differences = lost(expected, &runtime.block_on(read(cluster, expected)));
+        differences.is_empty()
+    });
+    assert!(is_whole, "{differences:#?}");
 }
 
 /// Checks every event that is still in a log. The first ones are in the snapshots.

@@ -2,38 +2,14 @@
 
 use std::path::Path;
 
-use client::dynamic::{self, ApiResource, DynamicObject};
-use client::{Client, ClusterAddress};
-use serde_json::Value;
-
-use super::{has_every_event, lost, recorded, restore, unpacked};
-use crate::harness::{Cluster, PATIENCE, eventually};
+use super::{has_every_event, has_every_kubernetes_object, recorded, restore, unpacked};
+use crate::harness::Cluster;
 
 const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/levels/2");
 
-/// The present form of these objects in the Kubernetes API, with their managed fields.
-pub(super) async fn read(cluster: &Cluster, objects: &[Value]) -> Vec<Value> {
-    let client = Client::new(&ClusterAddress::parse(Some(&cluster.data_dir())));
-    let mut found = Vec::new();
-    for object in objects.iter().cloned().map(DynamicObject::from) {
-        let kind = ApiResource::find(&client, object.kind()).await.expect("the kind is served");
-        let present = dynamic::find(&client, &kind, object.namespace(), object.name()).await;
-        found.extend(present.expect("the servers answer").map(DynamicObject::into_json));
-    }
-    found
-}
-
-/// Waits for every object: pods are made anew, so the statuses need a moment.
 #[track_caller]
 fn has_every_object(cluster: &Cluster) {
-    let expected = recorded(Path::new(FIXTURE), "objects.json");
-    let runtime = tokio::runtime::Runtime::new().expect("there are threads");
-    let mut differences = Vec::new();
-    let is_whole = eventually(PATIENCE, || {
-        differences = lost(&expected, &runtime.block_on(read(cluster, &expected)));
-        differences.is_empty()
-    });
-    assert!(is_whole, "{differences:#?}");
+    has_every_kubernetes_object(cluster, &recorded(Path::new(FIXTURE), "objects.json"));
     assert_eq!(cluster.field("node", "n3", "/spec/taints/0/key"), Some("noisy".into()));
     let note = ["exec", "-n", "shop", "store-0", "--", "sh", "-c", "cat $HOLDFAST_MOUNT_DATA/note"];
     cluster.wait("the volume has its file", || cluster.run(&note).stdout == "kept\n");

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::level_two::read;
-use super::{recorded, unpacked};
+use super::{read, recorded, unpacked};
 use crate::harness::Cluster;
 use crate::other_kinds::{ok, run};
 use crate::templates::write_as_json;
