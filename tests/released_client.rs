@@ -1,14 +1,20 @@
-//! The Rust program of a released version compiles with the present `holdfast-client`, and runs against the present program.
+//! The Rust programs of the released versions compile with the present `holdfast-client`, and run against the present program.
 //!
-//! This is a test target of its own, because that program changes the working directory and the token of its process.
+//! This is a test target of its own, because these programs change the state of their process.
 
 extern crate client as holdfast_client;
 
+#[path = "released/02f4c64/client.rs"]
+#[allow(deprecated, clippy::all, reason = "the file stays as it is under later lints")]
+mod of_02f4c64;
 #[path = "released/74d3860/client.rs"]
 #[allow(deprecated, clippy::all, reason = "the file stays as it is under later lints")]
 mod of_74d3860;
 
 #[test]
-fn a_rust_program_of_74d3860_runs_unchanged() {
-    of_74d3860::run(env!("CARGO_BIN_EXE_holdfast")).expect("the program succeeds");
+fn the_rust_programs_of_the_releases_run_unchanged() {
+    let holdfast = env!("CARGO_BIN_EXE_holdfast");
+    of_02f4c64::run(holdfast).expect("the program of 02f4c64 succeeds");
+    // This one runs last, because it sets the working directory and the token of the process.
+    of_74d3860::run(holdfast).expect("the program of 74d3860 succeeds");
 }
