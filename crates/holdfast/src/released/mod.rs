@@ -15,7 +15,7 @@ use crate::args::Cli;
 const PROGRAM: &str = "holdfast";
 
 /// Each release with the folder of its files, the oldest first.
-const RELEASES: [(&str, &str); 2] = [("2180a53", "."), ("74d3860", "74d3860")];
+const RELEASES: [(&str, &str); 3] = [("2180a53", "."), ("74d3860", "74d3860"), ("02f4c64", "02f4c64")];
 
 const ADVICE: &str = "Scripts of users need what the released programs accept (docs/reference/compatibility.md).
 Accept it again: a verb or an argument that has a new name keeps the old one as an alias.
