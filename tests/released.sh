@@ -2,13 +2,14 @@
 # Prints the path of the program of a release (docs/reference/compatibility.md), by default of the latest one:
 #
 #     HOLDFAST_RELEASED=$(tests/released.sh)
+#     HOLDFAST_RELEASED_74D3860=$(tests/released.sh 74d3860)
 #     HOLDFAST_RELEASED_2180A53=$(tests/released.sh 2180a53)
 #
 # The first call builds that commit with its own lock file and its own dev profile, and caches the program in target/released.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-release=${1:-74d3860}
+release=${1:-02f4c64}
 cache=$(realpath -m "${CARGO_TARGET_DIR:-target}")/released
 program=$cache/$release/holdfast
 if [ ! -x "$program" ]; then

@@ -24,6 +24,11 @@ fn latest_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED")
 }
 
+/// The program of commit 74d3860, which knows event level 1, and has no Kubernetes API.
+fn second_release() -> PathBuf {
+    released_program("HOLDFAST_RELEASED_74D3860")
+}
+
 /// The program of commit 2180a53, which knows only event level 0.
 fn first_release() -> PathBuf {
     released_program("HOLDFAST_RELEASED_2180A53")
@@ -41,16 +46,25 @@ fn install(program: &Path, place: &Path) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn a_cluster_of_the_latest_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&latest_release());
+    stop_and_start(&latest_release(), |cluster| {
+        cluster.apply(&cluster.file("front.yaml", &deployment("front", 1)));
+        cluster.ok(&["rollout", "status", "deploy/front"]);
+    });
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_74D3860"]
+fn a_cluster_of_the_second_release_is_stopped_and_started_by_this_program() {
+    stop_and_start(&second_release(), other_kinds_are_left_out);
 }
 
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED_2180A53"]
 fn a_cluster_of_the_first_release_is_stopped_and_started_by_this_program() {
-    stop_and_start(&first_release());
+    stop_and_start(&first_release(), other_kinds_are_left_out);
 }
 
-/// The servers of a release lack the service `Objects`.
+/// The servers of the first two releases lack the service `Objects`.
 fn other_kinds_are_left_out(cluster: &Cluster) {
     cluster.file("account.yaml", "{apiVersion: v1, kind: ServiceAccount, metadata: {name: app}}");
     let said = cluster.run(&["apply", "-f", "account.yaml"]);
@@ -61,7 +75,8 @@ fn other_kinds_are_left_out(cluster: &Cluster) {
     assert!(cluster.ok(&["get", "all"]).contains("statefulset.apps/web"));
 }
 
-fn stop_and_start(released: &Path) {
+/// `check_old_servers` is called with the command line of this program, while the released servers run.
+fn stop_and_start(released: &Path, check_old_servers: impl Fn(&Cluster)) {
     let mut cluster = Cluster::prepared(&[]);
     cluster.use_program(released);
     cluster.up_again();
@@ -71,7 +86,7 @@ fn stop_and_start(released: &Path) {
     before.iter().zip(PODS).for_each(|(uid, pod)| cluster.wait_written(&format!("data-{pod}"), uid));
 
     cluster.use_program(Path::new(PRESENT));
-    other_kinds_are_left_out(&cluster);
+    check_old_servers(&cluster);
     cluster.ok(&["down"]);
     assert_eq!(procs::of_directory(Path::new(&cluster.data_dir())), [0; 0], "it ends what the other one started");
     cluster.up_again();
@@ -88,7 +103,13 @@ fn stop_and_start(released: &Path) {
 #[test]
 #[ignore = "needs HOLDFAST_RELEASED and kubectl"]
 fn a_running_cluster_of_the_latest_release_is_upgraded_under_its_pods() {
-    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 1));
+    upgrade_process_by_process(&latest_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 3));
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_74D3860 and kubectl"]
+fn a_running_cluster_of_the_second_release_is_upgraded_under_its_pods() {
+    upgrade_process_by_process(&second_release(), |cluster| assert_eq!(event_level(cluster, "s1"), 1));
 }
 
 #[test]
@@ -157,11 +178,54 @@ fn event_level(cluster: &Cluster, server: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "needs HOLDFAST_RELEASED"]
-fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
-    let mut cluster = Cluster::prepared(&SMALL);
+#[ignore = "needs HOLDFAST_RELEASED and kubectl"]
+fn workloads_of_the_latest_release_keep_their_pods_in_an_upgrade() {
+    const OBJECTS: [&str; 2] =
+        [include_str!("../levels/2/objects.yaml"), include_str!("../released/02f4c64/objects.yaml")];
+    let mut cluster = Cluster::prepared(&[&SMALL[..], &["--runtime=process"]].concat());
     let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
     install(&latest_release(), &program);
+    cluster.use_program(&program);
+    cluster.up_again();
+    cluster.file("objects.yaml", &OBJECTS.join("---\n"));
+    let kubectl = Kubectl::newest(&cluster);
+    let apply_and_list_pods = || {
+        kubectl.ok("apply --server-side -f objects.yaml");
+        for workload in ["sts/store", "deploy/front", "deploy/till", "ds/guard"] {
+            kubectl.ok(&format!("rollout status -n shop {workload} --timeout=60s"));
+        }
+        kubectl.ok("wait -n shop --for=condition=Complete job/once --timeout=60s");
+        kubectl.ok("wait -n shop --for=condition=Failed job/broken --timeout=60s");
+        let columns = "NAME:.metadata.name,UID:.metadata.uid,RESTARTS:.status.containerStatuses[*].restartCount";
+        kubectl.ok(&format!("get pods -n shop -o custom-columns={columns}"))
+    };
+    let before = apply_and_list_pods();
+
+    install(Path::new(PRESENT), &program);
+    cluster.ok(&["fault", "restart", "s1"]);
+    cluster.ok(&["fault", "restart", "n1"]);
+    cluster.wait("the event level is raised", || event_level(&cluster, "s1") == NEWEST_LEVEL);
+    let enter = ["exec", "-n", "shop", "deploy/till", "--", "true"];
+    cluster.wait("the new agent runs commands", || cluster.run(&enter).code == Some(0));
+    assert_eq!(apply_and_list_pods(), before);
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED"]
+fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
+    upgrade_with_tokens_and_a_bare_pod(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_74D3860"]
+fn tokens_and_bare_pods_of_the_second_release_outlast_an_upgrade() {
+    upgrade_with_tokens_and_a_bare_pod(&second_release());
+}
+
+fn upgrade_with_tokens_and_a_bare_pod(released: &Path) {
+    let mut cluster = Cluster::prepared(&SMALL);
+    let program = Path::new(&cluster.data_dir()).with_file_name("holdfast");
+    install(released, &program);
     cluster.use_program(&program);
     cluster.up_again();
     cluster.ok(&[
@@ -192,12 +256,12 @@ fn tokens_and_bare_pods_of_the_latest_release_outlast_an_upgrade() {
 }
 
 #[test]
-#[ignore = "needs HOLDFAST_RELEASED"]
+#[ignore = "needs HOLDFAST_RELEASED_74D3860"]
 fn kept_fields_that_have_an_effect_now_replace_no_pod() {
     const POD: &str = "      dnsConfig: {options: [{name: ndots, value: '2'}]}
       containers: [{name: main, image: pause, terminationMessagePath: /tmp/end, terminationMessagePolicy: FallbackToLogsOnError}]";
     let mut cluster = Cluster::prepared(&SMALL);
-    cluster.use_program(&latest_release());
+    cluster.use_program(&second_release());
     cluster.up_again();
     let manifest = cluster.file("db.yaml", &crate::sets::set("db", 1, POD));
     cluster.apply(&manifest);
@@ -252,6 +316,12 @@ fn the_first_release_refuses_data_of_a_higher_event_level_and_loses_nothing() {
 #[ignore = "needs HOLDFAST_RELEASED"]
 fn the_command_line_of_the_latest_release_works_with_a_cluster_of_this_program() {
     use_command_line(&latest_release());
+}
+
+#[test]
+#[ignore = "needs HOLDFAST_RELEASED_74D3860"]
+fn the_command_line_of_the_second_release_works_with_a_cluster_of_this_program() {
+    use_command_line(&second_release());
 }
 
 #[test]
