@@ -76,3 +76,4 @@ mod volumes;
 mod walk;
 mod warnings;
 mod watch;
+mod writers;

@@ -120,7 +120,7 @@ pub struct Changes<'a> {
 /// The pods that have former copies. The event that ends such a copy does not name its pod.
 #[must_use]
 pub fn with_former_copies(state: &State) -> BTreeSet<Key> {
-    state.left_behind.keys().map(|(pod, _)| pod.clone()).collect()
+    state.left_behind.iter().flat_map(|((pod, _), left)| state.successors(left).chain([pod])).cloned().collect()
 }
 
 impl Changes<'_> {
@@ -200,6 +200,11 @@ impl Changes<'_> {
         }
         if self.has(sources(ObjectKind::Pod)) {
             keys.extend(self.state.held().map(|(key, _)| key.clone()));
+        }
+        let is_forced_end = |event: &&Event| matches!(event, Event::PodRemoved { cause, .. } | Event::PodEnded { cause, .. } if cause.is_assertion());
+        if self.events.iter().any(is_forced_end) {
+            let successors = self.state.left_behind.values().flat_map(|left| self.state.successors(left));
+            keys.extend(successors.cloned());
         }
         if self.has(&[ObjectKind::Node]) {
             keys.extend(with_former_copies(self.state));

@@ -443,8 +443,11 @@ record! {
         10: was_out_of_memory, 11: exit_message since 2,
     }
     Deletion { 1: at_ms, 2: grace_ms, 3: is_forced, 4: is_dismissal since 2 }
-    Hold { 1: since, 2: at_ms, 3: node, 4: heard_at_ms, 5: is_discounted since 2 }
-    LeftBehind { 1: node, 2: at_ms }
+    Hold {
+        1: since, 2: at_ms, 3: node, 4: heard_at_ms, 5: is_discounted since 2, 6: replica_set since 4,
+        7: deployment since 4,
+    }
+    LeftBehind { 1: node, 2: at_ms, 3: volumes since 4 }
     Unplaced { 1: node_count, 2: reasons }
     Claim { 1: meta, 2: spec, 3: volume, 4: is_lost, 5: deleting_at_ms, 6: finalizers }
     Volume {

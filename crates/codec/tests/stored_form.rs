@@ -184,7 +184,7 @@ fn every_command_and_message_has_a_sample() {
 #[test]
 fn a_snapshot_is_the_state_with_its_indexes() {
     let mut state = samples::state();
-    let left = LeftBehind { node: "n1".into(), at_ms: 5 };
+    let left = LeftBehind { node: "n1".into(), at_ms: 5, volumes: ["disk".into()].into() };
     state.left_behind.insert((Key::new("default", "web-2"), Uid(7)), left);
     samples::access_events().iter().filter(|event| !matches!(event, Event::AuthorityRemoved { .. })).for_each(
         |event| {

@@ -31,6 +31,9 @@ pub(crate) use stored::namespace_labels;
 /// Servers that know less have no place in their snapshots for the pods that were left behind.
 const LEFT_BEHIND_SINCE: EventLevel = EventLevel(1);
 
+/// Older servers record neither the volumes of a pod that is left behind, nor the workloads of a held one.
+const WRITERS_SINCE: EventLevel = EventLevel(4);
+
 /// Older servers record only when a pod became ready, and not when it ceased to be.
 pub(crate) const UNREADY_TIMES_SINCE: EventLevel = EventLevel(1);
 
@@ -416,11 +419,15 @@ impl State {
     /// Records a pod on a node that has not reported its end: only a user says that it is dead. After the removal of a node,
     /// nothing is recorded, because the user says that the whole machine is gone.
     fn note_left_behind(&mut self, key: &Key, uid: Uid, cause: &RemovalCause) {
-        let binding = self.pod(key, uid).and_then(|pod| pod.binding.as_ref());
-        if let (RemovalCause::ForceDeleted, Some(binding)) = (cause, binding)
-            && LEFT_BEHIND_SINCE <= self.event_level
+        if *cause == RemovalCause::ForceDeleted
+            && self.event_level >= LEFT_BEHIND_SINCE
+            && let Some(pod) = self.pod(key, uid)
+            && let Some(binding) = &pod.binding
         {
-            let left = LeftBehind { node: binding.node.clone(), at_ms: self.at_ms };
+            let mut left = LeftBehind { node: binding.node.clone(), at_ms: self.at_ms, volumes: Box::default() };
+            if self.event_level >= WRITERS_SINCE {
+                left.volumes = self.written_volumes(pod).map(|(_, volume)| volume.clone()).collect();
+            }
             self.left_behind.insert((key.clone(), uid), left);
         }
     }
@@ -444,9 +451,16 @@ impl State {
     }
 
     fn hold_pod(&mut self, key: &Key, uid: Uid, node: &NodeName, heard_at_ms: u64) {
-        let since = self.revision;
-        self.pod_mut(key, Some(uid), |p, at_ms| {
-            p.hold = Some(Arc::new(Hold { since, at_ms, node: node.clone(), heard_at_ms, is_discounted: false }));
+        let mut hold =
+            Hold { since: self.revision, at_ms: self.at_ms, node: node.clone(), heard_at_ms, ..Hold::default() };
+        if self.event_level >= WRITERS_SINCE
+            && let Some((set_key, set)) = self.pod(key, uid).and_then(|pod| self.replica_set_of(key, pod))
+        {
+            hold.replica_set = set_key.name.clone();
+            hold.deployment = self.deployment_of(set_key, set).map(|(key, _)| key.name.clone()).unwrap_or_default();
+        }
+        self.pod_mut(key, Some(uid), |p, _| {
+            p.hold = Some(Arc::new(hold));
             p.is_available = false;
         });
     }
@@ -486,7 +500,7 @@ impl State {
         let before = PodKeys::of(pod);
         change(pod, at_ms);
         pod.meta.modified = revision;
-        self.index.move_pod(key, &before, &PodKeys::of(pod));
+        self.index.move_pod(key, &before, pod);
     }
 
     fn apply_claim(&mut self, event: &Event) {

@@ -41,10 +41,12 @@ pub mod spec;
 mod state;
 pub mod status;
 pub mod storage_client;
+mod strays;
 mod subject;
 mod summary;
 pub mod why;
 pub mod workload;
+mod writers;
 
 pub use applied::AppliedBatch;
 pub use apply::{ANNOTATION_CHANGE_CAUSE, LABEL_POD_INDEX, LABEL_POD_NAME, LABEL_REVISION};

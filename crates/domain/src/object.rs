@@ -377,6 +377,8 @@ pub struct LeftBehind {
     pub node: NodeName,
     /// The time of the force-deletion.
     pub at_ms: u64,
+    /// The volumes that it may write to; empty below event level 4.
+    pub volumes: Box<[VolumeName]>,
 }
 
 /// The hold of a pod on an unreachable node, with its evidence.
@@ -392,6 +394,10 @@ pub struct Hold {
     pub heard_at_ms: u64,
     /// Whether its replica set no longer counts the pod.
     pub is_discounted: bool,
+    /// The replica set that had the pod when the hold began. Empty if there was none, and below event level 4.
+    pub replica_set: Name,
+    /// The deployment that had that replica set when the hold began, or empty.
+    pub deployment: Name,
 }
 
 /// Why no node took a pod.

@@ -882,7 +882,7 @@ impl AccessModes {
             && (self.read_write_many || !wanted.read_write_many)
     }
 
-    /// Whether several nodes may have it at once.
+    /// Whether several nodes may have it at once, if only to read.
     #[must_use]
     pub const fn is_shared(self) -> bool {
         self.read_only_many || self.read_write_many

@@ -96,6 +96,8 @@ pub(crate) struct Index {
     pub(crate) pods_by_set: OrdMap<Key, OrdSet<Key>>,
     /// Pairs of a claim and a pod that uses it. Hardly any claim has more than one pod.
     pub(crate) pods_by_claim: OrdSet<(Key, Key)>,
+    /// The pairs of `pods_by_claim` whose pod is held or ending.
+    pub(crate) held_or_ending: OrdSet<(Key, Key)>,
     pub(crate) pods_by_config: OrdMap<(ConfigKind, Key), OrdSet<Key>>,
     /// Pods without a node, except for released ones.
     pub(crate) unplaced: OrdSet<Key>,
@@ -146,6 +148,7 @@ pub(crate) struct PodKeys {
     is_ready_unavailable: bool,
     is_failing: bool,
     is_counted_held: bool,
+    is_held_or_ending: bool,
 }
 
 /// Those of them that no report about its health changes.
@@ -173,6 +176,7 @@ impl PodKeys {
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),
             is_counted_held: pod.hold.is_some() && pod.is_replica() && pod.meta.controller().is_some(),
+            is_held_or_ending: pod.is_held_or_ending(),
         }
     }
 }
@@ -385,37 +389,17 @@ impl State {
             .filter(|(_, pod)| pod.hold.is_some())
     }
 
-    /// The former copies of all pods that may still run, in key order.
-    pub fn former_pods(&self) -> impl Iterator<Item = (&Key, &LeftBehind)> {
-        let copies = self.left_behind.iter().filter(|((_, uid), left)| self.may_still_run(*uid, &left.node));
-        copies.map(|((key, _), left)| (key, left))
+    /// The users of a claim that are [held or ending](Pod::is_held_or_ending), in key order.
+    pub(crate) fn held_or_ending_users<'a>(&'a self, claim: &'a Key) -> impl Iterator<Item = &'a Key> {
+        let from_claim = self.index.held_or_ending.range((claim.clone(), Key::default())..);
+        from_claim.take_while(move |(other, _)| other == claim).map(|(_, pod)| pod)
     }
 
-    /// The former copies of a pod that may still run.
-    pub fn former_copies<'a>(&'a self, pod: &'a Key) -> impl Iterator<Item = (Uid, &'a LeftBehind)> {
-        let copies = self.left_behind.range((pod.clone(), Uid::default())..);
-        copies
-            .take_while(move |((key, _), _)| key == pod)
-            .map(|((_, uid), left)| (*uid, left))
-            .filter(|(uid, left)| self.may_still_run(*uid, &left.node))
-    }
-
-    /// The former copies of pods that may still run on a node.
-    pub fn former_pods_on<'a>(&'a self, node: &'a NodeName) -> impl Iterator<Item = (&'a Key, Uid, &'a LeftBehind)> {
-        self.left_behind_on(node).filter(move |(_, uid, _)| self.may_still_run(*uid, node))
-    }
-
-    /// The force-deleted pods of a node whose end it has not reported. A reachable node ends them at once.
-    pub(crate) fn left_behind_on<'a>(
-        &'a self,
-        node: &'a NodeName,
-    ) -> impl Iterator<Item = (&'a Key, Uid, &'a LeftBehind)> {
-        let here = self.left_behind.iter().filter(move |(_, left)| left.node == *node);
-        here.map(|((key, uid), left)| (key, *uid, left))
-    }
-
-    fn may_still_run(&self, uid: Uid, node: &NodeName) -> bool {
-        self.nodes.get(node).is_some_and(|node| node.unreachable.is_some() || node.leftovers.contains(&uid))
+    /// The held or ending users of all claims in a namespace, once for each claim.
+    pub(crate) fn held_or_ending_in<'a>(&'a self, namespace: &Name) -> impl Iterator<Item = &'a Key> {
+        let first = Key { namespace: namespace.clone(), name: Name::default() };
+        let from_namespace = self.index.held_or_ending.range((first, Key::default())..);
+        from_namespace.take_while(move |(claim, _)| claim.namespace == *namespace).map(|(_, pod)| pod)
     }
 
     /// The volumes of a pod, in the order of its claims.
@@ -528,6 +512,20 @@ impl Index {
         let keys = PodKeys::of(pod);
         self.add_place(key, &keys.place);
         self.by_health(&keys).for_each(|pods| drop(pods.insert(key.clone())));
+        if keys.is_held_or_ending {
+            self.set_held_or_ending(key, pod, true);
+        }
+    }
+
+    fn set_held_or_ending(&mut self, key: &Key, pod: &Pod, is_member: bool) {
+        for used in &pod.claims {
+            let pair = (used.claim.clone(), key.clone());
+            if is_member {
+                self.held_or_ending.insert(pair);
+            } else {
+                self.held_or_ending.remove(&pair);
+            }
+        }
     }
 
     /// The indexes that have a pod because of its health.
@@ -606,7 +604,11 @@ impl Index {
     }
 
     /// Updates the index after a pod may have changed; its set and its claims never do.
-    pub(crate) fn move_pod(&mut self, key: &Key, before: &PodKeys, after: &PodKeys) {
+    pub(crate) fn move_pod(&mut self, key: &Key, before: &PodKeys, pod: &Pod) {
+        let after = &PodKeys::of(pod);
+        if before.is_held_or_ending != after.is_held_or_ending {
+            self.set_held_or_ending(key, pod, after.is_held_or_ending);
+        }
         if before != after {
             self.by_health(before).for_each(|pods| drop(pods.remove(key)));
             self.by_health(after).for_each(|pods| drop(pods.insert(key.clone())));
@@ -630,5 +632,8 @@ impl Index {
         let keys = PodKeys::of(pod);
         self.drop_place(key, &keys.place);
         self.by_health(&keys).for_each(|pods| drop(pods.remove(key)));
+        if keys.is_held_or_ending {
+            self.set_held_or_ending(key, pod, false);
+        }
     }
 }

@@ -113,7 +113,7 @@ pub struct ClaimStatus {
 pub struct PodSurroundings {
     /// The address of its node, if its binding has another one.
     pub host_address: Name,
-    /// The former pods of its name that may still run.
+    /// Its [former copies](State::former_copies) that may still run.
     pub former: Vec<FormerCopy>,
 }
 
@@ -327,7 +327,7 @@ impl State {
         let moved = pod.binding.as_ref().and_then(|binding| {
             self.nodes.get(&binding.node)?.address().filter(|address| **address != binding.host_address)
         });
-        let former = self.former_copies(key).map(|(uid, left)| former_copy(key, uid, left));
+        let former = self.former_copies(key).map(|(pod, uid, left)| former_copy(pod, uid, left));
         PodSurroundings { host_address: moved.cloned().unwrap_or_default(), former: former.collect() }
     }
 }

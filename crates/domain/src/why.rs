@@ -4,6 +4,7 @@
 mod claim;
 mod daemon_set;
 mod deletion;
+mod former;
 mod job;
 mod node;
 mod pod;
@@ -148,7 +149,7 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::CronJob => Some(job::explain_cron_job(state, key, state.cron_jobs.get(key)?)),
         ObjectKind::Pod => match state.pods.get(key) {
             Some(pod) => Some(pod::explain(state, key, pod)),
-            None => set::explain_owed_pod(state, key).or_else(|| pod::explain_gone(state, key)),
+            None => set::explain_owed_pod(state, key).or_else(|| former::explain_gone(state, key)),
         },
         ObjectKind::StatefulSet => Some(set::explain(state, key, state.sets.get(key)?)),
         ObjectKind::PersistentVolumeClaim => claim::explain(state, key),
@@ -167,9 +168,9 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token => None,
     };
     let found = match kind {
-        ObjectKind::Pod => pod::with_former_copies(state, key, deletion::with_dependents(state, kind, key, found?)),
+        ObjectKind::Pod => former::with_copies_of_pod(state, key, deletion::with_dependents(state, kind, key, found?)),
         ObjectKind::PersistentVolumeClaim => deletion::with_dependents(state, kind, key, found?),
-        _ => found?,
+        _ => former::with_copies_of_workload(state, kind, key, found?),
     };
     Some(revoked::with_revoked_tokens(state, found))
 }

@@ -121,6 +121,12 @@ impl WorkloadSpec {
             && self.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
     }
 
+    /// Whether a deployment has the strategy `Recreate`.
+    #[must_use]
+    pub const fn recreates(&self) -> bool {
+        self.rollout.rolling.is_none()
+    }
+
     /// The most pods that a deployment may have. A surge beyond its replicas would get around their limit.
     #[must_use]
     pub fn total_max(&self) -> u32 {
@@ -192,7 +198,7 @@ pub struct Census {
     pub available: u32,
     /// All that are held.
     pub held: u32,
-    /// Held ones that are to go, and keep their places until they are gone.
+    /// Those that are to go, and keep their places until they are gone: held ones, and ending ones with claims.
     pub blocking: u32,
     /// Held ones with claims.
     pub held_with_claims: u32,
@@ -297,28 +303,13 @@ impl State {
         if !pod.claims.is_empty() && !is_on(Mutant::ClaimedPodReplaced) {
             return Some(StandIn::HasClaim);
         }
-        if self.deployment_of(set_key, set).is_some_and(|(_, deployment)| deployment.spec.rollout.rolling.is_none()) {
+        // Its replica set may have left the deployment since the hold began.
+        let former = self.deployments.get(&Key { namespace: key.namespace.clone(), name: hold.deployment.clone() });
+        let present = self.deployment_of(set_key, set).map(|(_, deployment)| deployment);
+        if present.into_iter().chain(former).any(|deployment| deployment.spec.recreates()) {
             return Some(StandIn::Recreates);
         }
         Some(patience_ms(&pod.template).map_or(StandIn::Tolerated, |ms| StandIn::At(hold.at_ms.saturating_add(ms))))
-    }
-
-    /// The held pods whose replica set is gone or has orphaned them, and whose places a workload with this spec must not fill. Otherwise
-    /// the deletion of a replica set would be an exit.
-    pub(crate) fn held_strays<'a>(
-        &'a self,
-        namespace: &'a Name,
-        spec: &'a WorkloadSpec,
-        recreates: bool,
-    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
-        self.held().filter(move |(key, pod)| {
-            let had_set = pod.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::ReplicaSet));
-            let is_stray = self.index.unmanaged.contains(*key) || had_set && self.replica_set_of(key, pod).is_none();
-            key.namespace == *namespace
-                && is_stray
-                && (recreates || !pod.claims.is_empty())
-                && spec.selects(&pod.meta.labels)
-        })
     }
 }
 

@@ -168,6 +168,10 @@ mutants! {
     TwoPodsOnOneClaim = "two-pods-on-one-claim",
     /// A volume is attached to a second node while the first still has it.
     AttachedTwice = "attached-twice",
+    /// A mode that lets several nodes read a volume lets them write, too.
+    ReadOnlyModeLetsWrite = "read-only-mode-lets-write",
+    /// A pod starts on a claim that is not shared, while a held or ending pod may still write to it.
+    StartedBesideFormerWriter = "started-beside-former-writer",
     /// A volume is attached anew under the fence that it had before.
     FenceNotRaised = "fence-not-raised",
     /// A node gets pods while it still ends those of a former assignment.
@@ -226,6 +230,12 @@ mutants! {
     CreatedInEndingNamespace = "created-in-ending-namespace",
     /// A replica set starts another pod beside a held one that has a claim.
     ClaimedPodReplaced = "claimed-pod-replaced",
+    /// A replica set replaces a deleted pod with a claim before that has stopped.
+    EndingPodReplaced = "ending-pod-replaced",
+    /// A deployment finds its held pods only by their labels and their present owners.
+    PlaceFoundBySelector = "place-found-by-selector",
+    /// A held pod keeps no place of a new deployment while its replica set is being deleted in the foreground.
+    PlaceLostWithDeletedSet = "place-lost-with-deleted-set",
     /// A job starts another attempt beside a held pod.
     HeldJobPodReplaced = "held-job-pod-replaced",
     /// A pod of a job that is removed before it has finished is not counted.

@@ -71,7 +71,10 @@ fn status_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::PodStatus {
         init_container_statuses: pod.status.init_containers.iter().map(container).collect(),
         incarnation: pod.incarnation.0,
         hold: pod.hold.as_ref().map(|hold| hold_to_wire(state, key, hold)),
-        former_pods: state.former_copies(key).map(|(uid, left)| former_pod_to_wire(state, key, uid, left)).collect(),
+        former_pods: state
+            .former_copies(key)
+            .map(|(pod, uid, left)| former_pod_to_wire(state, pod, uid, left))
+            .collect(),
     }
 }
 

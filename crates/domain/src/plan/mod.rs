@@ -15,6 +15,7 @@ pub(crate) mod placement;
 pub(crate) mod pod;
 pub(crate) mod replica_set;
 pub(crate) mod rosters;
+pub(crate) mod sharing;
 pub(crate) mod stateful_set;
 mod touched;
 pub(crate) mod turn;

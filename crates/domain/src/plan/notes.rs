@@ -206,6 +206,7 @@ impl Unnoted {
         }
         for ((pod, _), left) in self.left_behind.iter().flat_map(|before| before.iter().chain(&state.left_behind)) {
             objects.extend([(ObjectKind::Pod, pod.clone()), (ObjectKind::Node, Key::cluster_wide(left.node.as_str()))]);
+            objects.extend(state.successors(left).map(|successor| (ObjectKind::Pod, successor.clone())));
         }
     }
 

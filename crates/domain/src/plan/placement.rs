@@ -1,6 +1,7 @@
 //! Chooses a node for a pod: filters and scores the nodes in one pass. Among equals, the lowest name wins, so every
 //! leader would choose the same node.
 
+use super::sharing::{self, Blocker};
 use super::zones::{Verdict, Zones};
 use crate::affinity::{NodeTerm, node_label};
 use crate::draft::{class_of, display_name};
@@ -121,7 +122,7 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
     let node_count = u32::try_from(state.nodes.len()).unwrap_or(u32::MAX);
     let roll_call = state.open_roll_call().filter(|_| !is_on(Mutant::PlacedDuringRollCall));
     let waits = roll_call.map(|_| "node(s) wait for the end of the roll call".to_owned());
-    if let Some(reason) = waits.or_else(|| claim_refusal(state, key, pod)) {
+    if let Some(reason) = waits.or_else(|| claim_refusal(state, pod)) {
         return Err(Unplaced { node_count, reasons: BTreeMap::from([(reason.into(), node_count)]) });
     }
     let search = Search::new(state, key, pod);
@@ -156,7 +157,7 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
 }
 
 /// A reason that holds on every node, because it concerns the claims of the pod.
-fn claim_refusal(state: &State, key: &Key, pod: &Pod) -> Option<String> {
+fn claim_refusal(state: &State, pod: &Pod) -> Option<String> {
     for pod_claim in &pod.claims {
         let name = display_name(&pod_claim.claim);
         let Some(claim) = state.claims.get(&pod_claim.claim) else {
@@ -165,15 +166,18 @@ fn claim_refusal(state: &State, key: &Key, pod: &Pod) -> Option<String> {
         if claim.deleting_at_ms.is_some() {
             return Some(format!("persistentvolumeclaim \"{name}\" is being deleted"));
         }
-        let other = state.users(&pod_claim.claim).find(|(other, p)| *other != key && p.binding.is_some());
-        if claim.spec.access.read_write_once_pod
-            && let Some((other, _)) = other
-            && !is_on(Mutant::TwoPodsOnOneClaim)
-        {
-            return Some(format!(
-                "persistentvolumeclaim \"{name}\" is ReadWriteOncePod and in use by pod {}",
-                display_name(other)
-            ));
+        match sharing::blocker(state, pod, &pod_claim.claim, claim) {
+            Some(Blocker::OnlyUser(other)) => {
+                let other = display_name(other);
+                return Some(format!("persistentvolumeclaim \"{name}\" is ReadWriteOncePod and in use by pod {other}"));
+            }
+            Some(Blocker::FormerWriter(other)) => {
+                let other = display_name(other);
+                return Some(format!(
+                    "persistentvolumeclaim \"{name}\" may still be written by the held or stopping pod \"{other}\""
+                ));
+            }
+            None => {}
         }
         // A volume that a person makes by hand must exist first, because it may be on one node only.
         let waits = class_of(state, claim.spec.class.as_ref()).is_some_and(|(_, class)| {
@@ -204,6 +208,8 @@ struct Search<'a> {
     /// The lowest of these numbers over all nodes.
     siblings_min: u32,
     volumes: Vec<&'a Arc<Volume>>,
+    /// The nodes whose use of these volumes keeps the pod from all other nodes.
+    exclusive_nodes: BTreeSet<&'a NodeName>,
     /// The drivers of its volumes, including those that will be provisioned once it has a node.
     drivers: BTreeSet<&'a Name>,
 }
@@ -222,7 +228,26 @@ impl<'a> Search<'a> {
         }
         let (requests, host_ports) = (pod.template.requests(), pod.template.host_ports().collect());
         let needs_new_agent = pod.template.needs_new_agent();
-        Self { state, key, pod, requests, host_ports, needs_new_agent, siblings, siblings_min, volumes, drivers }
+        let mut exclusive_nodes = BTreeSet::new();
+        for used in &pod.claims {
+            let volume = state.claims.get(&used.claim).and_then(|claim| state.volumes.get(claim.volume.as_ref()?));
+            if let Some(volume) = volume {
+                exclusive_nodes.extend(sharing::exclusive_nodes(state, pod, &used.claim, volume));
+            }
+        }
+        Self {
+            state,
+            key,
+            pod,
+            requests,
+            host_ports,
+            needs_new_agent,
+            siblings,
+            siblings_min,
+            volumes,
+            exclusive_nodes,
+            drivers,
+        }
     }
 
     /// Whether every node can have the volumes of the pod, as far as it has their drivers.
@@ -317,10 +342,9 @@ impl<'a> Search<'a> {
             if !is_listed || !NodeTerm::allow(&volume.spec.node_affinity, node, &record.meta.labels) {
                 return Some("node cannot reach the pod's volume".into());
             }
-            let is_elsewhere = volume.attachments.keys().any(|other| other != node);
-            if is_elsewhere && !volume.spec.access.is_shared() && !is_on(Mutant::AttachedTwice) {
-                return Some("the pod's volume is attached to another node".into());
-            }
+        }
+        if self.exclusive_nodes.iter().any(|other| *other != node) && !is_on(Mutant::AttachedTwice) {
+            return Some("the pod's volume is attached to another node".into());
         }
         None
     }

@@ -7,6 +7,7 @@ use super::waits_of_owners::note_relatives;
 use crate::event::Event;
 use crate::extra::Extra;
 use crate::id::{ClassName, Key, Name, Ordinal, Uid, VolumeName};
+use crate::names::in_namespace;
 use crate::object::{Phase, Pod, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimTemplate, ClassSpec, Labels, PodManagement, SetSpec};
@@ -55,6 +56,8 @@ pub(crate) enum Awaited {
     Object(ObjectKind, Key, Option<Arc<Extra>>),
     /// An owner that is gone, or has begun to go.
     Owner(Uid),
+    /// The pods of a namespace that may keep a place of any replica set there.
+    Strays(Name),
     /// The labels, the taints or the state of any node.
     NodeFacts,
 }
@@ -319,6 +322,10 @@ impl Dirty {
             Awaited::Nodes => self.pods.extend(state.unplaced().cloned()),
             Awaited::Zones => state.index.zone_bound.iter().for_each(|pod| self.wake_pod(state, pod)),
             Awaited::Drivers => self.claims.extend(state.unbound_claims().cloned()),
+            Awaited::Strays(namespace) => {
+                self.replica_sets.extend(in_namespace(&state.replica_sets, &namespace).map(|(key, _)| key.clone()));
+                self.deployments.extend(in_namespace(&state.deployments, &namespace).map(|(key, _)| key.clone()));
+            }
             Awaited::NodeFacts => self.daemon_sets.extend(state.daemon_sets.keys().cloned()),
             Awaited::Level => *self = Self::all(state),
             Awaited::Object(kind, key, before) => self.wake_relatives(state, kind, &key, before.as_deref()),

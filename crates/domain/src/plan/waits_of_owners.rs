@@ -46,6 +46,7 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
         | Event::PodHeld { .. }
         | Event::PodDiscounted { .. }
         | Event::PodResumed { .. }
+        | Event::PodReleased { .. }
         | Event::PodMarked { .. } => {
             [&state.replica_sets, &state.daemon_sets, &state.jobs].iter().any(|all| !all.is_empty())
         }
@@ -59,12 +60,15 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
     }
     let (kind, key) = event.object();
     let before = state.meta(kind, &key);
-    // A held orphan may have kept a place of any replica set.
-    if kind == ObjectKind::Pod && state.index.unmanaged.contains(&key) && state.pods[&key].hold.is_some() {
-        let sets = in_namespace(&state.replica_sets, &key.namespace);
-        changes.extend(
-            sets.map(|(key, set)| Awaited::Object(ObjectKind::ReplicaSet, key.clone(), set.meta.extra.clone())),
-        );
+    let concerns_strays = match kind {
+        ObjectKind::Pod => state.pods.get(&key).is_some_and(|pod| pod.is_bare() && pod.keeps_place(true)),
+        ObjectKind::ReplicaSet => matches!(event, Event::OwnersChanged { .. } | Event::WorkloadRemoved { .. }),
+        // Its strategy decides about the held pods that it had.
+        ObjectKind::Deployment => matches!(event, Event::WorkloadApplied { .. } | Event::WorkloadRemoved { .. }),
+        _ => false,
+    };
+    if concerns_strays && state.has_held_or_ending_pods() {
+        changes.push(Awaited::Strays(key.namespace.clone()));
     }
     changes.extend(before.filter(|_| concerns_deletion).map(|meta| Awaited::Owner(meta.uid)));
     changes.push(Awaited::Object(kind, key, before.and_then(|meta| meta.extra.clone())));
@@ -83,15 +87,7 @@ impl Dirty {
         if owners != former || state.is_deleting(kind, key) && !ends_itself() {
             self.collected.insert(key.clone());
         }
-        for (owner, (owner_kind, place)) in
-            former.iter().chain(owners).filter_map(|owner| Some((owner, owner.place(key)?)))
-        {
-            // The pod of a former replica set may have kept a place of any other.
-            if owner_kind == ObjectKind::ReplicaSet
-                && state.replica_sets.get(&place).is_none_or(|set| set.meta.uid != owner.uid)
-            {
-                self.replica_sets.extend(in_namespace(&state.replica_sets, &key.namespace).map(|(key, _)| key.clone()));
-            }
+        for (owner_kind, place) in former.iter().chain(owners).filter_map(|owner| owner.place(key)) {
             self.wake_owner(state, owner_kind, place);
         }
         if meta.is_none() && state.is_ending(&key.namespace) {

@@ -8,9 +8,6 @@ use crate::object::{CRASHING, ContainerStatus, Hold, Pod, PodEnd};
 use crate::object_kind::ObjectKind;
 use crate::plan::stateful_set::is_over;
 use crate::state::State;
-use crate::storage_client::OldWriter;
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 pub(super) fn explain(state: &State, key: &Key, pod: &Pod) -> Explanation {
     let name = display_name(key);
@@ -102,7 +99,7 @@ fn explain_unplaced(state: &State, key: &Key, pod: &Pod) -> Explanation {
             blocking.get_or_insert_with(|| (ObjectKind::PersistentVolumeClaim, key.clone()));
         }
     }
-    for holder in volume::holders(state, key, pod) {
+    for holder in volume::holders(state, pod) {
         evidence.push(holder.evidence);
         exits.extend(holder.exits);
         blocking.get_or_insert((ObjectKind::Pod, holder.pod));
@@ -220,39 +217,6 @@ fn explain_hold(state: &State, key: &Key, pod: &Pod, hold: &Hold) -> Explanation
         evidence,
         exits: exits(key, node),
     }
-}
-
-/// Explains a pod that does not exist any more, as long as a former copy of it may still run.
-pub(super) fn explain_gone(state: &State, key: &Key) -> Option<Explanation> {
-    let (_, left) = state.former_copies(key).next()?;
-    Some(Explanation {
-        reason: Reason::FormerCopyMayRun,
-        sentence: format!("pod {} does not exist any more", display_name(key)),
-        since_ms: Some(left.at_ms),
-        ..Explanation::default()
-    })
-}
-
-/// Adds the former copies of a pod that may still run, since only a user has called them dead.
-pub(super) fn with_former_copies(state: &State, key: &Key, mut found: Explanation) -> Explanation {
-    let name = display_name(key);
-    for (uid, left) in state.former_copies(key) {
-        let node = &left.node;
-        let _ = write!(found.sentence, "; a former copy of it may still run on node {node}");
-        found.evidence.push(format!(
-            "a user force-deleted the copy of {name} on {node}, and {node} has not reported the end of its processes (uid {})",
-            crate::uid_text(&state.cluster, uid)
-        ));
-        found.exits.extend([Exit::EndFormerCopies(node.clone()), Exit::RestartNode(node.clone())]);
-    }
-    let nodes: BTreeSet<&NodeName> = state.former_copies(key).map(|(_, left)| &left.node).collect();
-    for (volume, record) in state.pods.get(key).into_iter().flat_map(|pod| state.volumes_of(pod)) {
-        for OldWriter { is_refused, words } in nodes.iter().map(|node| state.old_writer(record, node)) {
-            let writers = if is_refused { "only one copy can" } else { "both copies may" };
-            found.evidence.push(format!("{writers} write to volume {volume}; driver {} {words}", record.spec.driver));
-        }
-    }
-    found
 }
 
 /// The ways to end a hold: two assertions, and two kinds of evidence.

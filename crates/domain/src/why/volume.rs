@@ -4,6 +4,7 @@ use super::{Exit, pod};
 use crate::draft::display_name;
 use crate::id::Key;
 use crate::object::{ContainerStatus, Pod};
+use crate::plan::sharing::{self, Blocker};
 use crate::state::State;
 
 /// A pod that has a volume which only one pod, or one node, can have.
@@ -16,14 +17,24 @@ pub(super) struct Holder {
     pub(super) exits: Vec<Exit>,
 }
 
-/// The pods that keep a pod from its volumes: from all nodes, or from all but one.
-pub(super) fn holders(state: &State, key: &Key, pod: &Pod) -> Vec<Holder> {
+/// The pods that keep a pod without a node from its volumes: from all nodes, or from all but one.
+pub(super) fn holders(state: &State, pod: &Pod) -> Vec<Holder> {
     let mut holders = Vec::new();
     for claim_key in pod.claims.iter().map(|pod_claim| &pod_claim.claim) {
-        let Some(claim) = state.claims.get(claim_key).filter(|claim| !claim.spec.access.is_shared()) else { continue };
-        let Some(volume) = &claim.volume else { continue };
-        for (other_key, other) in state.users(claim_key).filter(|(other, _)| *other != key) {
+        let Some(claim) = state.claims.get(claim_key) else { continue };
+        let Some((volume, record)) = claim.volume.as_ref().and_then(|name| state.volumes.get_key_value(name)) else {
+            continue;
+        };
+        let blocker = sharing::blocker(state, pod, claim_key, claim).map(Blocker::pod);
+        let nodes = sharing::exclusive_nodes(state, pod, claim_key, record);
+        if blocker.is_none() && nodes.is_empty() {
+            continue;
+        }
+        for (other_key, other) in state.users(claim_key) {
             let Some(binding) = &other.binding else { continue };
+            if blocker != Some(other_key) && !nodes.contains(&&binding.node) {
+                continue;
+            }
             let mut evidence = format!(
                 "volume {volume} of claim {} is on node {}, where pod {} uses it{}",
                 display_name(claim_key),

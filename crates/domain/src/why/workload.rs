@@ -37,25 +37,27 @@ pub(super) fn stand_in(state: &State, key: &Key, pod: &Pod) -> Option<String> {
 pub(super) fn explain_replica_set(state: &State, key: &Key, set: &Workload) -> Explanation {
     let name = format!("replicaset {}", display_name(key));
     let pods: Vec<_> = state.pods_of(key, set).collect();
-    let deployment = state.deployment_of(key, set).map(|(_, deployment)| &deployment.spec);
-    let recreates = deployment.is_some_and(|spec| spec.rollout.rolling.is_none());
-    let strays: Vec<_> = state.held_strays(&key.namespace, deployment.unwrap_or(&set.spec), recreates).collect();
+    let strays: Vec<_> = state.strays_of_set(key, set).into_iter().collect();
     explain_pods(state, &name, set, &pods, &strays)
 }
 
 pub(super) fn explain_deployment(state: &State, key: &Key, deployment: &Workload) -> Explanation {
     let name = format!("deployment {}", display_name(key));
     let (mut new, mut old, mut has_newest) = (Vec::new(), Vec::new(), false);
+    let mut strays = state.strays_of_deployment(key, deployment);
     for (set_key, set) in state.replica_sets_of(key, deployment) {
         let is_newest = !has_newest && set.has_template_of(deployment);
         has_newest |= is_newest;
         if is_newest { &mut new } else { &mut old }.extend(state.pods_of(set_key, set));
+        if is_newest {
+            strays.extend(state.strays_of_set(set_key, set));
+        }
     }
     if deployment.spec.rollout.is_paused && (!has_newest || old.iter().any(|(_, pod)| pod.is_replica())) {
         let sentence = format!("the rollout of {name} is paused: kubectl rollout resume continues it");
         return Explanation { reason: Reason::RolloutPaused, sentence, ..Explanation::default() };
     }
-    old.extend(state.held_strays(&key.namespace, &deployment.spec, deployment.spec.rollout.rolling.is_none()));
+    old.extend(strays);
     explain_pods(state, &name, deployment, &new, &old)
 }
 
@@ -92,6 +94,9 @@ fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, 
         return waits(Reason::WaitsForPodToGo, "is gone", former);
     }
     if count < wanted as usize {
+        if let Some(ending) = new.iter().find(|(_, pod)| pod.keeps_place(false)) {
+            return waits(Reason::WaitsForPodToGo, "has stopped", ending);
+        }
         let sentence = format!("{name} has {count} of {wanted} pods, and is about to make the others");
         return Explanation { reason: Reason::WaitsToMakePod, sentence, ..Explanation::default() };
     }

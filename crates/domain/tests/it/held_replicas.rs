@@ -1,10 +1,10 @@
 //! A pod of a deployment on an unreachable node stays held. Only one without claims gets another beside it.
 
-use crate::story::Story;
-use crate::story::objects::{bounds, object, with_claim, workload};
+use crate::story::objects::{Object, apply_workload, bounds, object, with_claim, workload};
+use crate::story::{Story, key, labels};
 use domain::extra::Propagation;
-use domain::spec::Toleration;
-use domain::workload::WorkloadSpec;
+use domain::spec::{AccessModes, Labels, Toleration};
+use domain::workload::{WorkloadKind, WorkloadSpec};
 use domain::{Command, ObjectKind, Reason};
 use std::sync::Arc;
 
@@ -179,4 +179,155 @@ fn a_held_pod_with_other_labels_is_released_only_when_its_hold_ends() {
         story.rest();
         assert!(story.pod(&pod).unwrap().meta.controller().is_none() && story.names().len() == 2);
     }
+}
+
+/// A deployment at rest whose claim has the mode ReadWriteMany, so that placement holds no pod back.
+fn sharing(spec: WorkloadSpec) -> Story {
+    let mut story = Story::at_newest_level();
+    story.make_claim("files", AccessModes { read_write_many: true, ..AccessModes::default() });
+    story.deploy(spec);
+    story.rest();
+    story
+}
+
+fn replica_set(story: &Story) -> Object {
+    (ObjectKind::ReplicaSet, story.draft.state().keys(ObjectKind::ReplicaSet, None).next().unwrap())
+}
+
+fn relabel_pod(story: &mut Story, pod: &str) {
+    let (labels, annotations) = (labels(&[("app", "aside")]), Labels::new());
+    story.change(Command::MarkPod { pod: key(pod), labels, annotations, finalizers: Vec::new() });
+}
+
+fn relabel_set(story: &mut Story) {
+    let (_, workload) = replica_set(story);
+    let set = Arc::clone(&story.draft.state().replica_sets[&workload]);
+    story.change(Command::ApplyWorkload {
+        kind: WorkloadKind::ReplicaSet,
+        workload,
+        labels: labels(&[("app", "aside")]),
+        annotations: set.meta.annotations.clone(),
+        spec: set.spec.clone(),
+    });
+}
+
+/// Changes after which a deployment no longer counts its pod, or another deployment takes its place. `web` explains the wait.
+type Loss = fn(&mut Story, &str, WorkloadSpec);
+const LOSSES: [(&str, Loss); 8] = [
+    ("a relabelled pod of a deleted set", |story, pod, _| {
+        relabel_pod(story, pod);
+        story.delete(&replica_set(story), Propagation::Background);
+    }),
+    ("a relabelled pod of a set that orphans it", |story, pod, _| {
+        relabel_pod(story, pod);
+        story.delete(&replica_set(story), Propagation::Orphan);
+    }),
+    ("a relabelled pod without owners", |story, pod, _| {
+        relabel_pod(story, pod);
+        story.set_owners(&object(ObjectKind::Pod, pod), Vec::new());
+    }),
+    ("a pod with another controller", |story, pod, _| {
+        let [role] = story.make_roles(["operator"]);
+        let owner = domain::extra::Owner { is_controller: Some(true), ..story.reference(&role) };
+        story.set_owners(&object(ObjectKind::Pod, pod), vec![owner]);
+    }),
+    ("a relabelled set", |story, _, _| relabel_set(story)),
+    ("a set that is deleted in the foreground, and a deployment that is made again", |story, _, spec| {
+        story.delete(&replica_set(story), Propagation::Foreground);
+        story.delete(&object(ObjectKind::Deployment, "web"), Propagation::Background);
+        story.deploy(spec);
+    }),
+    ("a deployment that is deleted in the foreground, and one of another name", |story, _, spec| {
+        story.delete(&object(ObjectKind::Deployment, "web"), Propagation::Foreground);
+        story.change(apply_workload(WorkloadKind::Deployment, key("next"), spec));
+    }),
+    ("a deployment that is made again with another selector", |story, _, mut spec| {
+        story.delete(&object(ObjectKind::Deployment, "web"), Propagation::Background);
+        spec.selector = labels(&[("app", "shop")]);
+        Arc::make_mut(&mut spec.template).labels = spec.selector.clone();
+        story.deploy(spec);
+    }),
+];
+
+#[test]
+fn no_change_of_labels_or_owners_takes_its_place_from_a_held_pod() {
+    for (name, lose) in LOSSES {
+        for (spec, _) in irreplaceable() {
+            let mut story = sharing(spec.clone());
+            let pod = story.names().remove(0);
+            let node = story.node_of(&pod);
+            story.partition(&node);
+            lose(&mut story, &pod, spec);
+            story.rest();
+            assert_eq!(story.names(), [pod.as_str()], "{name}");
+            let deployments = &story.draft.state().deployments;
+            let (waiting, _) = deployments.iter().find(|(_, one)| !one.meta.is_deleting()).unwrap();
+            let waiting = (ObjectKind::Deployment, waiting.clone());
+            let why = story.why(&waiting);
+            assert!(why.sentence.contains(&pod) && why.exits.len() >= 3, "{name}: {why:?}");
+
+            story.change(Command::RemoveNode { node: node.into() });
+            story.rest();
+            assert_eq!(story.draft.state().deployments[&waiting.1].noted().available, 1, "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_deployment_that_is_made_again_leaves_the_place_of_a_held_pod_whose_set_has_left_it() {
+    let spec = with_claim(workload(1, "a", None));
+    let mut story = sharing(spec.clone());
+    let pod = story.names().remove(0);
+    story.partition(&story.node_of(&pod));
+    relabel_set(&mut story);
+    story.delete(&object(ObjectKind::Deployment, "web"), Propagation::Background);
+    story.deploy(spec);
+    story.rest();
+    assert_eq!(story.names(), [pod.as_str()]);
+}
+
+#[test]
+fn a_deleted_pod_with_a_claim_keeps_its_place_until_it_has_stopped() {
+    for rolling in [None, bounds(1, 0)] {
+        let mut story = sharing(with_claim(workload(1, "a", rolling)));
+        let pod = story.names().remove(0);
+        story.delete_pod(&pod);
+        assert_eq!(story.names(), [pod.as_str()]);
+        let why = story.why(&object(ObjectKind::Deployment, "web"));
+        assert!(why.reason == Reason::WaitsForPodToGo && why.sentence.contains(&pod), "{why:?}");
+        story.rest();
+        assert!(story.pod(&pod).is_none() && story.status().available == 1);
+    }
+}
+
+#[test]
+fn an_ending_pod_of_a_deleted_deployment_keeps_a_place_of_the_next_one() {
+    let spec = with_claim(workload(1, "a", None));
+    let mut story = sharing(spec.clone());
+    let pod = story.names().remove(0);
+    story.delete(&object(ObjectKind::Deployment, "web"), Propagation::Background);
+    relabel_pod(&mut story, &pod);
+    story.deploy(spec);
+    assert_eq!(story.names(), [pod.as_str()]);
+    story.rest();
+    assert!(story.pod(&pod).is_none() && story.status().available == 1);
+}
+
+#[test]
+fn a_deleted_pod_without_claims_is_replaced_at_once() {
+    let mut story = Story::deployed(workload(1, "a", bounds(1, 0)));
+    story.delete_pod(&story.names().remove(0));
+    assert_eq!(story.names().len(), 2);
+}
+
+#[test]
+fn deployments_that_share_a_claim_go_on_beside_a_held_pod() {
+    let mut story = sharing(with_claim(workload(1, "a", bounds(1, 0))));
+    story.partition(&story.node_of(&story.names().remove(0)));
+    story.deploy(with_claim(workload(3, "a", bounds(1, 0))));
+    // Its selector matches the held pod, too.
+    story.change(apply_workload(WorkloadKind::Deployment, key("canary"), with_claim(workload(1, "b", None))));
+    story.rest();
+    assert_eq!(story.images(), "aaab");
+    assert_eq!(story.draft.state().pods.values().filter(|pod| pod.is_ready()).count(), 3);
 }

@@ -39,4 +39,5 @@ mod taints;
 mod update;
 mod waits;
 mod why;
+mod writers;
 mod writes;

@@ -39,7 +39,7 @@ fn volume(story: &mut Story, name: &str, spec: VolumeSpec) {
     story.ask(apply_volume(name, spec, false));
 }
 
-fn apply_volume(name: &str, spec: VolumeSpec, drops_claim: bool) -> Command {
+pub(crate) fn apply_volume(name: &str, spec: VolumeSpec, drops_claim: bool) -> Command {
     let (labels, annotations) = (Labels::new(), Labels::new());
     Command::ApplyVolume { volume: name.into(), labels, spec, annotations, drops_claim }
 }
@@ -492,7 +492,7 @@ fn a_shared_volume_is_let_go_of_when_its_pods_end_together() {
 }
 
 /// A node reports that it has the driver for images, or the reason against it.
-fn announce(story: &mut Story, node: &str, said: &str) {
+pub(crate) fn announce(story: &mut Story, node: &str, said: &str) {
     let registration = domain::event::Registration {
         boot_id: "boot-1".into(),
         machine_id: format!("machine-{node}").as_str().into(),

@@ -8,7 +8,8 @@ use domain::extra::Propagation;
 use domain::id::{Key, NodeName};
 use domain::object::{Binding, Pod};
 use domain::record::{Record, Value as Typed};
-use domain::{ObjectKind, State, StoredKind};
+use domain::workload::WorkloadKind;
+use domain::{Command, ObjectKind, State, StoredKind};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -73,6 +74,23 @@ pub(super) fn of_content(kind: ObjectKind, object: &Value) -> Vec<String> {
         }
         _ => Vec::new(),
     }
+}
+
+/// The warnings for a deployment whose rolling update gives a claim two writers. Its new pod starts on the node that has the volume.
+pub(super) fn of_rollout(state: &State, key: &Key, commands: &[Command]) -> Vec<String> {
+    let spec = commands.iter().find_map(|command| match command {
+        Command::ApplyWorkload { kind: WorkloadKind::Deployment, spec, .. } => Some(spec),
+        _ => None,
+    });
+    let claims = spec.into_iter().flat_map(|spec| state.claims_shared_by_rollout(key, spec));
+    let warning = |claim: Key| {
+        format!(
+            "during a rolling update, an old and a new pod write to the ReadWriteOnce claim {} at the same time, on one node: \
+             use the strategy Recreate, or mount the claim read-only",
+            claim.name
+        )
+    };
+    claims.map(warning).collect()
 }
 
 /// Patches merge the variables of a container by name, so the removal of one entry removes both.

@@ -330,6 +330,7 @@ impl Planning<'_> {
         warnings.extend(advice::of_new(self.kind).filter(|_| self.live.is_none()));
         if self.former().is_none_or(|former| body(former) != body(&object)) {
             warnings.extend(advice::of_content(self.kind, &object));
+            warnings.extend(advice::of_rollout(self.state, &self.key, &commands));
             if self.kind == ObjectKind::Service && object["spec"]["selector"].is_object() {
                 warnings.extend(crate::replaced_by_selector(self.state, &self.key));
             }

@@ -58,7 +58,10 @@ pub(super) fn show(pod: &v1::Pod, ways: &[String]) {
     }
     for former in &status.former_pods {
         let ago = duration::age(&former.since);
-        field("Former copy", format!("may still run on {}: a user force-deleted it {ago} ago", former.node));
+        field(
+            "Former copy",
+            format!("may still run on {}: a user force-deleted pod {} {ago} ago", former.node, former.name),
+        );
     }
     if !spec.init_containers.is_empty() {
         print::line("Init Containers:");

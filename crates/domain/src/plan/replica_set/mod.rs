@@ -1,5 +1,5 @@
 //! Replica sets: keeps the number of their pods. Never ends a hold: a held pod without claims is no longer counted, and any other keeps
-//! its place.
+//! its place. A deleted pod with claims keeps it until it has stopped, because its node may already be cut off.
 
 mod roster;
 
@@ -60,23 +60,23 @@ fn adoptions_and_releases(state: &State, key: &Key, set: &Workload, roster: &Ros
     let deployment = state.deployment_of(key, set).map(|(_, deployment)| &deployment.spec);
     // A deployment makes its replica set empty, and scales it afterwards. Until then, each adopted pod would be one too many.
     let is_unscaled = set.spec.replicas == 0 && set.number(ANNOTATION_DESIRED).is_none();
-    if is_unscaled && deployment.is_some_and(|spec| 0 < spec.replicas) && roster.strays.is_empty() {
+    if is_unscaled && deployment.is_some_and(|spec| 0 < spec.replicas) && roster.unselected.is_empty() {
         return Vec::new();
     }
     // Other labels are no exit: such a pod is released when its hold ends.
-    let recreates = deployment.is_some_and(|spec| spec.rollout.rolling.is_none());
-    let keeps_place = |pod: &Pod| pod.hold.is_some() && (recreates || !pod.claims.is_empty());
-    let released = roster.strays.iter().filter(|pod| !keeps_place(&state.pods[*pod]));
+    let keeps_place = |key: &Key| {
+        let pod = &state.pods[key];
+        pod.keeps_place(state.stand_in(key, pod) == Some(StandIn::Recreates))
+    };
+    let released = roster.unselected.iter().filter(|pod| !keeps_place(pod));
     ownership(state, WorkloadKind::ReplicaSet, key, set, released)
 }
 
-/// The places that held pods of former replica sets keep. With `Recreate`, one of another template keeps them all.
+/// The places that [strays](crate::strays) keep. With `Recreate`, one of another template keeps them all.
 fn places_of_strays(state: &State, key: &Key, set: &Workload) -> u32 {
-    let deployment = state.deployment_of(key, set).map(|(_, deployment)| &deployment.spec);
-    let recreates = deployment.is_some_and(|spec| spec.rollout.rolling.is_none());
+    let recreates = state.deployment_of(key, set).is_some_and(|(_, deployment)| deployment.spec.recreates());
     let places = |pod: &Pod| if recreates && !pod.template.means_same(&set.spec.template) { u32::MAX } else { 1 };
-    let strays = state.held_strays(&key.namespace, deployment.unwrap_or(&set.spec), recreates);
-    strays.fold(0, |sum, (_, pod)| sum.saturating_add(places(pod)))
+    state.strays_of_set(key, set).into_values().fold(0, |sum, pod| sum.saturating_add(places(pod)))
 }
 
 /// Characters for a name, in the alphabet of Kubernetes, which spells no words.

@@ -20,7 +20,7 @@ pub(crate) struct Roster {
     /// Pods that have ended, and are not being deleted yet.
     pub(super) ended: BTreeSet<Key>,
     /// Pods that stay, and that the selector no longer matches.
-    pub(super) strays: BTreeSet<Key>,
+    pub(super) unselected: BTreeSet<Key>,
     /// The replicas of each node.
     by_node: BTreeMap<Option<NodeName>, BTreeSet<Rank>>,
     /// The first replica of each node.
@@ -66,6 +66,7 @@ impl Roster {
             (&mut self.counts.total, true),
             (&mut self.counts.unended, pod.end.is_none()),
             (&mut self.counts.replicas, is_replica),
+            (&mut self.counts.blocking, pod.hold.is_none() && pod.keeps_place(false)),
             (&mut self.counts.ready, is_replica && pod.is_ready()),
             (&mut self.counts.available, is_replica && pod.is_ready() && pod.is_available),
         ] {
@@ -75,7 +76,7 @@ impl Roster {
         for (group, is_member) in [
             (&mut self.held, pod.hold.is_some()),
             (&mut self.ended, stays && is_over(pod)),
-            (&mut self.strays, stays && !set.spec.selects(&pod.meta.labels)),
+            (&mut self.unselected, stays && !set.spec.selects(&pod.meta.labels)),
         ] {
             change(group, is_member.then(|| key.clone()), sign);
         }

@@ -85,6 +85,14 @@ impl Story {
         story
     }
 
+    /// Makes a claim of the default class.
+    #[track_caller]
+    pub(crate) fn make_claim(&mut self, name: &str, access: AccessModes) {
+        let spec = ClaimSpec { access, request_bytes: 1 << 20, ..ClaimSpec::default() };
+        let (labels, annotations) = (Labels::new(), Labels::new());
+        self.change(Command::ApplyClaim { claim: key(name), labels, annotations, spec, finalizers: Vec::new() });
+    }
+
     /// Submits a command, and checks that the planners have overlooked nothing.
     #[track_caller]
     pub(crate) fn change(&mut self, command: Command) {

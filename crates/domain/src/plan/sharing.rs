@@ -1,0 +1,62 @@
+//! The part of placement that decides which pod may start on a volume that other pods use. It looks only at claims, volumes and
+//! mounts, and never at names, labels or owners.
+//!
+//! | the claim | a pod may start |
+//! |---|---|
+//! | has `ReadWriteOncePod` | if no other pod has it |
+//! | has `ReadWriteMany` | beside any other pod: they share it on purpose |
+//! | has neither | unless it may write, and a held or ending pod may still write, too |
+//!
+//! Besides, the pods that write are on one node, unless a mode of the volume lets several nodes write.
+
+use crate::driver::DriverInfo;
+use crate::id::{Key, NodeName};
+use crate::object::{Claim, Pod, Volume};
+use crate::state::State;
+use mutants::{Mutant, is_on};
+
+/// Another user of a claim that keeps a pod from every node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Blocker<'a> {
+    /// It has a claim that admits one pod.
+    OnlyUser(&'a Key),
+    /// It is held or ending, and may still write.
+    FormerWriter(&'a Key),
+}
+
+impl<'a> Blocker<'a> {
+    pub(crate) const fn pod(self) -> &'a Key {
+        match self {
+            Self::OnlyUser(pod) | Self::FormerWriter(pod) => pod,
+        }
+    }
+}
+
+/// The user of a claim that a pod without a node has to wait for.
+pub(crate) fn blocker<'a>(state: &'a State, pod: &Pod, key: &'a Key, claim: &Claim) -> Option<Blocker<'a>> {
+    let access = claim.spec.access;
+    if access.read_write_once_pod {
+        let (user, _) = state.users(key).find(|(_, user)| user.binding.is_some())?;
+        return (!is_on(Mutant::TwoPodsOnOneClaim)).then_some(Blocker::OnlyUser(user));
+    }
+    if access.read_write_many {
+        return None;
+    }
+    let writer = state.held_or_ending_users(key).find(|user| state.pods[*user].may_write(key))?;
+    (pod.may_write(key) && !is_on(Mutant::StartedBesideFormerWriter)).then_some(Blocker::FormerWriter(writer))
+}
+
+/// The nodes whose use of a volume keeps a pod from all other nodes.
+pub(crate) fn exclusive_nodes<'a>(state: &'a State, pod: &Pod, key: &'a Key, volume: &'a Volume) -> Vec<&'a NodeName> {
+    let access = volume.spec.access;
+    if !access.is_shared() || !DriverInfo::of(&volume.spec.driver).can_share {
+        return volume.attachments.keys().collect();
+    }
+    // A ReadOnlyMany claim says that its pods only read, whatever their mounts allow.
+    let is_for_reading = state.claims.get(key).is_some_and(|claim| claim.spec.access.is_read_only());
+    if access.read_write_many || is_for_reading || !pod.may_write(key) {
+        return Vec::new();
+    }
+    let bindings = state.writers(key).filter_map(|(_, writer)| writer.binding.as_ref());
+    bindings.map(|binding| &binding.node).filter(|_| !is_on(Mutant::ReadOnlyModeLetsWrite)).collect()
+}
