@@ -10,6 +10,7 @@ mod power_loss;
 mod programs;
 mod runs;
 mod volume_faults;
+mod writers;
 
 use serde_json::Value;
 

@@ -131,6 +131,25 @@ fn two_copies_are_shown_by_the_page_by_why_and_by_status() {
 }
 
 #[test]
+fn the_page_names_the_successor_of_a_former_copy_that_has_another_name() {
+    let (cluster, pod) = crate::writers::writing("ReadWriteOnce");
+    let page = Page::start(&cluster, &["page"]);
+    let node = cluster.node_of(&pod);
+    ok(&cluster, &format!("fault partition {node}"));
+    ok(&cluster, &format!("wait --for=condition=Held pod/{pod}"));
+    ok(&cluster, &format!("delete pod {pod} --force"));
+    let next = crate::writers::successor(&cluster, &pod);
+    let copy =
+        |cause| json!([{"namespace": "default", "name": pod, "node": node, "cause": cause, "successors": [next]}]);
+    cluster.wait("the page shows the successor", || page.former_copies() == copy("forceDeleted"));
+
+    ok(&cluster, &format!("delete node {node}"));
+    cluster.wait("the page shows it without the node", || page.former_copies() == copy("nodeRemoved"));
+    let past = Page::start(&cluster, &["page", "--past", &cluster.data_dir()]);
+    assert_eq!(past.former_copies(), copy("nodeRemoved"));
+}
+
+#[test]
 fn the_page_takes_no_request_without_its_key_or_for_another_host() {
     let cluster = Cluster::up_with(&SMALL);
     let page = Page::start(&cluster, &["page"]);

@@ -3,6 +3,7 @@
 pub mod kept;
 pub mod logs;
 pub(crate) mod moment;
+mod rivals;
 pub mod runs;
 pub mod source;
 pub mod spans;

@@ -36,13 +36,23 @@ pub struct Copy {
     pub span: Span,
 }
 
-/// Two copies of a pod had processes.
+/// Two copies of a pod had processes: two pods of one name, or [rivals](super::rivals) for a volume.
 #[derive(Clone, Debug)]
 pub struct Overlap {
+    /// The name of the newer copy.
     pub pod: String,
+    /// The name of the older copy and the volume of both, if that name is another one.
+    pub rival: Option<Rival>,
     /// That of the older copy first.
     pub nodes: [String; 2],
     pub span: Span,
+}
+
+/// The older pod of an [`Overlap`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rival {
+    pub pod: String,
+    pub volume: String,
 }
 
 /// Whether a container is one of a manifest. The names of Holdfast's own processes in a pod begin with an underscore.
@@ -62,6 +72,17 @@ pub(crate) const fn exit_of(cause: &RemovalCause) -> &'static str {
         RemovalCause::NodeRemoved => "a person removed its node",
         RemovalCause::NodeRestarted { .. } => "its node restarted",
         RemovalCause::Stopped | RemovalCause::NeverPlaced => "it stopped",
+    }
+}
+
+impl Overlap {
+    fn of(older: &Copy, newer: &Copy, rival: Option<Rival>) -> Self {
+        Self {
+            pod: newer.pod.clone(),
+            rival,
+            nodes: [older.node.clone(), newer.node.clone()],
+            span: newer.span.start.max(older.span.start)..newer.span.end.min(older.span.end),
+        }
     }
 }
 
@@ -165,19 +186,29 @@ impl Trace {
         periods
     }
 
+    /// The periods in which two copies ran, in the order of their beginnings.
     pub fn overlaps(&self) -> Vec<Overlap> {
-        let (mut overlaps, mut running) = (Vec::new(), BTreeMap::<String, Vec<Copy>>::new());
-        for copy in self.copies() {
-            let others = running.entry(copy.pod.clone()).or_default();
+        let copies = self.copies();
+        let mut overlaps = Vec::new();
+        let mut by_name = BTreeMap::<&str, Vec<&Copy>>::new();
+        let mut by_uid = BTreeMap::<u64, Vec<&Copy>>::new();
+        for copy in &copies {
+            let others = by_name.entry(&copy.pod).or_default();
             others.retain(|other| copy.span.start < other.span.end);
-            overlaps.extend(others.iter().map(|other| Overlap {
-                pod: copy.pod.clone(),
-                nodes: [other.node.clone(), copy.node.clone()],
-                span: copy.span.start..copy.span.end.min(other.span.end),
-            }));
+            overlaps.extend(others.iter().map(|other| Overlap::of(other, copy, None)));
             others.push(copy);
+            by_uid.entry(copy.uid).or_default().push(copy);
+        }
+        for ((older, newer), volume) in self.rivals() {
+            for older in by_uid.get(&older).into_iter().flatten() {
+                for newer in by_uid.get(&newer).into_iter().flatten().filter(|newer| newer.pod != older.pod) {
+                    let rival = Rival { pod: older.pod.clone(), volume: volume.to_string() };
+                    overlaps.push(Overlap::of(older, newer, Some(rival)));
+                }
+            }
         }
         overlaps.retain(|overlap| !overlap.span.is_empty());
+        overlaps.sort_by_key(|overlap| overlap.span.start);
         overlaps
     }
 

@@ -110,11 +110,11 @@ fn bars_of_pods(trace: &Trace, first_ms: i64, bar: impl Fn(Kind, String, Span) -
     }
     for overlap in trace.overlaps() {
         let text = format!("on {}", overlap.nodes.join(" and "));
-        pods.push((
-            overlap.pod.clone(),
-            format!("{} runs twice", overlap.pod),
-            bar(Kind::TwoAtOnce, text, overlap.span),
-        ));
+        let lane = match &overlap.rival {
+            Some(rival) => format!("{} runs beside {}", overlap.pod, rival.pod),
+            None => format!("{} runs twice", overlap.pod),
+        };
+        pods.push((overlap.pod, lane, bar(Kind::TwoAtOnce, text, overlap.span)));
     }
     pods.sort_by(|(one, ..), (other, ..)| (one.len(), one).cmp(&(other.len(), other)));
     pods

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cli::past::spans::short;
+use cli::past::spans::{Rival, short};
 use cli::past::trace::{Trace, seconds};
 use domain::Event;
 use domain::event::RemovalCause;
@@ -74,17 +74,25 @@ pub(super) fn tell(trace: &Trace, steps: &[Step]) -> Vec<Line> {
     }
     for overlap in overlaps {
         let (pod, [old, new]) = (&overlap.pod, &overlap.nodes);
-        let danger = "If it has a volume whose storage cannot shut the old copy out, both write to it";
-        say(
-            overlap.span.start,
-            format!("A second copy of {pod} starts on {new}, while the first still runs on {old}. {danger}."),
-            true,
-        );
-        say(
-            overlap.span.end,
-            format!("One copy of {pod} is left, after {} with two.", seconds(overlap.span.end - overlap.span.start)),
-            false,
-        );
+        let lasted = seconds(overlap.span.end - overlap.span.start);
+        let (beginning, end) = match &overlap.rival {
+            Some(Rival { pod: former, volume }) => (
+                format!(
+                    "{pod} starts on {new}, while {former} still runs on {old}. Both write to volume {volume}, unless its \
+                     storage shuts {former} out."
+                ),
+                format!("One of {former} and {pod} is left, after {lasted} with both."),
+            ),
+            None => (
+                format!(
+                    "A second copy of {pod} starts on {new}, while the first still runs on {old}. If it has a volume whose \
+                     storage cannot shut the old copy out, both write to it."
+                ),
+                format!("One copy of {pod} is left, after {lasted} with two."),
+            ),
+        };
+        say(overlap.span.start, beginning, true);
+        say(overlap.span.end, end, false);
     }
     lines.sort_by_key(|line| line.at_ms);
     lines

@@ -294,11 +294,13 @@ impl Evaluator<'_> {
             let found = overlaps.iter().find(|overlap| overlap.span.contains(&since_ms));
             let reason = found.map_or("no pod ran twice".to_owned(), |overlap| {
                 let (nodes, lasted) = (overlap.nodes.join(" and "), seconds(overlap.span.end - overlap.span.start));
-                format!(
-                    "two copies of {} ran for {lasted} from {}, on {nodes}",
-                    overlap.pod,
-                    self.trace.time(overlap.span.start)
-                )
+                let pods = match &overlap.rival {
+                    Some(rival) => {
+                        format!("{} and {}, two writers of volume {},", rival.pod, overlap.pod, rival.volume)
+                    }
+                    None => format!("two copies of {}", overlap.pod),
+                };
+                format!("{pods} ran for {lasted} from {}, on {nodes}", self.trace.time(overlap.span.start))
             });
             Phase { since_ms, is_true: found.is_some(), reason, is_sentence: true }
         };

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use api::v1;
+use cli::past::spans::short;
 use instruments::{FACTS, Observation};
 use local_cluster::Layout;
 use serde::Serialize;
@@ -19,6 +20,26 @@ pub(super) struct FormerCopy {
     pub(super) name: String,
     node: String,
     cause: Cause,
+    /// The pods of other names that have started on its volumes, as people read them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) successors: BTreeSet<String>,
+}
+
+impl FormerCopy {
+    /// Whether this is the pod of this name on this node. The name has its namespace, unless that is the default.
+    pub(super) fn is(&self, pod: &str, node: &str) -> bool {
+        self.node == node && short_name(&self.namespace, &self.name) == pod
+    }
+
+    /// Whether a pod may run beside it in its place.
+    pub(super) fn has_successor(&self, namespace: &str, name: &str) -> bool {
+        self.namespace == namespace && self.name == name || self.successors.contains(&short_name(namespace, name))
+    }
+}
+
+/// The name of a pod as people read it.
+pub(super) fn short_name(namespace: &str, name: &str) -> String {
+    short(&format!("{namespace}/{name}")).to_owned()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -35,6 +56,7 @@ pub(super) fn force_deleted(nodes: &[v1::Node]) -> impl Iterator<Item = FormerCo
         name: former.name.clone(),
         node: former.node.clone(),
         cause: Cause::ForceDeleted,
+        successors: BTreeSet::new(),
     })
 }
 
@@ -50,6 +72,7 @@ pub(super) fn on_removed_nodes<'a>(
             name: name.to_owned(),
             node: node.clone(),
             cause: Cause::NodeRemoved,
+            successors: BTreeSet::new(),
         }
     };
     running.filter(|(_, node)| is_removed(node)).map(copy).collect()
@@ -59,6 +82,11 @@ pub(super) fn on_removed_nodes<'a>(
 pub(super) fn read_facts(dir: &Path) -> anyhow::Result<Vec<Observation>> {
     let read = || instruments::read_all(&Layout::open(dir)?.records(), FACTS);
     read().with_context(|| format!("reading the records of {}", dir.display()))
+}
+
+/// Whether a fact is the start or the end of containers.
+pub(super) const fn is_of_containers(fact: &Observation) -> bool {
+    matches!(fact, Observation::Started { .. } | Observation::Ended { .. } | Observation::NodeDied { .. })
 }
 
 /// The pod and the node of each container whose end is not among the facts.

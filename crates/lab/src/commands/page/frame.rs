@@ -1,19 +1,19 @@
 //! One moment of a cluster, as the page shows it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use api::convert::{events_to_wire, node_to_wire, pod_to_wire, why_to_wire};
 use api::v1;
 use cli::commands::why::exit_line;
 use cli::output::columns;
-use cli::past::spans::short;
+use cli::past::spans::{Overlap, short};
 use cli::past::trace::{Trace, is_of_config};
 use domain::{ObjectKind, State};
 use local_cluster::{Fault, ProcessName};
 use pod_network::faults::Harm;
 use serde::Serialize;
 
-use super::former::{self, FormerCopy};
+use super::former::{self, FormerCopy, short_name};
 
 /// A frame has at most so many pods, first those that are held or may run twice. It has as many former copies at most.
 pub(super) const PODS_MAX: usize = 500;
@@ -134,11 +134,35 @@ impl Shown {
         };
         self.nodes = nodes.iter().map(|node| (name(&node.metadata), columns::node_status(node))).collect();
         self.former_copies = former::force_deleted(nodes).take(PODS_MAX).collect();
-        let twice: BTreeSet<_> = self.former_copies.iter().map(|copy| (&copy.namespace, &copy.name)).collect();
-        self.pods = pods.map(Pod::of).collect();
-        self.pods.sort_by_key(|pod| (!pod.is_held, !twice.contains(&(&pod.namespace, &pod.name)), pod.state));
+        self.pods.clear();
+        for pod in pods {
+            let (namespace, name) = pod.metadata.as_ref().map_or(("", ""), |meta| (&meta.namespace, &meta.name));
+            for former in pod.status.iter().flat_map(|status| &status.former_pods) {
+                let former_name = short_name(&former.namespace, &former.name);
+                self.add_successor(&former_name, &former.node, short_name(namespace, name));
+            }
+            self.pods.push(Pod::of(pod));
+        }
+        let copies = &self.former_copies;
+        let runs_twice = |pod: &Pod| copies.iter().any(|copy| copy.has_successor(&pod.namespace, &pod.name));
+        self.pods.sort_by_cached_key(|pod| (!pod.is_held, !runs_twice(pod), pod.state));
         self.pod_count = self.pods.len();
         self.pods.truncate(PODS_MAX);
+    }
+
+    fn add_successor(&mut self, former: &str, node: &str, successor: String) {
+        if let Some(copy) = self.former_copies.iter_mut().find(|copy| copy.is(former, node) && successor != former) {
+            copy.successors.insert(successor);
+        }
+    }
+
+    /// Adds the successors of other names that run beside the former copies. The servers know none of a removed node.
+    pub(super) fn add_successors<'a>(&mut self, overlaps: impl Iterator<Item = &'a Overlap>) {
+        for overlap in overlaps {
+            if let Some(rival) = &overlap.rival {
+                self.add_successor(&rival.pod, &overlap.nodes[0], overlap.pod.clone());
+            }
+        }
     }
 
     /// The pods that get an explanation.
@@ -198,9 +222,10 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
     let facts = &trace.facts;
     let changes = trace.events().filter(|(_, event)| !is_of_config(event)).map(|(at_ms, _)| at_ms);
     let faults = facts.faults.iter().flat_map(|fault| [Some(fault.since_ms), fault.until_ms]).flatten();
+    let overlaps = trace.overlaps();
     let mut times: Vec<u64> = changes
         .chain(faults)
-        .chain(trace.overlaps().into_iter().map(|overlap| overlap.span.end))
+        .chain(overlaps.iter().map(|overlap| overlap.span.end))
         .chain(facts.leads.iter().map(|lead| lead.at_ms))
         .chain([facts.began_ms.saturating_sub(1)])
         .collect();
@@ -227,6 +252,7 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
             .iter()
             .filter(|process| process.since_ms <= at_ms && process.until_ms.is_none_or(|until_ms| at_ms < until_ms));
         shown.add_copies_on_removed_nodes(running.map(|process| (&process.pod, &process.node)));
+        shown.add_successors(overlaps.iter().filter(|overlap| overlap.span.contains(&at_ms)));
         let active = || {
             facts
                 .faults

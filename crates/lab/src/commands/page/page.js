@@ -57,7 +57,7 @@ const shortName = ({ namespace, name }) => (namespace === 'default' ? name : `${
 const targetOf = (pod) => `pod/${shortName(pod)}`;
 const faultsOf = (frame, target) => frame.faults.filter((fault) => fault.targets.includes(target));
 const hasFault = (frame, target, kind) => faultsOf(frame, target).some((fault) => fault.kind === kind);
-const isSamePod = (one, other) => one.namespace === other.namespace && one.name === other.name;
+const succeeds = (pod, copy) => [shortName(copy), ...(copy.successors ?? [])].includes(shortName(pod));
 const byName = (one, other) => one.name.localeCompare(other.name, 'en', { numeric: true });
 
 // Whether a fault cuts a server or a node off from a server. Other cuts affect only pods.
@@ -136,7 +136,7 @@ function podBox(frame, pod) {
   const { state, status } = trueState(frame, pod);
   const target = targetOf(pod);
   const faults = faultsOf(frame, target).filter((fault) => !fault.isCut);
-  const formerNodes = frame.formerCopies.filter((copy) => isSamePod(copy, pod)).map((copy) => copy.node);
+  const formerNodes = frame.formerCopies.filter((copy) => succeeds(pod, copy)).map((copy) => copy.node);
   const ends = cutEnds(frame, target);
   const made = element('div', `pod ${state}${formerNodes.length > 0 ? ' twice' : ''}`,
     element('h4', '', shortName(pod), element('span', '', state === 'unready' ? `${status}, not ready` : status)),
@@ -155,11 +155,11 @@ function podBox(frame, pod) {
 
 function formerBox(frame, copy) {
   const { node, cause } = copy;
-  const successor = frame.pods.find((pod) => isSamePod(pod, copy) && pod.node);
+  const successor = frame.pods.find((pod) => succeeds(pod, copy) && pod.node);
   const fact = cause === 'nodeRemoved' ? 'Its node was removed, but it still runs' : 'It was force-deleted, but may still run';
   return element('div', 'pod former',
     element('h4', '', shortName(copy), element('span', '', 'former copy')),
-    element('p', 'bad', successor ? `${fact} beside its successor on ${successor.node}.` : `${fact}.`),
+    element('p', 'bad', successor ? `${fact} beside its successor${successor.name === copy.name ? '' : ` ${shortName(successor)}`} on ${successor.node}.` : `${fact}.`),
     buttons(button(`restart ${node}`, `restart ${node} --new-boot`)));
 }
 

@@ -11,6 +11,7 @@ use api::v1::history_client::HistoryClient;
 use cli::commands::fault::sight;
 use cli::error::CliError;
 use cli::output::duration;
+use cli::past::spans::Overlap;
 use client::{Client, Resource, objects, past_events, read, whole_history};
 use domain::ObjectKind;
 use local_cluster::{Control, ProcessName};
@@ -53,10 +54,11 @@ pub(super) async fn follow(client: &Client, dir: Option<&Path>, film: &Film) {
         }
     };
     let filming = async {
+        let mut ongoing = Ongoing::default();
         loop {
             let objects = shown.borrow().clone();
             if let Some(mut shown) = objects {
-                if let Err(error) = read_servers(client, dir, &mut shown).await {
+                if let Err(error) = read_servers(client, dir, &mut shown, &mut ongoing).await {
                     shown.problem = Some(error.to_string());
                 }
                 film.add(Frame { time: api::time::format_ms(duration::now_ms()), shown });
@@ -67,7 +69,19 @@ pub(super) async fn follow(client: &Client, dir: Option<&Path>, film: &Film) {
     tokio::join!(reading, filming);
 }
 
-async fn read_servers(client: &Client, dir: Option<&Path>, shown: &mut Shown) -> Result<(), CliError> {
+/// The overlaps that have not ended. Finding them takes the whole log, so they are cached until a container starts or ends.
+#[derive(Default)]
+struct Ongoing {
+    fact_count: usize,
+    overlaps: Vec<Overlap>,
+}
+
+async fn read_servers(
+    client: &Client,
+    dir: Option<&Path>,
+    shown: &mut Shown,
+    ongoing: &mut Ongoing,
+) -> Result<(), CliError> {
     let Some(dir) = dir else {
         let status = objects::status(client, true, STATUS_MS_MAX).await?;
         shown.servers = status.members.into_iter().map(|member| member.name).collect();
@@ -86,6 +100,13 @@ async fn read_servers(client: &Client, dir: Option<&Path>, shown: &mut Shown) ->
     if knows_nodes && status.processes.iter().any(|process| is_removed(process.name)) {
         let facts = tokio::task::block_in_place(|| former::read_facts(dir))?;
         shown.add_copies_on_removed_nodes(former::running(&facts));
+        let fact_count = facts.iter().filter(|fact| former::is_of_containers(fact)).count();
+        if !shown.former_copies.is_empty() && ongoing.fact_count != fact_count {
+            let trace = cli::past::read(dir)?;
+            let overlaps = trace.overlaps().into_iter().filter(|overlap| overlap.span.end == trace.facts.ended_ms);
+            *ongoing = Ongoing { fact_count, overlaps: overlaps.collect() };
+        }
+        shown.add_successors(ongoing.overlaps.iter());
     }
     Ok(())
 }
