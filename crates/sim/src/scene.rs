@@ -21,6 +21,8 @@ pub struct Scene {
     pub live: BTreeMap<(Uid, NodeName), Living>,
     /// The mounts of each volume, with their fences.
     pub mounts: BTreeMap<VolumeName, BTreeMap<(Uid, NodeName), Fence>>,
+    /// The mounts through which a pod has written.
+    written: BTreeSet<(VolumeName, Uid, NodeName)>,
     /// Pods that a person said are dead.
     pub asserted: BTreeSet<Uid>,
     /// Nothing has been broken since.
@@ -76,6 +78,7 @@ impl Scene {
             machines: BTreeMap::new(),
             live: BTreeMap::new(),
             mounts: BTreeMap::new(),
+            written: BTreeSet::new(),
             asserted: BTreeSet::new(),
             calm_since_ms: None,
         }
@@ -98,6 +101,12 @@ impl Scene {
     /// The mounts of a volume, with their fences.
     pub fn mounts_of(&self, volume: &VolumeName) -> impl Iterator<Item = (Uid, &NodeName, Fence)> {
         self.mounts.get(volume).into_iter().flatten().map(|((uid, node), fence)| (*uid, node, *fence))
+    }
+
+    /// The pods that have written to a volume and still have it mounted, with their nodes.
+    pub fn writers_of<'a>(&'a self, volume: &'a VolumeName) -> impl Iterator<Item = (Uid, &'a NodeName)> {
+        let from_volume = self.written.range((volume.clone(), Uid::default(), NodeName::default())..);
+        from_volume.take_while(move |(found, ..)| found == volume).map(|(_, uid, node)| (*uid, node))
     }
 
     /// The fence under which a pod has a volume mounted on a node.
@@ -137,9 +146,11 @@ impl Scene {
             What::Reconnected { node } => self.machines.entry(node.clone()).or_default().cut_since_ms = None,
             What::WentBack { state } => (self.log, self.servers) = (Log::new(State::clone(state)), BTreeMap::new()),
             What::Calm => self.calm_since_ms = Some(fact.at_ms),
-            What::Attached { .. } | What::Cleaned { .. } | What::ProcessStarted { .. } | What::ProcessEnded { .. } => {
-                self.note_pod(&fact.what)
-            }
+            What::Attached { .. }
+            | What::Wrote { .. }
+            | What::Cleaned { .. }
+            | What::ProcessStarted { .. }
+            | What::ProcessEnded { .. } => self.note_pod(&fact.what),
             What::Installed { .. }
             | What::ShutDown { .. }
             | What::Shown { .. }
@@ -148,7 +159,6 @@ impl Scene {
             | What::ReportAccepted { .. }
             | What::Killed { .. }
             | What::StopBegan { .. }
-            | What::Wrote { .. }
             | What::Stored { .. }
             | What::MountDied { .. }
             | What::Found { .. }
@@ -176,7 +186,11 @@ impl Scene {
             What::Attached { node, uid, volume, fence, .. } => {
                 self.mounts.entry(volume.clone()).or_default().insert((*uid, node.clone()), *fence);
             }
+            What::Wrote { node, uid, volume, .. } => {
+                self.written.insert((volume.clone(), *uid, node.clone()));
+            }
             What::Cleaned { node, uid } => {
+                self.written.retain(|(_, writer, home)| writer != uid || home != node);
                 let gone = (*uid, node.clone());
                 self.live.remove(&gone);
                 self.mounts.values_mut().for_each(|holders| {
@@ -205,6 +219,7 @@ impl Scene {
         let machine = self.machines.entry(node.clone()).or_default();
         (machine.is_up, machine.has_agent) = (false, false);
         self.live.retain(|(_, home), _| home != node);
+        self.written.retain(|(_, _, home)| home != node);
         for holders in self.mounts.values_mut() {
             holders.retain(|(_, home), _| home != node);
         }

@@ -1,5 +1,6 @@
-//! `replicas`: a replica set has as many pods as it wants, and no pod starts for a held one that has a claim, or whose deployment has
-//! the strategy `Recreate`. The surge and the unavailability of a rollout stay within their bounds, and in the end it is complete.
+//! `replicas`: a replica set has as many pods as it wants. No pod starts for a held or ending one that has a claim, or for a held one
+//! whose deployment has the strategy `Recreate`. The surge and the unavailability of a rollout stay within their bounds, and in the
+//! end it is complete.
 
 use super::lasting::Lasting;
 use super::ownership::{is_collected, is_leaving};
@@ -11,8 +12,11 @@ use domain::id::Key;
 use domain::object::Pod;
 use domain::spec::{Amount, Taint};
 use domain::workload::{ANNOTATION_DESIRED, Workload, WorkloadSpec};
-use domain::{Event, ObjectKind, State};
+use domain::{Event, EventLevel, ObjectKind, State};
 use std::sync::Arc;
+
+/// Servers that know less replace an ending pod at once, and overlook some strays. The log of a kept run may be theirs.
+const ALL_PLACES_SINCE: EventLevel = EventLevel(4);
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -77,32 +81,71 @@ fn recreates(state: &State, key: &Key, set: &Workload) -> bool {
     state.deployment_of(key, set).is_some_and(|(_, deployment)| deployment.spec.rollout.rolling.is_none())
 }
 
-/// The pods that take the place of a replica: the counted ones, and the held ones that may have no other beside them.
-fn places(state: &State, key: &Key, set: &Workload) -> u32 {
-    let recreates = recreates(state, key, set);
-    count(state, key, set, |pod| is_counted(pod) || pod.hold.is_some() && (recreates || !pod.claims.is_empty()))
+/// Whether a pod may have no other one beside it.
+fn keeps_place(pod: &Pod, recreates: bool) -> bool {
+    match pod.claims.is_empty() {
+        true => recreates && pod.hold.is_some(),
+        false => pod.hold.is_some() || pod.deletion.is_some() && pod.binding.is_some(),
+    }
 }
 
-/// The number of held pods without a replica set, whose places this one must leave empty.
-fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
-    let spec = state.deployment_of(key, set).map_or(&set.spec, |(_, deployment)| &deployment.spec);
+/// The pods of a replica set that take the place of a replica: the counted ones, and those that keep their places.
+fn places(state: &State, key: &Key, set: &Workload) -> u32 {
     let recreates = recreates(state, key, set);
-    let is_stray = |(own, pod): (&Key, &Arc<Pod>)| {
-        let had_set = pod.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::ReplicaSet));
-        let is_selected = own.namespace == key.namespace && spec.selects(&pod.meta.labels);
-        let is_orphan = pod.is_bare() && pod.meta.controller().is_none();
-        (is_orphan || had_set && state.replica_set_of(own, pod).is_none())
-            && is_selected
-            && (recreates || !pod.claims.is_empty())
+    count(state, key, set, |pod| is_counted(pod) || keeps_place(pod, recreates))
+}
+
+/// The places of a replica set that every server which may lead the cluster leaves to its pods.
+fn promised_places(state: &State, key: &Key, set: &Workload) -> u32 {
+    if state.event_level >= ALL_PLACES_SINCE {
+        return places(state, key, set);
+    }
+    let recreates = recreates(state, key, set);
+    count(state, key, set, |pod| is_counted(pod) || pod.hold.is_some() && keeps_place(pod, recreates))
+}
+
+/// The number of other pods whose places a replica set must leave empty.
+fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
+    let deployment = state.deployment_of(key, set);
+    let spec = deployment.map_or(&set.spec, |(_, deployment)| &deployment.spec);
+    let recreates = recreates(state, key, set);
+    let is_stray = |pod_key: &Key, pod: &Pod| {
+        let own_set = state.replica_set_of(pod_key, pod);
+        if own_set.is_some_and(|(own, _)| own == key) {
+            return false;
+        }
+        let own_deployment = own_set.and_then(|(key, set)| state.deployment_of(key, set));
+        let is_sibling = own_deployment.zip(deployment).is_some_and(|((own, _), (key, _))| own == key);
+        let hold = pod.hold.as_ref();
+        let had_deployment = hold.zip(deployment).is_some_and(|(hold, (key, _))| hold.deployment == key.name);
+        hold.is_some_and(|hold| hold.replica_set == key.name)
+            || !is_sibling && (had_deployment || is_left_to(state, spec, pod_key, pod))
     };
-    state.held().map(|held| u32::from(is_stray(held))).sum()
+    let near = state.pods.iter().filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
+    near.map(|(other, pod)| u32::from(keeps_place(pod, recreates) && is_stray(other, pod))).sum()
+}
+
+/// Whether a selector matches a pod that has no controller, or whose replica set is gone or going.
+fn is_left_to(state: &State, spec: &WorkloadSpec, key: &Key, pod: &Pod) -> bool {
+    let is_selected = spec.selects(&pod.meta.labels);
+    let Some(controller) = pod.meta.controller() else { return is_selected };
+    let is_going = |(key, set): (&Key, &Arc<Workload>)| {
+        let had_deployment = set.meta.controller().is_some_and(|owner| owner.known == Some(ObjectKind::Deployment));
+        set.meta.is_deleting()
+            || had_deployment && state.deployment_of(key, set).is_none_or(|(_, own)| own.meta.is_deleting())
+    };
+    controller.known == Some(ObjectKind::ReplicaSet)
+        && (is_selected || spec.selects(&pod.template.labels))
+        && state.replica_set_of(key, pod).is_none_or(is_going)
 }
 
 fn judge_creation(state: &State, key: &Key, pod: &Key) -> Result<(), String> {
     let Some(set) = state.replica_sets.get(key).filter(|set| !is_leaving(state, key, &set.meta)) else {
         return Err(format!("pod {pod} was made for replicaset {key}, which is gone or going"));
     };
-    let (taken, wanted) = (places(state, key, set) + strays(state, key, set), set.spec.replicas);
+    let strays = if state.event_level >= ALL_PLACES_SINCE { strays(state, key, set) } else { 0 };
+    let taken = promised_places(state, key, set) + strays;
+    let wanted = set.spec.replicas;
     if wanted <= taken || state.pods.contains_key(pod) {
         return Err(format!("pod {pod} was made while {taken} pods have the {wanted} places of replicaset {key}"));
     }
@@ -182,7 +225,7 @@ fn judge_scaling(step: Step<'_>, key: &Key, is_resizing: &mut bool) -> Result<()
         };
     };
     let others = sum(after, &|state, other, set| {
-        if other == key { 0 } else { places(state, other, set).max(set.spec.replicas) }
+        if other == key { 0 } else { promised_places(state, other, set).max(set.spec.replicas) }
     });
     let total = others + after.replica_sets[key].spec.replicas;
     if grows && total_max < total {
@@ -276,6 +319,15 @@ mod tests {
     fn a_pod_beside_a_held_one_with_a_claim_is_caught_also_if_that_is_being_deleted() {
         let (mut story, pod) = held(true);
         story.commits("user", vec![story.deletion(&pod)]);
+        story.plans(vec![Event::OwnedPodCreated { pod: key("other"), owner: replica_set(&story).name }]);
+        story.is_broken("1 pods have the 1 places");
+    }
+
+    #[test]
+    fn a_pod_beside_an_ending_one_with_a_claim_is_caught() {
+        let mut story = Story::judged_by(Replicas::default());
+        story.has_deployment(1, true);
+        story.commits("user", vec![story.deletion(&story.first_pod())]);
         story.plans(vec![Event::OwnedPodCreated { pod: key("other"), owner: replica_set(&story).name }]);
         story.is_broken("1 pods have the 1 places");
     }

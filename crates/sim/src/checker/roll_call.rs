@@ -2,6 +2,7 @@
 //! takes a volume that another node has, without a person's word), and `shown-pods-run` (at rest the roll call is over, and
 //! every pod that is shown as ready has a process).
 
+use super::single_writer::has_one_writing_node;
 use super::{Checker, Committed};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
@@ -117,6 +118,14 @@ impl Checker for RollCall {
                 let others = elsewhere.map(|(uid, home, _)| (uid, home));
                 self.judge(scene, (*uid, node), others)
                     .map_err(|both| format!("volume {volume} has two writers: {both}"))
+            }
+            // Several nodes may mount a volume that only one of them may write to.
+            What::Wrote { node, uid, volume, .. }
+                if self.loss_count > 0 && has_one_writing_node(scene.log.state(), volume) =>
+            {
+                let others = scene.writers_of(volume).filter(|(_, home)| *home != node);
+                self.judge(scene, (*uid, node), others)
+                    .map_err(|both| format!("volume {volume} is written on two nodes: {both}"))
             }
             _ => Ok(()),
         }

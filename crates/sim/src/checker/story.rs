@@ -92,13 +92,20 @@ impl Story {
 
     /// A cluster with two nodes and the deployment `web`, whose pods are placed.
     pub(crate) fn has_deployment(&mut self, replicas: u32, has_claim: bool) {
+        let access = AccessModes { read_write_once_pod: true, ..AccessModes::default() };
+        self.has_deployment_with(replicas, has_claim.then_some(access));
+    }
+
+    /// A cluster with two nodes and the deployment `web`, whose pods share a claim with these modes.
+    pub(crate) fn has_deployment_with(&mut self, replicas: u32, access: Option<AccessModes>) {
         self.has_nodes(&["n1", "n2"]);
         self.submits("server", Command::RaiseEventLevel { level: EventLevel::NEWEST });
         let SetSpec { selector, mut template, mut claim_templates, .. } = spec(replicas, PodManagement::Parallel);
         let (labels, annotations) = (Labels::new(), Labels::new());
-        if has_claim {
+        if let Some(access) = access {
             Arc::make_mut(&mut template).volumes.push(NamedClaim { volume: "www".into(), claim: "www".into() });
-            let (spec, labels, annotations) = (claim_templates.remove(0).spec, Labels::new(), Labels::new());
+            let spec = ClaimSpec { access, ..claim_templates.remove(0).spec };
+            let (labels, annotations) = (Labels::new(), Labels::new());
             self.submits(
                 "user",
                 Command::ApplyClaim { claim: key("www"), labels, annotations, spec, finalizers: Vec::new() },
@@ -199,6 +206,21 @@ impl Story {
             let fence = record.attachments[&NodeName::new(&node)].fence;
             self.fact(What::Attached { node: node.as_str().into(), pod: key(pod), uid, volume, fence });
         }
+    }
+
+    /// A planner gives a pod a node, and the node its volume, whether or not that is allowed.
+    pub(crate) fn binds(&mut self, pod: &str, node: &str) {
+        let volume = self.volume(pod);
+        let fence = self.state().volumes[&volume].fence;
+        self.plans(vec![
+            Event::PodBound { pod: key(pod), node: node.into(), address: 0 },
+            Event::AttachmentRequested { volume, node: node.into(), fence },
+        ]);
+    }
+
+    /// A pod writes a line to its volume.
+    pub(crate) fn writes(&mut self, pod: &str) {
+        self.fact(What::Wrote { node: self.node(pod).into(), uid: self.uid(pod), volume: self.volume(pod), line: 1 });
     }
 
     /// The pod's agent reports it.

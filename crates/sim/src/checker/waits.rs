@@ -54,7 +54,7 @@ fn judge_pod(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
     if said.is_none_or(|said| said.node_count as usize != state.nodes.len()) {
         return Err(format!("pod {key} waits for one of {} nodes, and its reason is {said:?}", state.nodes.len()));
     }
-    if state.open_roll_call().is_some() || pod.claims.iter().any(|claim| is_claim_in_the_way(state, key, &claim.claim))
+    if state.open_roll_call().is_some() || pod.claims.iter().any(|claim| is_claim_in_the_way(state, pod, &claim.claim))
     {
         return Ok(());
     }
@@ -65,10 +65,14 @@ fn judge_pod(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
 }
 
 /// Whether a claim keeps its pod from every node.
-fn is_claim_in_the_way(state: &State, pod: &Key, key: &Key) -> bool {
+fn is_claim_in_the_way(state: &State, pod: &Pod, key: &Key) -> bool {
     let Some(claim) = state.claims.get(key).filter(|claim| claim.deleting_at_ms.is_none()) else { return true };
-    let is_used = || state.users(key).any(|(other, record)| other != pod && record.binding.is_some());
+    let is_used = || state.users(key).any(|(_, other)| other.binding.is_some());
     if claim.spec.access.read_write_once_pod && is_used() {
+        return true;
+    }
+    let has_former_writer = || writers(state, key).any(|other| other.hold.is_some() || other.deletion.is_some());
+    if !claim.spec.access.read_write_many && has_writable_mount(pod, key) && has_former_writer() {
         return true;
     }
     match &claim.volume {
@@ -79,6 +83,30 @@ fn is_claim_in_the_way(state: &State, pod: &Key, key: &Key) -> bool {
             class.is_none_or(|class| !makes(class, claim))
         }
     }
+}
+
+/// Whether a pod may write to a claim: it may unless it has mounts of it, and all of them are read-only.
+fn has_writable_mount(pod: &Pod, claim: &Key) -> bool {
+    pod.claims.iter().filter(|used| used.claim == *claim).any(|used| {
+        let all = pod.template.every_container().flat_map(|container| &container.mounts);
+        let mounts: Vec<_> = all.filter(|mount| mount.volume == used.volume).collect();
+        mounts.is_empty() || mounts.iter().any(|mount| !mount.read_only)
+    })
+}
+
+/// The pods that have a node, and may write to a claim.
+fn writers<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item = &'a Arc<Pod>> {
+    state.users(claim).map(|(_, pod)| pod).filter(|pod| pod.binding.is_some() && has_writable_mount(pod, claim))
+}
+
+/// Whether a pod would write to a volume on one node while another pod does on another, and no mode allows that.
+fn has_writer_elsewhere(state: &State, name: &NodeName, pod: &Pod, key: &Key, volume: &Volume) -> bool {
+    let is_for_reading = state.claims.get(key).is_some_and(|claim| claim.spec.access.is_read_only());
+    let mut bindings = writers(state, key).filter_map(|writer| writer.binding.as_ref());
+    !volume.spec.access.read_write_many
+        && !is_for_reading
+        && has_writable_mount(pod, key)
+        && bindings.any(|binding| binding.node != *name)
 }
 
 fn class_of<'a>(state: &'a State, claim: &Claim) -> Option<&'a Arc<Class>> {
@@ -113,14 +141,15 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
         let mut others = state.pods_on(name).filter(|(other, _)| *other != key && other.namespace == key.namespace);
         others.any(|(_, other)| rule.labels.iter().all(|(label, value)| other.meta.labels.get(label) == Some(value)))
     });
-    let has_claims = pod.claims.iter().filter_map(|claim| state.claims.get(&claim.claim)).all(|claim| {
-        match claim.volume.as_ref().and_then(|volume| state.volumes.get(volume)) {
-            Some(volume) => reaches(name, node, volume),
-            None => {
-                class_of(state, claim).is_some_and(|class| driver::refusal(node, &class.spec.provisioner).is_none())
+    let has_claims =
+        pod.claims.iter().filter_map(|used| state.claims.get_key_value(&used.claim)).all(|(key, claim)| {
+            match claim.volume.as_ref().and_then(|volume| state.volumes.get(volume)) {
+                Some(volume) => reaches(name, node, volume) && !has_writer_elsewhere(state, name, pod, key, volume),
+                None => {
+                    class_of(state, claim).is_some_and(|class| driver::refusal(node, &class.spec.provisioner).is_none())
+                }
             }
-        }
-    });
+        });
     let has_free_ports = template
         .host_ports()
         .all(|port| state.pods_on(name).all(|(_, other)| other.template.host_ports().all(|taken| taken != port)));
@@ -129,7 +158,8 @@ fn takes(state: &State, name: &NodeName, node: &Node, key: &Key, pod: &Pod) -> b
 
 fn reaches(name: &NodeName, node: &Node, volume: &Volume) -> bool {
     let is_near = volume.spec.nodes.is_empty() || volume.spec.nodes.contains(name);
-    let is_free = volume.spec.access.is_shared() || volume.attachments.keys().all(|other| other == name);
+    let is_shared = volume.spec.access.is_shared() && volume.spec.driver.as_str() != DRIVER_LOOP;
+    let is_free = is_shared || volume.attachments.keys().all(|other| other == name);
     is_near && is_free && driver::refusal(node, &volume.spec.driver).is_none()
 }
 
