@@ -68,6 +68,8 @@ pub enum Stream {
     Objects,
     /// The requests about jobs, cron jobs and daemon sets.
     Jobs,
+    /// The requests about pods that write to the same claims, and the partitions meanwhile.
+    Writers,
 }
 
 /// One stream.

@@ -263,6 +263,16 @@ pub fn objects(seed: u64) -> Scenario {
     Scenario { setup: focus.setup, steps: focus.steps }
 }
 
+/// Pods of many workloads that write to the same claims, while one node after another is cut off. There are no other pods.
+#[must_use]
+pub fn writers(seed: u64) -> Scenario {
+    let setup = Setup { clients: 2, ..Setup::plain(seed) };
+    let steps = generate::writers::writers(seed, &setup);
+    let mut focus = Focus { chance: Chance::new(seed, Stream::Workload), setup, steps };
+    focus.ask(1_500, Operation::ApplyClass);
+    focus.done()
+}
+
 /// Clients that use the same tokens for joining.
 #[must_use]
 pub fn tokens(seed: u64) -> Scenario {

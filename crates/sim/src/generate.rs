@@ -8,6 +8,7 @@ pub(crate) mod objects;
 pub(crate) mod options;
 pub(crate) mod strangers;
 pub(crate) mod tokens;
+pub(crate) mod writers;
 
 use crate::chance::{Chance, Stream};
 use crate::focus;
@@ -92,6 +93,9 @@ fn on_directories(seed: u64) -> Scenario {
     if objects::has_objects(seed) {
         steps.extend(objects::objects(seed, &setup));
         steps.extend(seed.is_multiple_of(2).then(|| jobs::jobs(seed, &setup)).into_iter().flatten());
+    }
+    if writers::has_writers(seed) {
+        steps.extend(writers::writers(seed, &setup));
     }
     if tokens::has_tokens(seed) {
         steps.extend(tokens::tokens(seed, &setup));

@@ -1,7 +1,7 @@
 //! Proof that the checkers can fail: a deliberate bug is run, seed after seed, until one of them objects.
 
-use crate::checker::{SteadyLeader, Violation};
-use crate::{Ended, focus, generate, judged, judged_quiet};
+use crate::checker::{SingleWriter, SteadyLeader, Violation};
+use crate::{Ended, focus, generate, judged, judged_by, judged_quiet};
 use mutants::Mutant;
 
 /// The result for a deliberate bug.
@@ -71,6 +71,14 @@ fn judge(mutant: Mutant, seed: u64) -> Ended {
         | Mutant::ClaimedPodReplaced => judged(&focus::objects(seed), |_| {}).ended,
         Mutant::HeldJobPodReplaced | Mutant::CountLostWithPod | Mutant::CronFiresTwice => {
             judged(&focus::jobs(seed), |_| {}).ended
+        }
+        // `replicas` would find some of these earlier, in the log. They are to show that `single-writer` sees the writes.
+        Mutant::ReadOnlyModeLetsWrite
+        | Mutant::StartedBesideFormerWriter
+        | Mutant::EndingPodReplaced
+        | Mutant::PlaceFoundBySelector
+        | Mutant::PlaceLostWithDeletedSet => {
+            judged_by(vec![Box::<SingleWriter>::default()], &focus::writers(seed), |_| {}).ended
         }
         Mutant::FormerClientsOmitted
         | Mutant::ShortBlockAccepted

@@ -386,6 +386,8 @@ pub enum Operation {
     ChangeToken(TokenChange),
     /// Write or delete an object, as clients of the Kubernetes API do.
     ChangeObject(ObjectChange),
+    /// Change the pods that write to the same claims, or their workloads.
+    ChangeWriter(WriterChange),
     /// Read the counter that all clients share, and write the next number unless it has changed meanwhile.
     Increment,
 }
@@ -427,6 +429,42 @@ pub enum ObjectChange {
     DeleteNamespace { namespace: u64 },
     /// Give a node a taint with this effect, or none.
     Taint { node: u64, effect: Option<&'static str> },
+}
+
+/// A request about pods that write to the same claims. `name` and `claim` select one of a few. `pick` selects a pod, mostly a
+/// held or ending one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WriterChange {
+    /// Apply the volume of a claim, if that is one that people make by hand.
+    Volume { claim: u64 },
+    /// Apply a claim. Its name determines its access modes, and those of its volume.
+    Claim { claim: u64 },
+    /// Apply a deployment or a replica set. Its name determines its selector and its strategy.
+    Workload { name: u64, claim: u64, replicas: u32, flavor: u32, only_reads: bool },
+    /// Apply a job.
+    Job { name: u64, claim: u64, only_reads: bool },
+    /// Apply a pod without a controller.
+    BarePod { name: u64, claim: u64, only_reads: bool },
+    /// Give a pod labels that no selector matches, or those of its template again.
+    RelabelPod { pick: u64, is_selected: bool },
+    /// Give the replica set of a pod labels that no selector matches, or those of its template again.
+    RelabelSet { pick: u64, is_selected: bool },
+    /// Remove the owners of a pod of a replica set.
+    Disown { pick: u64 },
+    /// Delete a pod, or a controller above it.
+    Delete { pick: u64, relative: Relative, propagation: Propagation },
+}
+
+/// A pod, or a controller above it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Relative {
+    /// The pod itself.
+    #[default]
+    Pod,
+    /// Its replica set or its job.
+    Owner,
+    /// The deployment of its replica set.
+    Deployment,
 }
 
 /// A request about tokens. `token` is the number of the node that a token for joining is for.

@@ -111,6 +111,24 @@ fn workloads_owners_and_namespaces_keep_every_promise_while_nodes_are_cut_off() 
 }
 
 #[test]
+fn pods_that_share_claims_keep_every_promise_while_their_workloads_are_relabelled_and_deleted() {
+    let mut seen = BTreeSet::new();
+    let mut writers = BTreeSet::new();
+    for seed in 1..=8 {
+        let judged = judged(&focus::writers(seed), |fact| match &fact.what {
+            What::Applied { server: 1, batch, .. } => seen.extend(batch.events.iter().map(Variants::variant_name)),
+            What::Wrote { uid, .. } => drop(writers.insert((seed, *uid))),
+            _ => {}
+        });
+        assert_eq!(judged.ended.violation, None, "seed {seed} of the writers");
+    }
+    for event in ["PodHeld", "PodMarked", "OwnersChanged", "FinalizersChanged", "JobPodCreated", "BarePodCreated"] {
+        assert!(seen.contains(event), "no seed has {event}");
+    }
+    assert!(writers.len() > 40, "only {} pods have written", writers.len());
+}
+
+#[test]
 fn storage_with_a_blocklist_takes_no_data_from_clients_that_were_given_up() {
     let mut seen = BTreeSet::new();
     for seed in 1..=4 {

@@ -6,7 +6,7 @@ use crate::chance::{Chance, Stream};
 use crate::scenario::{ObjectChange, Operation, Setup, Step};
 use domain::extra::Propagation;
 
-const PROPAGATIONS: [Propagation; 4] =
+pub(super) const PROPAGATIONS: [Propagation; 4] =
     [Propagation::Unsaid, Propagation::Background, Propagation::Foreground, Propagation::Orphan];
 const EFFECTS: [&str; 3] = ["PreferNoSchedule", "NoSchedule", "NoExecute"];
 

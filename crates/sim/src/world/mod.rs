@@ -30,6 +30,7 @@ mod stranger;
 mod tokens;
 mod watcher;
 mod workload;
+mod writer_changes;
 
 use crate::chance::{Chance, Stream};
 use crate::checker::Violation;

@@ -130,7 +130,7 @@ fn creation(change: &ObjectChange, state: &State) -> Option<Command> {
     })
 }
 
-fn put(kind: ObjectKind, object: Key, command: Command) -> Command {
+pub(super) fn put(kind: ObjectKind, object: Key, command: Command) -> Command {
     Command::Put { kind, object, commands: vec![command] }
 }
 
@@ -199,6 +199,6 @@ fn picked(state: &State, pick: u64, is_fit: impl Fn(&Object) -> bool) -> Option<
     one_of(one_of(&kinds, pick)?, pick >> 16)
 }
 
-fn one_of<T: Clone>(all: &[T], pick: u64) -> Option<T> {
+pub(super) fn one_of<T: Clone>(all: &[T], pick: u64) -> Option<T> {
     all.get(usize::try_from(pick.checked_rem(all.len() as u64)?).ok()?).cloned()
 }

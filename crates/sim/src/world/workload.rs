@@ -1,7 +1,7 @@
 //! The requests of clients, which are made from an operation and the state that the client sees. There are a few sets
 //! with different settings.
 
-use super::{late_changes, object_changes};
+use super::{late_changes, object_changes, writer_changes};
 use crate::history::Question;
 use crate::scenario::{Operation, TokenChange};
 use domain::access::Role;
@@ -128,6 +128,7 @@ fn command(operation: &Operation, state: &State, truth: &Truth) -> Option<Comman
         Operation::RemoveNamedServer { server } => Command::RemoveServer { server: ServerId(*server) },
         Operation::ChangeLate(change) => late_changes::command(change, state)?,
         Operation::ChangeObject(change) => object_changes::command(change, state)?,
+        Operation::ChangeWriter(change) => writer_changes::command(change, state)?,
         Operation::ChangeToken(change) => token_command(change, state, truth)?,
         _ => return set_command(operation, state).or_else(|| pod_command(operation, state)),
     })
