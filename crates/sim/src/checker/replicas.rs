@@ -81,6 +81,13 @@ fn recreates(state: &State, key: &Key, set: &Workload) -> bool {
     state.deployment_of(key, set).is_some_and(|(_, deployment)| deployment.spec.rollout.rolling.is_none())
 }
 
+/// Whether the deployment of a replica set has the strategy `Recreate`, or the one that had its pod when the hold began.
+fn is_recreated(state: &State, key: &Key, set: &Workload, pod: &Pod) -> bool {
+    let former = pod.hold.as_ref().map(|hold| Key::new(key.namespace.as_str(), hold.deployment.as_str()));
+    let former = former.and_then(|former| state.deployments.get(&former));
+    recreates(state, key, set) || former.is_some_and(|deployment| deployment.spec.rollout.rolling.is_none())
+}
+
 /// Whether a pod may have no other one beside it.
 fn keeps_place(pod: &Pod, recreates: bool) -> bool {
     match pod.claims.is_empty() {
@@ -91,8 +98,7 @@ fn keeps_place(pod: &Pod, recreates: bool) -> bool {
 
 /// The pods of a replica set that take the place of a replica: the counted ones, and those that keep their places.
 fn places(state: &State, key: &Key, set: &Workload) -> u32 {
-    let recreates = recreates(state, key, set);
-    count(state, key, set, |pod| is_counted(pod) || keeps_place(pod, recreates))
+    count(state, key, set, |pod| is_counted(pod) || keeps_place(pod, is_recreated(state, key, set, pod)))
 }
 
 /// The places of a replica set that every server which may lead the cluster leaves to its pods.
@@ -157,7 +163,9 @@ fn judge_discount(state: &State, key: &Key) -> Result<(), String> {
     let why = match found {
         None => "it is not held, or has no replica set",
         Some((pod, ..)) if !pod.claims.is_empty() => "it has a claim",
-        Some((_, _, (set_key, set))) if recreates(state, set_key, set) => "its deployment has the strategy Recreate",
+        Some((pod, _, (set_key, set))) if is_recreated(state, set_key, set, pod) => {
+            "its deployment has the strategy Recreate"
+        }
         Some((pod, hold, _)) if is_tolerating(pod, state.at_ms.saturating_sub(hold.at_ms)) => "its toleration lasts",
         Some(_) => return Ok(()),
     };
@@ -261,7 +269,7 @@ fn judge_number(state: &State, key: &Key, set: &Workload) -> Result<(), String> 
         let held_ms = pod.hold.as_ref().map(|hold| state.at_ms.saturating_sub(hold.at_ms));
         is_counted(pod) && pod.claims.is_empty() && held_ms.is_some_and(|held_ms| !is_tolerating(pod, held_ms))
     };
-    if !recreates(state, key, set) && 0 < count(state, key, set, is_overdue) {
+    if count(state, key, set, |pod| is_overdue(pod) && !is_recreated(state, key, set, pod)) > 0 {
         return Err(format!("replicaset {key} still counts a held pod without claims"));
     }
     Ok(())
