@@ -76,6 +76,22 @@ END
 key() { ceph-authtool "$own/keyring" --gen-key --name "$@"; }
 daemon() { "ceph-$1" --conf "$CEPH_CONF" --id "$2" --pid-file "$own/$1.pid"; }
 
+# Fails with the manager's error if it cannot provide subvolumes.
+check_manager() {
+    if grep -qE "(Error loading module|Failed to construct class in|Unhandled exception from module) 'volumes'" "$own/mgr.a.log"; then
+        echo "The manager of Ceph cannot load its module \"volumes\":"
+        # The lines of a traceback, unlike the others, begin without a time.
+        awk '/ Loading python module / { mine = /.volumes.$/ } mine && NF && !/^[0-9]+-[0-9]+-/' "$own/mgr.a.log" | tail -n 3 | grep . ||
+            grep -F "'volumes'" "$own/mgr.a.log" | tail -n 3
+        return 1
+    fi
+    if ! grep -qaF "$own" "/proc/$(cat "$own/mgr.pid")/cmdline"; then
+        echo "The manager of Ceph has ended:"
+        tail -n 3 "$own/mgr.a.log"
+        return 1
+    fi
+}
+
 start() {
     fsid=$(cat /proc/sys/kernel/random/uuid) osd=$(cat /proc/sys/kernel/random/uuid)
     write_config "$fsid"
@@ -102,8 +118,9 @@ start() {
     ceph auth get-or-create client.holdfast mon 'allow r, allow command "osd blocklist"' mgr 'allow rw' \
         mds 'allow rw path=/volumes' osd 'allow rw tag cephfs data=*' -o "$dir/ceph.client.holdfast.keyring"
     chmod 600 "$dir/ceph.client.holdfast.keyring"
-    until timeout 20 ceph fs subvolume ls fs; do
-        [ "$SECONDS" -lt 240 ]
+    until said=$(timeout 20 ceph fs subvolume ls fs 2>&1); do
+        check_manager
+        [ "$SECONDS" -lt 240 ] || fail "Ceph lists no subvolumes after four minutes: ${said##*$'\n'}"
         sleep 1
     done
 }
