@@ -239,3 +239,27 @@ fn pods_of_several_nodes_share_a_directory() {
     }
     assert_eq!(seen_by("share-0").len(), 2 * pods.len());
 }
+
+#[test]
+fn a_new_volume_gets_another_name_after_older_data_was_put_back() {
+    let cluster = Cluster::up_with(&SMALL);
+    let saved = cluster.working_dir().join("saved").display().to_string();
+    let shell = |line: &str| {
+        let status = std::process::Command::new("sh").args(["-c", line, &cluster.data_dir(), &saved]).status();
+        assert!(status.expect("sh starts").success(), "{line}");
+    };
+    let new_volume = || {
+        cluster.up_again();
+        let claim = claim_of_next("").replace("  volumeName: \n", "");
+        cluster.apply(&cluster.file("claim.yaml", &claim));
+        let name = cluster.field("pvc", "data-next-0", "/spec/volumeName").expect("the claim is bound");
+        cluster.ok(&["down"]);
+        // The uid of the claim, which stands before this, is the same only if both starts take the same steps.
+        name.as_str().and_then(|name| name.splitn(4, '-').nth(3)).expect("the name has a random part").to_owned()
+    };
+    cluster.ok(&["down"]);
+    shell(r#"cp -a "$0" "$1""#);
+    let first = new_volume();
+    shell(r#"rm -r "$0"/* && cp -a "$1"/. "$0""#);
+    assert_ne!(new_volume(), first);
+}

@@ -91,12 +91,14 @@ fn stop_within(pod: &mut Arc<AssignedPod>, grace_ms: u64) {
     pod.stop_within_ms = Some(pod.stop_within_ms.map_or(grace_ms, |within_ms| within_ms.min(grace_ms)));
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Removal {
     volume: VolumeRemoval,
     is_in_flight: bool,
     /// The volume was removed from the assignment while the request was running: a failure is not retried.
     is_dropped: bool,
+    /// The running request is for a former volume of this name, so its result does not count.
+    is_outdated: bool,
     next_at_ms: u64,
 }
 
@@ -443,8 +445,10 @@ impl AgentCore {
             }
         }
         for volume in removals.into_iter().filter(|removal| !self.outbox.has_removed(&removal.volume)) {
-            let removal = Removal { volume, is_in_flight: false, is_dropped: false, next_at_ms: 0 };
-            self.removals.entry(removal.volume.volume.clone()).or_insert(removal).is_dropped = false;
+            let removal = self.removals.entry(volume.volume.clone()).or_default();
+            removal.is_outdated |= removal.is_in_flight && removal.volume != volume;
+            removal.is_dropped = false;
+            removal.volume = volume;
         }
     }
 
@@ -459,7 +463,9 @@ impl AgentCore {
         result: Result<(), Failure>,
         out: &mut Vec<Output>,
     ) {
-        if result.is_err() {
+        let is_outdated =
+            self.removals.get_mut(&volume).is_some_and(|removal| std::mem::take(&mut removal.is_outdated));
+        if result.is_err() || is_outdated {
             self.removals.retain(|name, removal| *name != volume || !removal.is_dropped);
             if let Some(removal) = self.removals.get_mut(&volume) {
                 removal.is_in_flight = false;

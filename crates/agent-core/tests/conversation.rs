@@ -784,6 +784,30 @@ fn a_removed_volume_is_reported_and_its_fence_forgotten() {
     assert_eq!(deeds(agent.hear(ToAgent::Assign(assignment))), []);
 }
 
+#[test]
+fn the_removal_of_a_former_volume_is_neither_repeated_nor_reported_for_the_next_one_of_its_name() {
+    for result in [Ok(()), Err(Failure::default())] {
+        let mut agent = Agent::new("b1", ledger("b1", 5, &[]), Vec::new());
+        agent.register();
+        let volume = VolumeName::new("v0");
+        let deletion = VolumeRemoval { volume: volume.clone(), handle: Name::new("v0"), ..VolumeRemoval::default() };
+        let fence =
+            VolumeRemoval { volume: volume.clone(), unfenced: vec![Name::new("a")], ..VolumeRemoval::default() };
+        let assign = |revision, removal: &VolumeRemoval| {
+            ToAgent::Assign(Assignment {
+                revision: Revision(revision),
+                incarnation: Incarnation(1),
+                removals: vec![removal.clone()],
+                ..Assignment::default()
+            })
+        };
+        assert_eq!(deeds(agent.hear(assign(6, &deletion))), [Output::RemoveVolume(deletion)]);
+        assert_eq!(deeds(agent.hear(assign(7, &fence))), []);
+        assert_eq!(agent.step(Input::VolumeRemoved { volume, result }), []);
+        assert!(agent.after(agent_core::REMOVE_RETRY_MS).contains(&Output::RemoveVolume(fence)));
+    }
+}
+
 fn assigned_at_shutdown(revision: u64, pods: &[AssignedPod]) -> Input {
     Input::FromServer(ToAgent::Assign(Assignment {
         revision: Revision(revision),

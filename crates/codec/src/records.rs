@@ -396,7 +396,7 @@ record! {
     AccessModes { 1: read_write_once, 2: read_write_once_pod, 3: read_only_many, 4: read_write_many }
     VolumeSpec {
         1: capacity_bytes, 2: access, 3: class, 4: driver, 5: handle, 6: reclaim, 7: nodes, 8: claim,
-        9: node_affinity since 1, 10: kept since 1, 11: parameters since 2,
+        9: node_affinity since 1, 10: kept since 1, 11: parameters since 2, 12: alias since 4,
     }
     ClassSpec {
         1: provisioner, 2: reclaim, 3: waits_for_consumer, 4: may_expand, 5: is_default, 6: parameters, 7: kept since 1,
@@ -531,7 +531,7 @@ record! {
         14: parameters, 15: client, 16: former_clients,
     }
     FormerClient { 1: address, 2: is_fenced, 3: has_ended }
-    VolumeRemoval { 1: volume, 2: driver, 3: handle, 4: parameters }
+    VolumeRemoval { 1: volume, 2: driver, 3: handle, 4: parameters, 5: unfenced }
     NamesUpdate { 1: revision, 2: is_whole, 3: services, 4: removed, 5: has_more, 6: pods, 7: gone_pods }
     NamedService { 1: address, 2: ports, 3: pods, 4: selector, 5: publish_not_ready }
     NamedPod { 1: uid, 2: address, 3: node, 4: is_ready, 5: service_name, 6: labels, 7: ports, 8: is_draining, 9: has_node_network, 10: hostname }

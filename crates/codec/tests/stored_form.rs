@@ -248,6 +248,13 @@ fn owners_stored_kinds_and_workloads_need_level_2() {
 }
 
 #[test]
+fn the_alias_of_a_volume_needs_level_4() {
+    let spec = domain::spec::VolumeSpec { alias: "archive@7".into(), ..Default::default() };
+    assert_eq!(encode_with_level(&spec).1, EventLevel(4));
+    assert_comes_back(&spec);
+}
+
+#[test]
 fn commands_that_are_nested_too_deeply_are_refused() {
     let put = |inner, _| Command::Put { kind: ObjectKind::Pod, object: Key::default(), commands: vec![inner] };
     assert_comes_back(&(0..10).fold(Command::PassTime, put));

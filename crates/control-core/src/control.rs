@@ -498,7 +498,7 @@ impl Control {
         if is_leader {
             self.elected_at_ms = self.at.now_ms;
             let leases = Leases::new(self.timing(), self.at.now_ms, self.led_at_ms.take());
-            let mut leader = Leader::new(term, leases, self.at);
+            let mut leader = Leader::new(term, leases, self.at, self.config.seed);
             if is_on(Mutant::DecidesTooEarly) || is_on(Mutant::BatchAtWrongBase) {
                 leader.begin(&self.state);
             }

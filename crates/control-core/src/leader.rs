@@ -118,10 +118,12 @@ pub(crate) struct Leader {
     /// The sets that may need a migration. `None` once all were looked at.
     pub(crate) unmigrated: Option<(Bound<Key>, Bound<Key>)>,
     time: LogTime,
+    /// The random number of its drafts.
+    seed: u64,
 }
 
 impl Leader {
-    pub(crate) fn new(term: u64, leases: Leases, at: Moment) -> Self {
+    pub(crate) fn new(term: u64, leases: Leases, at: Moment, seed: u64) -> Self {
         Self {
             term,
             draft: None,
@@ -137,12 +139,13 @@ impl Leader {
             was_dropped: false,
             unmigrated: Some(ALL_SETS),
             time: LogTime::new(at),
+            seed,
         }
     }
 
     /// Starts to decide. `state` contains everything that was committed before this term.
     pub(crate) fn begin(&mut self, state: &State) {
-        self.draft = Some(Draft::resumed(state.clone()));
+        self.draft = Some(Draft::resumed(state.clone()).with_seed(self.seed));
         self.time.advance_to(state.at_ms);
         self.start_leases(state);
     }
@@ -324,7 +327,7 @@ impl Leader {
         self.planned_until = Revision(u64::MAX);
         self.was_dropped = true;
         self.unmigrated = Some(ALL_SETS);
-        self.draft = Some(Draft::resumed(state));
+        self.draft = Some(Draft::resumed(state).with_seed(self.seed));
         // The end of a lease may have been among the dropped batches, and is reported only once.
         self.start_leases(committed);
         dropped.into()
@@ -349,7 +352,7 @@ mod tests {
         for (log_hours, later_hours) in [(3, 2), (2, 3), (2, 1)] {
             let start = Moment { now_ms: 0, wall_ms: 2 * HOUR_MS };
             let timing = Timing { heartbeat_ms: 1_000, silence_max_ms: 2_500 };
-            let mut leader = Leader::new(1, Leases::new(timing, 0, None), start);
+            let mut leader = Leader::new(1, Leases::new(timing, 0, None), start, 0);
             leader.time.advance_to(log_hours * HOUR_MS);
             leader.leases.renew(&NodeName::new("n1"), timing, 0);
             let later = Moment { now_ms: 2_601, wall_ms: later_hours * HOUR_MS };

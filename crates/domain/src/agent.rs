@@ -243,15 +243,17 @@ impl AssignedVolume {
     }
 }
 
-/// A volume whose storage is to be removed.
+/// A volume whose object is to go. A node first fences its clients, and then removes its storage, unless that stays.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeRemoval {
     /// The volume.
     pub volume: VolumeName,
     /// Its driver.
     pub driver: Name,
-    /// The driver's name for it.
+    /// The driver's name for the storage; empty if that stays. An older agent, which would remove it, refuses an empty handle.
     pub handle: Name,
     /// The parameters for its driver.
     pub parameters: Labels,
+    /// The addresses of the clients that may still write.
+    pub unfenced: Vec<Name>,
 }

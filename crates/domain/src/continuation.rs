@@ -11,8 +11,8 @@ use crate::level::EventLevel;
 use crate::roll_call::Memory;
 use crate::state::State;
 
-/// Changes that are lost may have used the next revisions and incarnations. Agents and volumes remember them: a new claim
-/// with the uid of a lost one would find its data, and a lower fence or incarnation is refused. So this many are skipped:
+/// Changes that are lost may have used the next revisions and incarnations. Agents and volumes remember them: a new pod
+/// with the uid of a lost one would be taken for it, and a lower fence or incarnation is refused. So this many are skipped:
 /// enough for ten thousand lost changes in each second of a day.
 const SKIPPED_NUMBERS: u64 = 1_000_000_000;
 

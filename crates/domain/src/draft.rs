@@ -4,7 +4,7 @@
 use crate::command::{Rejection, Request};
 use crate::decide::decide;
 use crate::event::{Batch, Event};
-use crate::id::{ClassName, Key, Name, Revision, VolumeName};
+use crate::id::{ClassName, Key, Revision};
 use crate::plan::notes::Unnoted;
 use crate::plan::placement::Memo;
 use crate::plan::rosters::Rosters;
@@ -49,6 +49,8 @@ pub struct Draft {
     rosters: Rosters,
     /// When the objects that wait for time were last marked.
     time_passed_at_ms: u64,
+    /// The source of the random part in the names of new volumes.
+    pub(crate) seed: u64,
 }
 
 /// The result of a request.
@@ -76,6 +78,12 @@ impl Draft {
         let mut inherited = Dirty::all(&state);
         inherited.sets.extend(state.sets_with_failing_pods());
         Self { state, inherited, begins_term: true, ..Self::default() }
+    }
+
+    /// The same draft with a random number, which must differ between two starts of a server.
+    #[must_use]
+    pub fn with_seed(self, seed: u64) -> Self {
+        Self { seed, ..self }
     }
 
     /// Whether objects wait to be planned: the next [`PassTime`](crate::Command::PassTime) continues with them.
@@ -291,23 +299,4 @@ pub(crate) fn class_of<'a>(
 /// The name of the class that a new claim gets: the requested one, or the default class if there is one.
 pub(crate) fn class_or_default(state: &State, class: Option<&ClassName>) -> Option<ClassName> {
     class.cloned().or_else(|| class_of(state, None).map(|(name, _)| name.clone()))
-}
-
-/// The name of a volume that is provisioned for a claim. Clusters with similar names may use the same storage, so it
-/// has a part of the identity, once there is one.
-pub(crate) fn volume_name(state: &State, claim: crate::id::Uid) -> VolumeName {
-    format!("{}{claim}", volume_prefix(state)).into()
-}
-
-fn volume_prefix(state: &State) -> String {
-    let cluster: &Name = if state.identity.as_str().is_empty() { &state.cluster } else { &state.identity };
-    format!("pvc-{}-", cluster.as_str().chars().take(8).collect::<String>())
-}
-
-impl State {
-    /// Whether this cluster has provisioned the storage with this handle.
-    #[must_use]
-    pub fn has_provisioned(&self, handle: &Name) -> bool {
-        handle.as_str().starts_with(&volume_prefix(self))
-    }
 }

@@ -1,7 +1,7 @@
 //! The properties of volume drivers, by their names: how nodes announce them, and their guarantees. Only agents call
 //! drivers.
 
-use crate::id::{Fence, Name};
+use crate::id::{Fence, Name, VolumeName};
 use crate::object::{Attachment, Node, Volume};
 use crate::spec::AccessModes;
 use crate::state::State;
@@ -125,9 +125,10 @@ pub fn not_made(handle: &str, why: &str) -> String {
 }
 
 /// The fence that the storage of a volume must have seen before a node may use it; 0 if the node may make the storage.
-pub(crate) fn required_fence(state: &State, volume: &Volume, attachment: &Attachment) -> Fence {
+pub(crate) fn required_fence(state: &State, name: &VolumeName, volume: &Volume, attachment: &Attachment) -> Fence {
     // A person who names a subvolume means one that exists.
-    let must_exist = DriverInfo::of(&volume.spec.driver).has_clients && !state.has_provisioned(&volume.spec.handle);
+    let is_provisioned = || name.as_str() == volume.spec.handle.as_str() && state.has_provisioned(&volume.spec.handle);
+    let must_exist = DriverInfo::of(&volume.spec.driver).has_clients && !is_provisioned();
     let required = attachment.stored_fence.max(Fence(must_exist.into()));
     let accepted = volume.meta.annotations.iter().find(|(key, _)| key.as_str() == ACCEPT_LOSS);
     let is_accepted = accepted.is_some_and(|(_, fence)| fence.as_str().parse() == Ok(required.0));

@@ -41,6 +41,7 @@ pub mod spec;
 mod state;
 pub mod status;
 pub mod storage_client;
+pub mod storage_name;
 mod strays;
 mod subject;
 mod summary;

@@ -939,6 +939,9 @@ pub struct VolumeSpec {
     pub kept: KeptFields,
     /// The parameters that its class had when it was created, if the driver needs them to find the storage.
     pub parameters: Labels,
+    /// Empty, unless a volume with other storage had the same handle when this one was created. Agents then receive this in place of
+    /// the handle.
+    pub alias: Name,
 }
 
 /// How volumes of a class come to be.

@@ -109,7 +109,7 @@ pub(crate) struct Index {
     pub(crate) failing: OrdSet<Key>,
     /// Claims without a volume.
     pub(crate) unbound_claims: OrdSet<Key>,
-    /// Volumes whose storage is being removed.
+    /// Volumes that are being deleted.
     pub(crate) removals: OrdSet<VolumeName>,
     /// Volumes that are not bound to a claim yet.
     pub(crate) free_volumes: OrdSet<VolumeName>,
@@ -359,9 +359,9 @@ impl State {
         self.index.unbound_claims.iter()
     }
 
-    /// The volumes whose storage is being removed.
+    /// The volumes that go once a node has fenced their clients, or has removed their storage.
     pub fn removals(&self) -> impl Iterator<Item = &VolumeName> {
-        self.index.removals.iter()
+        self.index.removals.iter().filter(|name| self.volumes.get(*name).is_some_and(|volume| volume.awaits_node()))
     }
 
     /// The volumes that are not bound to a claim yet.
@@ -445,6 +445,9 @@ impl State {
                 VolumePhase::Available => self.index.free_volumes.insert(name.clone()),
                 VolumePhase::Bound | VolumePhase::Released => None,
             };
+            if volume.meta.is_deleting() {
+                self.index.removals.insert(name.clone());
+            }
         }
     }
 

@@ -4,13 +4,17 @@
 //! holder of a volume has the storage block them before its containers start. `decide/storage_clients.rs` has the decisions.
 
 use crate::driver::{self, DRIVER_CEPHFS, DRIVER_LOOP, DriverInfo};
-use crate::id::{Name, NodeName, Revision, VolumeName};
+use crate::id::{Key, Name, NodeName, Revision, VolumeName};
 use crate::level::EventLevel;
-use crate::object::Volume;
+use crate::object::{Volume, VolumePhase};
 use crate::state::State;
 
 /// Older servers know no clients, and no parameters of volumes.
 pub const CLIENTS_SINCE: EventLevel = EventLevel(2);
+
+/// The annotation with which a person lets the object of a volume go although its clients are not fenced. Its value is the highest
+/// fence of the volume, so it does not count for a later client.
+pub const ACCEPT_UNFENCED: &str = "holdfast.dev/accept-unfenced";
 
 /// A client that has mounted a volume, and has not unmounted it in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,12 +108,42 @@ impl Volume {
         self.clients.iter().find(|client| client.node == *node && !client.is_former)
     }
 
+    /// The clients that the storage is not known to block.
+    pub fn unfenced_clients(&self) -> impl Iterator<Item = &StorageClient> {
+        self.clients.iter().filter(|client| !client.is_fenced())
+    }
+
+    /// Whether the object may go without a fence. The next volume with the same storage would not know its clients.
+    pub(crate) fn may_forget_clients(&self) -> bool {
+        let accepted = self.meta.annotations.get(&ACCEPT_UNFENCED.into());
+        self.unfenced_clients().next().is_none()
+            || accepted.is_some_and(|fence| fence.as_str().parse() == Ok(self.fence.0))
+    }
+
+    /// Whether it is being deleted without its storage, and only its unfenced clients keep it.
+    pub(crate) fn awaits_fence(&self) -> bool {
+        matches!(self.phase, VolumePhase::Available | VolumePhase::Released)
+            && self.meta.is_deleting()
+            && self.meta.extra().finalizers.is_empty()
+            && self.unfenced_clients().next().is_some()
+    }
+
+    /// Whether it goes as soon as a node has executed its [removal](crate::agent::VolumeRemoval).
+    pub(crate) fn awaits_node(&self) -> bool {
+        self.phase == VolumePhase::Deleting || self.awaits_fence()
+    }
+
     pub(crate) fn give_up_clients(&mut self, node: &NodeName) {
         self.clients.iter_mut().filter(|client| client.node == *node).for_each(|client| client.is_former = true);
     }
 }
 
 impl State {
+    /// Whether this volume is being deleted without its storage, and only its unfenced clients keep it.
+    pub(crate) fn awaits_fence(&self, volume: &Key) -> bool {
+        self.volumes.get(&VolumeName::from(volume.name.shared())).is_some_and(|volume| volume.awaits_fence())
+    }
+
     /// What a volume does, or would do, to the processes of a node after a forced exit.
     #[must_use]
     pub fn old_writer(&self, volume: &Volume, node: &NodeName) -> OldWriter {

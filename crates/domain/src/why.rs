@@ -141,6 +141,7 @@ impl Exit {
 pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation> {
     let found = match kind {
         ObjectKind::PersistentVolume if state.loses_storage(key) => Some(deletion::explain_storage(key)),
+        ObjectKind::PersistentVolume if state.awaits_fence(key) => volume::explain_unfenced(state, key),
         _ if state.meta(kind, key).is_some_and(|meta| meta.is_deleting()) => Some(deletion::explain(state, kind, key)),
         ObjectKind::Deployment => Some(workload::explain_deployment(state, key, state.deployments.get(key)?)),
         ObjectKind::ReplicaSet => Some(workload::explain_replica_set(state, key, state.replica_sets.get(key)?)),

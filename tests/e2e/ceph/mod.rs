@@ -2,12 +2,14 @@
 
 mod copies;
 mod fence;
+mod ownership;
 mod troubles;
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -101,6 +103,10 @@ impl Ceph {
 
 impl Drop for Ceph {
     fn drop(&mut self) {
+        // A start that fails removes the directory.
+        if !self.dir.path().exists() {
+            return;
+        }
         let said = self.script("down").output().map(Said::from);
         assert!(std::thread::panicking() || said.as_ref().is_ok_and(|said| said.code == Some(0)), "{said:#?}");
     }
@@ -326,8 +332,14 @@ fn no_ticket_is_sold_twice_after_a_force_delete() {
     assert!(ok(&cluster, "why tickets-0").contains("Ceph blocks its client"));
     let new = cluster.node_of("tickets-0");
     cluster.wait("the successor sells", || sold().matches(&format!("by {new}")).count() > 12);
+    // The old node mounts again, and no server hears of that client.
+    let sessions = || ceph.ok("tell mds.a client ls auth_name=holdfast").matches("\"inst\"").count();
+    cluster.wait("the old node has another client", || sessions() == 2);
     ok(&cluster, "fault heal");
     cluster.wait("the old seller and its client have ended", || clients(&cluster, &old).is_empty());
+    let healed = Instant::now();
+    cluster.wait("only the successor has a session", || sessions() == 1);
+    assert!(healed.elapsed() < Duration::from_secs(45), "Ceph itself gives a dead client up after a minute");
 
     let sold = sold();
     let numbers: Vec<u32> = sold.lines().map(|line| line.split(' ').nth(1).unwrap().parse().unwrap()).collect();

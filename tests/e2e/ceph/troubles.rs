@@ -333,3 +333,18 @@ fn pods_wait_while_ceph_is_away_or_full_and_the_agent_goes_on() {
     ok(&cluster, "rollout status sts/late --timeout=180s");
     assert_eq!((ceph.subvolumes("").len(), restarts(&cluster, "web-0")), (3, 0));
 }
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn the_small_ceph_ends_with_the_error_of_a_manager_that_cannot_load_its_module() {
+    let ceph = Ceph::prepared();
+    let dir = tempfile::tempdir().unwrap();
+    let modules = dir.path().join("modules");
+    assert!(Command::new("cp").args(["-rL", "/usr/share/ceph/mgr"]).arg(&modules).status().unwrap().success());
+    fs::write(modules.join("volumes/__init__.py"), "raise ImportError('a library is missing')").unwrap();
+    let mut up = ceph.script("up");
+    up.env("PORT", free_port().to_string()).env("CEPH_ARGS", format!("--mgr_module_path={}", modules.display()));
+    let said = Said::from(up.output().unwrap());
+    assert!(said.code == Some(1) && said.stderr.contains("ImportError: a library is missing"), "{said:#?}");
+    assert_eq!(procs::of_directory(ceph.dir.path()), [0; 0]);
+}

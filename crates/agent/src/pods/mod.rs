@@ -91,7 +91,7 @@ pub(crate) trait Runtime {
     /// Removes the task of a pod that was cleaned.
     fn forget(&mut self, uid: Uid);
 
-    /// Removes the storage of a volume.
+    /// Fences the clients of a deleted volume, and removes its storage unless that stays.
     fn remove_volume(&mut self, removal: VolumeRemoval);
 }
 
@@ -188,13 +188,13 @@ impl Runtime for Pods {
     fn remove_volume(&mut self, removal: VolumeRemoval) {
         let context = Arc::clone(&self.context);
         self.tasks.spawn(async move {
-            let (volumes, driver) = (context.volumes.clone(), removal.driver.clone());
-            let handle = VolumeHandle::of(&removal.handle, &removal.parameters);
-            let result = blocking(move || volumes.delete(driver.as_str(), &handle)).await;
+            let volumes = context.volumes.clone();
+            let volume = removal.volume.clone();
+            let result = blocking(move || volumes.remove(&removal)).await;
             if let Err(failure) = &result {
-                tracing::warn!(volume = %removal.volume, reason = failure.message, "removing a volume");
+                tracing::warn!(%volume, reason = failure.message, "removing a volume");
             }
-            context.send_input(Input::VolumeRemoved { volume: removal.volume, result }).await;
+            context.send_input(Input::VolumeRemoved { volume, result }).await;
         });
     }
 }

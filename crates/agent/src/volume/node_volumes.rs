@@ -12,9 +12,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::mounts::mounted_below;
+use domain::agent::VolumeRemoval;
 use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP};
 use domain::id::Uid;
 use domain::storage_client::{FormerClient, MountReport};
+use domain::storage_name::split_alias;
 use serde::{Deserialize, Serialize};
 
 use super::root_mark::RootMark;
@@ -165,7 +167,7 @@ impl NodeVolumes {
     pub fn attach(&self, wanted: &Use) -> Result<Attached, VolumeError> {
         let Use { handle, fence, capacity_bytes, .. } = wanted;
         let id = handle.id.as_str();
-        check_handle(id)?;
+        check_handle(split_alias(id).0)?;
         let uses = self.uses_dir(&wanted.driver, id);
         if wanted.driver == DRIVER_CEPHFS {
             return self.in_turn(&uses, || self.attach_from_ceph(wanted, &uses));
@@ -280,7 +282,7 @@ impl NodeVolumes {
                 killed.insert(pod);
                 let is_unwanted = pods_in(&uses).iter().all(|user| killed.contains(user));
                 drop(killed);
-                if is_unwanted { cephfs::abort(&self.staging(&driver, &id)) } else { Ok(()) }
+                if is_unwanted { cephfs::abort(&self.staging(&driver, &id), self.ceph.as_deref()) } else { Ok(()) }
             };
             self.in_turn(&uses, abort).map_err(VolumeError::io(&id, "unmounting"))?;
         }
@@ -313,10 +315,21 @@ impl NodeVolumes {
         detached
     }
 
+    /// Fences the clients of a volume whose object is to go, and then removes its storage unless that stays.
+    pub(crate) fn remove(&self, removal: &VolumeRemoval) -> Result<(), VolumeError> {
+        if !removal.unfenced.is_empty() {
+            self.ceph()?.fence(removal.volume.as_str(), &removal.unfenced)?;
+        }
+        if removal.handle.as_str().is_empty() {
+            return Ok(());
+        }
+        self.delete(removal.driver.as_str(), &VolumeHandle::of(&removal.handle, &removal.parameters))
+    }
+
     /// Removes a volume's storage.
     pub fn delete(&self, driver: &str, handle: &VolumeHandle) -> Result<(), VolumeError> {
         if driver == DRIVER_CEPHFS {
-            check_handle(&handle.id)?;
+            check_handle(split_alias(&handle.id).0)?;
             return self.in_turn(&self.uses_dir(driver, &handle.id), || self.ceph()?.delete(handle));
         }
         self.root_mark().check(&handle.id)?;
@@ -374,7 +387,7 @@ impl NodeVolumes {
                 let (handle, staging) = (VolumeHandle::new(id), self.staging(driver, id));
                 if driver == DRIVER_CEPHFS {
                     link.iter().try_for_each(|link| unlink(link)).map_err(VolumeError::io(id, "unpublishing"))?;
-                    closed = if is_last { cephfs::unmount(id, &staging)? } else { None };
+                    closed = if is_last { cephfs::unmount(id, &staging, self.ceph.as_deref())? } else { None };
                 } else {
                     let known = self.driver(driver)?;
                     link.iter().try_for_each(|link| known.node_unpublish(&handle, link))?;

@@ -243,6 +243,7 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<(VolumeName, Labe
         nodes: Box::default(),
         claim,
         parameters: Labels::new(),
+        alias: Name::default(),
     };
     Ok((key.name.as_str().into(), labels, annotations, spec))
 }

@@ -337,6 +337,7 @@ fn volume_spec() -> VolumeSpec {
         kept: KeptFields::new(),
         node_affinity: Box::default(),
         parameters: Labels::new(),
+        alias: "".into(),
     }
 }
 

@@ -30,6 +30,40 @@ fn a_change_is_taken_by_the_leader_alone_and_reaches_every_server() {
 }
 
 #[test]
+fn the_seed_of_the_leader_goes_into_the_names_of_new_volumes() {
+    use domain::spec::{ClaimSpec, ClassSpec, Labels};
+    let volume = |seed| {
+        let mut world = World::with(1, |config| config.seed = seed);
+        let leader = world.elect();
+        let class = Command::ApplyClass {
+            class: "standard".into(),
+            labels: Labels::new(),
+            annotations: Labels::new(),
+            spec: ClassSpec {
+                provisioner: domain::driver::DRIVER_DIR.into(),
+                is_default: true,
+                ..ClassSpec::default()
+            },
+        };
+        let claim = Command::ApplyClaim {
+            claim: domain::id::Key::new("default", "data"),
+            labels: Labels::new(),
+            annotations: Labels::new(),
+            finalizers: Vec::new(),
+            spec: ClaimSpec::default(),
+        };
+        world.call(leader, request("r1", class));
+        let last = world.call(leader, request("r2", claim));
+        world.run_until("the claim is answered", |world| world.has_answer(leader, last));
+        let state = world.control(leader).state();
+        (state.at_ms, state.volumes.keys().next().expect("the claim has a volume").clone())
+    };
+    let [first, second] = [1, 2].map(volume);
+    assert_eq!(first.0, second.0, "only the seed differs");
+    assert_ne!(first.1, second.1);
+}
+
+#[test]
 fn a_request_id_is_applied_once() {
     let mut world = World::new(3);
     let leader = world.elect();

@@ -28,6 +28,9 @@ impl State {
                     meta.change_extra(|extra| extra.deleting_at_ms = Some(at_ms));
                     meta.generation = meta.generation.next();
                 });
+                if *kind == ObjectKind::PersistentVolume && self.meta(*kind, object).is_some() {
+                    self.index.removals.insert(object.name.shared().into());
+                }
             }
             Event::DetailsChanged { kind, object, details } => {
                 self.change_meta(*kind, object, |meta| meta.change_extra(|extra| extra.details.clone_from(details)));

@@ -19,7 +19,7 @@ pub(crate) fn delete(state: &State, kind: ObjectKind, key: &Key, propagation: Pr
         ObjectKind::Pod => return delete_pod(state, key, propagation, None, false),
         ObjectKind::Node => return node::remove(state, &key.name.shared().into()),
         // A node may have its order already, so the finalizer of a propagation could not keep the volume.
-        ObjectKind::PersistentVolume if state.loses_storage(key) => return Ok(Vec::new()),
+        ObjectKind::PersistentVolume if state.loses_storage(key) || state.awaits_fence(key) => return Ok(Vec::new()),
         ObjectKind::Namespace if FIRST_NAMESPACES.contains(&key.name.as_str()) => {
             let rule = "this namespace may not be deleted".to_owned();
             return Err(Rejection::Invalid {

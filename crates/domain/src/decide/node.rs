@@ -4,7 +4,7 @@ use super::{Decision, agent_texts, detachments, not_found, pod, removal, removal
 use crate::command::{PodReport, Rejection};
 use crate::event::{Event, Registration, RemovalCause};
 use crate::id::{BootId, Incarnation, Key, MachineId, Name, NodeName, Uid, VolumeName};
-use crate::object::{Node, Phase, Pod, Volume, VolumePhase};
+use crate::object::{Node, Phase, Pod, Volume};
 use crate::spec::{Labels, Taint};
 use crate::state::State;
 use mutants::{Mutant, is_on};
@@ -297,7 +297,7 @@ pub(super) fn report(
         events.push(Event::LeftoversEnded { node: name.clone(), ended: ended.into_iter().collect() });
     }
     for volume in removed_volumes.iter().collect::<BTreeSet<_>>() {
-        if state.volumes.get(volume).is_some_and(|v| v.phase == VolumePhase::Deleting) {
+        if state.volumes.get(volume).is_some_and(|v| v.awaits_node()) {
             events.push(Event::VolumeRemoved { volume: volume.clone() });
         }
     }

@@ -15,6 +15,7 @@ use crate::plan::claim::reclaimed;
 use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, Reclaim, ServiceSpec, VolumeSpec};
 use crate::state::State;
 use crate::storage_client::CLIENTS_SINCE;
+use crate::storage_name::{ALIASES_SINCE, alias};
 use std::cmp::Ordering;
 
 pub(super) fn apply_claim(
@@ -95,11 +96,12 @@ pub(super) fn apply_volume(
 ) -> Decision {
     let (volume, labels, annotations, spec) = (name.clone(), labels.clone(), annotations.clone(), spec.clone());
     let Some(known) = state.volumes.get(name) else {
-        refuse_same_storage(state, name, &spec)?;
         let spec = VolumeSpec { parameters: parameters_for(state, name, &spec)?, ..spec };
+        refuse_same_storage(state, name, &spec)?;
+        let spec = VolumeSpec { alias: alias_for(state, &spec)?, ..spec };
         return Ok(vec![Event::VolumeCreated { volume, labels, spec, annotations }]);
     };
-    let spec = VolumeSpec { parameters: known.spec.parameters.clone(), ..spec };
+    let spec = VolumeSpec { parameters: known.spec.parameters.clone(), alias: known.spec.alias.clone(), ..spec };
     refuse_volume_change(name, known, &spec, drops_claim)?;
     if drops_claim && known.phase == VolumePhase::Released && known.meta.is_deleting() {
         let rule = "the volume is being deleted".to_owned();
@@ -178,6 +180,8 @@ fn refuse_volume_change(
     let claim = known.claim.as_ref().map(|(claim, _)| claim.to_string()).unwrap_or_default();
     let has_changed = *old != VolumeSpec { reclaim: old.reclaim, ..spec.clone() };
     match known.phase {
+        // Its deletion was decided under the policy that it has.
+        _ if known.awaits_fence() && *old != *spec => refuse("spec", "the volume is being deleted".to_owned()),
         VolumePhase::Available => Ok(()),
         VolumePhase::Bound if has_changed => refuse(
             "spec",
@@ -198,11 +202,21 @@ fn refuse_volume_change(
 /// Refuses a second volume with the same storage. Volumes are attached, fenced and removed independently, so two pods
 /// could write to that storage.
 fn refuse_same_storage(state: &State, name: &VolumeName, spec: &VolumeSpec) -> Result<(), Rejection> {
-    let is_same = |other: &VolumeSpec| other.handle == spec.handle && other.driver == spec.driver;
-    let Some((other, _)) = state.volumes.iter().find(|(_, volume)| is_same(&volume.spec)) else { return Ok(()) };
-    let rule = format!("already belongs to persistentvolume {other}: delete that one first");
+    let same = state.volumes.iter().find(|(_, volume)| volume.spec.may_have_storage_of(spec));
+    let Some((other, volume)) = same else { return Ok(()) };
+    let remedy = if volume.awaits_fence() { "wait until that one is gone" } else { "delete that one first" };
+    let rule = format!("already belongs to persistentvolume {other}: {remedy}");
     let (kind, name) = ("persistentvolume", name.to_string());
     Err(Rejection::Invalid { kind, name, field: "spec.csi.volumeHandle", rule })
+}
+
+/// The alias of a new volume, which needs one only if another volume has its handle.
+fn alias_for(state: &State, spec: &VolumeSpec) -> Result<Name, Rejection> {
+    if !state.volumes.values().any(|volume| volume.spec.has_handle_of(spec)) {
+        return Ok(Name::default());
+    }
+    state.check_level(ALIASES_SINCE)?;
+    Ok(alias(&spec.handle, state.revision))
 }
 
 /// Refuses the deletion of a volume that a claim has.
@@ -214,13 +228,16 @@ pub(super) fn refuse_bound(state: &State, name: &VolumeName) -> Result<(), Rejec
     Err(Rejection::Invalid { kind: "persistentvolume", name: name.to_string(), field: "spec.claimRef", rule })
 }
 
-/// Removes a volume that no claim has, with its storage if its reclaim policy says so.
+/// Removes a volume that no claim has. Its reclaim policy counts only if a claim has released it: otherwise the storage stays.
+/// There is no event while a node has yet to fence its clients.
 pub(super) fn volume_removal(state: &State, name: &VolumeName) -> Option<Event> {
     let volume = state.volumes.get(name)?;
     match (volume.phase, volume.spec.reclaim) {
         (VolumePhase::Bound | VolumePhase::Deleting, _) => None,
-        (_, Reclaim::Delete) => Some(Event::VolumeDeletionRequested { volume: name.clone() }),
-        (_, Reclaim::Retain) => Some(Event::VolumeRemoved { volume: name.clone() }),
+        (VolumePhase::Released, Reclaim::Delete) => Some(Event::VolumeDeletionRequested { volume: name.clone() }),
+        (VolumePhase::Released, Reclaim::Retain) | (VolumePhase::Available, _) => {
+            volume.may_forget_clients().then(|| Event::VolumeRemoved { volume: name.clone() })
+        }
     }
 }
 

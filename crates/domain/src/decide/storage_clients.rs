@@ -101,11 +101,10 @@ pub(super) fn end_boot(state: &State, node: &NodeName, info: &Labels) -> Vec<Eve
 /// The events that give a volume its clients again when it is made anew for another claim. Those that are fenced stay blocked
 /// without a record.
 pub(super) fn given_again(name: &VolumeName, volume: &Volume) -> Vec<Event> {
-    let unfenced = volume.clients.iter().filter(|client| !client.is_fenced());
     let again = |client: &StorageClient| Event::ClientMounted {
         volume: name.clone(),
         node: client.node.clone(),
         address: client.address.clone(),
     };
-    unfenced.map(again).collect()
+    volume.unfenced_clients().map(again).collect()
 }

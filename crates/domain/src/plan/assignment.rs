@@ -7,7 +7,7 @@ use crate::config::ConfigKind;
 use crate::driver;
 use crate::id::{Incarnation, Key, Name, NodeName, Revision};
 use crate::names::in_namespace;
-use crate::object::{Node, Pod, Volume};
+use crate::object::{Node, Pod, Volume, VolumePhase};
 use crate::spec::Template;
 use crate::state::State;
 use crate::storage_client::{FormerClient, StorageClient};
@@ -127,7 +127,7 @@ impl<'a> Assignments<'a> {
         Some(AssignedConfig { kind, config, spec: Arc::clone(&record.spec) })
     }
 
-    /// The volumes whose storage a node has to remove, in the order of their names.
+    /// The removals of volumes that a node has to execute, in the order of their names.
     #[must_use]
     pub fn removals(&self, node: &NodeName) -> &[VolumeRemoval] {
         self.removals.get_or_init(|| removals(self.state)).get(node).map_or(&[], Vec::as_slice)
@@ -167,11 +167,11 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
                 name: pod_claim.volume.clone(),
                 volume: name.clone(),
                 driver: volume.spec.driver.clone(),
-                handle: volume.spec.handle.clone(),
+                handle: volume.spec.handle_for_nodes().clone(),
                 fence: attachment.fence,
                 capacity_bytes: volume.spec.capacity_bytes,
                 is_growing: volume.growth.is_some(),
-                stored_fence: driver::required_fence(state, volume, attachment),
+                stored_fence: driver::required_fence(state, name, volume, attachment),
                 parameters: volume.spec.parameters.clone(),
                 client: volume.client_of(node).map(|client| client.address.clone()).unwrap_or_default(),
                 former_clients: former_clients(volume),
@@ -239,7 +239,7 @@ fn uid_text(state: &State, pod: &Pod) -> String {
     crate::uid_text(&state.cluster, pod.meta.uid)
 }
 
-/// The node that removes the storage of each deleted volume: any reachable node that has the driver. The choice is the
+/// The node that executes the removal of each deleted volume: any reachable node that has the driver. The choice is the
 /// same on every server.
 fn removals(state: &State) -> BTreeMap<&NodeName, Vec<VolumeRemoval>> {
     let mut able: BTreeMap<&Name, Vec<&NodeName>> = BTreeMap::new();
@@ -255,9 +255,14 @@ fn removals(state: &State) -> BTreeMap<&NodeName, Vec<VolumeRemoval>> {
             state.nodes.iter().filter(|(_, node)| can(node)).map(|(name, _)| name).collect()
         });
         if let Some(node) = removal_node(able, volume) {
-            let (driver, handle, parameters) =
-                (driver.clone(), volume.spec.handle.clone(), volume.spec.parameters.clone());
-            by_node.entry(node).or_default().push(VolumeRemoval { volume: name.clone(), driver, handle, parameters });
+            let loses_storage = volume.phase == VolumePhase::Deleting;
+            by_node.entry(node).or_default().push(VolumeRemoval {
+                volume: name.clone(),
+                driver: driver.clone(),
+                handle: if loses_storage { volume.spec.handle_for_nodes().clone() } else { Name::default() },
+                parameters: volume.spec.parameters.clone(),
+                unfenced: volume.unfenced_clients().map(|client| client.address.clone()).collect(),
+            });
         }
     }
     by_node

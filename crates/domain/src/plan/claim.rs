@@ -1,7 +1,7 @@
 //! Claims: finds the volume for each, and handles the end of both. Never detaches a volume.
 
 use super::collector::awaits_dependents;
-use crate::draft::{Draft, class_of, class_or_default, volume_name};
+use crate::draft::{Draft, class_of, class_or_default};
 use crate::driver::{self, DriverInfo};
 use crate::event::Event;
 use crate::id::{Key, Name, VolumeName};
@@ -10,6 +10,7 @@ use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimSpec, Labels, Reclaim, VolumeSpec};
 use crate::state::State;
 use crate::storage_client::CLIENTS_SINCE;
+use crate::storage_name::volume_name;
 use mutants::{Mutant, is_on};
 
 /// Takes the next step for a claim, if there is one.
@@ -28,7 +29,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         vec![Event::ClaimUpdated { claim: key.clone(), labels, annotations, spec }]
     } else if claim.volume.is_none() {
         let waits = class_of(state, claim.spec.class.as_ref()).is_some_and(|(_, class)| class.spec.waits_for_consumer);
-        bind(state, key, &claim, waits)
+        bind_with_seed(state, draft.seed, key, &claim, waits)
     } else {
         Vec::new()
     };
@@ -79,9 +80,14 @@ pub(crate) fn reclaimed(name: &VolumeName, volume: &Volume) -> Vec<Event> {
         .collect()
 }
 
+/// Binds a claim that has waited for a pod. The random part of a new volume's name comes from the time alone.
+pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<Event> {
+    bind_with_seed(state, 0, key, claim, waits)
+}
+
 /// Binds a claim to an existing volume, or to one that is provisioned for it. With `waits`, nothing is provisioned yet,
 /// because the volume waits for a pod.
-pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<Event> {
+fn bind_with_seed(state: &State, seed: u64, key: &Key, claim: &Claim, waits: bool) -> Vec<Event> {
     if let Some(volume) = best_free_volume(state, key, claim) {
         return vec![Event::ClaimBound { claim: key.clone(), volume }];
     }
@@ -98,7 +104,7 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
     if has_clients && state.event_level < CLIENTS_SINCE {
         return Vec::new();
     }
-    let volume = volume_name(state, claim.meta.uid);
+    let volume = volume_name(state, claim.meta.uid, seed);
     let spec = VolumeSpec {
         capacity_bytes: claim.spec.request_bytes,
         access: claim.spec.access,
@@ -111,6 +117,7 @@ pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<
         node_affinity: Box::default(),
         kept: crate::spec::KeptFields::new(),
         parameters: if has_clients { class.spec.parameters.clone() } else { Labels::new() },
+        alias: Name::default(),
     };
     vec![
         Event::VolumeCreated { volume: volume.clone(), labels: Labels::new(), spec, annotations: Labels::new() },

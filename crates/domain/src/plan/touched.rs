@@ -134,7 +134,11 @@ impl Touched {
             Event::RollCallEnded { .. } => self.have_removals_changed = true,
             // Its drivers may have changed.
             Event::NodeUpdated { .. } => self.have_removals_changed |= state.removals().next().is_some(),
-            Event::VolumeDeletionRequested { .. } | Event::VolumeRemoved { .. } => self.have_removals_changed = true,
+            Event::VolumeDeletionRequested { .. }
+            | Event::VolumeRemoved { .. }
+            | Event::VolumeReleased { .. }
+            | Event::DeletionRequested { kind: ObjectKind::PersistentVolume, .. }
+            | Event::FinalizersChanged { kind: ObjectKind::PersistentVolume, .. } => self.have_removals_changed = true,
             // Its size may have changed.
             Event::VolumeUpdated { volume, .. }
             | Event::VolumeGrowthBegan { volume, .. }
@@ -197,7 +201,6 @@ impl Touched {
             | Event::ClaimLost { .. }
             | Event::ClaimFinalizersChanged { .. }
             | Event::VolumeCreated { .. }
-            | Event::VolumeReleased { .. }
             | Event::VolumeAttached { .. }
             | Event::VolumeStorageKept { .. }
             | Event::ClassApplied { .. }

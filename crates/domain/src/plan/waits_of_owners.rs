@@ -54,7 +54,7 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
     };
     if !concerns_deletion
         && !concerns_workloads
-        && !matches!(event, Event::OwnersChanged { .. } | Event::VolumeReleased { .. })
+        && !matches!(event, Event::OwnersChanged { .. } | Event::VolumeReleased { .. } | Event::VolumeUpdated { .. })
     {
         return;
     }

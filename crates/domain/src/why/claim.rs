@@ -90,7 +90,7 @@ fn pending(name: &str, claim: &Claim, reason: Reason, why: &str) -> Explanation 
 #[must_use]
 pub fn storage_refusal<'a>(state: &'a State, key: &'a Key) -> Option<&'a Name> {
     let volume = state.volumes.get(state.claims.get(key)?.volume.as_ref()?)?;
-    let about_it = || driver::not_made(volume.spec.handle.as_str(), "");
+    let about_it = || driver::not_made(volume.spec.handle_for_nodes().as_str(), "");
     let mut statuses = state.users(key).map(|(_, pod)| &pod.status);
     let is_refusal = |reason: &Name, message: &Name| {
         reason.as_str() == driver::REASON_NOT_MADE && message.as_str().starts_with(&about_it())

@@ -1,11 +1,15 @@
-//! Which pods keep a volume from another pod, and with which processes.
+//! The pods that keep a volume from another pod, and the clients that keep a deleted volume.
 
-use super::{Exit, pod};
+use super::{Exit, Explanation, Reason, pod};
 use crate::draft::display_name;
-use crate::id::Key;
+use crate::id::{Key, VolumeName};
 use crate::object::{ContainerStatus, Pod};
 use crate::plan::sharing::{self, Blocker};
 use crate::state::State;
+use crate::storage_client::ACCEPT_UNFENCED;
+
+/// An explanation names no more clients than this.
+const CLIENTS_NAMED_MAX: usize = 8;
 
 /// A pod that has a volume which only one pod, or one node, can have.
 #[derive(Clone, Debug)]
@@ -60,4 +64,31 @@ fn processes_of(pod: &Pod) -> String {
     let named = |container: &ContainerStatus| format!("process {} of container {}", container.pid, container.name);
     let named: Vec<String> = running.map(named).collect();
     if named.is_empty() { String::new() } else { format!(" ({})", named.join(", ")) }
+}
+
+/// Explains a deleted volume whose storage stays, and whose clients a node has yet to fence.
+pub(super) fn explain_unfenced(state: &State, key: &Key) -> Option<Explanation> {
+    let name = &key.name;
+    let volume = state.volumes.get(&VolumeName::from(name.shared()))?;
+    let clients = volume.unfenced_clients().take(CLIENTS_NAMED_MAX);
+    let mut evidence: Vec<String> = clients
+        .map(|client| format!("client {} of node {} may still write to it", client.address, client.node))
+        .collect();
+    evidence.push(format!(
+        "the fence needs Ceph and a reachable node with driver {}; if it fails, the log of that node's agent has the reason",
+        volume.spec.driver
+    ));
+    evidence.push(format!(
+        "to assert that these clients are dead: holdfast annotate pv {name} {ACCEPT_UNFENCED}={} --overwrite",
+        volume.fence
+    ));
+    Some(Explanation {
+        reason: Reason::Finalizing,
+        sentence: format!(
+            "persistentvolume {name} is being deleted, and stays until a node has fenced its former clients; its storage is kept"
+        ),
+        since_ms: volume.meta.extra().deleting_at_ms,
+        evidence,
+        ..Explanation::default()
+    })
 }

@@ -24,6 +24,7 @@ mod namespaces;
 mod node_ports;
 mod notes;
 mod precondition;
+mod reclaim;
 mod refusal;
 mod replica_sets;
 mod roll_call;

@@ -1,15 +1,15 @@
 //! The log knows the clients of storage that can block them, and tells each holder of a volume which ones to fence.
 
 use crate::story::{Story, key, labels, node_name, set};
-use domain::agent::{AssignedPod, AssignedVolume};
+use domain::agent::{AssignedPod, AssignedVolume, VolumeRemoval};
 use domain::command::PodReport;
 use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP, KERNEL_BOOT};
 use domain::event::Registration;
-use domain::id::{Key, Name};
+use domain::id::{Key, Name, VolumeName};
 use domain::object::Volume;
-use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, NamedClaim, Resources, SetSpec};
-use domain::storage_client::{Blocked, MountReport};
-use domain::{Command, EventLevel, ObjectKind};
+use domain::spec::{AccessModes, ClaimSpec, ClassSpec, Labels, NamedClaim, Reclaim, Resources, SetSpec, VolumeSpec};
+use domain::storage_client::{ACCEPT_UNFENCED, Blocked, MountReport};
+use domain::{Command, EventLevel, ObjectKind, Outcome, Rejection};
 use std::sync::Arc;
 
 /// The agent of a node begins a boot, on the kernel with this id.
@@ -235,4 +235,103 @@ fn a_copy_of_a_cluster_forgets_the_volumes_of_its_original() {
     let copy = story.draft.state().clone().in_new_cluster("copy".into()).unwrap();
     assert!(copy.volumes.is_empty() && copy.claims.values().all(|claim| claim.is_lost));
     assert!(copy.pods.values().all(|pod| pod.binding.is_none()));
+}
+
+fn volume_name(story: &Story) -> VolumeName {
+    story.draft.state().volumes.keys().next().expect("there is one").clone()
+}
+
+fn change_volume(
+    story: &mut Story,
+    reclaim: Reclaim,
+    annotations: Labels,
+    drops_claim: bool,
+) -> Result<Outcome, Rejection> {
+    let spec = VolumeSpec { reclaim, ..volume(story).spec.clone() };
+    story.submit(Command::ApplyVolume {
+        volume: volume_name(story),
+        labels: Labels::new(),
+        annotations,
+        spec,
+        drops_claim,
+    })
+}
+
+/// A volume whose claim is gone, while the client `a` of a force-deleted pod may still write.
+fn abandoned(reclaim: Reclaim) -> Story {
+    let mut story = with_driver(DRIVER_CEPHFS, set(1));
+    mounts(&mut story, "web-0", "a", &[]);
+    change_volume(&mut story, reclaim, Labels::new(), false).expect("the policy may change");
+    story.partition(&story.node_of("web-0"));
+    story.scale("web", 0);
+    story.force_delete("web-0");
+    story.ask(Command::DeleteClaim { claim: key("www-web-0") });
+    story
+}
+
+fn removals(story: &Story) -> Vec<VolumeRemoval> {
+    let state = story.draft.state();
+    state.nodes.keys().flat_map(|node| domain::assignment(state, node).expect("the node exists").removals).collect()
+}
+
+#[test]
+fn a_former_client_is_fenced_before_the_object_of_its_volume_goes() {
+    for (reclaim, is_freed) in [(Reclaim::Delete, false), (Reclaim::Retain, false), (Reclaim::Retain, true)] {
+        let mut story = abandoned(reclaim);
+        if is_freed {
+            change_volume(&mut story, Reclaim::Delete, Labels::new(), true).unwrap();
+        }
+        story.ask(Command::DeleteVolume { volume: volume_name(&story) });
+        let [removal] = removals(&story).try_into().expect("one node has the order");
+        assert_eq!(removal.unfenced, [Name::new("a")]);
+        assert_eq!(removal.handle.as_str().is_empty(), reclaim == Reclaim::Retain, "only a handle is deleted");
+        story.settle();
+        assert!(story.draft.state().volumes.is_empty());
+    }
+}
+
+#[test]
+fn a_volume_that_waits_for_the_fence_keeps_its_storage_from_others_until_a_person_accepts_the_risk() {
+    let mut story = abandoned(Reclaim::Retain);
+    let name = volume_name(&story);
+    story.ask(Command::DeleteVolume { volume: name.clone() });
+    let again = story.submit(Command::ApplyVolume {
+        volume: "again".into(),
+        labels: Labels::new(),
+        annotations: Labels::new(),
+        spec: volume(&story).spec.clone(),
+        drops_claim: false,
+    });
+    assert!(again.unwrap_err().to_string().contains("wait until that one is gone"));
+    let changed = change_volume(&mut story, Reclaim::Delete, Labels::new(), false);
+    assert!(changed.unwrap_err().to_string().contains("is being deleted"));
+
+    let fence = volume(&story).fence.to_string();
+    let why = domain::explain(story.draft.state(), ObjectKind::PersistentVolume, &Key::cluster_wide(name.as_str()));
+    let evidence = why.unwrap().evidence.join("\n");
+    assert!(
+        evidence.contains("client a of node") && evidence.contains(&format!("{ACCEPT_UNFENCED}={fence}")),
+        "{evidence}"
+    );
+    for (value, count) in [("1", 1), (&fence, 0)] {
+        change_volume(&mut story, Reclaim::Retain, labels(&[(ACCEPT_UNFENCED, value)]), false).unwrap();
+        assert_eq!(story.draft.state().volumes.len(), count);
+    }
+}
+
+#[test]
+fn a_volume_that_a_person_makes_needs_its_subvolume_even_if_the_name_looks_provisioned() {
+    let mut story = with_driver(DRIVER_CEPHFS, set(1));
+    assert_eq!(told(&story, "web-0").stored_fence.0, 0);
+    let mistyped = format!("{}0", volume_name(&story));
+    let spec = VolumeSpec { handle: mistyped.into(), claim: Some(key("www-web-1")), ..volume(&story).spec.clone() };
+    story.ask(Command::ApplyVolume {
+        volume: "again".into(),
+        labels: Labels::new(),
+        annotations: Labels::new(),
+        spec,
+        drops_claim: false,
+    });
+    story.scale("web", 2);
+    assert_eq!(told(&story, "web-1").stored_fence.0, 1);
 }

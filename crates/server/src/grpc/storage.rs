@@ -101,7 +101,7 @@ async fn usage(api: &Api, state: &State, key: &Key, until: Instant) -> Result<v1
     };
     let wish = UsageWish {
         driver: volume.spec.driver.to_string(),
-        handle: volume.spec.handle.to_string(),
+        handle: volume.spec.handle_for_nodes().to_string(),
         capacity_bytes: volume.spec.capacity_bytes,
     };
     let (node, what) = (node.to_string(), Some(What::Usage(wish)));

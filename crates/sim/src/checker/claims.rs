@@ -262,11 +262,14 @@ fn judge_end(state: &State, key: &Key) -> Result<(), String> {
     }
 }
 
-/// Checks that storage is not released for removal while its volume has the policy `Retain`, or a claim.
+/// Checks that storage is not released for removal while its volume has the policy `Retain` or a claim, or before a claim has released it.
 fn judge_giving_up(step: Step<'_>, name: &VolumeName) -> Result<(), String> {
     let Some(volume) = step.before.volumes.get(name) else { return Ok(()) };
     if volume.spec.reclaim == Reclaim::Retain {
         return Err(format!("volume {name} is to be retained, and its storage is to be removed"));
+    }
+    if volume.claim.is_none() {
+        return Err(format!("the storage of volume {name} is to be removed, and no claim has released it"));
     }
     let holder =
         volume.claim.as_ref().filter(|(claim, uid)| step.before.claims.get(claim).is_some_and(|c| c.meta.uid == *uid));

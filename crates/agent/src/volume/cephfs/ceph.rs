@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use agent_core::{BLOCK_MS_MIN, is_lasting_block};
 use domain::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP};
 use domain::storage_client::{Blocked, FormerClient};
+use domain::storage_name::split_alias;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use serde::Deserialize;
@@ -34,6 +36,12 @@ const BLOCKING_OPTIONS: [&str; 2] = ["mds_session_blocklist_on_evict", "mds_sess
 const CENTRAL_SOURCE: &str = "mon";
 /// The exit code of `ceph` for something that does not exist.
 const NOT_FOUND_CODE: i32 = 2;
+/// The error for a command that this release of Ceph does not have.
+const UNKNOWN_COMMAND: &str = "Error EINVAL: invalid command";
+/// A Ceph that is away is asked so often to evict a client. After that, it ends the session when another client needs that.
+const EVICTION_TRIES_MAX: u32 = 6;
+/// The key in the metadata of a subvolume for the data directory that has taken it over.
+const OWNER_KEY: &str = "holdfast.dev/owner";
 
 /// Why Ceph has not done something. The texts stay the same from one attempt to the next, because each change is reported.
 #[derive(Debug, Error)]
@@ -42,6 +50,8 @@ pub enum CephError {
     Silent,
     #[error("Ceph says: {said}")]
     Refused { is_not_found: bool, said: String },
+    #[error("this release of Ceph lacks the command `ceph {command}`")]
+    UnknownCommand { command: String },
     #[error("the answer to `ceph {command}` cannot be read: {reason}")]
     Unreadable { command: String, reason: String },
     #[error(
@@ -136,6 +146,25 @@ struct Entry {
     until: String,
 }
 
+/// The output of `osd blocklist ls`.
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+enum Blocklist {
+    /// Up to Ceph 20. The ranges follow as a document of their own.
+    Array(Vec<Entry>),
+    Object {
+        blocklist: Vec<Entry>,
+    },
+}
+
+impl Blocklist {
+    /// The time at which each entry expires.
+    fn expiries(self) -> BTreeMap<String, String> {
+        let (Self::Array(entries) | Self::Object { blocklist: entries }) = self;
+        entries.into_iter().map(|entry| (plain_address(&entry.addr).to_owned(), entry.until)).collect()
+    }
+}
+
 impl Ceph {
     pub(super) fn new(dir: &Path) -> Self {
         Self { dir: dir.to_owned() }
@@ -149,12 +178,15 @@ impl Ceph {
 
     fn run(&self, words: &[&str]) -> Result<String, CephError> {
         let limit = ["--signal=KILL".into(), ANSWER_SECONDS_MAX.to_string().into(), "ceph".into()];
-        let words = ["--format=json"].iter().chain(words).map(OsString::from);
-        let ended = programs::run("timeout", limit.into_iter().chain(self.arguments()).chain(words));
+        let command = ["--format=json"].iter().chain(words).map(OsString::from);
+        let ended = programs::run("timeout", limit.into_iter().chain(self.arguments()).chain(command));
         match ended.code {
             Some(0) => Ok(ended.stdout),
             // `timeout` kills itself with its group.
             None => Err(CephError::Silent),
+            Some(_) if without_log(&ended.last_line) == UNKNOWN_COMMAND => {
+                Err(CephError::UnknownCommand { command: words.join(" ") })
+            }
             Some(code) => {
                 let said = without_log(&ended.last_line).to_owned();
                 Err(CephError::Refused { is_not_found: code == NOT_FOUND_CODE && said.contains("ENOENT"), said })
@@ -213,8 +245,9 @@ impl Ceph {
     }
 
     pub(super) fn locate(&self, handle: &VolumeHandle) -> Result<Subvolume, CephError> {
-        let file_system = match handle.parameters.get(CEPHFS_FILE_SYSTEM) {
-            Some(name) => name.clone(),
+        let parameter = |key| handle.parameters.get(key).filter(|value| !value.is_empty()).cloned();
+        let file_system = match parameter(CEPHFS_FILE_SYSTEM) {
+            Some(name) => name,
             None => {
                 let map: Value = self.read(&["fs", "dump"])?;
                 let mut all = map["filesystems"].as_array().into_iter().flatten();
@@ -222,7 +255,7 @@ impl Ceph {
                 default.and_then(|one| one["mdsmap"]["fs_name"].as_str()).ok_or(CephError::NoFileSystem)?.to_owned()
             }
         };
-        Ok(Subvolume { file_system, group: handle.parameters.get(CEPHFS_GROUP).cloned(), name: handle.id.clone() })
+        Ok(Subvolume { file_system, group: parameter(CEPHFS_GROUP), name: split_alias(&handle.id).0.to_owned() })
     }
 
     /// Ceph's description of a subvolume, if it has one.
@@ -245,7 +278,12 @@ impl Ceph {
     /// The size is set apart from this: a late repeat would take a growth back.
     pub(super) fn create(&self, subvolume: &Subvolume) -> Result<Found, CephError> {
         if let Some(group) = &subvolume.group {
-            self.run(&["fs", "subvolumegroup", "create", &subvolume.file_system, group])?;
+            // `create` would also reset the owner and the mode of a group that exists.
+            let on_group = |verb| self.run(&["fs", "subvolumegroup", verb, &subvolume.file_system, group]);
+            match on_group("getpath") {
+                Err(CephError::Refused { is_not_found: true, .. }) => on_group("create")?,
+                path => path?,
+            };
         }
         self.run(&subvolume.command("create", &["--mode", "777", "--namespace-isolated"]))?;
         self.read(&subvolume.command("info", &[]))
@@ -264,6 +302,37 @@ impl Ceph {
         self.run(&subvolume.command("rm", &["--force"])).map(drop)
     }
 
+    pub(super) fn set_owner(&self, subvolume: &Subvolume, owner: &str) -> Result<(), CephError> {
+        self.run(&subvolume.command("metadata set", &[OWNER_KEY, owner])).map(drop)
+    }
+
+    /// A subvolume that is gone has none, and neither has one in a Ceph that keeps no metadata.
+    pub(super) fn owner(&self, subvolume: &Subvolume) -> Result<Option<String>, CephError> {
+        match self.read::<BTreeMap<String, String>>(&subvolume.command("metadata ls", &[])) {
+            Ok(mut metadata) => Ok(metadata.remove(OWNER_KEY)),
+            Err(CephError::Refused { is_not_found: true, .. } | CephError::UnknownCommand { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Ends the session of a dead client by an entry of the blocklist, as Ceph itself would later. The caller does not wait, because
+    /// pods must end while Ceph is away. The entry is a lasting one: it may be the client's fence, and cannot be prolonged.
+    pub(super) fn evict_in_background(&self, address: String) -> io::Result<()> {
+        let ceph = self.clone();
+        let evict = move || {
+            let mut tries = (0..EVICTION_TRIES_MAX).map(|_| ceph.add_to_blocklist(&address));
+            let result = tries.find(|result| !matches!(result, Err(CephError::Silent)));
+            if let Err(error) = result.unwrap_or(Err(CephError::Silent)) {
+                tracing::warn!(client = address, %error, "evicting a dead client");
+            }
+        };
+        std::thread::Builder::new().spawn(evict).map(drop)
+    }
+
+    fn add_to_blocklist(&self, address: &str) -> Result<(), CephError> {
+        self.run(&["osd", "blocklist", "add", address, &BLOCK_SECONDS.to_string()]).map(drop)
+    }
+
     /// Has these clients on the blocklist for years, and reads that back. Returns the entries that the log does not know.
     pub(super) fn block(&self, clients: &[&FormerClient]) -> Result<Vec<Blocked>, CephError> {
         if clients.is_empty() {
@@ -272,7 +341,7 @@ impl Ceph {
         let mut list = self.blocklist()?;
         let missing: Vec<_> = clients.iter().filter(|client| !list.contains_key(client.address.as_str())).collect();
         for client in &missing {
-            self.run(&["osd", "blocklist", "add", client.address.as_str(), &BLOCK_SECONDS.to_string()])?;
+            self.add_to_blocklist(client.address.as_str())?;
         }
         if !missing.is_empty() {
             list = self.blocklist()?;
@@ -291,18 +360,18 @@ impl Ceph {
         self.run(&["osd", "blocklist", "rm", address]).map(drop)
     }
 
-    /// The time at which each entry expires.
     fn blocklist(&self) -> Result<BTreeMap<String, String>, CephError> {
-        let entries: Vec<Entry> = self.read(&["osd", "blocklist", "ls"])?;
-        Ok(entries.into_iter().map(|entry| (plain_address(&entry.addr).to_owned(), entry.until)).collect())
+        self.read(&["osd", "blocklist", "ls"]).map(Blocklist::expiries)
     }
 }
 
 impl Subvolume {
     fn command<'a>(&'a self, verb: &'a str, more: &[&'a str]) -> Vec<&'a str> {
         let group = self.group.iter().flat_map(|group| ["--group_name", group]);
-        ["fs", "subvolume", verb, &self.file_system, &self.name]
+        ["fs", "subvolume"]
             .into_iter()
+            .chain(verb.split(' '))
+            .chain([self.file_system.as_str(), &self.name])
             .chain(more.iter().copied())
             .chain(group)
             .collect()
@@ -391,9 +460,15 @@ mod tests {
     }
 
     #[test]
-    fn the_blocklist_is_read_without_its_ranges() {
-        let entries: Vec<Entry> = first_value(r#"[{"addr":"v1:10.0.0.1:0/123","until":"u"}][]"#).unwrap();
-        assert_eq!(plain_address(&entries[0].addr), "10.0.0.1:0/123");
-        assert!(first_value::<Vec<Entry>>("").is_err());
+    fn the_blocklist_is_read_in_both_forms_and_without_its_ranges() {
+        let entries = r#"[{"addr":"v1:10.0.0.1:0/123","until":"u"}]"#;
+        let ranges = r#"[{"range":"10.0.0.0:0/24","until":"v"}]"#;
+        for text in [format!("{entries}{ranges}"), format!(r#"{{"blocklist":{entries},"range_blocklist":{ranges}}}"#)] {
+            let expiries = first_value::<Blocklist>(&text).unwrap().expiries();
+            assert_eq!(expiries, BTreeMap::from([("10.0.0.1:0/123".to_owned(), "u".to_owned())]), "{text}");
+        }
+        for unreadable in ["", "{}"] {
+            assert!(first_value::<Blocklist>(unreadable).is_err(), "{unreadable}");
+        }
     }
 }

@@ -15,6 +15,7 @@ use std::sync::{Mutex, PoisonError};
 use container_runtime::files;
 use container_runtime::processes::Identity;
 use domain::driver::DRIVER_CEPHFS;
+use domain::id::Name;
 use domain::storage_client::{FormerClient, MountReport};
 
 pub use self::ceph::CephError;
@@ -82,7 +83,7 @@ impl CephDriver {
     ) -> Result<(PathBuf, MountReport), VolumeError> {
         let id = wanted.handle.id.as_str();
         let failed = |doing| move |source| VolumeError::Ceph { handle: id.to_owned(), doing, source };
-        let live = keep_live_mount(staging, &wanted.former_clients).map_err(VolumeError::io(id, "unmounting"))?;
+        let live = self.keep_live_mount(staging, &wanted.former_clients).map_err(VolumeError::io(id, "unmounting"))?;
         if live.is_none() {
             self.ceph.check_settings().map_err(failed("mounting"))?;
         }
@@ -121,6 +122,50 @@ impl CephDriver {
         ))
     }
 
+    /// Aborts the mounts of a volume that are dead or given up. Returns the one that is left, with its address.
+    fn keep_live_mount(&self, staging: &Path, former: &[FormerClient]) -> io::Result<Option<(Mount, String)>> {
+        let is_former = |address: &str| former.iter().any(|one| one.address.as_str() == address);
+        let mut live = None;
+        for mount in Mount::all(staging) {
+            match mount.live_address()? {
+                // The caller fences it.
+                Some(address) if is_former(&address) => mount.abort(None)?,
+                Some(address) if live.is_none() => live = Some((mount, address)),
+                Some(_) | None => mount.abort(Some(&self.ceph))?,
+            }
+        }
+        Ok(live)
+    }
+
+    /// Has the clients of a volume on the blocklist for years.
+    pub(super) fn fence(&self, volume: &str, addresses: &[Name]) -> Result<(), VolumeError> {
+        let former = |address: &Name| FormerClient { address: address.clone(), ..FormerClient::default() };
+        let clients: Vec<FormerClient> = addresses.iter().map(former).collect();
+        let blocked = self.ceph.block(&clients.iter().collect::<Vec<_>>());
+        blocked.map(drop).map_err(|source| VolumeError::NotFenced { handle: volume.to_owned(), source })
+    }
+
+    /// Writes the name of its new owner into the metadata of a subvolume. A missing one is made first if it `is_new`, so that it has
+    /// the mark when a pod needs it.
+    pub fn take_over(&self, handle: &VolumeHandle, is_new: bool, owner: &str) -> Result<(), VolumeError> {
+        let mark = || {
+            let subvolume = self.ceph.locate(handle)?;
+            match self.ceph.find(&subvolume)? {
+                Some(_) => {}
+                None if is_new => drop(self.ceph.create(&subvolume)?),
+                None => return Ok(()),
+            }
+            self.ceph.set_owner(&subvolume, owner)
+        };
+        mark().map_err(|source| VolumeError::Ceph { handle: handle.id.clone(), doing: "taking over", source })
+    }
+
+    /// The owner that has [taken](Self::take_over) a subvolume last, if any has.
+    pub fn owner(&self, handle: &VolumeHandle) -> Result<Option<String>, VolumeError> {
+        let owner = self.ceph.locate(handle).and_then(|subvolume| self.ceph.owner(&subvolume));
+        owner.map_err(|source| VolumeError::Ceph { handle: handle.id.clone(), doing: "reading the owner of", source })
+    }
+
     /// The file system in which a subvolume belongs, and whether it is there. For a class that names none, that is the current default.
     pub fn look_for(&self, handle: &VolumeHandle) -> Result<(String, bool), VolumeError> {
         let failed = |source| VolumeError::Ceph { handle: handle.id.clone(), doing: "looking for", source };
@@ -154,18 +199,6 @@ impl CephDriver {
     }
 }
 
-/// Aborts the mounts of a volume that are dead or given up. Returns the one that is left, with its address.
-fn keep_live_mount(staging: &Path, former: &[FormerClient]) -> io::Result<Option<(Mount, String)>> {
-    let mut live = None;
-    for mount in Mount::all(staging) {
-        match mount.live_address()?.filter(|address| former.iter().all(|one| one.address.as_str() != address)) {
-            Some(address) if live.is_none() => live = Some((mount, address)),
-            Some(_) | None => mount.abort()?,
-        }
-    }
-    Ok(live)
-}
-
 /// The address of the live client whose content is at this path. A dead one is disconnected, so that its pods can be killed.
 pub(super) fn client_at(content: &Path) -> io::Result<Option<String>> {
     let Some(mount) = Mount::at(content) else { return Ok(None) };
@@ -177,10 +210,10 @@ pub(super) fn client_at(content: &Path) -> io::Result<Option<String>> {
 }
 
 /// Unmounts a volume. Returns the address of its client if that has written all its data.
-pub(super) fn unmount(id: &str, staging: &Path) -> Result<Option<String>, VolumeError> {
+pub(super) fn unmount(id: &str, staging: &Path, driver: Option<&CephDriver>) -> Result<Option<String>, VolumeError> {
     let mut closed = None;
     for mount in Mount::all(staging) {
-        match mount.close().map_err(VolumeError::io(id, "unmounting"))? {
+        match mount.close(driver.map(|driver| &driver.ceph)).map_err(VolumeError::io(id, "unmounting"))? {
             Closed::InOrder(address) => closed = Some(address),
             Closed::Dead => {}
             Closed::NotYet => {
@@ -196,9 +229,9 @@ pub(super) fn unmount(id: &str, staging: &Path) -> Result<Option<String>, Volume
     Ok(closed)
 }
 
-/// Ends the mounts of a volume at once, with the data that they have not written.
-pub(super) fn abort(staging: &Path) -> io::Result<()> {
-    Mount::all(staging).iter().try_for_each(Mount::abort)
+/// Ends the mounts of a volume at once, with the data that they have not written. With a driver, their sessions in Ceph end, too.
+pub(super) fn abort(staging: &Path, driver: Option<&CephDriver>) -> io::Result<()> {
+    Mount::all(staging).iter().try_for_each(|mount| mount.abort(driver.map(|driver| &driver.ceph)))
 }
 
 /// The staging directories of the volumes of the node with this data directory.
@@ -219,12 +252,13 @@ pub fn is_ceph_client(process: Identity) -> bool {
 
 /// Lets the mounts of a node write their data, for as long as Ceph takes it. No pod of the node may run.
 pub fn close_ceph_mounts(node_dir: &Path) -> Result<(), VolumeError> {
-    let close =
-        |staging: &PathBuf| unmount(&staging.file_name().unwrap_or_default().to_string_lossy(), staging).map(drop);
+    let close = |staging: &PathBuf| {
+        unmount(&staging.file_name().unwrap_or_default().to_string_lossy(), staging, None).map(drop)
+    };
     stagings(node_dir).iter().try_for_each(close)
 }
 
 /// Ends all mounts of a node at once.
 pub fn abort_ceph_mounts(node_dir: &Path) -> io::Result<()> {
-    stagings(node_dir).iter().try_for_each(|staging| abort(staging))
+    stagings(node_dir).iter().try_for_each(|staging| abort(staging, None))
 }

@@ -127,7 +127,7 @@ impl Mount {
                 break CephError::Silent;
             }
         };
-        mount.abort().map(|()| Err(refusal))
+        mount.abort(Some(ceph)).map(|()| Err(refusal))
     }
 
     /// The last words of a program that has not mounted, without its process id.
@@ -173,11 +173,11 @@ impl Mount {
     }
 
     /// Unmounts, and waits for a while until the program has written everything and ended. It may be repeated.
-    pub(super) fn close(&self) -> io::Result<Closed> {
+    pub(super) fn close(&self, ceph: Option<&Ceph>) -> io::Result<Closed> {
         let until = Instant::now() + UNMOUNT_WITHIN;
         let address = self.address()?;
         if address.is_none() || self.status().is_ok_and(|status| status.blocklisted) {
-            return self.abort().map(|()| Closed::Dead);
+            return self.abort(ceph).map(|()| Closed::Dead);
         }
         let running = self.processes();
         if !running.is_empty() && self.is_mounted()? {
@@ -197,12 +197,27 @@ impl Mount {
             return Ok(Closed::NotYet);
         }
         let is_in_order = !self.dir.join(SOCKET).try_exists()?;
-        self.abort()?;
+        self.abort(if is_in_order { None } else { ceph })?;
         Ok(address.filter(|_| is_in_order).map_or(Closed::Dead, Closed::InOrder))
     }
 
     /// Kills the program with all that it has cached, and removes the mount. Processes that wait for it get an error.
-    pub(super) fn abort(&self) -> io::Result<()> {
+    ///
+    /// A killed client has not closed its session, so other clients would wait a minute for its capabilities. The log may not know it,
+    /// so that no successor fences it. Therefore it is evicted from `ceph`, if that is given.
+    pub(super) fn abort(&self, ceph: Option<&Ceph>) -> io::Result<()> {
+        let client = match self.address()? {
+            None if self.is_mounted()? => self.status().ok().map(|status| plain_address(&status.addr_str).to_owned()),
+            address => address,
+        };
+        self.kill()?;
+        match ceph.zip(client) {
+            Some((ceph, client)) => ceph.evict_in_background(client),
+            None => Ok(()),
+        }
+    }
+
+    fn kill(&self) -> io::Result<()> {
         let running = self.processes();
         running.iter().try_for_each(|process| process.signal(Signal::KILL).map(drop))?;
         if !have_ended(&running, Instant::now() + UNMOUNT_WITHIN) {
