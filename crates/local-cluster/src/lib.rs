@@ -35,6 +35,7 @@ pub mod record;
 mod recovery;
 mod running;
 mod stop;
+mod subvolume_owner;
 #[cfg(test)]
 mod tests;
 mod up;
@@ -54,9 +55,10 @@ pub use network_choice::NetworkChoice;
 pub use recovery::Recovery;
 pub use running::{RunningCluster, running_clusters};
 pub use stop::{Stopped, down};
+pub use subvolume_owner::subvolume_owner;
 pub use up::{
     AGENTS_DEFAULT, AGENTS_MAX, HISTORY_BYTES_DEFAULT, Notice, Running, SERVERS_DEFAULT, SERVERS_MAX, UpOptions,
-    is_running, last_lines, status_when_ready, up, up_detached,
+    is_running, last_lines, launch, status_when_ready, up, up_detached,
 };
 
 // The hints that only inspect a cluster.

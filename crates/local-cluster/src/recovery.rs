@@ -99,8 +99,8 @@ impl Recovery {
     }
 }
 
-/// Continues a copy as if it were a backup of its original, which may have run after it was copied. Otherwise a new claim could get
-/// the name of a later subvolume, and with it the data. The caller must hold the launcher's lock.
+/// Continues a copy as if it were a backup of its original, which may have run after it was copied. Otherwise it would use the
+/// numbers of that time again. The caller must hold the launcher's lock.
 pub(crate) fn take_over(layout: &Layout, file: &mut ClusterFile) -> anyhow::Result<()> {
     let survey = Survey::of(layout, file);
     let is_unreadable = survey.survivor.is_none() && survey.has_unreadable_data();

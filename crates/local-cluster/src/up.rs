@@ -289,6 +289,16 @@ impl Running {
 /// Returns when every process is started; see [`Running::wait_ready`]. The Tokio runtime of the caller must run as long
 /// as the cluster.
 pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::Result<Running> {
+    if options.moved {
+        let (layout, _lock) = open(&options)?;
+        mark_subvolumes(&layout, &options, &mut progress).await?;
+    }
+    launch(options, progress).await
+}
+
+/// The part of [`up()`] that the launcher of [`up_detached`] runs. The marks on the subvolumes of a moved copy come before it, because
+/// the time for a start is limited, and theirs grows with the number of volumes.
+pub async fn launch(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::Result<Running> {
     // From here on, a signal does not end this process at once, so no half-started cluster is left behind.
     let signals = Signals::new()?;
     let (layout, lock) = open(&options)?;
@@ -365,6 +375,7 @@ pub async fn up_detached(options: UpOptions, mut progress: impl FnMut(&str), wit
     if options.network == Some(NetworkChoice::Netns) {
         network::probe()?;
     }
+    mark_subvolumes(&layout, &options, &mut progress).await?;
     drop(lock);
     let executable = match &options.executable {
         Some(executable) => executable.clone(),
@@ -449,6 +460,20 @@ async fn check_data(
 fn copy_to_take_over(layout: &Layout, options: &UpOptions) -> anyhow::Result<Option<ClusterFile>> {
     let file = if options.moved { ClusterFile::read(layout)? } else { None };
     Ok(file.filter(|file| file.ceph.is_some() && file.copied_from(layout).is_some()))
+}
+
+/// Makes such a copy the owner of its subvolumes.
+async fn mark_subvolumes(layout: &Layout, options: &UpOptions, progress: &mut impl FnMut(&str)) -> anyhow::Result<()> {
+    let Some(file) = copy_to_take_over(layout, options)? else { return Ok(()) };
+    let Some(ceph) = options.ceph.clone().or_else(|| file.ceph.clone()) else { return Ok(()) };
+    progress("taking over the subvolumes in Ceph");
+    let layout = layout.clone();
+    if let Some(warning) =
+        tokio::task::spawn_blocking(move || crate::subvolume_owner::mark(&layout, &file, &ceph)).await??
+    {
+        progress(&warning);
+    }
+    Ok(())
 }
 
 /// Gives such a copy new servers. It stays a copy until its launcher writes the description, so after an earlier failure

@@ -34,13 +34,19 @@ fn a_purge_deletes_nothing_by_the_state_of_a_former_server() {
 fn a_purge_says_which_subvolumes_were_in_ceph() {
     let ceph = Ceph::start();
     let cluster = ceph.cluster(&["--agents=1"]);
-    let sets = ["deleted", "kept", "gone", "kept-gone"];
+    let sets = ["deleted", "kept", "gone", "kept-gone", "free"];
     sets.iter().for_each(|set| apply(&cluster, &idle_set(set, "csi-fs-sc")));
-    cluster.wait_ready(&["deleted-0", "kept-0", "gone-0", "kept-gone-0"]);
-    let [deleted, kept, gone, kept_gone] = sets.map(|set| volume_name(&cluster, &format!("data-{set}-0")));
-    for volume in [&kept, &kept_gone] {
+    cluster.wait_ready(&["deleted-0", "kept-0", "gone-0", "kept-gone-0", "free-0"]);
+    let [deleted, kept, gone, kept_gone, free] = sets.map(|set| volume_name(&cluster, &format!("data-{set}-0")));
+    for volume in [&kept, &kept_gone, &free] {
         ok(&cluster, &format!(r#"patch pv {volume} -p {{"spec":{{"persistentVolumeReclaimPolicy":"Retain"}}}}"#));
     }
+    ok(&cluster, "delete sts free");
+    ok(&cluster, "delete pvc data-free-0 --wait");
+    ok(
+        &cluster,
+        &format!(r#"patch pv {free} -p {{"spec":{{"persistentVolumeReclaimPolicy":"Delete","claimRef":null}}}}"#),
+    );
     ok(&cluster, "down");
     for volume in [&gone, &kept_gone] {
         ceph.ok(&format!("fs subvolume rm fs {volume}"));
@@ -49,13 +55,16 @@ fn a_purge_says_which_subvolumes_were_in_ceph() {
     let table = [
         (&deleted, "is deleted"),
         (&kept, "stays in Ceph: "),
+        (&free, "stays in Ceph: no claim has it"),
         (&gone, "is not in the file system fs"),
         (&kept_gone, "is not in the file system fs"),
     ];
     for (volume, words) in table {
         assert!(purged.stderr.contains(&format!("subvolume {volume} {words}")), "{purged:#?}");
     }
-    assert_eq!(ceph.subvolumes(""), [kept]);
+    let mut left = [kept, free];
+    left.sort();
+    assert_eq!(ceph.subvolumes(""), left);
 }
 
 #[test]
@@ -94,9 +103,44 @@ fn an_older_copy_takes_its_volumes_over_and_no_later_one() {
     assert_eq!(shell_ok(&copy, "web-0", "cat /data/file"), "kept\n");
     apply(&copy, &idle_set("late", "csi-fs-sc"));
     copy.wait_ready(&["late-0"]);
-    let number = |name: &str| name.rsplit('-').next().unwrap().parse::<u64>().unwrap();
+    let number = |name: &str| name.split('-').nth(2).unwrap().parse::<u64>().unwrap();
     assert!(number(&volume_name(&copy, "data-late-0")) > number(&late) + 1_000_000);
     let purged = copy.run(&["down", "--purge"]);
     assert!(purged.stderr.contains(&format!("subvolume {web} is deleted")), "{purged:#?}");
     assert_eq!(ceph.subvolumes(""), [late]);
+}
+
+#[test]
+#[ignore = "needs root, FUSE and Ceph"]
+fn the_purge_of_an_original_spares_the_subvolumes_of_its_moved_copy() {
+    let ceph = Ceph::start();
+    let cluster = ceph.cluster(&["--agents=1"]);
+    apply(&cluster, &idle_set("web", "csi-fs-sc"));
+    // Only the copy will mount the volume of this claim.
+    apply(
+        &cluster,
+        "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data-unused-0},
+         spec: {storageClassName: csi-fs-sc, accessModes: [ReadWriteOncePod], resources: {requests: {storage: 16Mi}}}}",
+    );
+    cluster.wait_ready(&["web-0"]);
+    let mut taken = ["data-web-0", "data-unused-0"].map(|claim| volume_name(&cluster, claim));
+    taken.sort();
+    ok(&cluster, "down");
+    let copy = copy_of(&cluster);
+    cluster.up_again();
+    apply(&cluster, &idle_set("late", "csi-fs-sc"));
+    cluster.wait_ready(&["late-0"]);
+    ok(&cluster, "down");
+    let aside = cluster.working_dir().join("aside");
+    fs::rename(cluster.data_dir(), &aside).unwrap();
+
+    ok(&copy, "up --detach --moved");
+    apply(&copy, &idle_set("unused", "csi-fs-sc"));
+    copy.wait_ready(&["unused-0"]);
+    ok(&copy, "down");
+    let purged = copy.run(&["down", "--purge", "--data-dir", aside.to_str().unwrap()]);
+    assert!(purged.code == Some(0) && purged.stderr.matches("has taken it over").count() == 2, "{purged:#?}");
+    assert_eq!(ceph.subvolumes(""), taken);
+    ok(&copy, "down --purge");
+    assert_eq!(ceph.subvolumes(""), [""; 0]);
 }

@@ -52,7 +52,7 @@ pub async fn run(args: Launcher) -> Result<(), CliError> {
         moved: args.moved,
         history_bytes: args.history,
     };
-    let mut running = local_cluster::up(options, print_progress).await?;
+    let mut running = local_cluster::launch(options, print_progress).await?;
     if let Err(error) = wait_until_ready(&mut running).await {
         print::note("stopping the cluster");
         running.down(false).await?;

@@ -5,6 +5,7 @@ use std::path::Path;
 use agent::volume::{CephDriver, CephError, VolumeError, VolumeHandle};
 use container_runtime::errors::with_causes;
 use domain::driver::DRIVER_CEPHFS;
+use domain::object::VolumePhase;
 use domain::spec::Reclaim;
 use local_cluster::{ClusterFile, Layout};
 
@@ -15,8 +16,8 @@ use crate::output::print;
 const TRIES_MAX: u32 = 6;
 const DATA_LOST: &str = "too many servers have lost their data";
 
-/// Deletes those that the cluster has provisioned with the policy `Delete`, and lists the others. The cluster must be stopped.
-/// Its bridge is made again, because Ceph may listen there.
+/// Deletes those that the cluster has provisioned, and that a claim has or had under the policy `Delete`, unless a moved copy has taken
+/// them over. Lists the others. The cluster must be stopped. Its bridge is made again, because Ceph may listen there.
 ///
 /// All are only listed if this directory is a copy, whose original may have moved, or if its state may lack a later policy.
 pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result<(), CliError> {
@@ -34,6 +35,7 @@ pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result
             CliError::refused(format!("the cluster is stopped, and its data is kept: making its bridge: {error}"))
         })?;
     }
+    let owner = local_cluster::subvolume_owner(layout)?;
     let (mut errors, mut may_ask) = (Vec::new(), obstacle.is_none());
     for volume in state.volumes.values().filter(|volume| volume.spec.driver.as_str() == DRIVER_CEPHFS) {
         let spec = &volume.spec;
@@ -41,6 +43,7 @@ pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result
         let reason_to_keep = match &obstacle {
             _ if !state.has_provisioned(&spec.handle) => Some("this cluster has not made it"),
             _ if spec.reclaim == Reclaim::Retain => Some("its reclaim policy is Retain"),
+            _ if volume.phase == VolumePhase::Available => Some("no claim has it"),
             obstacle => obstacle.as_deref(),
         };
         let place: String = spec.parameters.iter().map(|(key, value)| format!(" ({key} {value})")).collect();
@@ -54,7 +57,7 @@ pub(super) fn remove(layout: &Layout, file: &ClusterFile, ceph: &Path) -> Result
                     format!("stays in Ceph, if it is there: {reason}")
                 }
             },
-            None => match delete(&driver, &handle) {
+            None => match delete(&driver, &handle, &owner) {
                 Ok(result) => result,
                 Err(error) if is_silence(&error) => return Err(refusal(&[error], ceph)),
                 Err(error) => {
@@ -82,8 +85,8 @@ fn refusal(errors: &[VolumeError], ceph: &Path) -> CliError {
         .hint(format!("mend that and try again; to leave the subvolumes in Ceph, move {} away", ceph.display()))
 }
 
-/// Returns the words for the result.
-fn delete(driver: &CephDriver, handle: &VolumeHandle) -> Result<String, VolumeError> {
+/// Deletes a subvolume, unless another directory than `owner` has taken it over. Returns the words for the result.
+fn delete(driver: &CephDriver, handle: &VolumeHandle, owner: &str) -> Result<String, VolumeError> {
     let result = match patiently(driver, handle, || driver.look_for(handle)) {
         Ok((_, true)) => "is deleted".to_owned(),
         Ok((file_system, false)) => not_in(&file_system),
@@ -91,6 +94,9 @@ fn delete(driver: &CephDriver, handle: &VolumeHandle) -> Result<String, VolumeEr
         // Ceph may refuse to describe a subvolume that was made only in part, and still deletes it.
         Err(_) => "is gone".to_owned(),
     };
+    if patiently(driver, handle, || driver.owner(handle))?.is_some_and(|other| other != owner) {
+        return Ok("stays in Ceph: a moved copy has taken it over".to_owned());
+    }
     patiently(driver, handle, || driver.delete(handle)).map(|()| result)
 }
 
