@@ -8,7 +8,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use prost::Message as _;
-use tonic_prost_build::Builder;
+use tonic_prost_build::{Builder, Config};
 
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
@@ -116,6 +116,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let objects = files.file.iter().find(|file| file.name() == OBJECTS_FILE);
     let objects = objects.ok_or("objects.proto was not compiled")?;
     let mut builder = tonic_prost_build::configure()
+        .codec_path("crate::request_size::CheckingCodec")
         .btree_map(".")
         .bytes(".holdfast.internal")
         .client_mod_attribute(".", "#[cfg(feature = \"grpc\")]")
@@ -140,7 +141,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let packages: BTreeSet<String> =
         files.file.iter().filter(|file| !file.service.is_empty()).map(|file| file.package().to_owned()).collect();
-    builder.compile_fds(files)?;
+    let mut config = Config::new();
+    // The codec finds the fields of a request by its name.
+    config.enable_type_names();
+    builder.compile_fds_with_config(files, config)?;
     for package in packages {
         async_methods::rewrite(&PathBuf::from(std::env::var("OUT_DIR")?).join(format!("{package}.rs")))?;
     }

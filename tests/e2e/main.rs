@@ -10,6 +10,7 @@ mod attach;
 mod backups;
 mod bad_input;
 mod bench;
+mod bodies;
 mod ceph;
 mod cgroups_v2;
 mod clients;

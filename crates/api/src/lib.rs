@@ -42,6 +42,8 @@ pub mod name;
 pub mod patch;
 pub mod quantity;
 pub mod reason;
+#[cfg(feature = "grpc")]
+mod request_size;
 pub mod rollout;
 pub mod routes;
 pub mod schedule;

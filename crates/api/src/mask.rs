@@ -15,10 +15,12 @@ use std::sync::LazyLock;
 
 /// How many paths a mask may have.
 pub const PATHS_MAX: usize = 1_024;
+/// How many elements the paths of a mask may search for their names, in the given and the known object together.
+const SEARCHED_MAX: usize = 500_000;
 /// If more than this differs within a field, [`paths_between`] names the field itself.
 const PATHS_OF_FIELD_MAX: usize = 200;
 
-static MESSAGES: LazyLock<DescriptorPool> = LazyLock::new(|| {
+pub(crate) static MESSAGES: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(crate::FILE_DESCRIPTOR_SET).expect("invariant: the build has made the descriptors")
 });
 
@@ -44,7 +46,15 @@ impl Mask {
             return Err(format!("may have {PATHS_MAX} paths, and has {}", paths.len()));
         }
         let read = |path: &String| steps(descriptor(object), path).map_err(|why| format!("{}: {why}", quoted(path)));
-        paths.iter().map(read).collect::<Result<_, _>>().map(Self)
+        let mut distinct = Vec::new();
+        for path in paths {
+            let path = read(path)?;
+            // A repetition changes nothing, and would copy its value again.
+            if !distinct.contains(&path) {
+                distinct.push(path);
+            }
+        }
+        Ok(Self(distinct))
     }
 
     /// The known object with the fields of the mask as `given` has them. A field that `given` lacks is removed.
@@ -53,8 +63,9 @@ impl Mask {
     /// A sentence, if a path names an element of a list that is not there, or is there twice.
     pub fn merge(&self, known: &Object, given: &Object) -> Result<Object, String> {
         let (mut merged, given) = (dynamic(known), dynamic(given));
+        let mut search = Search::default();
         for path in &self.0 {
-            copy(path, Some(&given), &mut merged)?;
+            search.copy(path, Some(&given), &mut merged)?;
         }
         Ok(known.decode_another(&merged.encode_to_vec()).expect("invariant: both have the same descriptor"))
     }
@@ -64,13 +75,14 @@ impl Mask {
     pub fn content(&self, given: &Object) -> Vec<u8> {
         let given = dynamic(given);
         let mut bytes = Vec::new();
+        let mut search = Search::default();
         for path in &self.0 {
             for Step { field, member } in path {
                 bytes.extend(field.number().to_le_bytes());
                 bytes.extend(member.iter().flat_map(|member| member.bytes()).chain([0]));
             }
-            if let Some(value) = value_at(path, &given) {
-                write_canonically(&value, &mut bytes);
+            if let Some(value) = search.value_at(path, &given) {
+                write_canonically(value, &mut bytes);
             }
             bytes.push(0);
         }
@@ -147,65 +159,78 @@ fn name_of(element: &Value) -> String {
     }
 }
 
-fn position(list: &[Value], field: &FieldDescriptor, name: &str) -> Result<Option<usize>, String> {
-    let mut found = list.iter().enumerate().filter(|(_, element)| name_of(element) == name);
-    match (found.next(), found.next()) {
-        (first, None) => Ok(first.map(|(index, _)| index)),
-        _ => Err(format!("{} has {} twice, so only the whole list can be named", field.name(), quoted(name))),
-    }
+/// Follows the paths of one mask, and counts the elements of the lists that it searches.
+#[derive(Default)]
+struct Search {
+    elements: usize,
 }
 
-/// The value that one step leads to.
-fn member_of(message: &DynamicMessage, Step { field, member }: &Step) -> Result<Option<Value>, String> {
-    if !message.has_field(field) {
-        return Ok(None);
-    }
-    Ok(match (&*message.get_field(field), member) {
-        (Value::Map(map), Some(key)) => map.get(&MapKey::String(key.clone())).cloned(),
-        (Value::List(list), Some(name)) => position(list, field, name)?.map(|index| list[index].clone()),
-        (value, _) => Some(value.clone()),
-    })
-}
-
-fn value_at(path: &[Step], message: &DynamicMessage) -> Option<Value> {
-    let (step, rest) = path.split_first()?;
-    let value = member_of(message, step).ok()??;
-    if rest.is_empty() { Some(value) } else { value_at(rest, value.as_message()?) }
-}
-
-/// Makes a field of `to` as it is in `from`.
-fn copy(path: &[Step], from: Option<&DynamicMessage>, to: &mut DynamicMessage) -> Result<(), String> {
-    let Some((step @ Step { field, member }, rest)) = path.split_first() else { return Ok(()) };
-    let given = from.map(|from| member_of(from, step)).transpose()?.flatten();
-    if given.is_none() && !to.has_field(field) {
-        return Ok(());
-    }
-    let below = |to: &mut Value| match to.as_message_mut() {
-        Some(to) => copy(rest, given.as_ref().and_then(Value::as_message), to),
-        None => Ok(()),
-    };
-    match (to.get_field_mut(field), member) {
-        (Value::Map(map), Some(key)) => {
-            let key = MapKey::String(key.clone());
-            match given {
-                Some(value) => map.insert(key, value),
-                None => map.remove(&key),
-            };
+impl Search {
+    fn position(&mut self, list: &[Value], field: &FieldDescriptor, name: &str) -> Result<Option<usize>, String> {
+        self.elements += list.len();
+        if self.elements > SEARCHED_MAX {
+            return Err(format!("may search {SEARCHED_MAX} elements of lists: name all of {}", field.name()));
         }
-        (Value::List(list), Some(name)) => match (position(list, field, name)?, rest.is_empty(), &given) {
-            (Some(index), false, _) => below(&mut list[index])?,
-            (None, false, _) => return Err(format!("{} has no element {}", field.name(), quoted(name))),
-            (Some(index), true, Some(element)) => list[index] = element.clone(),
-            (Some(index), true, None) => drop(list.remove(index)),
-            (None, true, element) => list.extend(element.clone()),
-        },
-        (value, _) if !rest.is_empty() => below(value)?,
-        (value, _) => match given {
-            Some(given) => *value = given,
-            None => to.clear_field(field),
-        },
+        let mut found = list.iter().enumerate().filter(|(_, element)| name_of(element) == name);
+        match (found.next(), found.next()) {
+            (first, None) => Ok(first.map(|(index, _)| index)),
+            _ => Err(format!("{} has {} twice, so only the whole list can be named", field.name(), quoted(name))),
+        }
     }
-    Ok(())
+
+    /// The value that one step leads to.
+    fn member_of<'a>(&mut self, message: &'a DynamicMessage, step: &Step) -> Result<Option<&'a Value>, String> {
+        let Step { field, member } = step;
+        let Some((_, value)) = message.fields().find(|(own, _)| own.number() == field.number()) else {
+            return Ok(None);
+        };
+        Ok(match (value, member) {
+            (Value::Map(map), Some(key)) => map.get(&MapKey::String(key.clone())),
+            (Value::List(list), Some(name)) => self.position(list, field, name)?.map(|index| &list[index]),
+            (value, _) => Some(value),
+        })
+    }
+
+    fn value_at<'a>(&mut self, path: &[Step], message: &'a DynamicMessage) -> Option<&'a Value> {
+        let (step, rest) = path.split_first()?;
+        let value = self.member_of(message, step).ok()??;
+        if rest.is_empty() { Some(value) } else { self.value_at(rest, value.as_message()?) }
+    }
+
+    /// Makes a field of `to` as it is in `from`.
+    fn copy(&mut self, path: &[Step], from: Option<&DynamicMessage>, to: &mut DynamicMessage) -> Result<(), String> {
+        let Some((step @ Step { field, member }, rest)) = path.split_first() else { return Ok(()) };
+        let given = from.map(|from| self.member_of(from, step)).transpose()?.flatten();
+        if given.is_none() && !to.has_field(field) {
+            return Ok(());
+        }
+        let below = |search: &mut Self, to: &mut Value| match to.as_message_mut() {
+            Some(to) => search.copy(rest, given.and_then(Value::as_message), to),
+            None => Ok(()),
+        };
+        match (to.get_field_mut(field), member) {
+            (Value::Map(map), Some(key)) => {
+                let key = MapKey::String(key.clone());
+                match given {
+                    Some(value) => map.insert(key, value.clone()),
+                    None => map.remove(&key),
+                };
+            }
+            (Value::List(list), Some(name)) => match (self.position(list, field, name)?, rest.is_empty(), given) {
+                (Some(index), false, _) => below(self, &mut list[index])?,
+                (None, false, _) => return Err(format!("{} has no element {}", field.name(), quoted(name))),
+                (Some(index), true, Some(element)) => list[index] = element.clone(),
+                (Some(index), true, None) => drop(list.remove(index)),
+                (None, true, element) => list.extend(element.cloned()),
+            },
+            (value, _) if !rest.is_empty() => below(self, value)?,
+            (value, _) => match given {
+                Some(given) => *value = given.clone(),
+                None => to.clear_field(field),
+            },
+        }
+        Ok(())
+    }
 }
 
 /// The library writes maps in any order.
@@ -288,6 +313,17 @@ mod tests {
 
     fn pod(value: serde_json::Value) -> Object {
         serde_json::from_value::<v1::Pod>(value).unwrap().into()
+    }
+
+    #[test]
+    fn a_mask_neither_repeats_values_nor_searches_without_end() {
+        let env: serde_json::Value = (0..1_000).map(|number| json!({"name": format!("V{number}")})).collect();
+        let large = pod(json!({"spec": {"containers": [{"name": "a", "env": env}]}}));
+        let mask = |paths: Vec<String>| Mask::new(&large, &paths).unwrap();
+        assert_eq!(mask(vec!["spec".to_owned(); PATHS_MAX]), mask(vec!["spec".to_owned()]));
+        let variables = |count| mask((0..count).map(|number| format!("spec.containers.a.env.V{number}")).collect());
+        assert_eq!(variables(PATHS_OF_FIELD_MAX).merge(&large, &large), Ok(large.clone()));
+        assert!(variables(1_000).merge(&large, &large).unwrap_err().contains("may search 500000 elements"));
     }
 
     fn merged(known: &Object, given: &Object, paths: &[&str]) -> Result<Object, String> {

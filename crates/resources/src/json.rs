@@ -41,6 +41,19 @@ pub(crate) fn body(object: &Value) -> Value {
     fields.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>().into()
 }
 
+/// Takes the [`body`] out of an object, without a copy.
+pub(crate) fn into_body(object: Value) -> Value {
+    let mut fields = if let Value::Object(fields) = object { fields } else { Map::new() };
+    fields.retain(|name, _| !ENVELOPE.contains(&name.as_str()));
+    fields.into()
+}
+
+/// Whether two objects are equal apart from their kinds, their metadata and their statuses.
+pub(crate) fn has_same_body(one: &Value, other: &Value) -> bool {
+    let mut names = [one, other].into_iter().filter_map(Value::as_object).flat_map(Map::keys);
+    names.all(|name| ENVELOPE.contains(&name.as_str()) || one.get(name) == other.get(name))
+}
+
 /// A value as compact JSON. `to_string` gives the same, more slowly, through a formatter.
 #[must_use]
 pub fn to_text(value: &Value) -> String {

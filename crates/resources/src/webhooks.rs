@@ -6,7 +6,7 @@ use crate::parsed::Parsed;
 use crate::resource::Resource;
 use crate::rights::User;
 use crate::write::{Content, Part, Proposal, Write};
-use api::patch::{PatchKind, patch};
+use api::patch::{PatchKind, patched};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use domain::extra::Propagation;
@@ -225,16 +225,19 @@ impl Hook {
         let own = own_version(&write.resource);
         let mut request = json!({"uid": uid, "kind": kind(version), "resource": resource(version), "requestKind": kind(own),
             "requestResource": resource(own), "name": key.name.as_str(), "operation": operation, "userInfo": user.to_json(),
-            "object": object, "oldObject": former, "dryRun": is_dry_run, "options": options});
+            "dryRun": is_dry_run, "options": options});
+        // The macro would copy them.
+        request["object"] = object.into();
+        request["oldObject"] = former.into();
         let texts = [("namespace", key.namespace.as_str()), ("subResource", below), ("requestSubResource", below)];
         texts.into_iter().filter(|(_, text)| !text.is_empty()).for_each(|(name, text)| request[name] = text.into());
         let form = elements(&self.spec()["admissionReviewVersions"])
             .iter()
             .map(text)
             .find(|one| ["v1", "v1beta1"].contains(one));
-        Some(
-            json!({"apiVersion": format!("admission.k8s.io/{}", form?), "kind": "AdmissionReview", "request": request}),
-        )
+        let mut review = json!({"apiVersion": format!("admission.k8s.io/{}", form?), "kind": "AdmissionReview"});
+        review["request"] = request;
+        Some(review)
     }
 
     /// The meaning of what it has answered to a request, or of the reason why it has not.
@@ -287,20 +290,21 @@ impl Hook {
         if operations.is_empty() {
             return Ok(Answer::Allowed(None, warnings));
         }
-        let operations: Value =
-            serde_json::from_slice(&operations).map_err(|why| format!("its patch is not JSON: {why}"))?;
+        let operations = schema::size::parse_json(&operations).map_err(|why| format!("its patch {why}"))?;
         if operations.is_null() || operations == json!([]) {
             return Ok(Answer::Allowed(None, warnings));
         }
         let Some(proposed) = review.proposal.object.as_ref().filter(|_| self.is_mutating) else {
             return Err("it has sent a patch, and may not change this request".to_owned());
         };
-        let mut object = sent["request"]["object"].clone();
         // The hook has answered, so its failure policy does not count.
-        match patch(&mut object, &operations, PatchKind::Operations) {
+        let mut object = match patched(sent["request"]["object"].clone(), &operations, PatchKind::Operations) {
             Err(why) => return Ok(self.failure(&format!("its patch does not apply: {why}"))),
-            Ok(()) if !object.is_object() => return Ok(self.failure("its patch leaves no object")),
-            Ok(()) => {}
+            Ok(object) if !object.is_object() => return Ok(self.failure("its patch leaves no object")),
+            Ok(object) => object,
+        };
+        if let Err(excess) = schema::size::check(&object) {
+            return Ok(self.failure(&format!("its patch leaves an object with {excess}")));
         }
         object["apiVersion"] = proposed["apiVersion"].clone();
         Ok(Answer::Allowed(Some(object).filter(|object| object != proposed), warnings))

@@ -13,6 +13,7 @@ pub mod openapi;
 pub mod protobuf;
 mod quantity;
 mod scalar;
+pub mod size;
 mod table;
 pub mod validation;
 

@@ -9,6 +9,8 @@ use std::fmt;
 
 /// How many unknown fields are reported.
 const UNKNOWN_MAX: usize = 100;
+/// How many characters of a name a path shows. Every valid key of a map fits.
+pub(crate) const NAME_SHOWN_MAX: usize = 320;
 
 /// A value that does not fit its type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -68,8 +70,8 @@ impl fmt::Display for Path<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Top => Ok(()),
-            Self::Field(Self::Top, name) => formatter.write_str(name),
-            Self::Field(outer, name) => write!(formatter, "{outer}.{name}"),
+            Self::Field(Self::Top, name) => write!(formatter, "{name:.NAME_SHOWN_MAX$}"),
+            Self::Field(outer, name) => write!(formatter, "{outer}.{name:.NAME_SHOWN_MAX$}"),
             Self::Index(outer, index) => write!(formatter, "{outer}[{index}]"),
         }
     }
@@ -145,15 +147,19 @@ fn normalize_schema_or(value: &mut Value, alternative: Alternative, path: &Path<
 }
 
 fn is_omitted(value: &Value, field: &Field) -> bool {
-    let can_be_omitted = match (field.shape, field.kind) {
+    omits_zero(field) && *value == zero(field.shape, field.kind)
+}
+
+/// Whether the zero of a field means that it is not set.
+pub(crate) fn omits_zero(field: &Field) -> bool {
+    match (field.shape, field.kind) {
         (Shape::List | Shape::Map, _) => true,
         (Shape::One, Type::Text | Type::Bytes | Type::Flag | Type::Int32 | Type::Int64) => {
             !field.is_pointer && !field.is_always_encoded
         }
         // The other types are structs in Go.
         (Shape::One, _) => false,
-    };
-    can_be_omitted && *value == zero(field.shape, field.kind)
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Reads the bodies that Go clients send as protobuf.
 
-use crate::normalize::{Mismatch, normalize};
+use crate::normalize::{Mismatch, normalize, omits_zero};
+use crate::size::{Budget, DEPTH_MAX, Excess, MAP_VALUES, Position, ReadError};
 use crate::table::{Alternative, Field, JSON_SCHEMA, Message, Shape, Type};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,12 +13,9 @@ use serde_json::{Map, Value};
 pub const MEDIA_TYPE: &str = "application/vnd.kubernetes.protobuf";
 /// Its first bytes.
 const MAGIC: &[u8] = b"k8s\0";
-/// How many fields a body may have. Each needs many times its size as JSON.
-const FIELDS_MAX: usize = 100_000;
-/// The same for a definition. Go sends about 15 zeros with each of its schemas.
-const DEFINITION_FIELDS_MAX: usize = 500_000;
-/// How many levels the JSON of a body may have.
-const DEPTH_MAX: usize = 100;
+/// How many fields a body may have on the wire, with the zeros and the unknown fields that make no value. Go sends about 15 zeros
+/// with each schema of a definition.
+const FIELDS_MAX: usize = 500_000;
 
 /// Why a body cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -26,11 +24,11 @@ pub enum ProtobufError {
     #[error("the body is not protobuf of Kubernetes")]
     Malformed,
     /// It has too many fields.
-    #[error("the body has too many fields")]
-    TooLarge,
-    /// Its values are nested too deeply.
-    #[error("the body has more than {DEPTH_MAX} levels")]
-    TooDeep,
+    #[error("the body has more than {FIELDS_MAX} fields")]
+    TooManyFields,
+    /// Its values exceed a limit.
+    #[error("the body has {0}")]
+    Excess(#[from] Excess),
     /// The table lacks its kind.
     #[error("the kind {0:?} is not known")]
     UnknownKind(String),
@@ -71,14 +69,13 @@ impl<'a> Wire<'a> {
 /// # Errors
 /// If the body is damaged, or of an unknown kind.
 pub fn decode(body: &[u8]) -> Result<Value, ProtobufError> {
-    let mut reader = Reader { fields_left: FIELDS_MAX, depth: 1 };
+    let mut reader = Reader { fields_left: FIELDS_MAX, depth: 1, budget: Budget::default() };
     let [type_meta, raw] = reader.first(body.strip_prefix(MAGIC).ok_or(ProtobufError::Malformed)?)?;
     let [api_version, kind] = reader.first(type_meta.bytes()?)?;
     let (api_version, kind) = (api_version.text()?, kind.text()?);
     let message = Message::find(api_version, kind).ok_or_else(|| ProtobufError::UnknownKind(kind.to_owned()))?;
-    if kind == crate::custom::KIND {
-        reader.fields_left = DEFINITION_FIELDS_MAX;
-    }
+    // The object itself, its `apiVersion` and its `kind`.
+    reader.budget.add(MAP_VALUES + 2, 0)?;
     let mut object = Map::new();
     reader.message(raw.bytes()?, message, &[], &mut object)?;
     object.extend([("apiVersion".to_owned(), api_version.into()), ("kind".to_owned(), kind.into())]);
@@ -91,11 +88,12 @@ struct Reader {
     fields_left: usize,
     /// How many objects and lists surround the value that is being read.
     depth: usize,
+    budget: Budget,
 }
 
 impl Reader {
     fn count_field(&mut self) -> Result<(), ProtobufError> {
-        self.fields_left = self.fields_left.checked_sub(1).ok_or(ProtobufError::TooLarge)?;
+        self.fields_left = self.fields_left.checked_sub(1).ok_or(ProtobufError::TooManyFields)?;
         Ok(())
     }
 
@@ -135,9 +133,13 @@ impl Reader {
                 self.message(wire.bytes()?, message, &field.numbers[..=outer.len()], object)?;
                 continue;
             }
+            if field.shape == Shape::One && omits_zero(field) && matches!(wire, Wire::Number(0) | Wire::Bytes([])) {
+                object.remove(field.name);
+                continue;
+            }
             let place = object.entry(field.name).or_insert(Value::Null);
             if field.shape == Shape::One {
-                *place = self.value(wire, field.kind)?;
+                *place = self.value(wire, field.kind, Position::Field)?;
             } else {
                 self.nested(|reader| reader.add_element(wire, field, place))?;
             }
@@ -148,7 +150,7 @@ impl Reader {
     /// Reads the content of an object or a list.
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, ProtobufError>) -> Result<T, ProtobufError> {
         if self.depth == DEPTH_MAX {
-            return Err(ProtobufError::TooDeep);
+            return Err(Excess::Depth.into());
         }
         self.depth += 1;
         let content = read(self);
@@ -157,11 +159,20 @@ impl Reader {
     }
 
     fn add_element(&mut self, wire: Wire<'_>, field: &Field, place: &mut Value) -> Result<(), ProtobufError> {
+        if place.is_null() {
+            self.budget.add(if field.shape == Shape::Map { MAP_VALUES } else { 1 }, 0)?;
+        }
         match (field.shape, place) {
             (Shape::Map, place) => {
                 let [key, value] = self.first(wire.bytes()?)?;
-                place[key.text()?] =
-                    if field.kind == Type::Any { self.texts(value)? } else { self.value(value, field.kind)? };
+                self.budget.add(0, key.bytes()?.len())?;
+                // The table calls a list of texts `any` if it is the value of a map.
+                place[key.text()?] = if field.kind == Type::Any {
+                    let fields = self.fields(value.bytes()?)?;
+                    self.texts(&fields, 1)?
+                } else {
+                    self.value(value, field.kind, Position::Field)?
+                };
             }
             (_, Value::Array(items)) => items.extend(self.elements(wire, field.kind)?),
             (_, place) => *place = self.elements(wire, field.kind)?.into(),
@@ -175,49 +186,51 @@ impl Reader {
         let (of_schema, of_other) = if alternative == Alternative::Flag { (2, 1) } else { (1, 2) };
         let fields = self.fields(wire.bytes()?)?;
         if let Some((_, wire)) = fields.iter().rfind(|(number, _)| *number == of_schema) {
-            return self.value(*wire, schema);
+            return self.value(*wire, schema, Position::Field);
         }
-        let mut others = fields.into_iter().filter(|(number, _)| *number == of_other).map(|(_, wire)| wire);
+        let mut others = fields.iter().filter(|(number, _)| *number == of_other).map(|(_, wire)| *wire);
         match alternative {
-            Alternative::Flag => self.value(others.next_back().unwrap_or(Wire::Number(0)), Type::Flag),
-            Alternative::Texts => others.map(Wire::text).collect(),
-            Alternative::Schemas => self.nested(|reader| others.map(|wire| reader.value(wire, schema)).collect()),
+            Alternative::Flag => self.value(others.next_back().unwrap_or(Wire::Number(0)), Type::Flag, Position::Field),
+            Alternative::Texts => self.texts(&fields, of_other),
+            Alternative::Schemas => {
+                self.budget.add(1, 0)?;
+                self.nested(|reader| others.map(|wire| reader.value(wire, schema, Position::Element)).collect())
+            }
         }
     }
 
     /// JSON in the first field of a message.
     fn json(&mut self, wire: Wire<'_>) -> Result<Value, ProtobufError> {
-        let value = match self.first::<1>(wire.bytes()?)?[0].bytes()? {
-            [] => Value::Null,
-            json => serde_json::from_slice(json).map_err(|_| ProtobufError::Malformed)?,
-        };
-        if self.depth + depth_of(&value) > DEPTH_MAX { Err(ProtobufError::TooDeep) } else { Ok(value) }
+        let [json] = self.first(wire.bytes()?)?;
+        let json = if json.bytes()?.is_empty() { b"null" } else { json.bytes()? };
+        self.budget.read_json(json, self.depth).map_err(|error| match error {
+            ReadError::Excess(excess) => excess.into(),
+            ReadError::Syntax(_) => ProtobufError::Malformed,
+        })
     }
 
     /// One element of a list, or several numbers that are packed.
     fn elements(&mut self, wire: Wire<'_>, kind: Type) -> Result<Vec<Value>, ProtobufError> {
         let (Type::Int32 | Type::Int64, Wire::Bytes(mut packed)) = (kind, wire) else {
-            return Ok(vec![self.value(wire, kind)?]);
+            return Ok(vec![self.value(wire, kind, Position::Element)?]);
         };
         let mut numbers = Vec::new();
         while !packed.is_empty() {
-            self.count_field()?;
+            self.budget.add(1, 0)?;
             numbers.push(decode_varint(&mut packed).map_err(|_| ProtobufError::Malformed)?.cast_signed().into());
         }
         Ok(numbers)
     }
 
-    /// A list of texts that is a value of a map. The table calls it `any`.
-    fn texts(&mut self, wire: Wire<'_>) -> Result<Value, ProtobufError> {
-        self.fields(wire.bytes()?)?
-            .into_iter()
-            .filter(|(number, _)| *number == 1)
-            .map(|(_, text)| text.text())
-            .collect()
+    /// A list of the texts in the fields with this number.
+    fn texts(&mut self, fields: &[(u32, Wire<'_>)], number: u32) -> Result<Value, ProtobufError> {
+        self.budget.add(1, 0)?;
+        let texts = fields.iter().filter(|(own, _)| *own == number);
+        texts.map(|(_, text)| self.value(*text, Type::Text, Position::Element)).collect()
     }
 
-    fn value(&mut self, wire: Wire<'_>, kind: Type) -> Result<Value, ProtobufError> {
-        Ok(match kind {
+    fn value(&mut self, wire: Wire<'_>, kind: Type, position: Position) -> Result<Value, ProtobufError> {
+        let value: Value = match kind {
             Type::Text => wire.text()?.into(),
             Type::Bytes => STANDARD.encode(wire.bytes()?).into(),
             Type::Flag => (wire.number()? != 0).into(),
@@ -237,24 +250,21 @@ impl Reader {
                 let [is_text, number, text] = self.first(wire.bytes()?)?;
                 if is_text.number()? == 0 { number.number()?.into() } else { text.text()?.into() }
             }
-            Type::Any | Type::Json => self.json(wire)?,
+            Type::Any | Type::Json => return self.json(wire),
             Type::Float => f64::from_le_bytes(wire.bytes()?.try_into().map_err(|_| ProtobufError::Malformed)?).into(),
             Type::Empty => Map::new().into(),
-            Type::SchemaOr(alternative) => self.schema_or(wire, alternative)?,
+            Type::SchemaOr(alternative) => return self.schema_or(wire, alternative),
             Type::Message(name) => {
+                let while_empty = position.map_values(true);
+                self.budget.add(while_empty, 0)?;
                 let mut object = Map::new();
                 self.nested(|reader| reader.message(wire.bytes()?, Message::named(name), &[], &mut object))?;
-                object.into()
+                self.budget.add(position.map_values(object.is_empty()) - while_empty, 0)?;
+                return Ok(object.into());
             }
-        })
-    }
-}
-
-fn depth_of(value: &Value) -> usize {
-    match value {
-        Value::Array(items) => 1 + items.iter().map(depth_of).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(depth_of).max().unwrap_or(0),
-        _ => 0,
+        };
+        self.budget.add_value(&value, position)?;
+        Ok(value)
     }
 }
 
@@ -298,7 +308,7 @@ mod tests {
             (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();
         let expected = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"k": "v"}});
         assert_eq!(decode(&body), Ok(expected));
-        assert_eq!(decode(&[MAGIC, &[0x18, 0].repeat(FIELDS_MAX + 1)].concat()), Err(ProtobufError::TooLarge));
+        assert_eq!(decode(&[MAGIC, &[0x18, 0].repeat(FIELDS_MAX + 1)].concat()), Err(ProtobufError::TooManyFields));
     }
 
     fn body(api_version: &str, kind: &str, raw: &[u8]) -> Vec<u8> {
@@ -339,8 +349,22 @@ mod tests {
             let schema = (0..levels).fold(Vec::new(), |inner, _| field(28, &inner));
             body("apiextensions.k8s.io/v1", crate::custom::KIND, &field(2, &field(7, &field(4, &field(1, &schema)))))
         };
-        assert_eq!(depth_of(&decode(&definition(94)).unwrap()), DEPTH_MAX);
-        assert_eq!(decode(&definition(95)), Err(ProtobufError::TooDeep));
+        let deepest = decode(&definition(94)).unwrap().to_string();
+        assert!(crate::size::parse_json(deepest.as_bytes()).is_ok());
+        assert_eq!(crate::size::parse_json(format!("[{deepest}]").as_bytes()), Err(Excess::Depth.into()));
+        assert_eq!(decode(&definition(95)), Err(Excess::Depth.into()));
+    }
+
+    #[test]
+    fn a_body_has_as_many_values_as_its_json() {
+        // Each container has a name that is not set, which is no value.
+        let pod = |arguments: usize| {
+            let first = field(2, &field(4, b"a").repeat(arguments));
+            body("v1", "Pod", &field(2, &[first, field(2, &field(1, b"")).repeat(30_000)].concat()))
+        };
+        let room = crate::size::VALUES_MAX - crate::size::count(&decode(&pod(1)).unwrap());
+        assert!(decode(&pod(1 + room)).is_ok());
+        assert_eq!(decode(&pod(2 + room)), Err(Excess::Values.into()));
     }
 
     proptest! {

@@ -2,6 +2,7 @@
 
 use domain::id::Name;
 use domain::spec::Labels;
+use schema::size::parse_json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 
@@ -159,8 +160,7 @@ impl<'a> At<'a> {
             if KEPT_DEPTH_MAX < parts.len() || !parts.last().is_some_and(|last| crate::manifest::is_kept(last)) {
                 return Err(at.refuse(format_args!("{} is no field without effect", crate::text::quoted(path))));
             }
-            let value: serde_json::Value =
-                serde_json::from_str(json).map_err(|error| at.refuse(format_args!("{path} is not JSON: {error}")))?;
+            let value = parse_json(json.as_bytes()).map_err(|error| at.refuse(format_args!("{path} {error}")))?;
             Ok((path.as_str().into(), value.to_string().into()))
         };
         wire.iter().map(field).collect()

@@ -1,5 +1,7 @@
 //! Warnings about fields that Holdfast has, but that do less here than in Kubernetes.
 
+use std::collections::BTreeSet;
+
 use domain::security::CONTAINER_CAPABILITIES;
 
 use super::object::Object;
@@ -38,11 +40,10 @@ pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
             format!("`{field}` has no effect: a pod has its own name as host name, below the service of its set");
         advice.push((format!("{top}.{field}"), sentence));
     }
-    let mounts: Vec<_> =
-        spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts).collect();
+    let mounts = spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts);
+    let mounted: BTreeSet<&String> = mounts.map(|mount| &mount.name).collect();
     for (index, claim) in set.spec.iter().flat_map(|spec| &spec.volume_claim_templates).enumerate() {
-        if let Some(unused) = claim.metadata.as_ref().filter(|meta| mounts.iter().all(|mount| mount.name != meta.name))
-        {
+        if let Some(unused) = claim.metadata.as_ref().filter(|meta| !mounted.contains(&meta.name)) {
             let sentence = format!("no container mounts the claim template {}", crate::text::quoted(&unused.name));
             advice.push((format!("spec.volumeClaimTemplates[{index}]"), sentence));
         }

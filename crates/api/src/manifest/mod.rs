@@ -5,6 +5,7 @@
 //! Objects of kinds without a message are read as JSON, which a server checks.
 
 mod advice;
+mod body;
 mod default;
 mod encoding;
 mod json;
@@ -22,6 +23,7 @@ mod value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+pub use body::{BodyError, parse_body};
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
 pub use node::Place;

@@ -48,15 +48,7 @@ pub(super) enum Value {
 impl Node {
     /// Reads one document.
     pub(super) fn parse(text: &str) -> Result<Self, serde_saphyr::Error> {
-        let parse = |depth_max| serde_saphyr::from_str_with_options(text, options(text.len(), depth_max));
-        match parse(DEPTH_USUAL) {
-            Err(error) if is_too_deep(&error) => std::thread::scope(|scope| {
-                let thread = std::thread::Builder::new().stack_size(DEEP_STACK_BYTES);
-                let parsing = thread.spawn_scoped(scope, || parse(DEPTH_MAX)).map_err(Error::custom);
-                parsing.and_then(|parsing| parsing.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            }),
-            parsed => parsed,
-        }
+        with_enough_stack(|depth_max| serde_saphyr::from_str_with_options(text, options(text.len(), depth_max)))
     }
 
     /// The same value, without places.
@@ -152,7 +144,7 @@ impl Node {
 }
 
 /// How deeply values can be nested. The definitions of custom resources of operators have up to 40 levels.
-pub(super) const DEPTH_MAX: usize = 100;
+pub(super) const DEPTH_MAX: usize = schema::size::DEPTH_MAX;
 /// A level takes up to 32 KiB of the stack. So many fit into that of any thread; a deeper document gets a thread of its own.
 const DEPTH_USUAL: usize = 32;
 const DEEP_STACK_BYTES: usize = 8 << 20;
@@ -161,31 +153,58 @@ const ALIASED_VALUES_MAX: usize = 50_000;
 /// How much text can come from aliases.
 const ALIASED_BYTES_MAX: usize = 16 << 20;
 
-pub(super) fn is_too_deep(error: &serde_saphyr::Error) -> bool {
-    matches!(error.without_snippet(), serde_saphyr::Error::Budget { breach: BudgetBreach::Depth { .. }, .. })
+/// Calls a parser with the most levels that it may read.
+pub(super) fn with_enough_stack<T: Send>(
+    parse: impl Fn(usize) -> Result<T, serde_saphyr::Error> + Sync,
+) -> Result<T, serde_saphyr::Error> {
+    match parse(DEPTH_USUAL) {
+        Err(error) if is_too_deep(&error) => std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new().stack_size(DEEP_STACK_BYTES);
+            let parsing = thread.spawn_scoped(scope, || parse(DEPTH_MAX)).map_err(Error::custom);
+            parsing.and_then(|parsing| parsing.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        }),
+        parsed => parsed,
+    }
 }
 
-/// `yes` and `no` are words, `0644` is octal, and a doubled key is for the reader to see. Written values need no limit,
-/// because the text has one. Aliases do, because each can repeat much text.
-fn options(text_len: usize, depth_max: usize) -> Options {
+/// An error without the aliases through which it has occurred.
+pub(super) fn cause(error: &serde_saphyr::Error) -> &serde_saphyr::Error {
+    match error.without_snippet() {
+        serde_saphyr::Error::AliasError { error, .. } => cause(error),
+        error => error,
+    }
+}
+
+pub(super) fn is_too_deep(error: &serde_saphyr::Error) -> bool {
+    matches!(cause(error), serde_saphyr::Error::Budget { breach: BudgetBreach::Depth { .. }, .. })
+}
+
+/// `yes` and `no` are words, `0644` is octal, and a doubled key is for the reader to see.
+pub(super) fn dialect() -> Options {
     serde_saphyr::options! {
         strict_booleans: true,
         legacy_octal_numbers: true,
         underscored_numbers_as_strings: true,
         duplicate_keys: DuplicateKeyPolicy::PassThrough,
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: ALIASED_VALUES_MAX },
-        budget: serde_saphyr::budget! {
-            max_depth: depth_max,
-            max_nodes: usize::MAX,
-            max_events: usize::MAX,
-            max_merge_keys: usize::MAX,
-            // An escape such as \L is shorter than the character that it stands for.
-            max_total_scalar_bytes: 2 * text_len + ALIASED_BYTES_MAX,
-            enforce_alias_anchor_ratio: false,
-        },
         emit_comments: false,
         with_snippet: false,
     }
+}
+
+/// Written values need no limit, because the text has one. Aliases do, because each can repeat much text.
+fn options(text_len: usize, depth_max: usize) -> Options {
+    let mut options = dialect();
+    options.alias_limits = serde_saphyr::alias_limits! { max_total_replayed_events: ALIASED_VALUES_MAX };
+    options.budget = serde_saphyr::budget! {
+        max_depth: depth_max,
+        max_nodes: usize::MAX,
+        max_events: usize::MAX,
+        max_merge_keys: usize::MAX,
+        // An escape such as \L is shorter than the character that it stands for.
+        max_total_scalar_bytes: 2 * text_len + ALIASED_BYTES_MAX,
+        enforce_alias_anchor_ratio: false,
+    };
+    options
 }
 
 impl<'de> Deserialize<'de> for Node {

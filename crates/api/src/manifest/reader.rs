@@ -60,6 +60,13 @@ pub(super) struct Notes {
 }
 
 impl Notes {
+    /// A value that does not come from a text has no place.
+    fn note_place(&self, path: &str, place: Place) {
+        if place != Place::default() {
+            self.places.borrow_mut().push((path.to_owned(), place));
+        }
+    }
+
     /// Reads a part of a list or of a map.
     fn within<T>(&self, part: String, read: impl FnOnce() -> T) -> T {
         self.trail.borrow_mut().push(part);
@@ -179,7 +186,7 @@ impl<'a> Reader<'a> {
                 // The position of a value with several parts is that of its key, because its first part is only one of
                 // them.
                 let place = if value.has_parts() { key.place } else { value.place };
-                self.notes.places.borrow_mut().push((path.clone(), place));
+                self.notes.note_place(&path, place);
                 distinct.push(Entry { key, name, path, value });
             } else {
                 self.note(key.place, path, format!("duplicate field `{}`", shown(&name)), None);
@@ -348,7 +355,7 @@ impl<'de> SeqAccess<'de> for Items<'_> {
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
         let Some((index, node)) = self.items.next() else { return Ok(None) };
         let path = format!("{}[{index}]", self.path);
-        self.notes.places.borrow_mut().push((path.clone(), node.place));
+        self.notes.note_place(&path, node.place);
         let part = node.text("name").filter(|name| !name.is_empty()).map_or_else(|| index.to_string(), str::to_owned);
         self.notes.within(part, || seed.deserialize(Reader::new(node, path, self.notes)).map(Some))
     }

@@ -11,6 +11,8 @@ use super::reader::Finding;
 /// How many mistakes of syntax are looked for in one document.
 const MENDS_MAX: usize = 16;
 pub(super) const NO_BREAK_SPACE: &str = "the line has a no-break space: YAML takes only ordinary spaces";
+/// The error of the scanner, which is ahead of the parser and has a limit of its own for brackets.
+pub(super) const TOO_MANY_BRACKETS: &str = "recursion limit exceeded";
 
 /// One document of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,17 +28,21 @@ pub(super) fn split(text: &str) -> Vec<Chunk> {
     let mut chunk = Chunk { lines_before: 0, text: String::new() };
     let mut is_empty = true;
     for (line, lines_before) in text.split_inclusive('\n').zip(0..) {
+        if !is_empty && !matches!(line.as_bytes(), [b'-', b'-', ..] | [b'.' | 0xef, ..]) {
+            chunk.text.push_str(line);
+            continue;
+        }
         // Where files were joined, a byte-order mark can stand before any document.
         let line = line.trim_start_matches('\u{feff}');
         let after_marker =
             line.strip_prefix("---").filter(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
         if let Some(rest) = after_marker {
-            chunks.push(chunk);
+            chunks.extend((!is_empty).then_some(chunk));
             // Blanks in place of the marker keep the columns right.
             chunk = Chunk { lines_before, text: format!("   {rest}") };
             is_empty = !says_something(rest);
         } else if line.trim_end() == "..." {
-            chunks.push(chunk);
+            chunks.extend((!is_empty).then_some(chunk));
             chunk = Chunk { lines_before: lines_before + 1, text: String::new() };
             is_empty = true;
         } else if is_empty && line.starts_with('%') {
@@ -47,8 +53,7 @@ pub(super) fn split(text: &str) -> Vec<Chunk> {
             is_empty &= !says_something(line);
         }
     }
-    chunks.push(chunk);
-    chunks.retain(|chunk| chunk.text.lines().any(says_something));
+    chunks.extend((!is_empty).then_some(chunk));
     chunks
 }
 
@@ -107,15 +112,14 @@ fn explain(error: &Error) -> String {
                 .to_owned()
         }
         error => match plain_message(error) {
-            // The scanner is ahead of the parser, and has a limit of its own for brackets.
-            message if message == "recursion limit exceeded" => too_deep(),
+            message if message == TOO_MANY_BRACKETS => too_deep(),
             message => format!("invalid YAML: {message}"),
         },
     }
 }
 
 /// The parser's message, without the place, which we tell ourselves.
-fn plain_message(error: &Error) -> String {
+pub(super) fn plain_message(error: &Error) -> String {
     let text = error.to_string();
     let line = text.lines().next().unwrap_or_default();
     let line = line.strip_prefix("error: ").unwrap_or(line);

@@ -8,10 +8,11 @@ mod strategic;
 #[cfg(test)]
 mod tests;
 
+use schema::size::Excess;
 use serde_json::{Map, Value};
 
 pub use apply::three_way;
-use operations::{COPIED_BYTES_MAX, DEPTH_MAX, OPERATIONS_MAX};
+use operations::{DEPTH_MAX, OPERATIONS_MAX, SHIFTED_MAX};
 use strategic::Dialect;
 
 /// How a patch is meant.
@@ -46,10 +47,26 @@ pub enum PatchError {
     #[error("invalid patch: it has {0} operations, and at most {OPERATIONS_MAX} are allowed")]
     TooManyOperations(usize),
     /// The operations copy and move too much.
-    #[error("operation {index}: the patch copies more than {} MiB", COPIED_BYTES_MAX >> 20)]
+    #[error("operation {index}: the patch copies and moves {excess}")]
     CopiesTooMuch {
         /// Which of the list, from 0.
         index: usize,
+        /// The limit.
+        excess: Excess,
+    },
+    /// The operations insert and remove too often in long lists.
+    #[error("operation {index}: the patch shifts more than {SHIFTED_MAX} elements of lists")]
+    ShiftsTooMuch {
+        /// Which of the list, from 0.
+        index: usize,
+    },
+    /// A strategic patch names large elements again and again.
+    #[error("invalid patch: the elements that it names more than once, as in `{list}`, have {excess}")]
+    RepeatsTooMuch {
+        /// The field with the list.
+        list: String,
+        /// The limit.
+        excess: Excess,
     },
     /// The value would be nested too deeply.
     #[error("operation {index}: values would be nested more than {DEPTH_MAX} levels deep")]
@@ -121,15 +138,22 @@ pub enum PatchError {
 /// # Errors
 /// The first part of the patch that cannot be carried out; then `object` is as it was.
 pub fn patch(object: &mut Value, patch: &Value, kind: PatchKind) -> Result<(), PatchError> {
-    let mut changed = object.clone();
-    match kind {
-        PatchKind::Strategic => Dialect::Kubernetes.apply(&mut changed, patch)?,
-        PatchKind::Kustomize => Dialect::Kustomize { has_schema: is_built_in(object) }.apply(&mut changed, patch)?,
-        PatchKind::Merge => merge(&mut changed, patch),
-        PatchKind::Operations => operations::apply(&mut changed, patch.as_array().ok_or(PatchError::NotAList)?)?,
-    }
-    *object = changed;
+    *object = patched(object.clone(), patch, kind)?;
     Ok(())
+}
+
+/// Applies a patch without making a copy of the object.
+///
+/// # Errors
+/// The first part of the patch that cannot be applied.
+pub fn patched(mut object: Value, patch: &Value, kind: PatchKind) -> Result<Value, PatchError> {
+    match kind {
+        PatchKind::Strategic => Dialect::Kubernetes.apply(&mut object, patch)?,
+        PatchKind::Kustomize => Dialect::Kustomize { has_schema: is_built_in(&object) }.apply(&mut object, patch)?,
+        PatchKind::Merge => merge(&mut object, patch),
+        PatchKind::Operations => operations::apply(&mut object, patch.as_array().ok_or(PatchError::NotAList)?)?,
+    }
+    Ok(object)
 }
 
 /// Whether an object is of one of Kubernetes' own kinds.

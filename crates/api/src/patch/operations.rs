@@ -1,13 +1,14 @@
 //! Lists of operations (RFC 6902).
 
+use schema::size::{Budget, Position};
 use serde_json::Value;
 
 use super::PatchError;
 
 /// How many operations a patch can have; Kubernetes has the same limit.
 pub(super) const OPERATIONS_MAX: usize = 10_000;
-/// How much memory the operations of a patch can copy and move: an object can be copied into itself again and again.
-pub(super) const COPIED_BYTES_MAX: usize = 32 << 20;
+/// How many elements of lists the operations of a patch can shift, by inserting or removing one before them.
+pub(super) const SHIFTED_MAX: usize = 100_000_000;
 /// How deeply values can be nested after an operation. No object needs a quarter of it.
 pub(super) const DEPTH_MAX: usize = 64;
 
@@ -15,7 +16,8 @@ pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), Patc
     if OPERATIONS_MAX < operations.len() {
         return Err(PatchError::TooManyOperations(operations.len()));
     }
-    let mut copied_bytes = 0;
+    let mut copied = Budget::default();
+    let mut shifted = 0;
     for (index, operation) in operations.iter().enumerate() {
         let text = |field: &str| operation.get(field).and_then(Value::as_str);
         let (op, from) = (text("op").unwrap_or_default(), text("from").unwrap_or_default());
@@ -27,16 +29,16 @@ pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), Patc
         let missing = |path: &str| PatchError::NoSuchPlace { index, path: path.to_owned() };
         // Returns the value if it is allowed at the path.
         let check_depth = |value: Value| {
-            let is_too_deep = DEPTH_MAX < path.matches('/').count() + size_of_value(&value).depth;
+            let is_too_deep = DEPTH_MAX < path.matches('/').count() + depth(&value);
             if is_too_deep { Err(PatchError::TooDeep { index }) } else { Ok(value) }
         };
+        // An object can be copied into itself again and again.
         let mut count_copy = |value: &Value| {
-            copied_bytes += size_of_value(value).bytes;
-            if COPIED_BYTES_MAX < copied_bytes { Err(PatchError::CopiesTooMuch { index }) } else { Ok(()) }
+            copied.add_value(value, Position::Element).map_err(|excess| PatchError::CopiesTooMuch { index, excess })
         };
         match op {
-            "add" => add(object, path, check_depth(value())?).ok_or_else(|| missing(path))?,
-            "remove" => drop(remove(object, path).ok_or_else(|| missing(path))?),
+            "add" => add(object, path, check_depth(value())?, &mut shifted).ok_or_else(|| missing(path))?,
+            "remove" => drop(remove(object, path, &mut shifted).ok_or_else(|| missing(path))?),
             "replace" => match object.pointer_mut(path) {
                 Some(found) => *found = check_depth(value())?,
                 // Unlike the standard, Kubernetes and Kustomize make a missing field of a map.
@@ -46,49 +48,33 @@ pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), Patc
                 },
             },
             "move" => {
-                let moved = remove(object, from).ok_or_else(|| missing(from))?;
+                let moved = remove(object, from, &mut shifted).ok_or_else(|| missing(from))?;
                 count_copy(&moved)?;
-                add(object, path, check_depth(moved)?).ok_or_else(|| missing(path))?;
+                add(object, path, check_depth(moved)?, &mut shifted).ok_or_else(|| missing(path))?;
             }
             "copy" => {
                 let found = object.pointer(from).ok_or_else(|| missing(from))?;
                 count_copy(found)?;
-                let copied = check_depth(found.clone())?;
-                add(object, path, copied).ok_or_else(|| missing(path))?;
+                let copy = check_depth(found.clone())?;
+                add(object, path, copy, &mut shifted).ok_or_else(|| missing(path))?;
             }
             "test" if is_equal(object.pointer(path).unwrap_or(&Value::Null), &value()) => {}
             "test" => return Err(PatchError::TestFailed { index, path: path.to_owned() }),
             _ => return Err(PatchError::UnknownOperation { index, op: op.to_owned() }),
         }
+        if shifted > SHIFTED_MAX {
+            return Err(PatchError::ShiftsTooMuch { index });
+        }
     }
     Ok(())
 }
 
-/// How large a value is.
-#[derive(Clone, Copy, Debug, Default)]
-struct Size {
-    /// About as many as it takes in memory.
-    bytes: usize,
-    /// How many levels of lists and maps there are.
-    depth: usize,
-}
-
-/// The memory of six fields of a map, without their texts.
-const MAP_BYTES: usize = 640;
-
-fn size_of_value(value: &Value) -> Size {
-    let around =
-        |outer: Size, inner: Size| Size { bytes: outer.bytes + inner.bytes, depth: outer.depth.max(inner.depth + 1) };
-    let own = |bytes: usize, depth| Size { bytes: bytes + size_of::<Value>(), depth };
+/// How many levels of lists and maps a value has.
+fn depth(value: &Value) -> usize {
     match value {
-        Value::Array(items) => items.iter().map(size_of_value).fold(own(0, 1), around),
-        Value::Object(fields) => {
-            let names: usize = fields.keys().map(String::len).sum();
-            let map = own(names + MAP_BYTES * fields.len().div_ceil(6), 1);
-            fields.values().map(size_of_value).fold(map, around)
-        }
-        Value::String(text) => own(text.len(), 0),
-        Value::Null | Value::Bool(_) | Value::Number(_) => own(0, 0),
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
     }
 }
 
@@ -118,7 +104,7 @@ fn parent<'a>(object: &'a mut Value, path: &str) -> Option<(&'a mut Value, Strin
     Some((object.pointer_mut(parent)?, last.replace("~1", "/").replace("~0", "~")))
 }
 
-fn add(object: &mut Value, path: &str, value: Value) -> Option<()> {
+fn add(object: &mut Value, path: &str, value: Value, shifted: &mut usize) -> Option<()> {
     if path.is_empty() {
         *object = value;
         return Some(());
@@ -130,6 +116,7 @@ fn add(object: &mut Value, path: &str, value: Value) -> Option<()> {
         (Value::Array(items), name) if name == "-" => items.push(value),
         (Value::Array(items), name) => {
             let at = list_index(&name).filter(|at| *at <= items.len())?;
+            *shifted += items.len() - at;
             items.insert(at, value);
         }
         _ => return None,
@@ -143,11 +130,12 @@ fn list_index(name: &str) -> Option<usize> {
     name.parse().ok().filter(|_| is_plain)
 }
 
-fn remove(object: &mut Value, path: &str) -> Option<Value> {
+fn remove(object: &mut Value, path: &str, shifted: &mut usize) -> Option<Value> {
     match parent(object, path)? {
         (Value::Object(fields), name) => fields.remove(&name),
         (Value::Array(items), name) => {
             let at = list_index(&name).filter(|at| *at < items.len())?;
+            *shifted += items.len() - at - 1;
             Some(items.remove(at))
         }
         _ => None,

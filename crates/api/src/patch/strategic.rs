@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use schema::Message;
+use schema::size::{Budget, Position};
 use serde_json::{Map, Value};
 
 use super::lists::{Key, Place};
@@ -43,7 +44,7 @@ impl Dialect {
         let kind = object["apiVersion"].as_str().zip(object["kind"].as_str()).filter(|_| self == Self::Kubernetes);
         let top = Place { field: "", message: kind.and_then(|(api_version, kind)| Message::find(api_version, kind)) };
         self.check_directives(top, patch)?;
-        self.merge(top, object, patch)
+        self.merge(top, object, patch, &mut Budget::default())
     }
 
     /// Refuses a directive that would be left out, or carried out in part.
@@ -100,7 +101,14 @@ impl Dialect {
         missing.map_or(Ok(()), |missing| Err(malformed(name, format!("it lacks {missing}, which the patch sets"))))
     }
 
-    fn merge(self, place: Place<'_>, target: &mut Value, patch: &Value) -> Result<(), PatchError> {
+    /// `repeated` counts the elements that the patch names more than once, because each merge may take as long as its element is large.
+    fn merge(
+        self,
+        place: Place<'_>,
+        target: &mut Value,
+        patch: &Value,
+        repeated: &mut Budget,
+    ) -> Result<(), PatchError> {
         let Value::Object(fields) = patch else {
             *target = without_directives(patch);
             return Ok(());
@@ -114,9 +122,9 @@ impl Dialect {
                 (Some(Value::Object(known)), ..) if is_deleted && self == Self::Kubernetes => known.clear(),
                 _ if is_deleted || value.is_null() => drop(merged.remove(name)),
                 (Some(Value::Array(list)), Value::Array(changes), Some(key)) => {
-                    *list = self.merge_list(place.enter(name), key, std::mem::take(list), changes)?;
+                    *list = self.merge_list(place.enter(name), key, std::mem::take(list), changes, repeated)?;
                 }
-                _ => self.merge(place.enter(name), merged.entry(name).or_insert(Value::Null), value)?,
+                _ => self.merge(place.enter(name), merged.entry(name).or_insert(Value::Null), value, repeated)?,
             }
         }
         remove_as_directed(&mut merged, fields);
@@ -156,6 +164,7 @@ impl Dialect {
         key: Key,
         known: Vec<Value>,
         changes: &[Value],
+        repeated: &mut Budget,
     ) -> Result<Vec<Value>, PatchError> {
         let list = place.field;
         let is_marker = |change: &Value| directive(change) == Some("replace");
@@ -190,8 +199,12 @@ impl Dialect {
             if at == elements.len() {
                 elements.push(Element { value: Value::Null, former: None, wanted: None });
             }
-            elements[at].wanted.get_or_insert(wanted);
-            self.merge(place, &mut elements[at].value, change)?;
+            let element = &mut elements[at];
+            if *element.wanted.get_or_insert(wanted) != wanted {
+                let counted = repeated.add_value(&element.value, Position::Element);
+                counted.map_err(|excess| PatchError::RepeatsTooMuch { list: list.to_owned(), excess })?;
+            }
+            self.merge(place, &mut element.value, change, repeated)?;
         }
         match (self, second) {
             (Self::Kubernetes, _) => {

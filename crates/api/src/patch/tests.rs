@@ -186,6 +186,22 @@ fn a_patch_that_makes_the_object_grow_without_end_is_refused() {
 }
 
 #[test]
+fn an_element_may_be_named_again_but_not_without_end() {
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"name": "a", "env": []}]}});
+    let variables = |count: usize| {
+        let container = |number| json!({"name": "a", "env": [{"name": format!("V{number}")}]});
+        let changes = json!({"spec": {"containers": (0..count).map(container).collect::<Value>()}});
+        let pod = patched(pod.clone(), &changes, PatchKind::Strategic)?;
+        Ok(pod["spec"]["containers"][0]["env"].as_array().unwrap().len())
+    };
+    assert_eq!(variables(100), Ok(100));
+    assert_eq!(
+        variables(3_000),
+        Err(PatchError::RepeatsTooMuch { list: "containers".to_owned(), excess: Excess::Values })
+    );
+}
+
+#[test]
 fn places_are_written_as_the_standard_says() {
     let object = json!({"l": [1, 2]});
     for path in ["/l/01", "/l/+1", "/l/3", "l/0", "/l/-1"] {

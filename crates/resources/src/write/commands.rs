@@ -3,7 +3,7 @@
 use super::refusal::{cause, cause_of};
 use super::typed::Converted;
 use super::{Part, Planning, Refusal, facts, status};
-use crate::json::{body, elements, take, text, to_blob};
+use crate::json::{elements, has_same_body, into_body, take, text, to_blob};
 use crate::{metadata, objects, posted};
 use api::convert::{finalizers_of, marks_of, owners_from_wire};
 use domain::config::Blob;
@@ -56,7 +56,10 @@ impl Planning<'_> {
                 let ((body, status), facts) = (self.stored(object)?, facts::of(kind, &self.key, object)?);
                 vec![Command::ApplyStored { kind, object: self.key.clone(), labels, annotations, body, status, facts }]
             }
-            (_, Some(value)) if kind != ObjectKind::StorageClass && self.former().map(body) == Some(body(object)) => {
+            (_, Some(value))
+                if kind != ObjectKind::StorageClass
+                    && self.former().is_some_and(|former| has_same_body(former, object)) =>
+            {
                 vec![self.apply(&Converted { value: value.clone(), drops_claim: false }, labels, annotations)]
             }
             _ => {
@@ -113,7 +116,8 @@ impl Planning<'_> {
         } else if self.kind == ObjectKind::Stored(StoredKind::Event) {
             posted::convert(&mut object, true);
         }
-        let (mut status, mut body) = (take(&mut object, "status"), body(&object));
+        let mut status = take(&mut object, "status");
+        let mut body = into_body(object);
         if self.is_status_a_field() && !status.is_null() {
             body["status"] = status.take();
         }

@@ -5,7 +5,7 @@ use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownField
 use crate::custom::DEFINITION;
 use crate::json::{elements, put, take, text};
 use crate::{metadata, objects};
-use api::patch::{PatchError, PatchKind, patch};
+use api::patch::{PatchError, PatchKind, patched};
 use api::time::format_ms;
 use domain::id::Key;
 use domain::record::{Record, Value as Typed};
@@ -82,7 +82,9 @@ impl Planning<'_> {
             return Err(Refusal::not_found(&write.resource, &self.key.name));
         }
         let mut object = self.given(manager.as_ref(), warnings)?;
+        self.check_values(&object)?;
         write.resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
+        self.check_values(&object)?;
         if self.live.is_none() && !self.is_status_a_field() {
             take(&mut object, "status");
             // Some built-in kinds have defaults in their status.
@@ -146,7 +148,7 @@ impl Planning<'_> {
 
     /// The whole object as the client means it, normalized.
     fn given(&self, manager: Option<&Manager<'_>>, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
-        let (resource, shown) = (&self.write.resource, self.live.as_ref().map(|live| &live.shown));
+        let resource = &self.write.resource;
         let is_scale = self.write.part == Part::Scale;
         let message = if is_scale {
             Message::find("autoscaling/v1", "Scale").expect("invariant: the table has it").into()
@@ -161,11 +163,8 @@ impl Planning<'_> {
                 return Err(Refusal::new(Class::UnsupportedType, why));
             }
             (_, Content::Patch(kind, changes)) => {
-                let mut object = shown
-                    .map(|shown| if is_scale { objects::scale(resource, shown) } else { shown.clone() })
-                    .unwrap_or_default();
-                patch(&mut object, changes, *kind).map_err(|error| patch_refusal(&error, *kind))?;
-                object
+                let object = self.shown().map(|shown| if is_scale { objects::scale(resource, &shown) } else { shown });
+                patched(object.unwrap_or_default(), changes, *kind).map_err(|error| patch_refusal(&error, *kind))?
             }
             (_, Content::Apply { object, force }) => {
                 return self.applied(
@@ -229,6 +228,7 @@ impl Planning<'_> {
         if text(&given["apiVersion"]).is_empty() || text(&given["kind"]).is_empty() {
             return Err(bad_request("an applied object needs apiVersion and kind"));
         }
+        self.check_values(given)?;
         let mut given = given.clone();
         self.adapt_export(&mut given);
         // No manager can own an unknown field, so it is never dropped.
@@ -328,10 +328,10 @@ impl Planning<'_> {
                 Err(Refusal::conflict(resource, &self.key, &format!("the object with the uid {uid} does not exist")))
             }
             (None, _) => Ok(()),
-            (Some(live), _) if !uid.is_empty() && live.shown["metadata"]["uid"] != uid => Err(Refusal::conflict(
+            (Some(live), _) if !uid.is_empty() && live.normal["metadata"]["uid"] != uid => Err(Refusal::conflict(
                 resource,
                 &self.key,
-                &format!("its uid is {}, not {uid:?}", live.shown["metadata"]["uid"]),
+                &format!("its uid is {}, not {uid:?}", live.normal["metadata"]["uid"]),
             )),
             (Some(_), Content::Replace(_)) if version.is_empty() && needs_version => {
                 let causes = vec![cause("metadata.resourceVersion", "must be specified for an update")];

@@ -11,6 +11,7 @@ mod incoming;
 mod job;
 mod node;
 mod refusal;
+mod size;
 mod status;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
@@ -18,7 +19,7 @@ pub(crate) mod tests;
 mod typed;
 
 use crate::custom::DEFINITION;
-use crate::json::{body, put, text, to_text};
+use crate::json::{has_same_body, put, text};
 use crate::objects;
 use crate::resource::{Item, Resource};
 use api::patch::PatchKind;
@@ -31,26 +32,8 @@ pub use schema::validation::Cause;
 use serde_json::Value;
 use std::sync::Arc;
 
-/// The size of the JSON of an object.
-const OBJECT_BYTES_MAX: usize = 3 << 19;
-
-/// That of an Event.
-const EVENT_BYTES_MAX: usize = 16 << 10;
-
 /// The size of the text of an object or a patch in a request.
 pub const JSON_BYTES_MAX: u32 = 3 << 20;
-/// How deep its JSON may be nested.
-pub const JSON_DEPTH_MAX: usize = 100;
-
-/// How deep a value is nested. All parsers have limits of their own, which bound this recursion.
-#[must_use]
-pub fn depth(value: &Value) -> usize {
-    match value {
-        Value::Array(elements) => 1 + elements.iter().map(depth).max().unwrap_or(0),
-        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
-        _ => 0,
-    }
-}
 
 /// A request to change one object.
 #[derive(Clone, Debug)]
@@ -99,6 +82,21 @@ pub enum Content {
     Delete(Deletion),
     /// Deletes a pod if its disruption budget allows that.
     Evict(Deletion),
+}
+
+impl Content {
+    /// The object or the patch that the client has sent.
+    #[must_use]
+    pub fn sent(&self) -> Option<&Value> {
+        match self {
+            Self::Create(sent, _)
+            | Self::Replace(sent)
+            | Self::Upsert(sent)
+            | Self::Patch(_, sent)
+            | Self::Apply { object: sent, .. } => Some(sent),
+            Self::Delete(_) | Self::Evict(_) => None,
+        }
+    }
 }
 
 /// The values of the parameter `fieldValidation`.
@@ -164,9 +162,7 @@ impl Proposal {
 /// An object that exists.
 struct Live {
     record: Record,
-    /// As clients read it.
-    shown: Value,
-    /// The same in the form of an object that was just written.
+    /// Its JSON in the form of an object that was just written.
     normal: Value,
 }
 
@@ -227,7 +223,7 @@ impl Write {
             let former = planning.live.as_ref().map_or(0, |live| live.record.meta().generation.0);
             former + u64::from(planning.is_new_generation(object))
         });
-        let former = planning.live.map(|live| part(live.shown));
+        let former = planning.shown().map(part);
         Ok(Proposal { key: planning.key, former, object: object.map(part), warnings, generation })
     }
 
@@ -277,16 +273,16 @@ type Found = (ObjectKind, Key, Option<Record>);
 
 impl Live {
     fn of(resource: &Resource, bare: &State, record: Record) -> Self {
-        let shown = objects::object(resource, bare, &Item::Record(record.clone()));
-        let mut normal = shown.clone();
+        let shown = || objects::object(resource, bare, &Item::Record(record.clone()));
+        let mut normal = shown();
         // A field that gRPC has kept may have any type. A write of the object is then refused until it mends that field.
         let of = resource.object_type();
         if schema::normalize(&mut normal, of).is_err() {
-            normal.clone_from(&shown);
+            normal = shown();
         }
         // The write itself is refused for defaults that are too large.
         drop(of.fill_defaults(&mut normal));
-        Self { record, shown, normal }
+        Self { record, normal }
     }
 }
 
@@ -295,11 +291,17 @@ impl Planning<'_> {
         self.live.as_ref().map(|live| &live.normal)
     }
 
+    /// The object as clients read it, if it exists. It is rendered anew, because few writes need it and it may be large.
+    fn shown(&self) -> Option<Value> {
+        let live = self.live.as_ref()?;
+        Some(objects::object(&self.write.resource, &self.bare, &Item::Record(live.record.clone())))
+    }
+
     /// Whether the object is new, or differs in more than its metadata and the subresource `status`.
     fn is_new_generation(&self, object: &Value) -> bool {
         self.former().is_none_or(|former| match self.write.resource.custom() {
             Some(custom) => custom.version().is_new_generation(object, former),
-            None => body(former) != body(object),
+            None => !has_same_body(former, object),
         })
     }
 
@@ -320,15 +322,10 @@ impl Planning<'_> {
         if !causes.is_empty() && !self.is_respelled(&object) {
             return Err(self.invalid(causes));
         }
-        let bytes_max =
-            if self.kind == ObjectKind::Stored(StoredKind::Event) { EVENT_BYTES_MAX } else { OBJECT_BYTES_MAX };
-        let json_bytes = to_text(&object).len();
-        if json_bytes > bytes_max {
-            return Err(Refusal::new(Class::TooLarge, format!("such an object may have {bytes_max} bytes")));
-        }
+        let json_bytes = self.check_size(&object)?;
         let commands = self.commands(&object, warnings)?;
         warnings.extend(advice::of_new(self.kind).filter(|_| self.live.is_none()));
-        if self.former().is_none_or(|former| body(former) != body(&object)) {
+        if self.former().is_none_or(|former| !has_same_body(former, &object)) {
             warnings.extend(advice::of_content(self.kind, &object));
             warnings.extend(advice::of_rollout(self.state, &self.key, &commands));
             if self.kind == ObjectKind::Service && object["spec"]["selector"].is_object() {

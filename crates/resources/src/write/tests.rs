@@ -177,6 +177,26 @@ impl Cluster {
     }
 }
 
+#[test]
+fn an_object_cannot_grow_beyond_the_limit_of_values_and_one_beyond_it_can_be_marked() {
+    let map = |keys: std::ops::Range<usize>| {
+        let data: Value = keys.map(|number| (format!("{number:x}"), "")).collect();
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": data})
+    };
+    let mut cluster = Cluster::new();
+    let name = map(0..0);
+    let merge = |cluster: &mut Cluster, patch: Value| cluster.write(&name, Content::Patch(PatchKind::Merge, patch));
+    assert_eq!(cluster.put(&map(0..50_000)), Ok(true));
+    assert!(merge(&mut cluster, map(50_000..85_000)).unwrap_err().contains("more than 160000 values"));
+
+    let Object::ConfigMap(wire) = manifest::parse_json(&map(0..85_000)).unwrap() else { panic!("a config map") };
+    let (config, labels, annotations, spec) = api::convert::config_map_from_wire(&wire).unwrap();
+    let kind = domain::config::ConfigKind::ConfigMap;
+    cluster.submit(Command::ApplyConfig { kind, config, labels, annotations, spec: Arc::new(spec) });
+    assert_eq!(merge(&mut cluster, json!({"metadata": {"labels": {"a": "b"}}})), Ok(true));
+    assert!(merge(&mut cluster, json!({"data": {"more": ""}})).unwrap_err().contains("more than 160000 values"));
+}
+
 fn place(object: &Value) -> (&'static Arc<Resource>, Key) {
     let resource = Resource::of_kind(text(&object["apiVersion"]), text(&object["kind"])).unwrap();
     let namespace = object["metadata"]["namespace"].as_str().unwrap_or("default");

@@ -39,7 +39,7 @@ impl Planning<'_> {
             (ObjectKind::Job, _) => typed(WorkloadKind::Job, self.job(object, warnings)?),
             (ObjectKind::Deployment, _) => self.workload(WorkloadKind::Deployment, object, warnings)?,
             (ObjectKind::ReplicaSet, _) => self.workload(WorkloadKind::ReplicaSet, object, warnings)?,
-            _ => match (read(object, warnings)?, known) {
+            _ => match (read(object.clone(), warnings)?, known) {
                 (Object::StatefulSet(wire), _) => {
                     let mut spec = convert::set_from_wire(&wire).map_err(cause_of)?.3;
                     spec = self.with_usable_metadata(spec, object, warnings);
@@ -47,7 +47,7 @@ impl Planning<'_> {
                     spec.is_paused = matches!(known, Some(Typed::Set(known)) if known.spec.is_paused);
                     let meaning = |former: &Value| {
                         Some(
-                            convert::set_from_wire(&v1::StatefulSet::of(read(former, &mut Vec::new()).ok()?)?)
+                            convert::set_from_wire(&v1::StatefulSet::of(read(former.clone(), &mut Vec::new()).ok()?)?)
                                 .ok()?
                                 .3
                                 .template,
@@ -269,7 +269,7 @@ fn plain(wire: &Object) -> Result<Typed, convert::FieldError> {
 pub(super) fn wire_template(given: &Value, warnings: &mut Vec<String>) -> Result<Option<v1::PodTemplateSpec>, Causes> {
     let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "workload"}, "spec": {"template": given}});
     let mut notes = Vec::new();
-    let template = v1::StatefulSet::of(read(&set, &mut notes)?).and_then(|set| set.spec?.template);
+    let template = v1::StatefulSet::of(read(set, &mut notes)?).and_then(|set| set.spec?.template);
     // The pods of a workload do get these two.
     warnings.extend(notes.into_iter().filter(|note| !note.contains("`hostname`") && !note.contains("`subdomain`")));
     Ok(template)
@@ -295,8 +295,7 @@ fn amount(spec: &Value, strategy: &str, field: &str) -> Result<Amount, Causes> {
 }
 
 /// Reads an object as a manifest, without the parts that have other commands, and without the defaults that would be warned of.
-fn read(object: &Value, warnings: &mut Vec<String>) -> Result<Object, Causes> {
-    let mut object = object.clone();
+fn read(mut object: Value, warnings: &mut Vec<String>) -> Result<Object, Causes> {
     take(&mut object, "status");
     let mut metadata = take(&mut object, "metadata");
     ["name", "namespace", "labels", "annotations"]

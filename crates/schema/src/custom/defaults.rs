@@ -3,10 +3,11 @@
 use super::schema::Schema;
 use super::text;
 use crate::normalize::Mismatch;
+use crate::size::{Budget, MAP_VALUES, Position, TEXT_BYTES_MAX, VALUES_MAX};
 use serde_json::{Value, json};
 
-/// How many bytes of JSON the defaults may add to one object. A list repeats the defaults of its elements.
-const ADDED_BYTES_MAX: usize = 3 << 20;
+/// How many values the defaults may add to one object. A list repeats the defaults of its elements.
+const ADDED_VALUES_MAX: usize = VALUES_MAX / 2;
 
 /// Fills in the defaults of a normalized `CustomResourceDefinition`. A second call changes nothing.
 pub fn fill_definition(definition: &mut Value) {
@@ -22,37 +23,38 @@ pub fn fill_definition(definition: &mut Value) {
 impl Schema {
     /// Fills in the defaults of absent fields, and of nulls that the schema does not allow.
     pub(crate) fn fill_defaults(&self, object: &mut Value) -> Result<(), Mismatch> {
-        let mut bytes_left = ADDED_BYTES_MAX;
-        self.fill(object, &mut bytes_left).ok_or_else(|| Mismatch {
+        self.fill(object, &mut Budget::default()).ok_or_else(|| Mismatch {
             path: String::new(),
-            message: format!("the defaults of the object have more than {ADDED_BYTES_MAX} bytes"),
+            message: format!(
+                "the defaults of the object have more than {ADDED_VALUES_MAX} values or {TEXT_BYTES_MAX} bytes of text"
+            ),
         })
     }
 
-    fn fill(&self, value: &mut Value, bytes_left: &mut usize) -> Option<()> {
+    fn fill(&self, value: &mut Value, added: &mut Budget) -> Option<()> {
         if value.is_null() && !self.is_nullable && self.default.is_some() {
-            *value = self.copy_default(bytes_left)?;
+            *value = self.copy_default(added)?;
         }
         match (value, &self.items) {
             (Value::Object(fields), _) => {
                 for name in &self.defaulted {
                     if !fields.contains_key(name) {
-                        *bytes_left = bytes_left.checked_sub(name.len() + r#""":,"#.len())?;
-                        fields.insert(name.clone(), self.properties[name].copy_default(bytes_left)?);
+                        added.add(if fields.is_empty() { MAP_VALUES - 1 } else { 0 }, name.len()).ok()?;
+                        fields.insert(name.clone(), self.properties[name].copy_default(added)?);
                     }
                 }
                 fields
                     .iter_mut()
-                    .try_for_each(|(name, value)| self.field(name).map_or(Some(()), |of| of.fill(value, bytes_left)))
+                    .try_for_each(|(name, value)| self.field(name).map_or(Some(()), |of| of.fill(value, added)))
             }
-            (Value::Array(items), Some(schema)) => items.iter_mut().try_for_each(|item| schema.fill(item, bytes_left)),
+            (Value::Array(items), Some(schema)) => items.iter_mut().try_for_each(|item| schema.fill(item, added)),
             _ => Some(()),
         }
     }
 
-    fn copy_default(&self, bytes_left: &mut usize) -> Option<Value> {
+    fn copy_default(&self, added: &mut Budget) -> Option<Value> {
         let default = self.default.as_ref()?;
-        *bytes_left = bytes_left.checked_sub(default.to_string().len())?;
-        Some(default.clone())
+        added.add_value(default, Position::Field).ok()?;
+        (added.values() <= ADDED_VALUES_MAX).then(|| default.clone())
     }
 }

@@ -76,7 +76,7 @@ impl Definition {
         let storage = storage.ok_or_else(|| mismatch("expected a storage version".to_owned()))?;
         let successor = given.iter().find(|version| version["served"] == true && version["deprecated"] != true);
         let successor = successor.map(|version| text(&version["name"]));
-        let mut patterns = Patterns::default();
+        let mut patterns = Patterns::of_stored();
         let versions =
             given.iter().map(|version| Version::parse(version, group, &names.kind, successor, &mut patterns));
         let versions = versions.collect::<Result<_, _>>().map_err(mismatch)?;

@@ -1,42 +1,112 @@
 //! The patterns of schemas. They are written in Go's dialect of regular expressions.
 
-use regex_automata::meta::Regex;
-use regex_automata::nfa::thompson::WhichCaptures;
+use regex_automata::nfa::thompson::{self, NFA, State, WhichCaptures};
+use regex_automata::util::primitives::StateID;
 use regex_automata::util::syntax;
 use std::collections::HashMap;
+use std::error::Error as _;
 use std::sync::Arc;
 
 const SOURCE_BYTES_MAX: usize = 32 << 10;
-/// How much memory the patterns of one definition may take together.
-const MEMORY_MAX: usize = 64 << 20;
 /// How deeply groups, repetitions and classes may be nested. The compiler recurses along them.
 const NESTING_MAX: u32 = 64;
+/// The limits of a definition that is written. The compiler needs several times the memory of its result.
+const OF_WRITTEN: Limits = Limits { memory: 16 << 20, source_bytes: 128 << 10 };
+/// The limits of a stored definition: version 0.4 has taken larger patterns.
+const OF_STORED: Limits = Limits { memory: 64 << 20, source_bytes: usize::MAX };
+
+/// The limits of the different patterns of one definition together.
+#[derive(Clone, Copy)]
+struct Limits {
+    memory: usize,
+    source_bytes: usize,
+}
 
 #[derive(Debug)]
 pub(crate) struct Pattern {
     pub(crate) source: String,
-    regex: Regex,
+    automaton: NFA,
 }
 
 impl Pattern {
-    pub(crate) fn is_match(&self, text: &str) -> bool {
-        self.regex.is_match(text)
+    /// Whether the pattern matches somewhere in a text, or `None` if the search takes more steps than are left. A step is one state
+    /// of the automaton at one byte. The searches of the library cannot be stopped, and an estimate from the size of the automaton
+    /// would refuse harmless patterns such as `^.{1,1000}$`.
+    pub(crate) fn is_match(&self, text: &str, steps_left: &mut usize) -> Option<bool> {
+        let automaton = &self.automaton;
+        let is_anchored = automaton.is_always_start_anchored();
+        *steps_left = steps_left.checked_sub(automaton.states().len() / 16)?;
+        // For each state, the position after the one at which it was visited last.
+        let mut visited = vec![0; automaton.states().len()];
+        let mut current = Vec::new();
+        let mut following = Vec::new();
+        for at in 0..=text.len() {
+            if at == 0 || !is_anchored && text.is_char_boundary(at) {
+                current.push(automaton.start_anchored());
+            } else if is_anchored && current.is_empty() {
+                break;
+            }
+            let byte = text.as_bytes().get(at).copied();
+            while let Some(id) = current.pop() {
+                *steps_left = steps_left.checked_sub(1)?;
+                if std::mem::replace(&mut visited[id.as_usize()], at + 1) == at + 1 {
+                    continue;
+                }
+                let next = match (automaton.state(id), byte) {
+                    (State::Match { .. }, _) => return Some(true),
+                    (State::ByteRange { trans }, Some(byte)) if trans.matches_byte(byte) => Some(trans.next),
+                    (State::Dense(ranges), Some(byte)) => ranges.matches_byte(byte),
+                    (State::Sparse(ranges), Some(byte)) => {
+                        *steps_left = steps_left.checked_sub(ranges.transitions.len() / 8)?;
+                        ranges.matches_byte(byte)
+                    }
+                    (state, _) => {
+                        self.follow_without_input(state, text, at, &mut current);
+                        None
+                    }
+                };
+                if let Some(next) = next {
+                    following.push(next);
+                }
+            }
+            std::mem::swap(&mut current, &mut following);
+        }
+        Some(false)
     }
 
-    /// An estimate of the most steps that a search takes for each byte.
-    pub(crate) fn cost(&self) -> usize {
-        1 + self.regex.memory_usage() / 128
+    /// Adds the states that a state leads to at the same position of the text.
+    fn follow_without_input(&self, state: &State, text: &str, at: usize, states: &mut Vec<StateID>) {
+        match state {
+            State::Look { look, next } if self.automaton.look_matcher().matches(*look, text.as_bytes(), at) => {
+                states.push(*next);
+            }
+            State::Union { alternates } => states.extend_from_slice(alternates),
+            State::BinaryUnion { alt1, alt2 } => states.extend_from_slice(&[*alt1, *alt2]),
+            State::Capture { next, .. } => states.push(*next),
+            _ => {}
+        }
     }
 }
 
 /// Compiles each pattern of a definition once.
-#[derive(Default)]
 pub(crate) struct Patterns {
     compiled: HashMap<String, Arc<Pattern>>,
+    limits: Limits,
     memory: usize,
+    source_bytes: usize,
 }
 
 impl Patterns {
+    /// For a definition that is being written.
+    pub(crate) fn of_written() -> Self {
+        Self { compiled: HashMap::new(), limits: OF_WRITTEN, memory: 0, source_bytes: 0 }
+    }
+
+    /// For a definition that has passed validation, perhaps that of an older version.
+    pub(crate) fn of_stored() -> Self {
+        Self { limits: OF_STORED, ..Self::of_written() }
+    }
+
     pub(crate) fn compile(&mut self, source: &str) -> Result<Arc<Pattern>, String> {
         if let Some(pattern) = self.compiled.get(source) {
             return Ok(Arc::clone(pattern));
@@ -44,33 +114,38 @@ impl Patterns {
         if source.len() > SOURCE_BYTES_MAX {
             return Err(format!("a pattern may have at most {SOURCE_BYTES_MAX} bytes"));
         }
-        let too_large = || format!("the compiled patterns of a definition may have at most {MEMORY_MAX} bytes");
+        let limits = self.limits;
+        self.source_bytes += source.len();
+        if self.source_bytes > limits.source_bytes {
+            return Err(format!("the patterns of a definition may have at most {} bytes", limits.source_bytes));
+        }
+        let too_large = || format!("the compiled patterns of a definition may have at most {} bytes", limits.memory);
         let translated = translate(source);
         self.memory = self.memory.saturating_add(overhead(&translated));
-        let left = MEMORY_MAX.checked_sub(self.memory).ok_or_else(too_large)?;
-        let built = Regex::builder()
-            .configure(Regex::config().nfa_size_limit(Some(left)).which_captures(WhichCaptures::Implicit))
+        let left = limits.memory.checked_sub(self.memory).ok_or_else(too_large)?;
+        let built = NFA::compiler()
+            .configure(thompson::Config::new().nfa_size_limit(Some(left)).which_captures(WhichCaptures::None))
             .syntax(syntax::Config::new().octal(true).nest_limit(NESTING_MAX))
             .build(&translated);
-        let regex = built.map_err(|error| match error.syntax_error() {
+        let automaton = built.map_err(|error| match error.source() {
             // The lines before the last one draw the translated pattern.
             Some(error) => {
                 let error = error.to_string();
                 format!("must be a regular expression: {}", error.rsplit("error: ").next().unwrap_or_default())
             }
             None => {
-                self.memory = MEMORY_MAX;
+                self.memory = limits.memory;
                 too_large()
             }
         })?;
-        self.memory += regex.memory_usage();
-        let pattern = Arc::new(Pattern { source: source.to_owned(), regex });
+        self.memory += automaton.memory_usage();
+        let pattern = Arc::new(Pattern { source: source.to_owned(), automaton });
         self.compiled.insert(source.to_owned(), Arc::clone(&pattern));
         Ok(pattern)
     }
 }
 
-/// The share of [`MEMORY_MAX`] that a pattern takes besides its automaton. Unicode classes count too, and more so if case is ignored,
+/// The share of the limit on memory that a pattern takes besides its automaton. Unicode classes count too, and more so if case is ignored,
 /// because they are slow to compile even if the automaton is small.
 fn overhead(pattern: &str) -> usize {
     let unicode_classes = pattern.matches(r"\p").count() + pattern.matches(r"\P").count();

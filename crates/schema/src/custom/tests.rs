@@ -10,6 +10,7 @@ use proptest::collection::btree_map;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
+use regex_automata::nfa::thompson::pikevm::PikeVM;
 use serde_json::{Map, json};
 use std::collections::BTreeSet;
 
@@ -322,6 +323,26 @@ fn defaults_and_checks_that_multiply_are_refused() {
     assert!(causes[0].message.contains("too much work"));
 }
 
+#[test]
+fn long_texts_pass_the_patterns_of_published_definitions() {
+    let base64 = "^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$";
+    for pattern in [base64, r"^[\s\S]*$", r"^[\p{L}\p{Z}\p{N}_.:/=+\-@]*$", "^.{1,1000}"] {
+        let definition = parsed(&json!({"schema": {"type": "string", "pattern": pattern}}));
+        let causes = definition.storage_version().validate(&widget(&json!({"spec": "a".repeat(1 << 20)})), None);
+        assert_eq!(causes, [], "{pattern}");
+    }
+}
+
+#[test]
+fn a_stored_definition_keeps_patterns_that_a_new_one_may_not_have() {
+    let property = |number| (format!("p{number}"), json!({"type": "string", "pattern": format!("^{number}$")}));
+    let properties: Value = (0..5_000).map(property).collect();
+    let definition = stored(manifest(&json!({"schema": {"type": "object", "properties": properties}})));
+    assert!(Definition::validate(&definition, None)[0].message.contains("16777216 bytes"));
+    assert_eq!(Definition::validate(&definition, Some(&definition)), []);
+    assert!(Definition::parse(&definition).is_ok());
+}
+
 /// A schema of any keywords, which is seldom structural.
 fn any_schema() -> impl Strategy<Value = Value> {
     let keywords = json!([{"type": "object"}, {"type": "array"}, {"type": "string"}, {"nullable": true}, {"default": {}},
@@ -369,12 +390,23 @@ proptest! {
 
     #[test]
     fn any_pattern_is_refused_or_matches(source in r"(\\|\[|\]|\^|-|\{|\}|1|,|:|Q|E|p|d|x|é|\(|\)|\*){0,9}") {
-        Patterns::default().compile(&source).map(|pattern| pattern.is_match("é1")).ok();
+        Patterns::of_written().compile(&source).map(|pattern| pattern.is_match("é1", &mut 1_000_000)).ok();
+    }
+
+    #[test]
+    fn a_search_agrees_with_that_of_the_library(
+        source in r"(a|b|é|\.|\[\^a\]|\(a\|bb\)|\(|\)|\||\*|\+|\?|\^|\$|a\{2,3\}){0,8}",
+        text in "[abé\n]{0,6}",
+    ) {
+        if let Ok(library) = PikeVM::new(&source) {
+            let found = Patterns::of_written().compile(&source).unwrap().is_match(&text, &mut 1_000_000);
+            prop_assert_eq!(found, Some(library.is_match(&mut library.create_cache(), &text)));
+        }
     }
 
     #[test]
     fn a_quoted_text_matches_itself(text in "[ -DF-~é]{0,12}") {
-        let pattern = Patterns::default().compile(&format!(r"^\Q{text}\E$")).unwrap();
-        prop_assert!(pattern.is_match(&text));
+        let pattern = Patterns::of_written().compile(&format!(r"^\Q{text}\E$")).unwrap();
+        prop_assert_eq!(pattern.is_match(&text, &mut 1_000), Some(true));
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct Changes {
 impl Changes {
     pub(super) fn between(old: &Value, new: &Value, node: Node<'_>) -> Self {
         let mut changes = Self::default();
-        let (mut old_parts, new_parts) = (node.parts(old), node.parts(new));
+        let (mut old_parts, new_parts) = (node.encoded_parts(old), node.encoded_parts(new));
         if node.is_leaf(old) || node.is_leaf(new) {
             changes.modified.is_member = !is_equal(old, new);
         }
@@ -57,8 +57,8 @@ impl Changes {
 
     /// All paths that differ.
     pub(super) fn all(mut self) -> FieldSet {
-        self.added.add(&self.modified);
-        self.added.add(&self.removed);
+        self.added.add(self.modified);
+        self.added.add(self.removed);
         self.added
     }
 }
@@ -67,7 +67,7 @@ impl Changes {
 fn all_fields(values: &[&Value], node: Node<'_>) -> FieldSet {
     let mut set = if values.is_empty() { FieldSet::default() } else { FieldSet::member() };
     if let [value] = values {
-        for (step, part) in node.parts(value) {
+        for (step, part) in node.encoded_parts(value) {
             set.put(&step, all_fields(&part.values, part.node));
         }
     }

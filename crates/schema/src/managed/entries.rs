@@ -85,18 +85,19 @@ fn read_entry(entry: &Value) -> Option<(Owner, Entry)> {
 }
 
 /// Replaces the entries of an object with those that own something: applies first, and then by time.
-pub(super) fn write(object: &mut Value, entries: &Entries) {
-    let mut sorted: Vec<_> = entries.iter().filter(|(_, entry)| !entry.fields.is_empty()).collect();
-    sorted.sort_by_key(|(owner, entry)| (owner.operation, &entry.time));
+pub(super) fn write(object: &mut Value, entries: Entries) {
+    let mut sorted: Vec<_> = entries.into_iter().filter(|(_, entry)| !entry.fields.is_empty()).collect();
+    sorted.sort_by_cached_key(|(owner, entry)| (owner.operation, entry.time.clone()));
     let Some(object) = object.as_object_mut() else { return };
     if sorted.is_empty() {
         object.get_mut("metadata").and_then(Value::as_object_mut).map(|metadata| metadata.remove(FIELD));
     } else if let Value::Object(metadata) = object.entry("metadata").or_insert_with(|| json!({})) {
-        metadata.insert(FIELD.to_owned(), sorted.into_iter().map(|(owner, entry)| write_entry(owner, entry)).collect());
+        metadata
+            .insert(FIELD.to_owned(), sorted.into_iter().map(|(owner, entry)| write_entry(&owner, entry)).collect());
     }
 }
 
-fn write_entry(owner: &Owner, entry: &Entry) -> Value {
+fn write_entry(owner: &Owner, entry: Entry) -> Value {
     let operation = if owner.operation == Operation::Apply { "Apply" } else { "Update" };
     let texts = [
         ("manager", owner.name.as_str()),
@@ -107,7 +108,7 @@ fn write_entry(owner: &Owner, entry: &Entry) -> Value {
         ("subresource", &owner.subresource),
     ];
     let mut written: Value = texts.into_iter().filter(|(_, text)| !text.is_empty()).collect();
-    written["fieldsV1"] = entry.fields.to_json();
+    written["fieldsV1"] = entry.fields.into_json();
     written
 }
 
@@ -129,7 +130,7 @@ pub(super) fn limit_updates(entries: &mut Entries) {
             continue;
         }
         let mut joined = entries.remove(&ancient).or_else(|| entries.remove(first)).unwrap_or_default();
-        joined.fields.add(&entries.remove(&owner).unwrap_or_default().fields);
+        joined.fields.add(entries.remove(&owner).unwrap_or_default().fields);
         entries.insert(ancient, Entry { time, ..joined });
         excess -= 1;
     }

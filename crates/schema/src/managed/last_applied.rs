@@ -3,6 +3,7 @@
 use super::compare::{Changes, applied_fields};
 use super::node::Node;
 use super::set::FieldSet;
+use crate::size::{Budget, parse_json};
 use serde_json::Value;
 
 /// The only manager that reads and writes the annotation.
@@ -13,8 +14,8 @@ const ANNOTATIONS_BYTES_MAX: usize = 256 << 10;
 
 /// The fields that still have the values of the last client-side apply.
 pub(super) fn unchanged_fields(live: &Value, node: Node<'_>, api_version: &str) -> Option<FieldSet> {
-    let last: Value = serde_json::from_str(live["metadata"]["annotations"][ANNOTATION].as_str()?).ok()?;
-    if last["apiVersion"] != api_version {
+    let last = parse_json(live["metadata"]["annotations"][ANNOTATION].as_str()?.as_bytes()).ok()?;
+    if last["apiVersion"] != api_version || node.count_paths(&last, &mut Budget::default()).is_err() {
         return None;
     }
     let mut fields = applied_fields(&last, node).ok()?;

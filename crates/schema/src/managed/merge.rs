@@ -18,7 +18,11 @@ pub(super) fn merge(live: &mut Value, applied: &Value, node: Node<'_>) {
         }
         (_, Value::Object(fields), Value::Null) if node.has_fields() && !fields.is_empty() => {}
         (_, Value::Array(_), Value::Null) if node.has_elements() => {}
-        _ => live.clone_from(applied),
+        _ => {
+            // The former value goes first, because a leaf may be as large as the object.
+            *live = Value::Null;
+            *live = applied.clone();
+        }
     }
 }
 

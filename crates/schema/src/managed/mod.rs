@@ -15,6 +15,7 @@ mod tests;
 
 use crate::normalize::{check, normalize};
 use crate::object_type::ObjectType;
+use crate::size::{Budget, Excess};
 use compare::{Changes, applied_fields};
 use entries::{Entries, Entry, FIELD, Operation, Owner};
 use node::Node;
@@ -85,36 +86,38 @@ pub fn apply<'a>(
     let of = of.into();
     let mut fields = fields_to_apply(applied, of)?;
     manager.restrict(&mut fields, of);
-    let before = comparable(live, of);
+    let empty = json!({});
+    let before = live.unwrap_or(&empty);
     let mut entries = live.map(entries::read).unwrap_or_default();
     if entries.is_empty() {
         let first = Manager { name: BEFORE_FIRST_APPLY, ..*manager };
-        record_update(&mut entries, &comparable(None, of), &before, of, &first);
+        record_update(&mut entries, &empty, before, of, &first);
     }
     let owner = Owner::new(Operation::Apply, manager);
     let last = entries.remove(&owner).unwrap_or_default();
     let mut owned = fields.clone();
-    entries.values().for_each(|entry| owned.add(&entry.fields));
+    entries.values().for_each(|entry| owned.add(entry.fields.clone()));
 
-    let mut object = live.cloned().unwrap_or_else(|| json!({}));
+    let mut object = before.clone();
     merge::merge(&mut object, applied, Node::root(of));
     merge::prune(&mut object, Node::root(of), &last.fields, &owned);
+    drop((last.fields, owned));
     // As in Kubernetes, the applied spelling counts: `0.5` conflicts with another manager's `500m`.
-    let Changes { modified, removed, .. } = manager.changes(&before, &comparable(Some(&object), of), of);
+    let Changes { modified, removed, .. } = manager.changes(before, &object, of);
     if !force {
-        refuse_conflicts(&entries, &modified, &before, of, manager)?;
+        refuse_conflicts(&entries, &modified, before, of, manager)?;
     }
     normalize(&mut object, of).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
 
     // An applied zero that is not stored adds nothing, so several managers can share it.
-    let added = manager.changes(&before, &comparable(Some(&object), of), of).added;
+    let added = manager.changes(before, &object, of).added;
     let changed = Changes { added, modified, removed }.all();
     for entry in entries.values_mut() {
         entry.fields.remove(&changed);
     }
     let time = if live == Some(&object) { last.time } else { manager.time.to_owned() };
     entries.insert(owner, Entry { api_version: manager.api_version.to_owned(), time, fields });
-    entries::write(&mut object, &entries);
+    entries::write(&mut object, entries);
     if manager.name == last_applied::MANAGER {
         last_applied::refresh(&mut object, applied);
     }
@@ -177,43 +180,52 @@ pub fn update<'a>(
         entries = live.map(entries::read).unwrap_or_default();
     }
     if live.is_none() || !entries.is_empty() {
-        record_update(&mut entries, &comparable(live, of), &comparable(Some(new), of), of, manager);
+        record_update(&mut entries, live.unwrap_or(&json!({})), new, of, manager);
         entries::limit_updates(&mut entries);
     }
-    entries::write(new, &entries);
+    entries::write(new, entries);
     Ok(())
 }
 
 fn record_update(entries: &mut Entries, old: &Value, new: &Value, of: ObjectType<'_>, manager: &Manager<'_>) {
-    let changes = manager.changes(old, new, of);
-    let mut written = changes.added.clone();
-    written.add(&changes.modified);
-    let changed = changes.all();
+    let Changes { added: mut written, modified, removed } = manager.changes(old, new, of);
+    written.add(modified);
     for entry in entries.values_mut() {
-        entry.fields.remove(&changed);
+        entry.fields.remove(&written);
+        entry.fields.remove(&removed);
     }
     if !written.is_empty() {
         let entry = entries.entry(Owner::new(Operation::Update, manager)).or_default();
-        entry.fields.add(&written);
+        entry.fields.add(written);
         entry.api_version = manager.api_version.to_owned();
         entry.time = manager.time.to_owned();
     }
 }
 
-/// An object in the form in which Kubernetes compares it. A creation starts from an empty one.
-fn comparable(object: Option<&Value>, of: ObjectType<'_>) -> Value {
-    let mut object = object.cloned().unwrap_or_else(|| json!({}));
-    if let ObjectType::BuiltIn(message) = of {
-        node::add_zeros(&mut object, message);
+/// Checks that an object is within the [limits](crate::size) once a manager owns all its fields. It takes no memory, so it comes before
+/// [`apply`] and [`update`]. The entries that the object has do not count.
+///
+/// # Errors
+/// The limit that the object would exceed.
+pub fn check_size<'a>(object: &Value, of: impl Into<ObjectType<'a>>) -> Result<(), Excess> {
+    let mut budget = Budget::default();
+    for (name, value) in object.as_object().into_iter().flatten() {
+        match value {
+            Value::Object(metadata) if name == "metadata" => {
+                let mut own = metadata.iter().filter(|(name, _)| *name != FIELD);
+                own.try_for_each(|(name, value)| budget.add_field(name, value))?;
+            }
+            _ => budget.add_field(name, value)?,
+        }
     }
-    object
+    Node::root(of.into()).count_paths(object, &mut budget)
 }
 
 /// Makes `new` equal to `live` if they differ only in the times and the order of their entries, so that the write makes no revision.
 pub fn keep_times(live: &Value, new: &mut Value) {
     let without_times = |object: &Value| {
-        let mut object = object.clone();
-        if let Some(Value::Array(entries)) = object.pointer_mut("/metadata/managedFields") {
+        let mut metadata = object["metadata"].clone();
+        if let Some(Value::Array(entries)) = metadata.get_mut(FIELD) {
             for entry in entries.iter_mut().filter_map(Value::as_object_mut) {
                 entry.remove("time");
             }
@@ -221,13 +233,14 @@ pub fn keep_times(live: &Value, new: &mut Value) {
                 ["manager", "operation", "apiVersion", "subresource"].map(|name| entry[name].to_string())
             });
         }
-        object
+        metadata
     };
     // Most writes change more than the metadata, and need no copies.
-    let mut fields = new.as_object().into_iter().flatten();
-    if fields.all(|(name, field)| name == "metadata" || live[name] == *field)
+    let mut names = [live, &*new].into_iter().filter_map(Value::as_object).flat_map(|fields| fields.keys());
+    if names.all(|name| name == "metadata" || live.get(name) == new.get(name))
         && without_times(live) == without_times(new)
+        && let Some(metadata) = new.get_mut("metadata")
     {
-        new.clone_from(live);
+        metadata.clone_from(&live["metadata"]);
     }
 }

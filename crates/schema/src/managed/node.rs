@@ -5,9 +5,11 @@ use crate::conform::zero;
 use crate::custom::schema::{JsonType, ListType, Schema};
 use crate::object_type::ObjectType;
 use crate::scalar::int64;
+use crate::size::{Budget, Excess, MAP_VALUES};
 use crate::table::{Field, Message, OBJECT_META, Ownership, Shape, Type};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// The type of a value.
 #[derive(Clone, Copy, Debug)]
@@ -142,6 +144,44 @@ impl<'a> Node<'a> {
         }
         parts
     }
+
+    /// The parts of a value, with the fields that Go encodes although they are not set. Kubernetes compares objects in that form, so
+    /// it decides whether a manager has added a struct, or only fields of it.
+    pub(super) fn encoded_parts<'v>(self, value: &'v Value) -> BTreeMap<String, Part<'a, 'v>> {
+        let mut parts = self.parts(value);
+        if let (Self::Struct(message), Value::Object(fields)) = (self, value) {
+            for field in &message.fields {
+                if let Some(zero) = encoded_zero(field)
+                    && !fields.contains_key(field.name)
+                {
+                    parts.insert(field_step(field.name), Part { node: Self::of(field), values: vec![zero] });
+                }
+            }
+        }
+        parts
+    }
+
+    /// Counts the `FieldsV1` of a manager that owns all of a value, without making them.
+    pub(super) fn count_paths(self, value: &Value, budget: &mut Budget) -> Result<(), Excess> {
+        match value {
+            Value::Object(fields) if self.has_fields() && !fields.is_empty() => {
+                budget.add(MAP_VALUES + 1, 0)?;
+                for (name, value) in fields {
+                    budget.add(0, name.len())?;
+                    self.child(name).count_paths(value, budget)?;
+                }
+            }
+            Value::Array(items) if self.has_elements() && !items.is_empty() => {
+                budget.add(MAP_VALUES + 1, 0)?;
+                for item in items {
+                    budget.add(0, self.element_step(item).len())?;
+                    self.child("").count_paths(item, budget)?;
+                }
+            }
+            _ => budget.add(1, 0)?,
+        }
+        Ok(())
+    }
 }
 
 fn built_in_step(list: &Field, element: &Value) -> String {
@@ -154,27 +194,17 @@ fn built_in_step(list: &Field, element: &Value) -> String {
     key_step(&keys.iter().filter_map(|key| Some((*key, value(message.field(key)?)?))).collect())
 }
 
-/// Adds the fields that Go encodes although they are not set. Kubernetes compares objects in that form, so it decides whether a
-/// manager has added a struct, or only fields of it.
-pub(super) fn add_zeros(value: &mut Value, message: &Message) {
-    let Value::Object(fields) = value else { return };
-    for field in &message.fields {
-        let is_struct = field.shape == Shape::One
-            && matches!(field.kind, Type::Message(_) | Type::Quantity | Type::IntOrText | Type::Time | Type::MicroTime);
-        let is_encoded = field.is_always_encoded || is_struct && !field.is_pointer && field.name != "creationTimestamp";
-        if is_encoded && !fields.contains_key(field.name) {
-            let is_nil = field.is_pointer || field.shape != Shape::One;
-            fields.insert(field.name.to_owned(), if is_nil { Value::Null } else { zero(field.shape, field.kind) });
-        }
-        // A leaf is compared with the applied value as a whole, so it stays as clients see it.
-        match (fields.get_mut(field.name), Node::of(field)) {
-            (Some(value), Node::Struct(inner)) => add_zeros(value, inner),
-            (Some(Value::Array(items)), list @ Node::List(_)) => {
-                if let Node::Struct(inner) = list.child("") {
-                    items.iter_mut().for_each(|item| add_zeros(item, inner));
-                }
-            }
-            _ => {}
-        }
+/// The value that Go encodes for a field that is not set, if it encodes one.
+fn encoded_zero(field: &Field) -> Option<&'static Value> {
+    static ZEROS: LazyLock<[Value; 6]> =
+        LazyLock::new(|| [Value::Null, json!({}), json!(false), json!(0), json!("0"), json!("")]);
+    let is_struct = field.shape == Shape::One
+        && matches!(field.kind, Type::Message(_) | Type::Quantity | Type::IntOrText | Type::Time | Type::MicroTime);
+    let is_encoded = field.is_always_encoded || is_struct && !field.is_pointer && field.name != "creationTimestamp";
+    if !is_encoded {
+        return None;
     }
+    let is_nil = field.is_pointer || field.shape != Shape::One;
+    let value = if is_nil { Value::Null } else { zero(field.shape, field.kind) };
+    ZEROS.iter().find(|zero| **zero == value)
 }

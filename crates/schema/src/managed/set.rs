@@ -1,5 +1,6 @@
 //! Sets of paths, and their form `FieldsV1`.
 
+use crate::size::parse_json;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
@@ -41,10 +42,14 @@ impl FieldSet {
         self.children.retain(|step, _| keeps(step));
     }
 
-    pub(super) fn add(&mut self, other: &Self) {
+    pub(super) fn add(&mut self, other: Self) {
         self.is_member |= other.is_member;
-        for (step, child) in &other.children {
-            self.children.entry(step.clone()).or_default().add(child);
+        if self.children.is_empty() {
+            self.children = other.children;
+            return;
+        }
+        for (step, child) in other.children {
+            self.children.entry(step).or_default().add(child);
         }
     }
 
@@ -86,8 +91,10 @@ impl FieldSet {
             child.is_member |= child.children.is_empty();
             match step.split_at_checked(2)? {
                 ("f:" | "i:", _) => set.put(step, child),
-                ("k:", key) => set.put(&key_step(&serde_json::from_str(key).ok()?), child),
-                ("v:", scalar) => set.put(&value_step(&serde_json::from_str(scalar).ok()?), child),
+                ("k:", key) => {
+                    set.put(&format!("k:{}", parse_json(key.as_bytes()).ok().filter(Value::is_object)?), child)
+                }
+                ("v:", scalar) => set.put(&value_step(&parse_json(scalar.as_bytes()).ok()?), child),
                 _ => return None,
             }
         }
@@ -95,8 +102,8 @@ impl FieldSet {
     }
 
     /// Writes `FieldsV1`.
-    pub(super) fn to_json(&self) -> Value {
-        let mut steps: Map<_, _> = self.children.iter().map(|(step, child)| (step.clone(), child.to_json())).collect();
+    pub(super) fn into_json(self) -> Value {
+        let mut steps: Map<_, _> = self.children.into_iter().map(|(step, child)| (step, child.into_json())).collect();
         if self.is_member && !steps.is_empty() {
             steps.insert(".".to_owned(), Map::new().into());
         }

@@ -4,7 +4,8 @@ use super::field::Field;
 use super::syntax::DATA_KEY;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::{Map, Value};
+use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
 
 const DATA_BYTES_MAX: usize = 1 << 20;
 
@@ -65,7 +66,7 @@ fn check_json(entry: &Field<'_>) {
     let bytes = STANDARD.decode(entry.text()).unwrap_or_default();
     if !entry.is_set() {
         entry.missing("");
-    } else if serde_json::from_slice::<Map<String, Value>>(&bytes).is_err() {
+    } else if serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(&bytes).is_err() {
         entry.invalid_secret("must be a JSON object");
     }
 }

@@ -6,8 +6,19 @@ use std::net::IpAddr;
 
 const ENDPOINTS_MAX: usize = 1_000;
 const ADDRESSES_MAX: usize = 100;
+/// The most pairs of an address and a port in one object. Each address is stored with all its ports.
+const PAIRS_MAX: usize = 100_000;
+
+fn check_pairs(field: &Field<'_>, pairs: usize) {
+    if pairs > PAIRS_MAX {
+        field.too_long(&format!("must have at most {PAIRS_MAX} pairs of an address and a port"));
+    }
+}
 
 pub(super) fn check_subsets(subsets: &Field<'_>) {
+    let pairs =
+        |of: Field<'_>| (of.at("addresses").count() + of.at("notReadyAddresses").count()) * of.at("ports").count();
+    check_pairs(subsets, subsets.items().map(pairs).sum());
     for subset in subsets.items() {
         if !subset.has("addresses") && !subset.has("notReadyAddresses") {
             subset.missing("needs addresses or notReadyAddresses");
@@ -33,6 +44,7 @@ pub(super) fn check_slice(slice: &Field<'_>) {
     if ENDPOINTS_MAX < endpoints.count() {
         return endpoints.too_many(ENDPOINTS_MAX);
     }
+    check_pairs(&endpoints, endpoints.count() * slice.at("ports").count());
     for endpoint in endpoints.items() {
         let addresses = endpoint.at("addresses");
         match addresses.count() {

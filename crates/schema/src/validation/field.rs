@@ -2,6 +2,7 @@
 
 use super::Cause;
 use super::syntax::Syntax;
+use crate::normalize::NAME_SHOWN_MAX;
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,8 +14,6 @@ use std::rc::Rc;
 const CAUSES_MAX: usize = 100;
 /// How many characters of a value a message quotes.
 const QUOTED_MAX: usize = 80;
-/// How many characters of a map's key a path shows. Every valid key fits.
-const KEY_MAX: usize = 320;
 
 #[derive(Default)]
 pub(super) struct Report {
@@ -59,12 +58,13 @@ impl Report {
         if self.is_settled() {
             return;
         }
-        let fingerprint = fingerprint();
         let mut excused = self.excused.borrow_mut();
         let mut causes = self.causes.borrow_mut();
         if self.is_excusing.get() {
-            *excused.entry(fingerprint).or_default() += 1;
-        } else if let Some(count) = excused.get_mut(&fingerprint).filter(|count| **count > 0) {
+            *excused.entry(fingerprint()).or_default() += 1;
+        } else if !excused.is_empty()
+            && let Some(count) = excused.get_mut(&fingerprint()).filter(|count| **count > 0)
+        {
             *count -= 1;
         } else {
             causes.push(cause());
@@ -104,12 +104,16 @@ impl<'a> Field<'a> {
 
     pub(super) fn at(&self, name: &str) -> Self {
         let dot = if self.is_root() { "" } else { "." };
-        let path = self.path.join(format!("{dot}{}", cut(name, KEY_MAX)));
+        let path = self.path.join(format!("{dot}{}", cut(name, NAME_SHOWN_MAX)));
         Self { value: &self.value[name], path, report: self.report }
     }
 
     pub(super) fn key(&self, key: &str) -> Self {
-        Self { value: &self.value[key], path: self.path.join(format!("[{}]", cut(key, KEY_MAX))), report: self.report }
+        Self {
+            value: &self.value[key],
+            path: self.path.join(format!("[{}]", cut(key, NAME_SHOWN_MAX))),
+            report: self.report,
+        }
     }
 
     /// The same path with another value. Kubernetes reports some faults at a path other than the value's own.
@@ -195,7 +199,13 @@ impl Field<'_> {
         match self.value {
             Value::Null => "\"\"".to_owned(),
             Value::String(text) => format!("{:?}", cut(text, QUOTED_MAX)),
-            other => cut(&other.to_string(), QUOTED_MAX),
+            other => {
+                // Writing fails when the buffer is full, so a large value takes no longer than a small one.
+                let mut buffer = [0; 4 * (QUOTED_MAX + 1)];
+                let mut room = &mut buffer[..];
+                let left = serde_json::to_writer(&mut room, other).map_or(0, |()| room.len());
+                cut(&String::from_utf8_lossy(&buffer[..buffer.len() - left]), QUOTED_MAX)
+            }
         }
     }
 

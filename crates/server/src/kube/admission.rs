@@ -11,7 +11,7 @@ use monitoring::clock::wall_ms;
 use resources::rights::Action;
 use resources::webhooks::{Answer, Hook, Review};
 use resources::write::{Class, Content, Part, Plan, Proposal, Refusal, Write};
-use resources::{Item, Notice};
+use resources::{Item, Notice, to_text};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -140,8 +140,14 @@ impl Attempt<'_> {
         let number = getrandom::u64().map_err(no_number)?;
         let review = Review { write: self.write, proposal, user: &self.call.user, is_dry_run: self.is_dry_run };
         let uid = domain::uid_text(&self.state.cluster, domain::id::Uid(number));
-        let Some(request) = hook.request(self.state, review, &uid) else { return Ok((None, Vec::new())) };
-        let received = webhook::call(&self.call.kube.tunnels, self.state, hook, &request, number).await;
+        let Some(mut request) = hook.request(self.state, review, &uid) else { return Ok((None, Vec::new())) };
+        let text = to_text(&request);
+        // Validating hooks are called side by side, and only a patch needs the object again.
+        request["request"]["oldObject"] = Value::Null;
+        if !hook.is_mutating {
+            request["request"]["object"] = Value::Null;
+        }
+        let received = webhook::call(&self.call.kube.tunnels, self.state, hook, &text, number).await;
         match hook.answer(review, &request, received) {
             Answer::Allowed(changed, warnings) => Ok((changed, warnings)),
             Answer::Denied(denial) => Err(WriteError::Denied(Box::new(denial))),

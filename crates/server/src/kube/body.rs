@@ -2,13 +2,15 @@
 
 use super::failure::Failure;
 use super::{Call, Request, media};
+use api::manifest::{BodyError, parse_body};
 use bytes::Bytes;
 use http_body::Body as _;
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use hyper::header::CONTENT_TYPE;
 use hyper::{HeaderMap, StatusCode};
-use resources::write::{JSON_BYTES_MAX as BYTES_MAX, JSON_DEPTH_MAX as DEPTH_MAX, depth};
-use schema::protobuf;
+use resources::write::JSON_BYTES_MAX as BYTES_MAX;
+use schema::protobuf::{self, ProtobufError};
+use schema::size::{Excess, ReadError, parse_json};
 use serde_json::Value;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -54,13 +56,7 @@ pub(super) struct Body {
 }
 
 pub(super) async fn read(call: &Call, request: &mut Request) -> Result<Body, Failure> {
-    let too_large = || {
-        Failure::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "RequestEntityTooLarge",
-            format!("a body may have {BYTES_MAX} bytes"),
-        )
-    };
+    let too_large = || too_large(format!("a body may have {BYTES_MAX} bytes"));
     let size = u32::try_from(request.body().size_hint().upper().unwrap_or(BYTES_MAX.into())).ok();
     let mut room = call.kube.bodies.take(size.filter(|size| *size <= BYTES_MAX).ok_or_else(too_large)?)?;
     let reading = Limited::new(std::mem::take(request.body_mut()), BYTES_MAX as usize).collect();
@@ -123,19 +119,25 @@ impl Body {
         self.bytes.is_empty()
     }
 
-    /// Any value. This may take long.
+    /// Any value within the [limits](schema::size). This may take long.
     pub(super) fn value(&self, format: Format) -> Result<Value, Failure> {
-        let json = || serde_json::from_slice(&self.bytes).map_err(|why| format!("the body is not JSON: {why}"));
-        let value = match format {
-            Format::Json => json(),
-            Format::Yaml => json().or_else(|_| yaml(&self.bytes)),
-            Format::Protobuf => protobuf::decode(&self.bytes).map_err(|why| why.to_string()),
-        };
-        match value.map_err(Failure::bad_request)? {
-            value if DEPTH_MAX < depth(&value) => {
-                Err(Failure::bad_request(format!("the body may have at most {DEPTH_MAX} levels")))
+        match format {
+            Format::Json => parse_json(&self.bytes).map_err(|error| match error {
+                ReadError::Excess(excess) => refuse(excess),
+                ReadError::Syntax(_) => Failure::bad_request(format!("the body {error}")),
+            }),
+            Format::Yaml => {
+                let text = str::from_utf8(&self.bytes).map_err(|_| Failure::bad_request("the body is not UTF-8"))?;
+                parse_body(text).map_err(|error| match error {
+                    BodyError::Excess(excess) => refuse(excess),
+                    BodyError::Mistake { .. } => Failure::bad_request(error.to_string()),
+                })
             }
-            value => Ok(value),
+            Format::Protobuf => protobuf::decode(&self.bytes).map_err(|error| match error {
+                ProtobufError::Excess(excess) => refuse(excess),
+                ProtobufError::TooManyFields => too_large(error.to_string()),
+                _ => Failure::bad_request(error.to_string()),
+            }),
         }
     }
 
@@ -146,7 +148,11 @@ impl Body {
     }
 }
 
-fn yaml(bytes: &[u8]) -> Result<Value, String> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "the body is not UTF-8".to_owned())?;
-    api::manifest::parse_value("body", text).map_err(|errors| errors.iter().take(1).map(ToString::to_string).collect())
+fn too_large(message: String) -> Failure {
+    Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "RequestEntityTooLarge", message)
+}
+
+fn refuse(excess: Excess) -> Failure {
+    let message = format!("the body has {excess}");
+    if excess == Excess::Depth { Failure::bad_request(message) } else { too_large(message) }
 }

@@ -77,6 +77,8 @@ const WATCHES_MAX: usize = 16_384;
 const STREAMS_MAX: usize = 1_024;
 /// How many bytes the bodies of all requests may have.
 const BODIES_BYTES_MAX: usize = 64 << 20;
+/// How many values the bodies of all writes under way may have. The copies of so many take about 400 MB.
+const VALUES_MAX: usize = 4 * schema::size::VALUES_MAX;
 /// How many Events one caller may post or change in a second.
 const EVENTS_MAX: u32 = 50;
 
@@ -99,6 +101,7 @@ struct Shared {
     watches: Limit,
     streams: Limit,
     bodies: Limit,
+    values: Limit,
 }
 
 /// A number of things that may be in use at a time.
@@ -149,6 +152,7 @@ impl Kube {
             watches: Limit::new(WATCHES_MAX, "watches"),
             streams: Limit::new(STREAMS_MAX, "connections for commands and ports"),
             bodies: Limit::new(BODIES_BYTES_MAX, "bytes of request bodies"),
+            values: Limit::new(VALUES_MAX, "values in the bodies of writes"),
         }))
     }
 

@@ -18,7 +18,7 @@ use hyper::Uri;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HOST};
 use hyper_util::rt::TokioIo;
 use resources::webhooks::Hook;
-use resources::write::{JSON_BYTES_MAX, JSON_DEPTH_MAX, depth};
+use resources::write::JSON_BYTES_MAX;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::TcpStream;
@@ -36,7 +36,7 @@ pub(super) async fn call(
     tunnels: &Tunnels,
     state: &State,
     hook: &Hook,
-    review: &Value,
+    review: &str,
     choice: u64,
 ) -> Result<Value, String> {
     let (client, seconds, until) = (hook.client(), hook.timeout().as_secs(), Instant::now() + hook.timeout());
@@ -142,7 +142,7 @@ async fn post(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     uri: &Uri,
     bundle: &[u8],
-    review: &Value,
+    review: &str,
 ) -> Result<Value, String> {
     let stream = access::bundle::connect(stream, host(uri), bundle).await?;
     let (mut sender, connection) =
@@ -151,7 +151,7 @@ async fn post(
         .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
         .header(CONTENT_TYPE, media::JSON)
         .header(ACCEPT, media::JSON)
-        .body(Full::new(Bytes::from(review.to_string())))
+        .body(Full::new(Bytes::from(review.to_owned())))
         .map_err(|why| why.to_string())?;
     let exchange = async {
         let response = sender.send_request(request).await.map_err(|why| why.to_string())?;
@@ -162,13 +162,7 @@ async fn post(
             .collect()
             .await
             .map_err(|why| why.to_string())?;
-        let answer =
-            serde_json::from_slice(&body.to_bytes()).map_err(|why| format!("its answer is not JSON: {why}"))?;
-        if JSON_DEPTH_MAX < depth(&answer) {
-            Err(format!("its answer has more than {JSON_DEPTH_MAX} levels"))
-        } else {
-            Ok(answer)
-        }
+        schema::size::parse_json(&body.to_bytes()).map_err(|why| format!("its answer {why}"))
     };
     // The exchange learns of every failure of the connection.
     let driving = async {

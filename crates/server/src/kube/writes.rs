@@ -40,8 +40,14 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
     let body = body::read(&call, request).await?;
     // The aliases of YAML can make much of a short text.
     let is_small = body.len() <= SMALL_BYTES_MAX && !body::media_type(request.headers()).ends_with("yaml");
-    let parse = move || (reading(&body), body);
-    let (content, _body) = if is_small { parse() } else { call.kube.renderer.run(parse).await };
+    let kube = Arc::clone(&call.kube);
+    let parse = move || {
+        let content = reading(&body)?;
+        let values = content.sent().map_or(0, schema::size::count);
+        let room = kube.values.take(values.try_into().unwrap_or(u32::MAX))?;
+        Ok::<_, Failure>((content, (body, room)))
+    };
+    let (content, _room) = if is_small { parse() } else { call.kube.renderer.run(parse).await }?;
     let part = match target.subresource {
         Some("status") => Part::Status,
         Some("scale") => Part::Scale,
@@ -52,7 +58,7 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         resource: Arc::clone(resource),
         key: target.key(),
         part,
-        content: content?,
+        content,
         manager: Some(options.manager),
         unknown_fields,
         expected: None,

@@ -110,6 +110,7 @@ impl Registry {
         };
         let mut is_confirmed = false;
         loop {
+            let mut refused = None;
             if is_confirmed || !is_dry_run && attempt.id.is_none() && attempt.state.check_level(NOTED_SINCE).is_ok() {
                 attempt.state.check_level(NOTED_SINCE).map_err(|outdated| failed(outdated.into()))?;
                 if let Some(repeated) = attempt.repeated() {
@@ -124,10 +125,15 @@ impl Registry {
                         Err(WriteError::Failed(error, _)) if is_lost_race(&error) => check_time(&key, deadline)?,
                         result => return result,
                     },
-                    Ok(_) | Err(_) => {}
+                    Err(refusal) => refused = Some((refusal, attempt.state.revision)),
+                    Ok(_) => {}
                 }
             }
             attempt.state = self.forward.read(false, deadline).await.map_err(failed)?;
+            // The same state would lead to the same refusal, which may take long to find.
+            if let Some((refusal, _)) = refused.filter(|(_, revision)| *revision == attempt.state.revision) {
+                return Err(WriteError::Refused(refusal));
+            }
             is_confirmed = true;
         }
     }

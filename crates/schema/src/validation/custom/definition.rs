@@ -14,6 +14,8 @@ const WARNING_BYTES_MAX: usize = 256;
 const SELECTABLE_MAX: usize = 8;
 /// How many names a path of the subresource `scale` may have. A write creates an object for each.
 const SCALE_DEPTH_MAX: usize = 100;
+/// The most bytes in the paths of all columns. A parsed path takes a hundred times as many.
+const COLUMN_PATHS_BYTES_MAX: usize = 128 << 10;
 const COLUMN_TYPES: &[&str] = &["boolean", "date", "integer", "number", "string"];
 const COLUMN_FORMATS: &[&str] = &["byte", "date", "date-time", "double", "float", "int32", "int64", "password"];
 
@@ -41,7 +43,11 @@ pub(super) fn check(definition: &Field<'_>, former: Option<&Value>) {
     if let Some(former) = former {
         check_fixed(&spec, former);
     }
-    check_schemas(&spec);
+    // A definition that an older version has taken may exceed the present limits.
+    if former.is_none_or(|former| former["spec"]["versions"] != spec.value["versions"]) {
+        check_size_of_columns(&spec.at("versions"));
+        check_schemas(&spec);
+    }
 }
 
 fn check_approval(definition: &Field<'_>) {
@@ -173,6 +179,14 @@ fn check_scale(scale: &Field<'_>) {
     }
 }
 
+fn check_size_of_columns(versions: &Field<'_>) {
+    let columns = versions.items().flat_map(|version| version.at("additionalPrinterColumns").elements());
+    let bytes: usize = columns.filter_map(|column| column["jsonPath"].as_str()).map(str::len).sum();
+    if bytes > COLUMN_PATHS_BYTES_MAX {
+        versions.too_long(&format!("the paths of all columns may have at most {COLUMN_PATHS_BYTES_MAX} bytes"));
+    }
+}
+
 fn check_column(column: &Field<'_>) {
     column.at("name").require();
     for (field, known) in [(column.at("type"), COLUMN_TYPES), (column.at("format"), COLUMN_FORMATS)] {
@@ -210,7 +224,7 @@ fn check_schemas(spec: &Field<'_>) {
     let with_status: Vec<bool> =
         versions.elements().map(|version| version["subresources"]["status"].is_object()).collect();
     let schemas = of_versions(spec, "schema", "validation");
-    let mut patterns = Patterns::default();
+    let mut patterns = Patterns::of_written();
     let mut checker = Checker::new();
     for (index, schema) in schemas.iter().enumerate() {
         let root = schema.at("openAPIV3Schema");

@@ -5,6 +5,7 @@ use super::values::Checker;
 use crate::custom::pattern::Patterns;
 use crate::custom::schema::{JsonType, Schema};
 use crate::normalize::{Path, normalize};
+use crate::size;
 use crate::table::{Message, OBJECT_META};
 use crate::validation::field::Field;
 use serde_json::json;
@@ -109,7 +110,7 @@ pub(super) fn check_defaults(source: &Field<'_>, schema: &Schema, in_metadata: b
         let is_metadata = schema.is_resource && name == "metadata";
         check_defaults(&source, property, in_metadata || is_metadata, checker);
         if is_metadata && !in_metadata {
-            check_default_metadata(&source, property);
+            check_default_metadata(&source, property, checker);
         }
     }
     if let Some(items) = &schema.items {
@@ -118,9 +119,13 @@ pub(super) fn check_defaults(source: &Field<'_>, schema: &Schema, in_metadata: b
 }
 
 /// An object whose defaults made its metadata malformed could not be read again.
-fn check_default_metadata(source: &Field<'_>, schema: &Schema) {
+fn check_default_metadata(source: &Field<'_>, schema: &Schema, checker: &mut Checker) {
+    if !checker.spend_on_values(source, 1) {
+        return;
+    }
     let mut metadata = schema.default.clone().unwrap_or_else(|| json!({}));
     let filled = schema.fill_defaults(&mut metadata);
+    checker.spend_on_values(source, size::count(&metadata));
     if let Err(mismatch) = filled.and_then(|()| normalize(&mut metadata, Message::named(OBJECT_META))) {
         source.invalid_secret(&format!("the defaults must be valid metadata: {mismatch}"));
     }

@@ -3,6 +3,7 @@
 use crate::custom::schema::{ListType, Schema};
 use crate::validation::field::Field;
 use serde_json::Value;
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 const LIST_TYPE: &str = "x-kubernetes-list-type";
@@ -24,7 +25,8 @@ pub(super) fn check_unique(field: &Field<'_>, schema: &Schema) {
     let mut seen = HashSet::new();
     for item in field.items() {
         if schema.list_type != ListType::Atomic {
-            let identity = schema.key_of(item.value).map_or_else(|| item.value.clone(), Value::from_iter);
+            let identity =
+                schema.key_of(item.value).map_or(Cow::Borrowed(item.value), |key| Cow::Owned(Value::from_iter(key)));
             if let Some(earlier) = seen.replace(identity) {
                 item.with(&earlier).duplicate();
             }

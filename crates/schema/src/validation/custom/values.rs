@@ -1,5 +1,6 @@
 //! Checks a value against its schema.
 
+use crate::custom::pattern::Pattern;
 use crate::custom::schema::{Count, JsonType, ListType, Rules, Schema};
 use crate::validation::field::Field;
 use crate::validation::metadata;
@@ -8,10 +9,12 @@ use serde_json::Value;
 use std::collections::HashMap;
 
 /// How much work the checks of one write may take, in steps of a pattern. Branches multiply the size of a schema by that of a
-/// value, and so do patterns.
-const WORK_MAX: usize = 400_000_000;
+/// value, and so do patterns. So many steps take about half a second.
+const WORK_MAX: usize = 40_000_000;
 /// The work for one value and one schema, without its text.
-const VISIT: usize = 100;
+const VISIT: usize = 50;
+/// The work for each byte that is parsed or hashed.
+const PARSED_BYTE: usize = 16;
 /// How many characters of a pattern a message quotes.
 const PATTERN_SHOWN_MAX: usize = 200;
 
@@ -28,9 +31,30 @@ impl Checker {
     /// Checks a value with all its parts, except for those that equal their counterpart in `former`.
     pub(super) fn check_all(&mut self, field: &Field<'_>, schema: &Schema, former: Option<&Value>) {
         self.check(field, schema, former);
+        self.report_exhaustion(field);
+    }
+
+    /// Counts the work of making so many values for a field. Returns whether work is left.
+    pub(super) fn spend_on_values(&mut self, field: &Field<'_>, values: usize) -> bool {
+        self.spend(values * VISIT);
+        self.report_exhaustion(field);
+        self.work_left.is_some()
+    }
+
+    fn report_exhaustion(&self, field: &Field<'_>) {
         if self.work_left.is_none() {
-            field.forbidden("checking this value against its schema takes too much work");
+            field.forbidden(&format!(
+                "checking this value against its schema takes too much work: over {WORK_MAX} steps"
+            ));
         }
+    }
+
+    /// `None` if the search exceeds the limit.
+    fn matches(&mut self, pattern: &Pattern, text: &str) -> Option<bool> {
+        let mut left = self.work_left.take()?.checked_sub(VISIT)?;
+        let is_match = pattern.is_match(text, &mut left)?;
+        self.work_left = Some(left);
+        Some(is_match)
     }
 
     fn spend(&mut self, work: usize) -> bool {
@@ -77,10 +101,10 @@ impl Checker {
     }
 
     fn check_enum(&mut self, field: &Field<'_>, rules: &Rules) {
-        if rules.allowed.is_empty() || !self.spend(field.value.to_string().len()) {
+        if rules.allowed.is_empty() || !self.spend(PARSED_BYTE * field.value.to_string().len()) {
             return;
         }
-        if !rules.allowed.contains(field.value) {
+        if !rules.allowed.contains(field.value) && self.spend(VISIT + 8 * rules.allowed_shown.len()) {
             field.unsupported(&rules.allowed_shown.iter().map(String::as_str).collect::<Vec<_>>());
         }
     }
@@ -113,7 +137,7 @@ impl Checker {
     /// As in Kubernetes, the pattern is not tried on a text of a wrong length.
     fn check_text(&mut self, field: &Field<'_>, text: &str, rules: &Rules) {
         if let Some(format) = rules.format
-            && self.spend(text.len().saturating_mul(VISIT / 2))
+            && self.spend(PARSED_BYTE * text.len())
             && !(format.accepts)(text)
         {
             field.wrong_type(format.name);
@@ -124,8 +148,7 @@ impl Checker {
         } else if length < rules.length.least {
             field.invalid(&format!("must have at least {} characters", rules.length.least));
         } else if let Some(pattern) = &rules.pattern
-            && self.spend((text.len() + 1).saturating_mul(pattern.cost()))
-            && !pattern.is_match(text)
+            && self.matches(pattern, text) == Some(false)
         {
             field.invalid(&format!("must match '{:.PATTERN_SHOWN_MAX$}'", pattern.source));
         }

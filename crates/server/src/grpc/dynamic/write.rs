@@ -11,8 +11,9 @@ use api::patch::PatchKind;
 use api::v1;
 use domain::extra::Propagation;
 use domain::id::{Key, Revision};
-use resources::write::{Content, Deletion, JSON_BYTES_MAX, JSON_DEPTH_MAX, Part, UnknownFields, Write, depth};
+use resources::write::{Content, Deletion, JSON_BYTES_MAX, Part, UnknownFields, Write};
 use resources::{Item, Resource};
+use schema::size::{ReadError, parse_json};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -108,11 +109,9 @@ fn parse(field: &str, text: String) -> Result<Value, ApiError> {
     if text.len() > JSON_BYTES_MAX as usize {
         return Err(ApiError::invalid(field, &format!("may have {JSON_BYTES_MAX} bytes, and has {}", text.len())));
     }
-    make_room(|| match serde_json::from_str(&text) {
-        Ok(value) if depth(&value) > JSON_DEPTH_MAX => {
-            Err(ApiError::invalid(field, &format!("may have at most {JSON_DEPTH_MAX} levels")))
-        }
-        parsed => parsed.map_err(|why| ApiError::invalid(field, &format!("must be JSON: {why}"))),
+    make_room(|| parse_json(text.as_bytes())).map_err(|error| match &error {
+        ReadError::Excess(_) => ApiError::invalid(field, &error.to_string()),
+        ReadError::Syntax(why) => ApiError::invalid(field, &format!("must be JSON: {why}")),
     })
 }
 

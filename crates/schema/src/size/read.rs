@@ -1,0 +1,209 @@
+//! Reads JSON and YAML, and stops at the first value beyond a limit.
+
+use super::{Budget, DEPTH_MAX, Excess, Position};
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::map::Entry;
+use serde_json::{Map, Number, Value};
+use std::fmt;
+
+/// The key of YAML whose maps are merged into the surrounding one.
+const MERGE_KEY: &str = "<<";
+/// How many characters of a name an error shows.
+const SHOWN_MAX: usize = 100;
+
+/// Why a text cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    #[error("has {0}")]
+    Excess(#[from] Excess),
+    /// The parser's message, with the place.
+    #[error("is not JSON: {0}")]
+    Syntax(String),
+}
+
+/// Parses JSON within the limits.
+///
+/// # Errors
+/// The first limit that it exceeds, or its first mistake. The text of the error continues a sentence such as "the body".
+pub fn parse_json(bytes: &[u8]) -> Result<Value, ReadError> {
+    Budget::default().read_json(bytes, 0)
+}
+
+impl Budget {
+    /// Parses JSON that stands within `depth` lists and maps.
+    pub(crate) fn read_json(&mut self, bytes: &[u8], depth: usize) -> Result<Value, ReadError> {
+        let mut parser = serde_json::Deserializer::from_slice(bytes);
+        let seed = Seed { budget: self, depth, position: Position::Element, is_yaml: false };
+        let value = seed.deserialize(&mut parser).and_then(|value| parser.end().map(|()| value));
+        value.map_err(|error| self.excess.map_or_else(|| ReadError::Syntax(error.to_string()), ReadError::Excess))
+    }
+
+    /// Reads a document from a parser of YAML that passes repeated keys and `<<` on. Repeated keys are refused. Merges are made
+    /// here, because a parser would buffer their values before they are counted.
+    ///
+    /// # Errors
+    /// Those of the parser. [`Self::excess`] says whether a limit is the cause.
+    pub fn read_yaml<'de, D: Deserializer<'de>>(&mut self, parser: D) -> Result<Value, D::Error> {
+        Seed { budget: self, depth: 0, position: Position::Element, is_yaml: true }.deserialize(parser)
+    }
+}
+
+/// Reads one value.
+struct Seed<'a> {
+    budget: &'a mut Budget,
+    /// How many lists and maps surround it.
+    depth: usize,
+    position: Position,
+    is_yaml: bool,
+}
+
+impl Seed<'_> {
+    fn part(&mut self, position: Position) -> Seed<'_> {
+        Seed { budget: self.budget, depth: self.depth + 1, position, is_yaml: self.is_yaml }
+    }
+
+    fn add<E: Error>(&mut self, values: usize, text_bytes: usize) -> Result<(), E> {
+        self.budget.add(values, text_bytes).map_err(E::custom)
+    }
+
+    fn scalar<E: Error>(mut self, value: impl Into<Value>) -> Result<Value, E> {
+        self.add(1, 0).map(|()| value.into())
+    }
+
+    /// Counts the beginning of a list or a map.
+    fn enter<E: Error>(&mut self, values: usize) -> Result<(), E> {
+        if self.depth >= DEPTH_MAX {
+            self.budget.excess = Some(Excess::Depth);
+        }
+        self.add(values, 0)
+    }
+
+    /// The fields of a map take precedence over merged ones, and earlier maps over later ones. A merged field counts again, because
+    /// nested merges move it once for each level.
+    fn merge<E: Error>(&mut self, fields: &mut Map<String, Value>) -> Result<(), E> {
+        let sources = match fields.remove(MERGE_KEY) {
+            None | Some(Value::Null) => Vec::new(),
+            Some(Value::Array(sources)) => sources,
+            Some(source) => vec![source],
+        };
+        for source in sources {
+            let Value::Object(source) = source else { return Err(E::custom("`<<` needs a map, or a list of maps")) };
+            self.add(source.len(), 0)?;
+            for (name, value) in source {
+                fields.entry(name).or_insert(value);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Seed<'_> {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Value, D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Seed<'_> {
+    type Value = Value;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a value")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Value, E> {
+        self.scalar(())
+    }
+
+    fn visit_none<E: Error>(self) -> Result<Value, E> {
+        self.scalar(())
+    }
+
+    fn visit_bool<E: Error>(self, flag: bool) -> Result<Value, E> {
+        self.scalar(flag)
+    }
+
+    fn visit_i64<E: Error>(self, number: i64) -> Result<Value, E> {
+        self.scalar(number)
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Value, E> {
+        self.scalar(number)
+    }
+
+    /// A number that has no place in JSON becomes a string, which is refused with its field.
+    fn visit_i128<E: Error>(self, number: i128) -> Result<Value, E> {
+        self.scalar(Number::from_i128(number).map_or_else(|| number.to_string().into(), Value::Number))
+    }
+
+    fn visit_u128<E: Error>(self, number: u128) -> Result<Value, E> {
+        self.scalar(Number::from_u128(number).map_or_else(|| number.to_string().into(), Value::Number))
+    }
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Value, E> {
+        self.scalar(number)
+    }
+
+    fn visit_str<E: Error>(mut self, text: &str) -> Result<Value, E> {
+        self.add(1, text.len()).map(|()| text.into())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Value, A::Error> {
+        self.enter(1)?;
+        let mut items = Vec::new();
+        while let Some(item) = list.next_element_seed(self.part(Position::Element))? {
+            items.push(item);
+        }
+        Ok(items.into())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Value, A::Error> {
+        let while_empty = self.position.map_values(true);
+        self.enter(while_empty)?;
+        let mut fields = Map::new();
+        while let Some(name) = map.next_key_seed(Name)? {
+            let for_content = if fields.is_empty() { self.position.map_values(false) - while_empty } else { 0 };
+            self.add(for_content, name.len())?;
+            match fields.entry(name) {
+                Entry::Occupied(field) if self.is_yaml => {
+                    return Err(Error::custom(format_args!("duplicate field `{:.SHOWN_MAX$}`", field.key())));
+                }
+                field => *field.or_insert(Value::Null) = map.next_value_seed(self.part(Position::Field))?,
+            }
+        }
+        if self.is_yaml {
+            self.merge(&mut fields)?;
+        }
+        Ok(fields.into())
+    }
+}
+
+/// Reads the name of a field. YAML allows numbers and booleans there.
+struct Name;
+
+impl<'de> DeserializeSeed<'de> for Name {
+    type Value = String;
+
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<String, D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+macro_rules! as_text {
+    ($($method:ident $type:ty),*) => {$(
+        fn $method<E: Error>(self, name: $type) -> Result<String, E> {
+            Ok(name.to_string())
+        }
+    )*};
+}
+
+impl Visitor<'_> for Name {
+    type Value = String;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a string as the name of a field")
+    }
+
+    as_text!(visit_str &str, visit_bool bool, visit_i64 i64, visit_u64 u64, visit_i128 i128, visit_u128 u128, visit_f64 f64);
+}

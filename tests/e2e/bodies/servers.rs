@@ -1,0 +1,144 @@
+//! Three servers under a cap on their memory, and the cost of each request to them.
+
+use crate::harness::{Cluster, PATIENCE, SERVERS};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use serde_json::Value;
+use std::fs;
+use std::io::ErrorKind;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::runtime::Runtime;
+
+/// A server ends if it asks for more memory than this.
+const CAP_BYTES: u64 = 1 << 30;
+const GROWTH_KIB_MAX: u64 = 100 << 10;
+/// Two seconds, in the unit of `/proc`.
+const TICKS_MAX: u64 = 200;
+
+/// The method, the path and the media type of a request.
+pub(super) type Route<'a> = (&'a str, &'a str, &'a str);
+
+pub(super) struct Servers {
+    cluster: Cluster,
+    runtime: Runtime,
+    token: String,
+    authority: Vec<u8>,
+    term: Value,
+    /// The servers take turns.
+    requests: usize,
+    /// A line for each request that has cost too much, or has got the wrong response.
+    faults: Vec<String>,
+}
+
+impl Servers {
+    pub(super) fn start() -> Self {
+        let cluster = Cluster::up_with(&["--agents=1"]);
+        let text = fs::read_to_string(cluster.path("kubeconfig")).expect("up has written it");
+        let config = api::manifest::parse_value("kubeconfig", &text).expect("a kubeconfig is YAML");
+        let field = |pointer| config.pointer(pointer).and_then(Value::as_str).expect("the kubeconfig has it");
+        let authority = BASE64_STANDARD.decode(field("/clusters/0/cluster/certificate-authority-data"));
+        for server in SERVERS {
+            let cap = Rlimit { current: Some(CAP_BYTES), maximum: Some(CAP_BYTES) };
+            prlimit(Some(process(&cluster, server)), Resource::Data, cap).expect("the server is ours");
+        }
+        Self {
+            runtime: tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it starts"),
+            token: field("/users/0/user/token").to_owned(),
+            authority: authority.expect("it is base64"),
+            term: cluster.status()["term"].take(),
+            requests: 0,
+            faults: Vec::new(),
+            cluster,
+        }
+    }
+
+    /// Expects a refusal that names a limit.
+    pub(super) fn refuses(&mut self, name: &str, route: Route<'_>, body: &[u8], limit: &str) {
+        let response = self.send(name, route, body);
+        self.expect(name, &response, response.starts_with("HTTP/1.1 4") && response.contains(limit));
+    }
+
+    pub(super) fn takes(&mut self, name: &str, route: Route<'_>, body: &[u8]) {
+        let response = self.send(name, route, body);
+        self.expect(name, &response, response.starts_with("HTTP/1.1 2"));
+    }
+
+    pub(super) fn expect(&mut self, name: &str, response: &str, is_right: bool) {
+        if !is_right {
+            self.faults.push(format!("{name}: {response:.700}"));
+        }
+    }
+
+    fn send(&mut self, name: &str, (method, path, media_type): Route<'_>, body: &[u8]) -> String {
+        let head = format!(
+            "{method} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\nauthorization: Bearer {}\r\n\
+             content-type: {media_type}\r\ncontent-length: {}\r\n\r\n",
+            self.token,
+            body.len()
+        );
+        let authority = self.authority.clone();
+        self.measure(name, async |address| {
+            let stream = TcpStream::connect(address).await.expect("the server listens");
+            let (host, _) = address.rsplit_once(':').expect("an address has a port");
+            let mut stream = access::bundle::connect(stream, host, &authority).await.expect("it has TLS");
+            stream.write_all(&[head.as_bytes(), body].concat()).await.expect("the server reads");
+            stream.flush().await.expect("the server reads");
+            let mut response = Vec::new();
+            if let Err(error) = stream.read_to_end(&mut response).await {
+                assert_eq!(error.kind(), ErrorKind::UnexpectedEof, "{name}");
+            }
+            String::from_utf8_lossy(&response).into_owned()
+        })
+    }
+
+    /// Makes a request to the address of the next server, and checks its cost there.
+    pub(super) fn measure<T>(&mut self, name: &str, request: impl AsyncFnOnce(&str) -> T) -> T {
+        let server = SERVERS[self.requests % SERVERS.len()];
+        self.requests += 1;
+        let pid = process(&self.cluster, server);
+        let address = self.cluster.address(server);
+        // This sets the peak of the resident memory to its present size.
+        fs::write(proc_file(pid, "clear_refs"), "5").expect("the server is ours");
+        let peak_before = peak_kib(pid);
+        let ticks_before = ticks(pid);
+        let response = self.runtime.block_on(async { tokio::time::timeout(PATIENCE, request(&address)).await });
+        let growth_kib = peak_kib(pid).saturating_sub(peak_before);
+        let ticks = ticks(pid) - ticks_before;
+        let cost = format!("{} MiB and {} ms of processor time", growth_kib >> 10, 10 * ticks);
+        println!("{name}: {cost}");
+        self.expect(name, &cost, growth_kib <= GROWTH_KIB_MAX && ticks <= TICKS_MAX);
+        response.unwrap_or_else(|_| panic!("{name}: no response"))
+    }
+
+    /// Fails for each fault so far, and unless the same leader still leads all servers.
+    pub(super) fn finish(self) {
+        assert!(self.faults.is_empty(), "{}", self.faults.join("\n"));
+        self.cluster.wait_same_digest();
+        assert!(self.term.is_u64());
+        assert_eq!(self.cluster.status()["term"], self.term);
+    }
+}
+
+fn process(cluster: &Cluster, server: &str) -> Pid {
+    let pid = cluster.description()["processes"][server]["pid"].as_i64().and_then(|pid| pid.try_into().ok());
+    pid.and_then(Pid::from_raw).expect("the server runs")
+}
+
+fn proc_file(pid: Pid, name: &str) -> String {
+    format!("/proc/{}/{name}", pid.as_raw_nonzero())
+}
+
+fn peak_kib(pid: Pid) -> u64 {
+    let status = fs::read_to_string(proc_file(pid, "status")).expect("the server runs");
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    peak.and_then(|peak| peak.trim().parse().ok()).expect("the server runs")
+}
+
+/// The processor time of a process, in the program and in the kernel.
+fn ticks(pid: Pid) -> u64 {
+    let stat = fs::read_to_string(proc_file(pid, "stat")).expect("the server runs");
+    let (_, fields) = stat.rsplit_once(") ").expect("the name of the program is in brackets");
+    fields.split(' ').skip(11).take(2).map(|ticks| ticks.parse::<u64>().expect("it is a number")).sum()
+}
