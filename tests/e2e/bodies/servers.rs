@@ -107,7 +107,6 @@ impl Servers {
         let growth_kib = peak_kib(pid).saturating_sub(peak_before);
         let ticks = ticks(pid) - ticks_before;
         let cost = format!("{} MiB and {} ms of processor time", growth_kib >> 10, 10 * ticks);
-        println!("{name}: {cost}");
         self.expect(name, &cost, growth_kib <= GROWTH_KIB_MAX && ticks <= TICKS_MAX);
         response.unwrap_or_else(|_| panic!("{name}: no response"))
     }

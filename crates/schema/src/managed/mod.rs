@@ -236,8 +236,12 @@ pub fn keep_times(live: &Value, new: &mut Value) {
         metadata
     };
     // Most writes change more than the metadata, and need no copies.
-    let mut names = [live, &*new].into_iter().filter_map(Value::as_object).flat_map(|fields| fields.keys());
-    if names.all(|name| name == "metadata" || live.get(name) == new.get(name))
+    let has_same_rest = [live, &*new]
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flat_map(|fields| fields.keys())
+        .all(|name| name == "metadata" || live.get(name) == new.get(name));
+    if has_same_rest
         && without_times(live) == without_times(new)
         && let Some(metadata) = new.get_mut("metadata")
     {
