@@ -1,6 +1,8 @@
 //! Keeps the values of secrets and config maps out of a report. They can get there only by the texts of the scenario, by the
 //! output of its commands, and by messages that quote either, so only those are searched.
 
+mod spelling;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -13,6 +15,7 @@ use domain::Event;
 use domain::config::ConfigSpec;
 use local_cluster::shell_word;
 
+use self::spelling::Plain;
 use crate::scenario::evaluation::Finding;
 use crate::scenario::{Scenario, Step};
 
@@ -25,8 +28,10 @@ const VALUE_BYTES_MAX: usize = 4_096;
 
 #[derive(Debug)]
 pub(super) struct Secrets {
-    /// The longest first.
-    values: Vec<String>,
+    /// The values as they are, and as messages and command lines quote them.
+    values: BTreeSet<String>,
+    /// Their [`Plain`] forms, which are the same in every other spelling.
+    plain: BTreeSet<String>,
 }
 
 impl Secrets {
@@ -59,18 +64,32 @@ impl Secrets {
                 .chain(&scenario.setup)
                 .flat_map(|step| (0..step.words.len()).filter_map(|index| Some(assigned(step, index)?.1.to_owned()))),
         );
-        values.retain(|value| VALUE_BYTES_MIN <= value.len());
-        // Messages and command lines quote a value in these ways.
+        Self::of_values(values)
+    }
+
+    fn of_values(mut values: BTreeSet<String>) -> Self {
+        values.retain(|value| value.len() >= VALUE_BYTES_MIN);
+        let plain = values.iter().map(|value| Plain::of(value).text.trim().to_owned());
+        let plain = plain.filter(|value| value.len() >= VALUE_BYTES_MIN).collect();
         let quoted = |value: &String| [value.replace('\'', r"'\''"), value.escape_debug().to_string(), value.clone()];
-        let mut values = Vec::from_iter(values.iter().flat_map(quoted).collect::<BTreeSet<_>>());
-        values.sort_by_key(|value| std::cmp::Reverse(value.len()));
-        Self { values }
+        Self { values: values.iter().flat_map(quoted).collect(), plain }
     }
 
     pub(super) fn hide(&self, text: &str) -> String {
-        self.values
-            .iter()
-            .fold(text.to_owned(), |text, value| if text.contains(value) { text.replace(value, HIDDEN) } else { text })
+        let plain = Plain::of(text);
+        let exact = self.values.iter().flat_map(|value| text.match_indices(value).map(|(at, _)| at..at + value.len()));
+        let mut places: Vec<_> = exact.chain(self.plain.iter().flat_map(|value| plain.places_of(value))).collect();
+        places.sort_by_key(|place| place.start);
+        let mut hidden = String::new();
+        let mut end = 0;
+        for place in places {
+            // Values that overlap become one mark.
+            if place.start >= end {
+                hidden.extend([&text[end..place.start], HIDDEN]);
+            }
+            end = end.max(place.end);
+        }
+        hidden + &text[end..]
     }
 
     pub(super) fn hide_in(&self, mut finding: Finding) -> Finding {
@@ -120,6 +139,29 @@ fn assigned(step: &Step, index: usize) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_spelling_of_a_value_in_an_output_shows_it() {
+        let table = [
+            ("sword&fish", r#"{"word":"sword\u0026fish"}"#, r#"{"word":"…"}"#),
+            ("a<b>c", r#""{\"word\":\"a\\u003cb\\u003ec\"}\n""#, r#""{\"word\":\"…\"}\n""#),
+            (r#"say "a\b" twice"#, r#""say \\\"a\\\\b\\\" twice""#, r#""…""#),
+            ("it's mine", "word: 'it''s mine'", "word: '…'"),
+            ("a long sentence", "word: a long\n    sentence\nnext: 1", "word: …\nnext: 1"),
+            ("a long  sentence", "word: \"a long\\\n  \\ sentence\"", "word: \"…\""),
+            ("ab\ncd\te", r"ab\ncd\te.", "…."),
+            ("grüß 🔑 dich", r"gr\xfc\u00df \ud83d\udd11 dich, gr\u{fc}ß \U0001F511 dich", "…, …"),
+            ("esc\u{1b}ape", r"esc\eape esc\u001bape", "… …"),
+            ("a/b/c", r"a\/b\/c", "…"),
+            ("sword&fish", r"sword fish \u00 \u{ \ud83d \", r"sword fish \u00 \u{ \ud83d \"),
+        ];
+        for (value, output, expected) in table {
+            let secrets = Secrets::of_values([value.to_owned()].into());
+            assert_eq!(secrets.hide(output).replace(HIDDEN, "…"), expected, "{value}");
+        }
+        let nested = Secrets::of_values(["sword", "sword&fish"].map(str::to_owned).into());
+        assert_eq!(nested.hide(r"sword\u0026fish"), HIDDEN, "one value is a part of the other");
+    }
 
     #[test]
     fn no_way_of_writing_a_value_in_a_step_shows_it() {
