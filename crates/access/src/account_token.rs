@@ -104,6 +104,13 @@ impl Claims {
     }
 }
 
+/// Whether a text has the form of the token of an account, of any cluster. It may have ended, or be damaged.
+#[must_use]
+pub fn is_of_account(text: &str) -> bool {
+    let header = text.split_once('.').and_then(|(header, _)| decode::<Header>(header));
+    header.is_some_and(|header| format!("{}.", header.kid).parse::<Token>().is_ok())
+}
+
 fn encode(value: &impl Serialize) -> String {
     URL_SAFE_NO_PAD.encode(serde_json::to_vec(value).expect("invariant: these types are plain JSON"))
 }
@@ -127,6 +134,7 @@ mod tests {
         let verify = |text: &str, authority: &Authority| Claims::verify(text, |_| Some(authority.token_key().clone()));
         assert_eq!(verify(&token, &own), Some((claims, parent.parse().unwrap())));
         assert_eq!(verify(&token, &other), None);
+        assert!(is_of_account(&token) && !is_of_account(&parent) && !is_of_account("a.b.c"));
         assert!(!token.contains(parent.rsplit('.').next().unwrap()));
         for at in 0..token.len() {
             let changed = [&token[..at], if &token[at..=at] == "A" { "B" } else { "A" }, &token[at + 1..]].concat();

@@ -1,6 +1,6 @@
 //! The roles that bindings can name in every cluster. They are no objects, and cannot be changed.
 
-use super::AUTHENTICATED;
+use super::{AUTHENTICATED, UNAUTHENTICATED};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 /// The role that allows everything.
 pub(super) const ALL: &str = "cluster-admin";
 const BASIC: &str = "system:basic-user";
+const PUBLIC: &str = "system:public-info-viewer";
 
 const READ: &str = "get list watch";
 const WRITE: &str = "create delete deletecollection patch update";
@@ -58,7 +59,8 @@ const RULES: &[(&str, &str, &str, &[&str])] = &[
 static ROLES: LazyLock<BTreeMap<&str, Arc<Value>>> = LazyLock::new(|| {
     let words = |texts: &[&str]| texts.iter().flat_map(|text| text.split(' ')).collect::<Value>();
     let discovery = "/api /api/* /apis /apis/* /healthz /livez /openapi /openapi/* /readyz /version /version/";
-    let mut rules: BTreeMap<&str, Vec<Value>> = [(ALL, "*", "*"), (BASIC, "get", discovery)]
+    let public = "/healthz /livez /readyz /version /version/";
+    let mut rules: BTreeMap<&str, Vec<Value>> = [(ALL, "*", "*"), (BASIC, "get", discovery), (PUBLIC, "get", public)]
         .map(|(role, verb, paths)| (role, vec![json!({"verbs": [verb], "nonResourceURLs": words(&[paths])})]))
         .into();
     for (role, verbs, group, resources) in RULES {
@@ -101,6 +103,6 @@ pub(super) fn part_of(name: &str) -> Option<&'static str> {
 
 /// The roles that the members of some groups have without a binding.
 pub(super) fn of_groups(groups: &[String]) -> Vec<Arc<Value>> {
-    let bound = [(AUTHENTICATED, BASIC), ("system:masters", ALL)].into_iter();
+    let bound = [(AUTHENTICATED, BASIC), (UNAUTHENTICATED, PUBLIC), ("system:masters", ALL)].into_iter();
     bound.filter(|(group, _)| groups.iter().any(|own| own == group)).filter_map(|(_, name)| role(name)).collect()
 }

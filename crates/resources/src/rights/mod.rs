@@ -17,8 +17,12 @@ use std::sync::Arc;
 const GROUP: &str = "rbac.authorization.k8s.io";
 /// The most single rights that are compared with those of the user who grants them.
 const GRANTED_MAX: usize = 100_000;
-/// The group of all users.
-pub const AUTHENTICATED: &str = "system:authenticated";
+/// The group of all users but the anonymous one.
+const AUTHENTICATED: &str = "system:authenticated";
+/// The user of a request without credentials. Here it exists only by impersonation and in reviews.
+const ANONYMOUS: &str = "system:anonymous";
+/// The group of the anonymous user.
+const UNAUTHENTICATED: &str = "system:unauthenticated";
 
 /// A user of the Kubernetes API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,10 +41,29 @@ impl User {
     /// The user with this name, in the groups that follow from it.
     #[must_use]
     pub fn named(name: &str) -> Self {
-        let of_account = Self::account_of(name)
-            .map(|(namespace, _)| ["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")]);
-        let groups = of_account.into_iter().flatten().chain([AUTHENTICATED.to_owned()]).collect();
+        Self::in_groups(name, Vec::new())
+    }
+
+    /// An impersonated user in these groups, or without any in those of its account. As in Kubernetes, it is also in the group that says
+    /// whether it is authenticated.
+    #[must_use]
+    pub fn in_groups(name: &str, mut groups: Vec<String>) -> Self {
+        if let Some((namespace, _)) = Self::account_of(name)
+            && groups.is_empty()
+        {
+            groups = vec!["system:serviceaccounts".to_owned(), format!("system:serviceaccounts:{namespace}")];
+        }
+        let implied = if name == ANONYMOUS { UNAUTHENTICATED } else { AUTHENTICATED };
+        if !groups.iter().any(|group| group == implied || group == UNAUTHENTICATED) {
+            groups.push(implied.to_owned());
+        }
         Self { name: name.to_owned(), groups, ..Self::default() }
+    }
+
+    /// Whether it is in the group `system:authenticated`.
+    #[must_use]
+    pub fn is_authenticated(&self) -> bool {
+        self.groups.iter().any(|group| group == AUTHENTICATED)
     }
 
     /// The namespace and the name of the account that has this name as a user.
@@ -147,8 +170,13 @@ impl Rights {
 
     /// Names the first right of some rules that these lack.
     fn cover<'a>(&self, rules: impl Iterator<Item = &'a Value>, namespace: &'a str) -> Result<(), String> {
-        let mut granted = rules.flat_map(|rule| actions_of(rule, namespace));
-        if let Some(lacking) = granted.by_ref().take(GRANTED_MAX).find(|action| !self.allow(action)) {
+        let mut granted = rules.flat_map(|rule| actions_of(rule, namespace).map(move |action| (rule, action)));
+        // The action for all objects has an empty name, and a rule may list that name. Only a rule for all objects covers it.
+        let is_covered = |(rule, action): &(&Value, Action<'_>)| {
+            let is_for_all = !action.resource.is_empty() && !has_names(rule);
+            self.rules().any(|own| action.is_allowed_by(own) && !(is_for_all && has_names(own)))
+        };
+        if let Some((_, lacking)) = granted.by_ref().take(GRANTED_MAX).find(|granted| !is_covered(granted)) {
             return Err(format!("it grants the right to {lacking}, which the user does not have"));
         }
         granted.next().map_or(Ok(()), |_| {
@@ -157,10 +185,15 @@ impl Rights {
     }
 }
 
+/// Whether a rule is only for the objects that it names.
+fn has_names(rule: &Value) -> bool {
+    !elements(&rule["resourceNames"]).is_empty()
+}
+
 /// Each single right of a rule. A star stays a star, so that only another one allows it.
 fn actions_of<'a>(rule: &'a Value, namespace: &'a str) -> impl Iterator<Item = Action<'a>> {
     let list = move |name: &str| elements(&rule[name]).iter().map(text);
-    let names = move || list("resourceNames").chain(elements(&rule["resourceNames"]).is_empty().then_some(""));
+    let names = move || list("resourceNames").chain((!has_names(rule)).then_some(""));
     list("verbs").flat_map(move |verb| {
         let of_resources = list("apiGroups").flat_map(move |group| {
             list("resources").map(|whole| whole.split_once('/').unwrap_or((whole, ""))).flat_map(

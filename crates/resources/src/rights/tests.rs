@@ -6,7 +6,10 @@ use crate::write::tests::Cluster;
 const ROLES: &str = "
 {kind: Role, metadata: {name: own}, rules: [{apiGroups: [''], resources: [configmaps], resourceNames: [a], verbs: [get]},
   {apiGroups: [apps], resources: ['*/scale'], verbs: ['*']}, {apiGroups: [''], resources: [pods], verbs: [get, list]},
+  {apiGroups: [''], resources: [secrets], resourceNames: [''], verbs: [get]},
   {apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [view], verbs: [bind]}]}
+---
+{kind: Role, metadata: {name: secrets}, rules: [{apiGroups: [''], resources: [secrets], verbs: [get]}]}
 ---
 {kind: RoleBinding, metadata: {name: own}, roleRef: {apiGroup: '', kind: Role, name: own}, subjects: [{kind: ServiceAccount, name: db}]}
 ---
@@ -60,6 +63,9 @@ fn a_user_has_the_rights_of_its_bindings_and_no_others() {
         ("anna", "get,,configmaps,,kube-system,extension-apiserver-authentication", true),
         ("anna", "get,,configmaps,,kube-system,a", false),
         ("anna", "delete,,nodes,,,a", false),
+        (DB, "get,,secrets,,default,a", false),
+        (ANONYMOUS, "get,,,,,/apis/apps", false),
+        (ANONYMOUS, "get,,,,,/version", true),
     ];
     for (user, asked, expected) in table {
         let [verb, group, resource, subresource, namespace, name] = asked.split(',').collect::<Vec<_>>()[..] else {
@@ -67,6 +73,23 @@ fn a_user_has_the_rights_of_its_bindings_and_no_others() {
         };
         let action = Action { verb, group, resource, subresource, namespace, name };
         assert_eq!(roles.allow(cluster.state(), &User::named(user), &action), expected, "{user} {asked}");
+    }
+}
+
+#[test]
+fn a_user_is_authenticated_unless_it_is_anonymous_or_said_not_to_be() {
+    let table: [(&str, &[&str], &[&str]); 7] = [
+        ("anna", &[], &[AUTHENTICATED]),
+        ("anna", &[AUTHENTICATED, "staff"], &[AUTHENTICATED, "staff"]),
+        ("anna", &[UNAUTHENTICATED], &[UNAUTHENTICATED]),
+        (ANONYMOUS, &[], &[UNAUTHENTICATED]),
+        (ANONYMOUS, &["staff"], &["staff", UNAUTHENTICATED]),
+        (DB, &[], &["system:serviceaccounts", "system:serviceaccounts:default", AUTHENTICATED]),
+        (DB, &["staff"], &["staff", AUTHENTICATED]),
+    ];
+    for (name, given, expected) in table {
+        let user = User::in_groups(name, given.iter().map(|group| (*group).to_owned()).collect());
+        assert_eq!(user.groups, expected, "{name} {given:?}");
     }
 }
 
@@ -79,6 +102,11 @@ fn nobody_grants_more_than_they_have() {
         ("{kind: Role, rules: [{apiGroups: [''], resources: [pods], verbs: ['*']}]}", false),
         ("{kind: Role, rules: [{apiGroups: ['*'], resources: [pods], verbs: [get]}]}", false),
         ("{kind: Role, rules: [{apiGroups: [''], resources: [configmaps], verbs: [get]}]}", false),
+        ("{kind: Role, rules: [{apiGroups: [''], resources: [secrets], verbs: [get]}]}", false),
+        ("{kind: Role, rules: [{apiGroups: [''], resources: [secrets], resourceNames: [], verbs: [get]}]}", false),
+        ("{kind: Role, rules: [{apiGroups: [''], resources: [secrets], resourceNames: ['', a], verbs: [get]}]}", false),
+        ("{kind: Role, rules: [{apiGroups: [''], resources: [secrets], resourceNames: [''], verbs: [get]}]}", true),
+        ("{kind: RoleBinding, roleRef: {kind: Role, name: secrets}}", false),
         ("{kind: ClusterRole, aggregationRule: {}}", false),
         ("{kind: RoleBinding, roleRef: {kind: Role, name: own}}", true),
         ("{kind: RoleBinding, roleRef: {kind: Role, name: later}}", false),

@@ -15,6 +15,7 @@ use crate::engine::core::Core;
 use crate::engine::forward::Forward;
 use crate::net::connections::Origin;
 use crate::{AccessConfig, ServerConfig, ServerError};
+use ::access::account_token::is_of_account;
 use ::access::rights::{is_stream, needed_for};
 use ::access::token::NoToken;
 use ::access::{Authority, Caller, Fingerprint, Right, Token, same_machine};
@@ -243,6 +244,10 @@ impl Guard {
             // served in any case.
             Sent::Other(refused) => refused,
         };
+        // The caller asks for the rights of the account, so it must not get those of its user, or those of anybody.
+        if headers.get_all(AUTHORIZATION).iter().filter_map(bearer).any(is_of_account) {
+            return Err(refusal::of_account());
+        }
         let is_trusted = user.is_some_and(|user| self.trusts(user));
         let caller = match user {
             Some(user) if is_trusted => Caller::User { user },

@@ -23,6 +23,11 @@ pub(super) fn of_no_token() -> ApiError {
     ApiError::new(reason::BAD_TOKEN, format!("the call has no usable token: {}", ::access::token::NoToken))
 }
 
+/// The caller sent the token of a service account over gRPC.
+pub(super) fn of_account() -> ApiError {
+    ApiError::new(reason::BAD_TOKEN, "the token of a service account works only with the Kubernetes API")
+}
+
 /// The token was changed on its way.
 pub(super) fn of_changed_token() -> ApiError {
     ApiError::new(reason::BAD_TOKEN, "the token is damaged: its signature does not fit. Was it copied whole?")

@@ -3,6 +3,7 @@
 use super::*;
 use crate::engine::core::Latest;
 use crate::net::transport::Encryption;
+use ::access::account_token::{Bound, Claims};
 use ::access::{Grant, Role};
 use api::reason;
 use domain::{Event, State};
@@ -83,6 +84,27 @@ fn callers_need_a_token_unless_they_are_trusted_and_tls_from_other_machines() {
     }
     let leaked = closed.admit(CALL, &admin, Some(&from(elsewhere, None, plain)), Freshness::Recent).unwrap_err();
     assert!(leaked.message().contains("revoke it"), "{leaked}");
+}
+
+#[test]
+fn the_token_of_an_account_gives_no_call_the_rights_of_its_user() {
+    let [own, former] = [(); 2].map(|()| Authority::generate().unwrap());
+    let claims = Claims::new(Bound::default(), Vec::new(), 0, u64::MAX);
+    let tokens = [&own, &former].map(|authority| closed(authority).sign_account(&claims).unwrap());
+    for guard in [closed(&own), guard(AccessConfig::default(), &own)] {
+        for user in [Some(OWNER), Some(0), None] {
+            let origin = Origin { address: Some([127, 0, 0, 1].into()), user, ..Origin::default() };
+            let admit = |path, token: &str| {
+                let headers = HeaderMap::from_iter([(AUTHORIZATION, format!("{BEARER}{token}").parse().unwrap())]);
+                guard.admit(path, &headers, Some(&origin), Freshness::Recent)
+            };
+            for token in [&tokens[0], &tokens[1], &tokens[0][..tokens[0].len() - 1]] {
+                assert_eq!(outcome(admit(CALL, token)), reason::BAD_TOKEN, "{user:?}");
+                assert!(admit("/grpc.health.v1.Health/Check", token).is_ok());
+            }
+            assert!(user.is_none() || admit(CALL, "a-password-for-something-else").is_ok());
+        }
+    }
 }
 
 #[tokio::test]

@@ -68,15 +68,14 @@ impl Call {
     /// Waits until the token of the caller counts no more, and says why.
     pub(super) fn end(&self) -> impl Future<Output = ApiError> + use<> {
         let (kube, Credentials { basis, claims }) = (Arc::clone(&self.kube), self.credentials.clone());
-        // As in Kubernetes, a stream outlasts the time of its token. The program has a newer one by then.
-        let began_ms = wall_ms();
         async move {
             let of_account = async {
                 let (Some(claims), Basis::Token(token)) = (claims, &basis) else { return std::future::pending().await };
                 loop {
                     tokio::time::sleep(RECHECK_AFTER).await;
-                    if let Err(why) = tokens::user_of(&kube.registry.forward().core().state(), &claims, token, began_ms)
-                    {
+                    let state = kube.registry.forward().core().state();
+                    // As in Kubernetes, a stream outlasts the time of its token. The program has a newer one by then.
+                    if let Err(why) = tokens::bound_user(&state, &claims.bound, token, wall_ms()) {
                         return ApiError::new(reason::TOKEN_REFUSED, why);
                     }
                 }

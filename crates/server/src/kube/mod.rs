@@ -243,8 +243,9 @@ impl Call {
         }
     }
 
-    /// Every caller may read these documents.
+    /// Every authenticated user may read these documents.
     async fn discovery(self, parts: Vec<String>, request: &mut Request) -> Result<Response, Failure> {
+        self.authorize_discovery(&format!("/{}", parts.join("/"))).await?;
         let (is_read, headers) = (request.method() == Method::GET, request.headers());
         if is_read && parts == ["openapi", "v2"] && media::wants_openapi_v2(headers) {
             return Ok(output::whole(StatusCode::OK, media::OPENAPI_V2, discovery::OPENAPI_V2.to_owned()));

@@ -8,7 +8,7 @@ use domain::State;
 use hyper::{HeaderMap, Method};
 use percent_encoding::percent_decode_str;
 use resources::Filter;
-use resources::rights::{AUTHENTICATED, Action, User};
+use resources::rights::{Action, User};
 use resources::write::{Class, Refusal, Subject};
 
 const IMPERSONATE: &str = "impersonate-";
@@ -68,6 +68,14 @@ impl Call {
         .await
     }
 
+    /// Refuses a document of discovery to a user who is not authenticated, unless its roles allow it.
+    pub(super) async fn authorize_discovery(&self, path: &str) -> Result<(), Failure> {
+        if self.user.is_authenticated() {
+            return Ok(());
+        }
+        self.require(&Action { verb: "get", name: path, ..Action::default() }).await
+    }
+
     /// Becomes the user that the headers name, if they name one and the caller may. Events keep the name of the caller.
     pub(super) async fn impersonate(&mut self, headers: &HeaderMap) -> Result<(), Failure> {
         let given: Vec<(&str, &str)> = headers
@@ -83,11 +91,9 @@ impl Call {
             return Err(Failure::forbidden("impersonation needs the role admin"));
         }
         let name = given.iter().find(|(header, name)| *header == "user" && !name.is_empty());
-        let mut user =
-            User::named(name.ok_or_else(|| Failure::bad_request("impersonation needs the header Impersonate-User"))?.1);
-        if given.iter().any(|(header, _)| *header == "group") {
-            user.groups = vec![AUTHENTICATED.to_owned()];
-        }
+        let name = name.ok_or_else(|| Failure::bad_request("impersonation needs the header Impersonate-User"))?.1;
+        let groups = given.iter().filter(|(header, _)| *header == "group").map(|(_, group)| (*group).to_owned());
+        let mut user = User::in_groups(name, groups.collect());
         for (header, name) in given {
             let key = header.strip_prefix("extra-").map(|key| percent_decode_str(key).decode_utf8_lossy());
             let action = impersonation(header, key.as_deref(), name)
@@ -96,7 +102,6 @@ impl Call {
                 self.require(&action).await?;
             }
             match (header, &key) {
-                ("group", _) if name != AUTHENTICATED => user.groups.insert(user.groups.len() - 1, name.to_owned()),
                 ("uid", _) => name.clone_into(&mut user.uid),
                 (_, Some(key)) => {
                     let values = user.extra.entry(key.as_ref()).or_insert_with(|| serde_json::json!([]));

@@ -26,25 +26,49 @@ const LIFETIME_S_DEFAULT: u64 = 3_600;
 const LIFETIMES_S: RangeInclusive<u64> = 600..=1 << 32;
 /// The size of the audiences of a token, which must fit into a header.
 const AUDIENCES_BYTES_MAX: usize = 4 << 10;
+/// How long a token outlasts the `deletionTimestamp` of an object that is still there, as in Kubernetes.
+const DELETION_LEEWAY_MS: u64 = 60_000;
+
+fn key_of(kind: ObjectKind, namespace: &str, name: &str) -> Key {
+    Key::new(if kind.is_namespaced() { namespace } else { "" }, name)
+}
 
 /// An object with its uid, if it exists.
 fn find(state: &State, kind: ObjectKind, namespace: &str, name: &str) -> Option<Reference> {
-    let meta = state.meta(kind, &Key::new(if kind.is_namespaced() { namespace } else { "" }, name))?;
+    let meta = state.meta(kind, &key_of(kind, namespace, name))?;
     Some(Reference { name: name.to_owned(), uid: uid_text(&state.cluster, meta.uid) })
 }
 
-/// The user of a token that `signer` has signed, or why it does not count. It ends with each object that it names.
+/// The `deletionTimestamp` of an object that is being deleted. That of a pod is the end of its grace period.
+fn deleted_at_ms(state: &State, kind: ObjectKind, namespace: &str, name: &str) -> Option<u64> {
+    let key = key_of(kind, namespace, name);
+    if kind != ObjectKind::Pod {
+        return state.meta(kind, &key)?.extra().deleting_at_ms;
+    }
+    let pod = state.pods.get(&key)?;
+    let deletion = pod.deletion.as_ref()?;
+    Some(deletion.at_ms.saturating_add(if pod.binding.is_some() { deletion.grace_ms } else { 0 }))
+}
+
+/// The user of a token that `signer` has signed, or why it does not count.
 pub(super) fn user_of(state: &State, claims: &Claims, signer: &Token, now_ms: u64) -> Result<User, String> {
-    let Bound { namespace, serviceaccount, pod, secret, node } = &claims.bound;
     if claims.exp <= now_ms / 1_000 {
         return Err("the token has expired".to_owned());
     }
+    bound_user(state, &claims.bound, signer, now_ms)
+}
+
+/// The user of a token, whether or not its time is over. The token ends with each object that it names.
+pub(super) fn bound_user(state: &State, bound: &Bound, signer: &Token, now_ms: u64) -> Result<User, String> {
+    let Bound { namespace, serviceaccount, pod, secret, node } = bound;
     let present = |kind: ObjectKind, named: &Reference| {
+        let deleted_at_ms = deleted_at_ms(state, kind, namespace, &named.name);
+        let has_ended = deleted_at_ms.is_some_and(|at_ms| now_ms >= at_ms.saturating_add(DELETION_LEEWAY_MS));
         find(state, kind, namespace, &named.name)
-            .filter(|found| named.uid.is_empty() || named.uid == found.uid)
+            .filter(|found| !has_ended && (named.uid.is_empty() || named.uid == found.uid))
             .ok_or_else(|| format!("the token has ended with its {} {}", kind.word(), named.name))
     };
-    let mut user = User { uid: present(ACCOUNT, serviceaccount)?.uid, ..User::named(&claims.bound.user()) };
+    let mut user = User { uid: present(ACCOUNT, serviceaccount)?.uid, ..User::named(&bound.user()) };
     for (kind, named) in [(ObjectKind::Pod, pod), (ObjectKind::Secret, secret), (ObjectKind::Node, node)] {
         let found = named.as_ref().map(|named| present(kind, named)).transpose()?;
         for Reference { name, uid } in found.into_iter().filter(|_| kind != ObjectKind::Secret) {

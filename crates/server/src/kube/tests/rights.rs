@@ -1,6 +1,7 @@
 //! All routes against all callers.
 
 use super::*;
+use access::account_token::{Bound, Claims, Reference};
 use resources::discovery::{LOCAL_REVIEW, REVIEWS};
 
 const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
@@ -145,4 +146,76 @@ async fn the_right_to_patch_or_to_update_creates_nothing() {
         let status = json_of(kube.send(Role::Admin, sent).await).await;
         assert!(status["message"].as_str().unwrap().contains("cannot create resource \"endpoints\""), "{status}");
     }
+}
+
+#[tokio::test]
+async fn the_anonymous_user_has_no_right_of_authenticated_users() {
+    let kube = start().await;
+    let binding = json!({"metadata": {"name": "all"}, "roleRef": {"kind": "ClusterRole", "name": "view"},
+        "subjects": [{"kind": "Group", "name": "system:authenticated"}]});
+    kube.write("POST", &format!("{RBAC}/clusterrolebindings"), &binding).await;
+    for (user, group, path, code) in [
+        ("anna", None, MAPS, 200),
+        ("anna", None, "/apis", 200),
+        ("anna", Some("system:unauthenticated"), MAPS, 403),
+        ("system:anonymous", None, MAPS, 403),
+        ("system:anonymous", Some("staff"), MAPS, 403),
+        ("system:anonymous", None, "/apis", 403),
+        ("system:anonymous", None, "/version", 200),
+    ] {
+        let mut sent = request("GET", path, "");
+        sent.headers_mut().insert("impersonate-user", user.parse().unwrap());
+        if let Some(group) = group {
+            sent.headers_mut().insert("impersonate-group", group.parse().unwrap());
+        }
+        assert_eq!(kube.send(Role::Admin, sent).await.status(), code, "{user} {group:?} {path}");
+    }
+}
+
+#[tokio::test]
+async fn a_token_ends_a_minute_after_the_deletion_timestamp_of_an_object_that_stays() {
+    let kube = start().await;
+    let authority = access::Authority::generate().unwrap();
+    let grant = access::Grant { role: Role::Server, name: "accounts".to_owned(), number: 0, expires_at_s: 0 };
+    let signer = grant.sign(&authority.fingerprint(), authority.token_key()).parse().unwrap();
+    let named = || Reference { name: "kept".to_owned(), uid: String::new() };
+    let account = Bound { namespace: "default".to_owned(), serviceaccount: named(), ..Bound::default() };
+    let spec = json!({"nodeName": "n1", "containers": [{"name": "main", "image": "pause"}]});
+    // The account comes last, because the other tokens end with it.
+    let table = [
+        ("secrets", Bound { secret: Some(named()), ..account.clone() }, 0),
+        ("pods", Bound { pod: Some(named()), ..account.clone() }, 30_000),
+        ("serviceaccounts", account, 0),
+    ];
+    for (plural, ..) in &table {
+        let mut object = json!({"metadata": {"name": "kept", "finalizers": ["example.com/keep"]}});
+        if *plural == "pods" {
+            object["spec"] = spec.clone();
+        }
+        kube.write("POST", &format!("/api/v1/namespaces/default/{plural}"), &object).await;
+    }
+    for (plural, bound, grace_ms) in table {
+        let claims = Claims::new(bound, Vec::new(), 0, 3_600);
+        let counts =
+            |now_ms| tokens::user_of(&kube.0.registry.forward().core().state(), &claims, &signer, now_ms).is_ok();
+        assert!(counts(1_000_000), "{plural}");
+        kube.write("DELETE", &format!("/api/v1/namespaces/default/{plural}/kept"), &json!({})).await;
+        // The server of these tests decides everything at 1 ms.
+        assert_eq!([counts(grace_ms + 60_000), counts(grace_ms + 60_001)], [true, false], "{plural}");
+    }
+}
+
+#[tokio::test]
+async fn an_open_watch_outlasts_its_role_and_a_new_one_is_refused() {
+    let kube = start().await;
+    let (path, resource) = (format!("{MAPS}?watch=1&fieldSelector=metadata.name=late"), "configmaps".to_owned());
+    let case = Case { method: "GET", path, verb: "watch", group: String::new(), resource };
+    kube.grant("app", &case).await;
+    let mut sent = request("GET", &case.path, "");
+    sent.headers_mut().insert("impersonate-user", "system:serviceaccount:default:app".parse().unwrap());
+    let mut lines = Lines { body: kube.send(Role::Admin, sent).await.into_body(), rest: String::new() };
+    kube.take_back("app").await;
+    assert!(!kube.lets_in(Err("app"), &case).await);
+    kube.put("late", "red").await;
+    assert_eq!(lines.next().await.unwrap()["object"]["metadata"]["name"], "late");
 }
