@@ -7,10 +7,10 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{StatVfsMountFlags, XattrFlags};
+use rustix::fs::{CWD, FileType, Mode, StatVfsMountFlags, XattrFlags};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags};
 use rustix::thread::{CapabilitySet, UnshareFlags};
@@ -25,6 +25,8 @@ use crate::refusal::Refusal;
 
 /// The maximum size of the files that a container writes outside of its volumes, if they are kept in memory.
 const MEMORY_LAYER_BYTES_MAX: u64 = 512 << 20;
+/// The maximum size of the files that a container writes into a directory that covers a hidden one.
+const COVER_BYTES_MAX: u64 = 1 << 20;
 /// The capabilities of root in a container. All others concern the machine.
 pub const CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
@@ -185,7 +187,11 @@ impl Builder<'_> {
         let is_ours = |own: &Path| own.starts_with(path) && self.overlay_of(own) == Some(path);
         for (own_path, own) in self.plan.own.iter().filter(|(own, _)| *own != path && is_ours(own)) {
             let in_upper = upper.join(own_path.strip_prefix(path).unwrap_or(own_path));
-            make_own(&in_upper, own, Some(self.opaque_attribute()))?;
+            // An overlay over nothing has nothing to hide, and would list the mark.
+            if is_over_host || *own != Own::Absent {
+                make_own(&in_upper, own, Some(self.opaque_attribute()))?;
+            }
+            self.keep_owner(own_path, &in_upper).doing(doing)?;
         }
         let lower = if is_over_host {
             path
@@ -209,10 +215,47 @@ impl Builder<'_> {
         match mount_overlay(&target, MountFlags::empty(), &options) {
             // Some file systems of the host cannot carry one; without the root there is no sandbox.
             Err(error) if path != Path::new("/") && !Refusal::of(error.to_string()).is_passing => {
-                self.add_bind(path, true)
+                self.add_bind(path, true)?;
+                self.cover_hidden(path, layer)
             }
             mounted => mounted.doing(doing),
         }
+    }
+
+    /// Gives a directory on the way to a hidden path its owner on the host, who may run programs below it. In a user namespace, that
+    /// owner has no id.
+    fn keep_owner(&self, path: &Path, in_upper: &Path) -> io::Result<()> {
+        let is_on_the_way = self.plan.hidden.iter().any(|hidden| hidden != path && hidden.starts_with(path));
+        if self.sandbox.kind.has_user_namespace || !is_on_the_way {
+            return Ok(());
+        }
+        let Ok(on_host) = fs::metadata(path) else { return Ok(()) };
+        match chown(in_upper, Some(on_host.uid()), Some(on_host.gid())) {
+            // The agent itself runs in a user namespace, in which the owner has no id.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            changed => changed,
+        }
+    }
+
+    /// Mounts empty files and directories over the hidden paths below a directory that is bound for lack of an overlay.
+    fn cover_hidden(&self, bound: &Path, layer: &Path) -> Result<(), SandboxError> {
+        for path in self.plan.hidden.iter().filter(|path| path.starts_with(bound)) {
+            let doing = || format!("hiding {}", path.display());
+            let target = self.in_root(path);
+            match fs::metadata(&target) {
+                Ok(found) if found.is_dir() => mount_memory(&target, COVER_BYTES_MAX, 0o755)?,
+                Ok(_) => {
+                    let empty = layer.join("empty");
+                    File::create(&empty).doing(doing)?;
+                    rustix::mount::mount_bind(&empty, &target).doing(doing)?;
+                    make_read_only(&target).doing(doing)?;
+                }
+                // There is no mount point, or the container cannot reach it either.
+                Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) => {}
+                Err(error) => return Err(error).doing(doing),
+            }
+        }
+        Ok(())
     }
 
     /// The overlay whose upper layer something of the container's own goes to.
@@ -338,6 +381,14 @@ fn make_own(path: &Path, own: &Own, opaque_attribute: Option<&str>) -> Result<()
                 None => Ok(()),
             }
         }
+        // Without an overlay, the plan has left it out.
+        Own::Absent if opaque_attribute.is_none() => Ok(()),
+        // The device 0:0 is a whiteout, by which an overlay hides a name.
+        Own::Absent => match rustix::fs::mknodat(CWD, path, FileType::CharacterDevice, Mode::empty(), 0) {
+            // Some containers forbid all devices. An empty directory hides the name, too.
+            Err(Errno::PERM) => make_own(path, &Own::Private { mode: 0o700 }, opaque_attribute),
+            made => made.doing(doing),
+        },
         Own::File { content } => {
             fs::write(path, content).doing(doing)?;
             fs::set_permissions(path, fs::Permissions::from_mode(0o644)).doing(doing)

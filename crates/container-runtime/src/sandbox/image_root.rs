@@ -55,7 +55,7 @@ pub(super) fn assemble(sandbox: &Sandbox, changes: &Path, root: &Path) -> io::Re
         }
     }
     let steps = vec![Step::Overlay { path: "/".into(), is_over_host: false }];
-    Ok(Plan { steps, own: BTreeMap::new(), volumes, shared_files })
+    Ok(Plan { steps, own: BTreeMap::new(), hidden: Vec::new(), volumes, shared_files })
 }
 
 fn mount(sandbox: &Sandbox, changes: &Path, root: &Path) -> io::Result<()> {

@@ -93,7 +93,7 @@ pub struct Sandbox {
     pub volumes: Vec<SandboxVolume>,
     /// Directories that it may write into, besides those that every sandbox has.
     pub writable: Vec<PathBuf>,
-    /// Directories of the host that the container does not see.
+    /// Files and directories of the host that the container does not see, even if they are made after its start.
     pub hidden: Vec<PathBuf>,
     /// Whether only volumes can be written.
     #[serde(default)]

@@ -69,6 +69,8 @@ pub(super) enum Own {
     File {
         content: String,
     },
+    /// Nothing, in place of a file or a directory of the host.
+    Absent,
 }
 
 /// One step of putting the root together. Paths are those in the sandbox.
@@ -101,6 +103,8 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     /// Parents first; every directory above something of the container's own is one itself.
     pub(super) own: BTreeMap<PathBuf, Own>,
+    /// The paths at which nothing of the host may be seen, free of symbolic links.
+    pub(super) hidden: Vec<PathBuf>,
     /// With their targets free of symbolic links, in the order to mount them in.
     pub(super) volumes: Vec<SandboxVolume>,
     /// Files of the host that appear in the sandbox, by their paths there, free of symbolic links.
@@ -137,7 +141,7 @@ impl Host {
 
 /// Plans the root of a sandbox.
 pub(super) fn plan(host: &Host, sandbox: &Sandbox) -> io::Result<Plan> {
-    let OwnPaths { own, volumes, shared_files } = own_paths(host, sandbox);
+    let OwnPaths { own, hidden, volumes, shared_files } = own_paths(host, sandbox);
     let mut planner = Planner { host, own: &own, steps: Vec::new() };
     match sandbox.kind.root {
         RootKind::Overlay | RootKind::OverlayInMemory if sandbox.kind.has_user_namespace => {
@@ -148,11 +152,12 @@ pub(super) fn plan(host: &Host, sandbox: &Sandbox) -> io::Result<Plan> {
         RootKind::Bind => planner.split(Path::new("/"), 0, false)?,
     }
     let steps = planner.steps;
-    Ok(Plan { steps, own, volumes, shared_files })
+    Ok(Plan { steps, own, hidden, volumes, shared_files })
 }
 
 struct OwnPaths {
     own: BTreeMap<PathBuf, Own>,
+    hidden: Vec<PathBuf>,
     volumes: Vec<SandboxVolume>,
     shared_files: BTreeMap<PathBuf, PathBuf>,
 }
@@ -162,15 +167,7 @@ fn own_paths(host: &Host, sandbox: &Sandbox) -> OwnPaths {
     for (path, mode) in OWN_DIRS {
         own.insert(path.into(), Own::Private { mode });
     }
-    // Parents first: a directory above something of the container's own shows the host's files.
-    let mut hidden: Vec<PathBuf> = sandbox.hidden.iter().map(|path| resolve(host, &own, path)).collect();
-    hidden.sort();
-    for path in hidden {
-        // The content of a private directory is hidden already.
-        if !is_private(&own, &path) {
-            add(host, &mut own, &path, Own::Private { mode: 0o700 });
-        }
-    }
+    let hidden = hide(host, &mut own, &sandbox.hidden);
     let merged = |path: &Path| match host.mode(path) {
         Some(mode) if host.can_list(path) => Own::Merged { mode },
         Some(mode) => Own::Private { mode },
@@ -205,7 +202,30 @@ fn own_paths(host: &Host, sandbox: &Sandbox) -> OwnPaths {
         add(host, &mut own, &path, Own::File { content: String::new() });
         shared_files.insert(path, source.clone());
     }
-    OwnPaths { own, volumes, shared_files }
+    OwnPaths { own, hidden, volumes, shared_files }
+}
+
+/// Leaves paths of the host out of the root. Returns those that no other directory hides already.
+fn hide(host: &Host, own: &mut BTreeMap<PathBuf, Own>, paths: &[PathBuf]) -> Vec<PathBuf> {
+    // A missing path is hidden at its first missing part, so that no directories appear on the way to it.
+    let first_missing = |path: PathBuf| {
+        let is_missing = |path: &&Path| fs::symlink_metadata(host.at(path)).is_err();
+        path.ancestors().take_while(is_missing).last().unwrap_or(&path).to_owned()
+    };
+    let mut hidden: Vec<PathBuf> = paths.iter().map(|path| first_missing(resolve(host, own, path))).collect();
+    // Parents first: a directory above something of the container's own shows the host's files.
+    hidden.sort();
+    hidden.retain(|path| {
+        // Nothing can appear below a file, such as `/dev/null/config`.
+        let parent = path.parent().filter(|parent| host.mode(parent).is_some());
+        if parent.is_none() || is_private(own, path) {
+            return false;
+        }
+        add_parents(host, own, path);
+        // A parent that cannot be listed has become private.
+        !is_private(own, path) && own.insert(path.clone(), Own::Absent).is_none()
+    });
+    hidden
 }
 
 /// A link of the host in the file's place is replaced, not followed.
@@ -215,20 +235,34 @@ pub(super) fn resolve_file(host: &Host, own: &BTreeMap<PathBuf, Own>, path: &Pat
 }
 
 fn is_private(own: &BTreeMap<PathBuf, Own>, path: &Path) -> bool {
-    path.ancestors().any(|above| matches!(own.get(above), Some(Own::Private { .. })))
+    path.ancestors().any(|above| matches!(own.get(above), Some(Own::Private { .. } | Own::Absent)))
 }
 
 /// Adds a file or directory of the container's own, and its parent directories. Existing entries stay.
 fn add(host: &Host, own: &mut BTreeMap<PathBuf, Own>, path: &Path, kind: Own) {
+    add_parents(host, own, path);
+    if path != Path::new("/") {
+        insert(own, path, kind);
+    }
+}
+
+fn add_parents(host: &Host, own: &mut BTreeMap<PathBuf, Own>, path: &Path) {
     for above in path.ancestors().skip(1).filter(|above| *above != Path::new("/")) {
         let mode = host.mode(above).filter(|_| !is_private(own, above)).unwrap_or(0o755);
         let is_listable = host.mode(above).is_none() || host.can_list(above);
         let kind = if is_listable { Own::Merged { mode } } else { Own::Private { mode } };
-        own.entry(above.to_owned()).or_insert(kind);
+        insert(own, above, kind);
     }
-    if path != Path::new("/") {
-        own.entry(path.to_owned()).or_insert(kind);
-    }
+}
+
+/// An existing entry stays, unless it is absent. The one that takes its place shows nothing of the host either.
+fn insert(own: &mut BTreeMap<PathBuf, Own>, path: &Path, kind: Own) {
+    let kind = match (own.get(path), kind) {
+        (Some(Own::Absent), Own::Merged { mode }) => Own::Private { mode },
+        (None | Some(Own::Absent), kind) => kind,
+        (Some(_), _) => return,
+    };
+    own.insert(path.to_owned(), kind);
 }
 
 /// Where a path leads once the host's symbolic links are followed as far as the sandbox will have them.
@@ -317,7 +351,7 @@ impl Planner<'_> {
         for entry in entries {
             let path = dir.join(entry.file_name());
             let Ok(kind) = entry.file_type() else { continue };
-            if matches!(self.own.get(&path), Some(Own::Private { .. } | Own::File { .. })) {
+            if matches!(self.own.get(&path), Some(Own::Private { .. } | Own::File { .. } | Own::Absent)) {
                 continue;
             }
             if kind.is_dir() {
@@ -396,7 +430,7 @@ mod tests {
         let host = host(dir.path(), &["/", "/home", "/tmp/secret"]);
         let plan = plan(&host, &sandbox(false, RootKind::Overlay)).unwrap();
         assert_eq!(overlays(&plan), ["/", "/home"]);
-        assert_eq!(plan.own[Path::new("/data/n1")], Own::Private { mode: 0o700 });
+        assert_eq!(plan.own[Path::new("/data/n1")], Own::Absent);
         assert!(matches!(plan.own[Path::new("/usr/share/nginx/html")], Own::Merged { .. }));
         assert!(!plan.own.contains_key(Path::new("/tmp/secret")));
     }
@@ -407,8 +441,23 @@ mod tests {
         let host = host(dir.path(), &["/"]);
         let hidden = vec!["/data/n1".into(), "/data".into()];
         let plan = plan(&host, &Sandbox { hidden, ..sandbox(false, RootKind::Overlay) }).unwrap();
-        assert_eq!(plan.own[Path::new("/data")], Own::Private { mode: 0o700 });
+        assert_eq!(plan.own[Path::new("/data")], Own::Absent);
         assert!(!plan.own.contains_key(Path::new("/data/n1")));
+    }
+
+    #[test]
+    fn a_hidden_path_shows_nothing_of_the_host_if_it_is_missing_or_a_link_or_in_use() {
+        let dir = tempfile::tempdir().unwrap();
+        let host = host(dir.path(), &["/"]);
+        symlink("work", dir.path().join("home/me/.kube")).unwrap();
+        let hidden = ["/home/me/.kube", "/home/me/.config/gcloud", "/etc/passwd/key", "/usr/share", "/etc/hosts", "/"];
+        let sandbox = Sandbox { hidden: hidden.map(PathBuf::from).into(), ..sandbox(false, RootKind::Overlay) };
+        let plan = plan(&host, &sandbox).unwrap();
+        let own = |path: &str| plan.own.get(Path::new(path));
+        assert_eq!([own("/home/me/work"), own("/home/me/.config")], [Some(&Own::Absent); 2]);
+        assert_eq!([own("/home/me/.config/gcloud"), own("/etc/passwd"), own("/")], [None; 3]);
+        assert!(matches!(own("/usr/share"), Some(Own::Private { .. })), "a volume is mounted below it");
+        assert!(matches!(own("/etc/hosts"), Some(Own::File { content }) if !content.is_empty()));
     }
 
     #[test]

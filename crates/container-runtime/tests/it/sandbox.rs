@@ -156,6 +156,34 @@ async fn a_container_has_a_world_of_its_own_and_cannot_change_the_hosts() {
 
 #[tokio::test]
 #[ignore = "needs root and user namespaces"]
+async fn hidden_paths_are_absent_even_if_they_are_made_after_the_start() {
+    for sandboxed in all_kinds().await {
+        // Each sandbox has its own `/tmp`.
+        let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        let write = |path: &str| {
+            fs::create_dir_all(home.path().join(path).parent().unwrap()).unwrap();
+            fs::write(home.path().join(path), "").unwrap();
+        };
+        for path in ["dir/key", "file", "shown/note", "shown/key"] {
+            write(path);
+        }
+        let mut spec = sandboxed.spec(&["sh", "-c", "echo ready; exec sleep 600"]);
+        let hidden = ["dir", "file", "shown/key", "shown/later", "missing/later"];
+        spec.sandbox.as_mut().unwrap().hidden.extend(hidden.map(|path| home.path().join(path)));
+        let handle = sandboxed.start(0, &spec).await;
+        until("the start", || output(&handle) == "ready\n").await;
+        write("shown/later");
+        write("missing/later/key");
+        let check = format!(
+            r#"cd {}; seen=$(echo * */*); echo $seen >&2; [ "$seen" = "shown shown/note" ]"#,
+            home.path().display()
+        );
+        assert_eq!(exec(&handle, &check).await, Ok(()), "{:?}", sandboxed.kind);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs root and user namespaces"]
 async fn who_is_asked_ends_as_a_process_would_and_at_once() {
     for sandboxed in all_kinds().await {
         // A shell does nothing about SIGTERM, and the kernel spares the first process of a namespace.
