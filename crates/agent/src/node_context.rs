@@ -17,6 +17,7 @@ use crate::config::{AgentConfig, AgentError};
 use crate::layout;
 use crate::network::names;
 use crate::network::pod_names::PodNames;
+use crate::pods::hidden::Hidden;
 use crate::pods::image::Catalogue;
 use crate::pods::tokens::Signer;
 use crate::pods::user_dirs::UserDirs;
@@ -27,8 +28,8 @@ pub(crate) struct NodeContext {
     /// The name of the node.
     pub(crate) node: String,
     pub(crate) data_dir: PathBuf,
-    /// The directories that sandboxes do not show: they have data of the cluster and of other pods.
-    pub(crate) hidden: Vec<PathBuf>,
+    /// The paths of the machine that sandboxes do not show.
+    pub(crate) hidden: Hidden,
     /// The `holdfast` program, which has hidden subcommands for shims and containers.
     pub(crate) exe: PathBuf,
     /// PATH and HOME in the environment of the agent.
@@ -93,7 +94,7 @@ impl NodeContext {
         Ok(Self {
             node: config.node.clone(),
             data_dir,
-            hidden,
+            hidden: Hidden::new(hidden),
             user_dirs: UserDirs::of_self(),
             catalogue: if config.has_stand_in { catalogue.with_stand_in() } else { catalogue },
             images,

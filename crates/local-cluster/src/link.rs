@@ -2,7 +2,7 @@
 //! No byte is lost: a cut holds bytes back, and they arrive in order when it ends, as TCP would deliver them.
 //!
 //! A server gives all rights to programs of its user that connect from 127.0.0.1. Any user can connect to a link, and the
-//! connection to the server is one of the launcher: so it comes from [`SOURCE`], which gives no rights. Callers need a token.
+//! connection to the server is one of the launcher: so it is an [`outbound`] one, which gives no rights. Callers need a token.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,15 +14,13 @@ use bytes::Bytes;
 pub use pod_network::faults::Effect;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::{access, held_port};
 
-/// The address from which links connect to servers.
-pub(crate) const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// Beyond this, further connections of a link wait in the listener's backlog.
 const CONNECTIONS_MAX: usize = 512;
 /// How many pieces of one direction are buffered before the sender must wait.
@@ -136,8 +134,8 @@ async fn carry(dialer: TcpStream, way: Way) {
         // A process that gives up connects again. During a long cut, its closed connections would pile up.
         () = until_hung_up(&dialer) => return,
     }
-    let source = if has_rights { Ipv4Addr::LOCALHOST } else { SOURCE };
-    let Ok(listener) = connect(source, upstream).await else {
+    let connected = if has_rights { TcpStream::connect(upstream).await } else { outbound::connect(upstream).await };
+    let Ok(listener) = connected else {
         until_open(&mut backward).await;
         return;
     };
@@ -151,12 +149,6 @@ async fn carry(dialer: TcpStream, way: Way) {
         carry_direction(from_dialer, to_listener, forward.clone(), backward.clone()),
         carry_direction(from_listener, to_dialer, backward, forward),
     );
-}
-
-pub(crate) async fn connect(source: Ipv4Addr, upstream: SocketAddr) -> io::Result<TcpStream> {
-    let socket = TcpSocket::new_v4()?;
-    socket.bind((source, 0).into())?;
-    socket.connect(upstream).await
 }
 
 /// Waits until the other end has closed the connection. Data that it sent before stays unread.
@@ -349,7 +341,8 @@ mod tests {
     #[tokio::test]
     async fn a_link_has_the_address_of_its_user_only_for_a_process_without_a_token() {
         let fixture = Fixture::new().await;
-        for (lacks_token, source) in [(false, SOURCE), (true, Ipv4Addr::LOCALHOST), (false, SOURCE)] {
+        for (lacks_token, source) in [(false, outbound::SOURCE), (true, Ipv4Addr::LOCALHOST), (false, outbound::SOURCE)]
+        {
             fixture.link.set_lacks_token(lacks_token);
             let _dialer = fixture.dial().await;
             assert_eq!(fixture.accept().await.peer_addr().unwrap().ip(), source);

@@ -77,7 +77,7 @@ impl Targets {
 }
 
 impl Relay {
-    /// Without `worker`, the targets are in the network of the ports.
+    /// Without `worker`, the targets are in the network of the ports, and connections to them are [`outbound`] ones.
     pub fn new(worker: Option<Worker>) -> Arc<Self> {
         Arc::new(Self { worker, connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)), flows: Mutex::default() })
     }
@@ -127,7 +127,10 @@ impl Relay {
 
     async fn connect(&self, target: Option<SocketAddr>) -> io::Result<TcpStream> {
         let target = target.ok_or(io::ErrorKind::ConnectionRefused)?;
-        self.near_targets(async { TcpSocket::new_v4() }).await?.connect(target).await
+        match &self.worker {
+            Some(worker) => worker.run(async { TcpSocket::new_v4() }).await?.connect(target).await,
+            None => outbound::connect(target).await,
+        }
     }
 
     async fn serve_datagrams(self: Arc<Self>, socket: Arc<UdpSocket>, address: SocketAddr, mut targets: Targets) {

@@ -5,3 +5,4 @@ pub mod allocator;
 pub mod ext4;
 pub mod namespaces;
 pub mod signals;
+pub mod sockets;

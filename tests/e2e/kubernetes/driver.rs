@@ -56,7 +56,7 @@ impl<'a> Kubectl<'a> {
     }
 
     #[track_caller]
-    pub(super) fn fails(self, line: &str, part: &str) {
+    pub(crate) fn fails(self, line: &str, part: &str) {
         let said = self.run(line, &[]);
         assert!(said.code == Some(1) && said.stderr.contains(part), "{line}: {said:#?}");
     }

@@ -30,7 +30,7 @@ use crate::network::shared_ports;
 use crate::node_context::NodeContext;
 use crate::pods::run_spec::{IMAGE_PREFIX, failure, run_spec};
 use crate::pods::{milestones, termination, used_images};
-use crate::probe::{self, Probe};
+use crate::probe::{self, Network, Probe};
 
 /// The file in the directory of an attempt with the data that a later agent needs.
 const ATTEMPT_FILE: &str = "about.json";
@@ -339,7 +339,8 @@ pub(crate) async fn probe(
         port_conflict(context, uid, find).await.map_or(Ok(()), Err)?;
     }
     let timeout = Duration::from_millis(probe.timeout_ms.max(1));
-    context.near_pods(async move { probe::run(&check, timeout).await }).await
+    let network = if context.network.is_some() { Network::Node } else { Network::Machine };
+    context.near_pods(async move { probe::run(&check, network, timeout).await }).await
 }
 
 /// Executes a hook. The error is a sentence for users.

@@ -5,6 +5,7 @@ pub(crate) mod cleanup;
 pub(crate) mod containers;
 pub mod environment;
 pub mod fake_clock;
+pub(crate) mod hidden;
 mod host_path;
 pub mod image;
 pub(crate) mod kept_fields;

@@ -232,6 +232,8 @@ pub(crate) fn run_spec(
             if let Some(image) = &image {
                 (sandbox.layers, sandbox.stop_signal) = (context.images.layers(image), image.stop_signal);
                 sandbox.image_volumes = image.volumes.iter().map(PathBuf::from).collect();
+            } else {
+                sandbox.hidden = context.hidden.paths();
             }
             (cwd, Some(sandbox))
         }
@@ -312,8 +314,6 @@ fn sandbox(
         shared_files: names.into(),
         volumes,
         writable,
-        // These directories contain data of other pods.
-        hidden: context.hidden.clone(),
         is_root_read_only: container.security.has_read_only_root == Some(true),
         ..Sandbox::new(kind, hostname)
     })

@@ -1,7 +1,7 @@
 //! PATH and HOME of a container, which follow from its user, as in Kubernetes.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The search path for programs, if the agent's own environment has none.
 const PATH_DEFAULT: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -45,6 +45,11 @@ impl UserDirs {
         let path = if path.is_empty() { PATH_DEFAULT.to_owned() } else { path.join(":") };
         Self { path, home: home_in(users, user).unwrap_or(HOME_DEFAULT).to_owned() }
     }
+}
+
+/// The home directory of a user of this machine.
+pub(crate) fn home_of(user: u32) -> Option<PathBuf> {
+    home_in(&fs::read_to_string(USERS_FILE).ok()?, user).map(PathBuf::from)
 }
 
 /// The home directory of a user in the text of `/etc/passwd`.

@@ -5,10 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use domain::spec::{Header, HttpOptions};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 use crate::network::ports;
-use crate::probe::tls;
+use crate::probe::{Network, tls};
 
 /// A longer status line is not HTTP.
 const STATUS_LINE_BYTES_MAX: usize = 1024;
@@ -37,13 +36,13 @@ struct HttpResponse {
 
 /// The answers from 200 to 399 are successes, except for a redirect to the same host: then its answer counts. A redirect to
 /// another host is a success, as in Kubernetes, and so is one to HTTPS.
-pub(crate) async fn get(ip: IpAddr, port: u16, path: &str, http: &HttpOptions) -> Result<(), String> {
+pub(crate) async fn get(network: Network, ip: IpAddr, port: u16, path: &str, http: &HttpOptions) -> Result<(), String> {
     let host = http.headers.iter().find(|header| is_called(header, "host")).map(|header| header.value.as_str());
     let scheme = if http.has_tls { "https" } else { "http" };
     let slash = if path.starts_with('/') { "" } else { "/" };
     let mut target = Target { address: SocketAddr::new(ip, ports::effective(port)), path: format!("{slash}{path}") };
     for _ in 0..=REDIRECTS_MAX {
-        let answer = request(&target, http).await?;
+        let answer = request(network, &target, http).await?;
         let next = answer.location.as_deref().and_then(|location| target.redirected(location, host, scheme));
         match (answer.code, next) {
             (_, Some(next)) => target = next,
@@ -61,7 +60,7 @@ fn is_called(header: &Header, name: &str) -> bool {
     header.name.as_str().eq_ignore_ascii_case(name)
 }
 
-async fn request(target: &Target, http: &HttpOptions) -> Result<HttpResponse, String> {
+async fn request(network: Network, target: &Target, http: &HttpOptions) -> Result<HttpResponse, String> {
     let Target { address, path } = target;
     let usual = [
         ("User-Agent", "holdfast-probe".to_owned()),
@@ -72,7 +71,7 @@ async fn request(target: &Target, http: &HttpOptions) -> Result<HttpResponse, St
     let headers = usual.chain(http.headers.iter().map(|header| (header.name.as_str(), header.value.clone())));
     let headers: String = headers.map(|(name, value)| format!("{name}: {value}\r\n")).collect();
     let request = format!("GET {path} HTTP/1.1\r\n{headers}\r\n");
-    let stream = TcpStream::connect(address).await.map_err(|error| format!("connecting to {address}: {error}"))?;
+    let stream = network.connect(*address).await?;
     if !http.has_tls {
         return exchange(stream, &request, target).await;
     }
@@ -265,7 +264,8 @@ mod tests {
                 stream.write_all(format!("HTTP/1.1 {answer}\r\nContent-Length: 0\r\n\r\n").as_bytes()).await.unwrap();
             }
         });
-        let ask = async |path: &str| get(address.ip(), address.port(), path, &HttpOptions::default()).await;
+        let ask =
+            async |path: &str| get(Network::Machine, address.ip(), address.port(), path, &HttpOptions::default()).await;
         assert_eq!(ask("/").await, Err(format!("http://{address}/health answered 500")));
         assert_eq!(ask("good").await, Ok(()));
         assert_eq!(ask("/away").await, Ok(()));

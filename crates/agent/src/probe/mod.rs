@@ -4,11 +4,13 @@
 mod http;
 mod tls;
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use container_runtime::exec::ExecContext;
 use domain::spec::HttpOptions;
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 use tonic_health::pb::HealthCheckRequest;
@@ -30,16 +32,39 @@ pub enum Probe {
     Grpc { ip: IpAddr, port: u16, service: String },
 }
 
+/// The network in which a probe runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Network {
+    /// That of the agent. The address of a pod may lead to a server there, so connections are [`outbound`] ones.
+    Machine,
+    /// That of a node whose pods have a network each.
+    Node,
+}
+
+impl Network {
+    async fn connect(self, address: SocketAddr) -> Result<TcpStream, String> {
+        let connected = match self {
+            Self::Machine => outbound::connect(address).await,
+            Self::Node => TcpStream::connect(address).await,
+        };
+        connected.map_err(|error| format!("connecting to {address}: {error}"))
+    }
+}
+
 /// Tries once. The error is a sentence for people.
 ///
 /// A port that containers of this user cannot have is looked for where they were told to move it ([`ports`]).
-pub async fn run(probe: &Probe, timeout: Duration) -> Result<(), String> {
+pub async fn run(probe: &Probe, network: Network, timeout: Duration) -> Result<(), String> {
     let attempt = async {
         match probe {
             Probe::Exec { argv, context } => context.run(argv).await,
-            Probe::HttpGet { ip, port, path, http } => http::get(*ip, *port, path, http).await,
-            Probe::Grpc { ip, port, service } => grpc(SocketAddr::new(*ip, ports::effective(*port)), service).await,
-            Probe::TcpSocket { ip, port } => connect(SocketAddr::new(*ip, ports::effective(*port))).await.map(drop),
+            Probe::HttpGet { ip, port, path, http } => http::get(network, *ip, *port, path, http).await,
+            Probe::Grpc { ip, port, service } => {
+                grpc(network, SocketAddr::new(*ip, ports::effective(*port)), service).await
+            }
+            Probe::TcpSocket { ip, port } => {
+                network.connect(SocketAddr::new(*ip, ports::effective(*port))).await.map(drop)
+            }
         }
     };
     match tokio::time::timeout(timeout, attempt).await {
@@ -48,14 +73,15 @@ pub async fn run(probe: &Probe, timeout: Duration) -> Result<(), String> {
     }
 }
 
-async fn connect(address: SocketAddr) -> Result<TcpStream, String> {
-    TcpStream::connect(address).await.map_err(|error| format!("connecting to {address}: {error}"))
-}
-
-async fn grpc(address: SocketAddr, service: &str) -> Result<(), String> {
+async fn grpc(network: Network, address: SocketAddr, service: &str) -> Result<(), String> {
     let failed = |error: &dyn std::fmt::Display| format!("asking {address} by gRPC: {error}");
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| failed(&error))?;
-    let channel = endpoint.connect().await.map_err(|error| failed(&error))?;
+    let connector = tower::service_fn(move |_| async move {
+        let stream = network.connect(address).await.map_err(io::Error::other)?;
+        stream.set_nodelay(true)?;
+        io::Result::Ok(TokioIo::new(stream))
+    });
+    let channel = endpoint.connect_with_connector(connector).await.map_err(|error| failed(&error))?;
     let request = HealthCheckRequest { service: service.to_owned() };
     let reply = HealthClient::new(channel).check(request).await.map_err(|status| failed(&status.message()))?;
     match reply.into_inner().status() {
@@ -81,7 +107,7 @@ mod tests {
         let serving = tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
         let ask = async |service: &str| {
             let probe = Probe::Grpc { ip, port, service: service.to_owned() };
-            run(&probe, Duration::from_secs(10)).await
+            run(&probe, Network::Machine, Duration::from_secs(10)).await
         };
         assert_eq!(ask("").await, Ok(()), "the server as a whole");
         assert_eq!(ask("db").await, Ok(()));

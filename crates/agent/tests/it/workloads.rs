@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use agent::probe::{self, Probe};
+use agent::probe::{self, Network, Probe};
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
@@ -53,7 +53,7 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 }
 
 async fn check(probe: &Probe) -> Result<(), String> {
-    probe::run(probe, PATIENCE).await
+    probe::run(probe, Network::Machine, PATIENCE).await
 }
 
 #[tokio::test]
@@ -80,7 +80,12 @@ async fn a_silent_server_is_given_up() {
     let SocketAddr::V4(address) = listener.local_addr().unwrap() else { panic!("asked for IPv4") };
     let (ip, port) = (IpAddr::V4(*address.ip()), address.port());
     let probe = Probe::HttpGet { ip, port, path: "/".to_owned(), http: domain::spec::HttpOptions::default() };
-    assert!(probe::run(&probe, Duration::from_millis(50)).await.unwrap_err().starts_with("no answer within"));
+    assert!(
+        probe::run(&probe, Network::Machine, Duration::from_millis(50))
+            .await
+            .unwrap_err()
+            .starts_with("no answer within")
+    );
 }
 
 #[tokio::test]

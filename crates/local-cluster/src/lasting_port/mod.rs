@@ -1,7 +1,7 @@
 //! The lasting port: one address for Kubernetes clients, which know only one server and do not fail over.
 //!
 //! It forwards each connection to one server, without reading it, and never moves a connection: no byte is sent twice. Any user
-//! can connect, so it connects to the servers from the same address as a [link](crate::link), which gives no rights.
+//! can connect, so its connections to the servers are [`outbound`] ones, which give no rights.
 
 mod choice;
 mod probe;
@@ -23,7 +23,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use self::choice::Servers;
-use crate::link;
 
 /// The ports that are drawn from. They are below the node ports of services, and below the ports that the kernel gives to
 /// connections, one of which could take the port while the cluster is stopped.
@@ -159,7 +158,7 @@ async fn candidates(servers: &mut watch::Receiver<Servers>) -> Result<Vec<(u64, 
 /// Connects to the first server that accepts. A server may have ended since its last probe.
 async fn connect_to_first(candidates: Vec<(u64, SocketAddr)>) -> Option<(u64, TcpStream)> {
     for (id, address) in candidates {
-        if let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, link::connect(link::SOURCE, address)).await {
+        if let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, outbound::connect(address)).await {
             return Some((id, stream));
         }
     }

@@ -9,7 +9,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::choice::{Health, Servers};
-use crate::link;
 
 const REQUEST: &[u8] = b"GET /readyz HTTP/1.1\r\nhost: holdfast\r\nconnection: close\r\n\r\n";
 /// The header line with which the leader answers.
@@ -48,7 +47,7 @@ pub(super) async fn keep_probing(
 }
 
 async fn ask(address: SocketAddr) -> io::Result<Vec<u8>> {
-    let mut stream = link::connect(link::SOURCE, address).await?;
+    let mut stream = outbound::connect(address).await?;
     stream.write_all(REQUEST).await?;
     let mut response = Vec::new();
     stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await?;

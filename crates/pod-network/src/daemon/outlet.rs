@@ -30,8 +30,6 @@ use crate::wiring::UPLINK;
 const LINK: &str = "outlet";
 /// The table in which all addresses are local.
 const TABLE: u8 = 98;
-/// Connections to the machine's loopback come from here. From 127.0.0.1, servers would take pods for the cluster's owner.
-const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 /// How many different destination ports may be in use.
 const PORTS_MAX: usize = 1_024;
 /// A connection is closed if its pod has not taken it within this time.
@@ -185,17 +183,17 @@ impl Outlet {
         }
     }
 
-    /// The source and the destination in the machine's network.
-    fn on_machine(&self, to: SocketAddrV4) -> (SocketAddr, SocketAddr) {
+    /// The destination in the machine's network.
+    fn on_machine(&self, to: SocketAddrV4) -> SocketAddr {
         let is_machine = self.addresses.first_form(*to.ip()).is_some() || to.ip().is_unspecified();
         let address = if is_machine { Ipv4Addr::LOCALHOST } else { *to.ip() };
-        let source = if address.is_loopback() { SOURCE } else { Ipv4Addr::UNSPECIFIED };
-        ((source, 0).into(), (address, to.port()).into())
+        (address, to.port()).into()
     }
 
     async fn exchange(&self, pod: SocketAddrV4, to: SocketAddrV4, queue: mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
-        let (source, destination) = self.on_machine(to);
-        let socket = UdpSocket::bind(source).await?;
+        let destination = self.on_machine(to);
+        let source = if destination.ip().is_loopback() { outbound::SOURCE } else { Ipv4Addr::UNSPECIFIED };
+        let socket = UdpSocket::bind((source, 0)).await?;
         socket.connect(destination).await?;
         relay::datagrams(socket, queue, |data| self.tap.back.send(Packet::datagram(to, pod, data))).await
     }
@@ -207,12 +205,7 @@ impl Outlet {
         to: SocketAddrV4,
         mut steps: mpsc::Receiver<Handshake>,
     ) -> io::Result<(TcpStream, TcpStream, Arc<Listening>)> {
-        let (source, destination) = self.on_machine(to);
-        let socket = TcpSocket::new_v4()?;
-        if !source.ip().is_unspecified() {
-            socket.bind(source)?;
-        }
-        let server = socket.connect(destination).await?;
+        let server = outbound::connect(self.on_machine(to)).await?;
         let listening = self.listen(to.port()).inspect_err(|error| tracing::warn!(%to, %error, "letting a pod out"))?;
         let mut syn = syn.clone();
         loop {

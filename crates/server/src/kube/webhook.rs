@@ -20,6 +20,8 @@ use hyper_util::rt::TokioIo;
 use resources::webhooks::Hook;
 use resources::write::JSON_BYTES_MAX;
 use serde_json::Value;
+use std::io;
+use std::net::Ipv6Addr;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -51,8 +53,7 @@ pub(super) async fn call(
     let uri: Uri = format!("{url}?timeout={seconds}s").parse().map_err(|why| format!("{url}: {why}"))?;
     let calling = async {
         if service.is_null() {
-            let stream =
-                TcpStream::connect((host(&uri), uri.port_u16().unwrap_or(443))).await.map_err(|why| why.to_string())?;
+            let stream = connect(host(&uri), uri.port_u16().unwrap_or(443)).await.map_err(|why| why.to_string())?;
             return post(stream, &uri, &bundle, review).await;
         }
         let (pod, port) = backend(state, &key, port, choice)?;
@@ -68,6 +69,26 @@ pub(super) async fn call(
     let answer =
         tokio::time::timeout_at(until, calling).await.unwrap_or_else(|_| Err(format!("no answer within {seconds} s")));
     answer.map_err(|why| format!("{url}: {why}"))
+}
+
+/// Connects to the first address of a host that accepts.
+async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
+    let mut addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
+    addresses.sort_by_key(|address| address.ip() == Ipv6Addr::LOCALHOST);
+    let mut connected = Err(io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address")));
+    for address in addresses {
+        // No other source reaches ::1, so it comes last. A server would see its owner, but refuses the request: it is one of
+        // HTTP/1.1 without a token, and only gRPC serves the owner without one.
+        connected = if address.ip() == Ipv6Addr::LOCALHOST {
+            TcpStream::connect(address).await
+        } else {
+            outbound::connect(address).await
+        };
+        if connected.is_ok() {
+            break;
+        }
+    }
+    connected
 }
 
 fn host(uri: &Uri) -> &str {
@@ -172,5 +193,28 @@ async fn post(
     tokio::select! {
         answer = exchange => answer,
         never = driving => never,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn a_url_on_this_machine_is_called_from_the_source_without_rights() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        for host in ["127.0.0.1", "localhost", "0.0.0.0", "::ffff:127.0.0.1"] {
+            let _stream = connect(host, listener.local_addr().unwrap().port()).await.unwrap();
+            assert_eq!(listener.accept().await.unwrap().1.ip(), outbound::SOURCE, "{host}");
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "needs IPv6"]
+    async fn a_url_may_name_the_loopback_address_of_ipv6() {
+        let listener = TcpListener::bind("[::1]:0").await.expect("this test needs the address ::1");
+        let address = listener.local_addr().unwrap();
+        assert_eq!(connect("::1", address.port()).await.unwrap().peer_addr().unwrap(), address);
     }
 }
