@@ -191,7 +191,10 @@ fn sharing(spec: WorkloadSpec) -> Story {
 }
 
 fn replica_set(story: &Story) -> Object {
-    (ObjectKind::ReplicaSet, story.draft.state().keys(ObjectKind::ReplicaSet, None).next().unwrap())
+    (
+        ObjectKind::ReplicaSet,
+        story.draft.state().keys(ObjectKind::ReplicaSet, None).next().expect("there is a replica set"),
+    )
 }
 
 fn relabel_pod(story: &mut Story, pod: &str) {

@@ -49,7 +49,7 @@ fn start(story: &mut Story, pod: &str, node: &str, read_only: bool) -> bool {
 }
 
 fn is_placed(story: &Story, pod: &str) -> bool {
-    story.pod(pod).unwrap().binding.is_some()
+    story.pod(pod).expect("the pod is there").binding.is_some()
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn only_a_rolling_update_with_two_writers_of_a_claim_for_one_node_is_reported() 
 
 /// The names of the former copies in the noted status of a pod.
 fn former_copies(story: &Story, pod: &str) -> Vec<String> {
-    story.pod(pod).unwrap().noted().former.iter().map(|copy| copy.pod.name.to_string()).collect()
+    story.pod(pod).expect("the pod is there").noted().former.iter().map(|copy| copy.pod.name.to_string()).collect()
 }
 
 #[test]
