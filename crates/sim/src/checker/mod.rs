@@ -46,6 +46,7 @@ mod strangers;
 mod tokens;
 mod waits;
 mod watches;
+mod writable;
 
 #[cfg(test)]
 pub(crate) mod story;

@@ -1,10 +1,11 @@
-//! `replicas`: a replica set has as many pods as it wants. No pod starts for a held or ending one that has a claim, or for a held one
-//! whose deployment has the strategy `Recreate`. The surge and the unavailability of a rollout stay within their bounds, and in the
-//! end it is complete.
+//! `replicas`: a replica set has as many pods as it wants. No pod starts for a held one that has a claim, or whose deployment has the
+//! strategy `Recreate`, nor for an ending writer of a workload that recreates or has one replica. The surge and the unavailability of
+//! a rollout stay within their bounds, and in the end it is complete.
 
 use super::lasting::Lasting;
 use super::ownership::{is_collected, is_leaving};
 use super::rollout::is_over;
+use super::writable::is_ending_writer;
 use super::{Checker, Committed, Step, fit, is_available};
 use crate::history::{Fact, What};
 use crate::scene::Scene;
@@ -88,17 +89,24 @@ fn is_recreated(state: &State, key: &Key, set: &Workload, pod: &Pod) -> bool {
     recreates(state, key, set) || former.is_some_and(|deployment| deployment.spec.rollout.rolling.is_none())
 }
 
+/// Whether a replica set waits until a deleted pod that writes has stopped: with `Recreate`, or with at most one replica.
+pub(super) fn awaits_ending_writers(state: &State, key: &Key, set: &Workload) -> bool {
+    let spec = state.deployment_of(key, set).map_or(&set.spec, |(_, deployment)| &deployment.spec);
+    spec.replicas <= 1 || recreates(state, key, set)
+}
+
 /// Whether a pod may have no other one beside it.
-fn keeps_place(pod: &Pod, recreates: bool) -> bool {
-    match pod.claims.is_empty() {
-        true => recreates && pod.hold.is_some(),
-        false => pod.hold.is_some() || pod.deletion.is_some() && pod.binding.is_some(),
+fn keeps_place(pod: &Pod, recreates: bool, awaits_ending: bool) -> bool {
+    match pod.hold {
+        Some(_) => recreates || !pod.claims.is_empty(),
+        None => awaits_ending && is_ending_writer(pod),
     }
 }
 
 /// The pods of a replica set that take the place of a replica: the counted ones, and those that keep their places.
 fn places(state: &State, key: &Key, set: &Workload) -> u32 {
-    count(state, key, set, |pod| is_counted(pod) || keeps_place(pod, is_recreated(state, key, set, pod)))
+    let awaits_ending = awaits_ending_writers(state, key, set);
+    count(state, key, set, |pod| is_counted(pod) || keeps_place(pod, is_recreated(state, key, set, pod), awaits_ending))
 }
 
 /// The places of a replica set that every server which may lead the cluster leaves to its pods.
@@ -107,7 +115,7 @@ fn promised_places(state: &State, key: &Key, set: &Workload) -> u32 {
         return places(state, key, set);
     }
     let recreates = recreates(state, key, set);
-    count(state, key, set, |pod| is_counted(pod) || pod.hold.is_some() && keeps_place(pod, recreates))
+    count(state, key, set, |pod| is_counted(pod) || keeps_place(pod, recreates, false))
 }
 
 /// The number of other pods whose places a replica set must leave empty.
@@ -115,6 +123,7 @@ fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
     let deployment = state.deployment_of(key, set);
     let spec = deployment.map_or(&set.spec, |(_, deployment)| &deployment.spec);
     let recreates = recreates(state, key, set);
+    let awaits_ending = awaits_ending_writers(state, key, set);
     let is_stray = |pod_key: &Key, pod: &Pod| {
         let own_set = state.replica_set_of(pod_key, pod);
         if own_set.is_some_and(|(own, _)| own == key) {
@@ -128,7 +137,7 @@ fn strays(state: &State, key: &Key, set: &Workload) -> u32 {
             || !is_sibling && (had_deployment || is_left_to(state, spec, pod_key, pod))
     };
     let near = state.pods.iter().filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
-    near.map(|(other, pod)| u32::from(keeps_place(pod, recreates) && is_stray(other, pod))).sum()
+    near.map(|(other, pod)| u32::from(keeps_place(pod, recreates, awaits_ending) && is_stray(other, pod))).sum()
 }
 
 /// Whether a selector matches a pod that has no controller, or whose replica set is gone or going.

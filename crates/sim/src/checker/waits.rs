@@ -3,6 +3,7 @@
 //! forbids growth. A leader may plan some objects of a batch a tick later, so only waits that last are judged.
 
 use super::lasting::Lasting;
+use super::writable::has_writable_mount;
 use super::{Checker, Committed, fit, ownership};
 use crate::scene::Scene;
 use domain::State;
@@ -71,8 +72,7 @@ fn is_claim_in_the_way(state: &State, pod: &Pod, key: &Key) -> bool {
     if claim.spec.access.read_write_once_pod && is_used() {
         return true;
     }
-    let has_former_writer = || writers(state, key).any(|other| other.hold.is_some() || other.deletion.is_some());
-    if !claim.spec.access.read_write_many && has_writable_mount(pod, key) && has_former_writer() {
+    if !claim.spec.access.read_write_many && has_writable_mount(pod, key) && has_former_writer(state, key, claim) {
         return true;
     }
     match &claim.volume {
@@ -85,18 +85,19 @@ fn is_claim_in_the_way(state: &State, pod: &Pod, key: &Key) -> bool {
     }
 }
 
-/// Whether a pod may write to a claim: it may unless it has mounts of it, and all of them are read-only.
-fn has_writable_mount(pod: &Pod, claim: &Key) -> bool {
-    pod.claims.iter().filter(|used| used.claim == *claim).any(|used| {
-        let all = pod.template.every_container().flat_map(|container| &container.mounts);
-        let mounts: Vec<_> = all.filter(|mount| mount.volume == used.volume).collect();
-        mounts.is_empty() || mounts.iter().any(|mount| !mount.read_only)
-    })
-}
-
 /// The pods that have a node, and may write to a claim.
 fn writers<'a>(state: &'a State, claim: &'a Key) -> impl Iterator<Item = &'a Arc<Pod>> {
     state.users(claim).map(|(_, pod)| pod).filter(|pod| pod.binding.is_some() && has_writable_mount(pod, claim))
+}
+
+/// Whether a held or ending pod may write to a claim. For a ReadOnlyMany claim only a held one counts, unless the driver prevents writes.
+fn has_former_writer(state: &State, key: &Key, claim: &Claim) -> bool {
+    if !claim.spec.access.is_read_only() {
+        return writers(state, key).any(|pod| pod.hold.is_some() || pod.deletion.is_some());
+    }
+    let volume = claim.volume.as_ref().and_then(|name| state.volumes.get(name));
+    volume.is_none_or(|volume| volume.spec.driver.as_str() != driver::DRIVER_CEPHFS)
+        && writers(state, key).any(|pod| pod.hold.is_some())
 }
 
 /// Whether a pod would write to a volume on one node while another pod does on another, and no mode allows that.

@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn a_pod_that_got_its_node_beside_an_ending_writer_may_write_only_to_a_shared_claim() {
-        for (modes, is_allowed) in [("RWO", false), ("RWX", true)] {
+        for (modes, is_allowed) in [("RWO", false), ("RWX", true), ("ROX", true)] {
             let (mut story, pod) = deployed(modes);
             let set = story.state().replica_sets.keys().next().unwrap().name.clone();
             story.plans(vec![Event::OwnedPodCreated { pod: key("second"), owner: set }, story.deletion(&pod)]);

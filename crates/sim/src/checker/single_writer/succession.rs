@@ -1,7 +1,8 @@
-//! Reads from the log which pods came after a held, ending or force-deleted one. It does not know which of them write.
+//! Reads from the log which pods came after a held, ending or force-deleted one.
 
 use crate::checker::Step;
-use crate::checker::replicas::is_counted;
+use crate::checker::replicas::{awaits_ending_writers, is_counted};
+use crate::checker::writable::is_ending_writer;
 use domain::event::RemovalCause;
 use domain::id::{Key, Name, NodeName, Uid, VolumeName};
 use domain::object::Pod;
@@ -90,9 +91,14 @@ impl Succession {
             since.insert(pod.meta.uid);
         }
         for used in &pod.claims {
-            let unshared = state.claims.get(&used.claim).filter(|claim| !claim.spec.access.read_write_many);
-            let Some(volume) = unshared.and_then(|claim| claim.volume.as_ref()) else { continue };
-            for (_, former) in state.users(&used.claim).filter(|(_, other)| is_troubled(other)) {
+            let Some(claim) = state.claims.get(&used.claim) else { continue };
+            let (Some(volume), false) = (&claim.volume, claim.spec.access.read_write_many) else { continue };
+            // A ReadOnlyMany claim is the only kind that has neither of these modes.
+            let awaits_ending = claim.spec.access.read_write_once || claim.spec.access.read_write_once_pod;
+            let is_awaited = |other: &Pod| {
+                other.hold.is_some() || awaits_ending && other.binding.is_some() && other.deletion.is_some()
+            };
+            for (_, former) in state.users(&used.claim).filter(|(_, other)| is_awaited(other)) {
                 self.started_beside.insert((former.meta.uid, pod.meta.uid, volume.clone()));
             }
         }
@@ -100,9 +106,10 @@ impl Succession {
 
     /// A new pod replaces the pods that keep places of its replica set, unless the set has a place for each of them and for it.
     fn note_creation(&mut self, state: &State, uid: Uid, key: &Key, set: &Workload) {
+        let awaits_ending = awaits_ending_writers(state, key, set);
         let near = state.pods.iter().filter(|(other, pod)| other.namespace == key.namespace && pod.is_bare());
         let keepers: BTreeSet<Uid> = near
-            .filter(|(_, pod)| is_troubled(pod) && !pod.claims.is_empty())
+            .filter(|(_, pod)| pod.hold.is_some() && !pod.claims.is_empty() || awaits_ending && is_ending_writer(pod))
             .filter(|pod| self.keeps_place_of(state, *pod, key, set))
             .map(|(_, pod)| pod.meta.uid)
             .collect();
@@ -112,7 +119,7 @@ impl Succession {
         }
     }
 
-    /// Whether a held or ending pod keeps a place of a replica set.
+    /// Whether a replica set is the one, or one of those, whose place a held or ending pod would keep.
     fn keeps_place_of(&self, state: &State, (pod_key, pod): (&Key, &Arc<Pod>), key: &Key, set: &Workload) -> bool {
         let own_set = state.replica_set_of(pod_key, pod);
         let home = self.homes.get(&pod.meta.uid);
@@ -130,9 +137,4 @@ impl Succession {
         home.is_some_and(|home| home.deployment.as_ref() == Some(&deployment_key.name))
             || has_lost_set && deployment.spec.selects(&pod.meta.labels)
     }
-}
-
-/// Whether a pod is held, or is being deleted and still has its node.
-fn is_troubled(pod: &Pod) -> bool {
-    pod.hold.is_some() || pod.binding.is_some() && pod.deletion.is_some()
 }
