@@ -23,8 +23,8 @@ fn definitions_of_800_kb_are_taken_and_can_be_changed() {
     let object = |properties: Value| json!({"type": "object", "properties": properties});
     for (plural, spec) in [
         ("described", object(map(440, |_| object(map(10, described))))),
-        // The largest published definitions have no descriptions, and two thirds of these maps.
-        ("bare", object(map(150, |_| object(map(100, bare))))),
+        // The largest published definitions have no descriptions, and as many values as this.
+        ("bare", object(map(150, |_| object(map(160, bare))))),
     ] {
         let mut definition = definition(plural, spec);
         let missing = 800_000_usize.saturating_sub(definition.to_string().len());
@@ -69,7 +69,7 @@ fn objects_whose_schema_multiplies_the_work_are_refused_with_their_limit() {
         ("patterns", json!({"type": "string", "pattern": "(a{1,50}){1,50}b"}), "a".repeat(400_000).into(), WORK),
         ("branches", of(branches), list(50_000, |_| 4_999.into()), WORK),
         ("faults", failing, list(350, |_| nested.clone()), "at least 1000000 items"),
-        ("defaults", of(with_default), list(30_000, |_| json!({})), "more than 80000 values"),
+        ("defaults", of(with_default), list(30_000, |_| json!({})), VALUES),
         ("keys", keyed, list(10_000, |n| json!({"b": n})), TEXT),
         ("managers", any.clone(), map(380, |_| nested.clone()), VALUES),
         ("unknown", closed, json!({"x".repeat(1_400_000): map(200, |_| 0.into())}), "unknown field"),
@@ -81,7 +81,10 @@ fn objects_whose_schema_multiplies_the_work_are_refused_with_their_limit() {
         servers.refuses(plural, ("PATCH", &path, APPLY), object.to_string().as_bytes(), limit);
     }
     let large = definition("large", json!({"type": "string", "pattern": "((a{1000}){1000}){1000}"}));
-    servers.refuses("a large pattern", ("POST", DEFINITIONS, JSON), large.to_string().as_bytes(), "16777216 bytes");
+    servers.refuses("a large pattern", ("POST", DEFINITIONS, JSON), large.to_string().as_bytes(), "33554432 bytes");
+    let folding = map(400, |n| json!({"type": "string", "pattern": format!(r"(?i)[\x00-\x{{10FFFF}}]{n}")}));
+    let folding = definition("folding", json!({"type": "object", "properties": folding})).to_string();
+    servers.refuses("patterns that ignore case", ("POST", DEFINITIONS, JSON), folding.as_bytes(), "33554432 bytes");
     let mut columns = definition("columns", any);
     let path = format!(".spec[{}0]", "0,".repeat(700_000));
     columns["spec"]["versions"][0]["additionalPrinterColumns"] =

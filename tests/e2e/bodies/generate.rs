@@ -100,8 +100,9 @@ impl Shape {
 /// The name of a body, the function that makes it, and the limit that it exceeds.
 type Named = (&'static str, fn() -> String, &'static str);
 
-pub(super) const ALIASED: [Named; 7] = [
+pub(super) const ALIASED: [Named; 8] = [
     ("aliases in many documents", || format!("---\n{}", book()).repeat(30), "expected one value, not 30"),
+    ("a list as a key", || format!("? [{}]\n: 1", "{a: b},".repeat(400_000)), "330000 scalars"),
     ("aliases of a text", book, TEXT),
     ("aliases of maps", || format!("a: &a {}\nb: [{}]", chain(25), "*a,".repeat(40_000)), VALUES),
     ("aliases of aliases", laughs, "may enclose 100000"),

@@ -11,8 +11,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 
-/// A server ends if it asks for more memory than this.
-const CAP_BYTES: u64 = 1 << 30;
+/// No server may have more memory than this, and one ends if it asks for so much more than it had at its start.
+const CAP_KIB: u64 = 1 << 20;
 const GROWTH_KIB_MAX: u64 = 100 << 10;
 /// Two seconds, in the unit of `/proc`.
 const TICKS_MAX: u64 = 200;
@@ -28,6 +28,7 @@ pub(super) struct Servers {
     term: Value,
     /// The servers take turns.
     requests: usize,
+    ticks_max: u64,
     /// A line for each request that has cost too much, or has got the wrong response.
     faults: Vec<String>,
 }
@@ -40,8 +41,10 @@ impl Servers {
         let field = |pointer| config.pointer(pointer).and_then(Value::as_str).expect("the kubeconfig has it");
         let authority = BASE64_STANDARD.decode(field("/clusters/0/cluster/certificate-authority-data"));
         for server in SERVERS {
-            let cap = Rlimit { current: Some(CAP_BYTES), maximum: Some(CAP_BYTES) };
-            prlimit(Some(process(&cluster, server)), Resource::Data, cap).expect("the server is ours");
+            // This limit counts addresses, and the allocator has reserved many that it does not use.
+            let pid = process(&cluster, server);
+            let cap = Some((memory_kib(pid, "VmData:") + CAP_KIB) << 10);
+            prlimit(Some(pid), Resource::Data, Rlimit { current: cap, maximum: cap }).expect("the server is ours");
         }
         Self {
             runtime: tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it starts"),
@@ -49,6 +52,7 @@ impl Servers {
             authority: authority.expect("it is base64"),
             term: cluster.status()["term"].take(),
             requests: 0,
+            ticks_max: TICKS_MAX,
             faults: Vec::new(),
             cluster,
         }
@@ -61,7 +65,10 @@ impl Servers {
     }
 
     pub(super) fn takes(&mut self, name: &str, route: Route<'_>, body: &[u8]) {
+        // The limit on processor time is for refusals. This request is also stored, replicated and rendered.
+        self.ticks_max = u64::MAX;
         let response = self.send(name, route, body);
+        self.ticks_max = TICKS_MAX;
         self.expect(name, &response, response.starts_with("HTTP/1.1 2"));
     }
 
@@ -101,13 +108,15 @@ impl Servers {
         let address = self.cluster.address(server);
         // This sets the peak of the resident memory to its present size.
         fs::write(proc_file(pid, "clear_refs"), "5").expect("the server is ours");
-        let peak_before = peak_kib(pid);
+        let peak_before = memory_kib(pid, "VmHWM:");
         let ticks_before = ticks(pid);
         let response = self.runtime.block_on(async { tokio::time::timeout(PATIENCE, request(&address)).await });
-        let growth_kib = peak_kib(pid).saturating_sub(peak_before);
+        let peak = memory_kib(pid, "VmHWM:");
+        assert!(peak <= CAP_KIB, "{name}: the server has had {peak} KiB");
+        let growth_kib = peak.saturating_sub(peak_before);
         let ticks = ticks(pid) - ticks_before;
         let cost = format!("{} MiB and {} ms of processor time", growth_kib >> 10, 10 * ticks);
-        self.expect(name, &cost, growth_kib <= GROWTH_KIB_MAX && ticks <= TICKS_MAX);
+        self.expect(name, &cost, growth_kib <= GROWTH_KIB_MAX && ticks <= self.ticks_max);
         response.unwrap_or_else(|_| panic!("{name}: no response"))
     }
 
@@ -129,10 +138,11 @@ fn proc_file(pid: Pid, name: &str) -> String {
     format!("/proc/{}/{name}", pid.as_raw_nonzero())
 }
 
-fn peak_kib(pid: Pid) -> u64 {
+/// A line of the status of a process.
+fn memory_kib(pid: Pid, name: &str) -> u64 {
     let status = fs::read_to_string(proc_file(pid, "status")).expect("the server runs");
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-    peak.and_then(|peak| peak.trim().parse().ok()).expect("the server runs")
+    let size = status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"));
+    size.and_then(|size| size.trim().parse().ok()).expect("the server runs")
 }
 
 /// The processor time of a process, in the program and in the kernel.

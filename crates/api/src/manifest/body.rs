@@ -4,12 +4,13 @@
 use schema::size::{Budget, Excess, ReadError, TEXT_BYTES_MAX, VALUES_MAX, parse_json};
 use serde_json::Value;
 use serde_saphyr::budget::BudgetBreach;
-use serde_saphyr::options::MergeKeyPolicy;
 use serde_saphyr::{Error, Options};
 
 use super::node::{self, Place};
 use super::syntax;
 
+/// How many scalars and brackets a body may have. There is room for a name with each value.
+const EVENTS_MAX: usize = 2 * VALUES_MAX + 10_000;
 /// How many anchors and how many aliases a body may have.
 const ANCHORS_MAX: usize = 50_000;
 /// How many scalars and brackets all anchors may enclose. The parser keeps a copy of each for every anchor around it.
@@ -49,10 +50,7 @@ pub fn parse_body(text: &str) -> Result<Value, BodyError> {
     }
     let read = node::with_enough_stack(|depth_max| {
         let mut budget = Budget::default();
-        let options = options(depth_max);
-        let read = serde_saphyr::with_deserializer_from_str_with_options(&chunk.text, options, |parser| {
-            budget.read_yaml(parser)
-        });
+        let read = budget.read_yaml(&chunk.text, options(depth_max));
         budget.excess().map_or_else(|| read.map(Ok), |excess| Ok(Err(excess)))
     });
     Ok(read.map_err(|error| explain(&error, chunk.lines_before))??)
@@ -61,11 +59,10 @@ pub fn parse_body(text: &str) -> Result<Value, BodyError> {
 /// The parser's own limits matter only for the values that it keeps: those of anchors, and keys that are lists or maps.
 fn options(depth_max: usize) -> Options {
     let mut options = node::dialect();
-    options.merge_keys = MergeKeyPolicy::AsOrdinary;
     options.budget = serde_saphyr::budget! {
         max_depth: depth_max,
-        // The name of a field is a node, too.
-        max_nodes: 2 * VALUES_MAX,
+        max_nodes: usize::MAX,
+        max_events: EVENTS_MAX,
         max_total_scalar_bytes: 2 * TEXT_BYTES_MAX,
         max_anchors: ANCHORS_MAX,
         max_aliases: ANCHORS_MAX,
@@ -81,7 +78,9 @@ fn explain(error: &Error, lines_before: u64) -> BodyError {
     place.line += lines_before;
     let message = match node::cause(error) {
         _ if node::is_too_deep(error) => return Excess::Depth.into(),
-        Error::Budget { breach: BudgetBreach::Nodes { .. }, .. } => return Excess::Values.into(),
+        Error::Budget { breach: BudgetBreach::Events { .. }, .. } => {
+            format!("a body may have {EVENTS_MAX} scalars and brackets")
+        }
         Error::Budget { breach: BudgetBreach::ScalarBytes { .. }, .. } => return Excess::Text.into(),
         Error::Budget { .. } => format!(
             "a body may have {ANCHORS_MAX} anchors and as many aliases, and its anchors may enclose {ANCHORED_MAX} scalars \
@@ -108,6 +107,7 @@ mod tests {
             "# head\n---\n8080: true\nfalse: 1\n1.5: |\n  text\n---\n# the end\n",
             "---\n{\"a\": \"\u{7f}\"}",
             "a: &a {x: 1, y: 2}\nb: {y: 3, <<: *a}\nc: {<<: [{x: 4}, *a], z: 5}\nd: {<<: {<<: *a}}\ne: [*a, *a]\nf: {<<: ~}",
+            "a: &a {x: 1}\nb: &b {y: 1}\nc: {<<: *a, <<: *b}\nd: {\"<<\": x}\ne:\n  '<<': *a",
             &deep,
         ] {
             assert_eq!(parse_body(text), Ok(parse_value("body", text).unwrap()), "{text}");

@@ -46,9 +46,9 @@ pub enum PatchError {
     /// More operations than allowed.
     #[error("invalid patch: it has {0} operations, and at most {OPERATIONS_MAX} are allowed")]
     TooManyOperations(usize),
-    /// The operations copy and move too much.
-    #[error("operation {index}: the patch copies and moves {excess}")]
-    CopiesTooMuch {
+    /// The operations add, copy and move too much.
+    #[error("operation {index}: the patch adds, copies and moves {excess}")]
+    AddsTooMuch {
         /// Which of the list, from 0.
         index: usize,
         /// The limit.

@@ -16,7 +16,7 @@ pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), Patc
     if OPERATIONS_MAX < operations.len() {
         return Err(PatchError::TooManyOperations(operations.len()));
     }
-    let mut copied = Budget::default();
+    let mut added = Budget::default();
     let mut shifted = 0;
     for (index, operation) in operations.iter().enumerate() {
         let text = |field: &str| operation.get(field).and_then(Value::as_str);
@@ -25,40 +25,34 @@ pub(super) fn apply(object: &mut Value, operations: &[Value]) -> Result<(), Patc
         if matches!(op, "add" | "replace") && operation.get("value").is_none() {
             return Err(PatchError::NoValue { index });
         }
-        let value = || operation.get("value").cloned().unwrap_or_default();
+        let value = &operation["value"];
         let missing = |path: &str| PatchError::NoSuchPlace { index, path: path.to_owned() };
-        // Returns the value if it is allowed at the path.
-        let check_depth = |value: Value| {
-            let is_too_deep = DEPTH_MAX < path.matches('/').count() + depth(&value);
-            if is_too_deep { Err(PatchError::TooDeep { index }) } else { Ok(value) }
-        };
-        // An object can be copied into itself again and again.
-        let mut count_copy = |value: &Value| {
-            copied.add_value(value, Position::Element).map_err(|excess| PatchError::CopiesTooMuch { index, excess })
+        // Returns a copy of the value, if it is allowed at the path. An object can be copied into itself again and again.
+        let mut admit = |value: &Value| {
+            added.add_value(value, Position::Element).map_err(|excess| PatchError::AddsTooMuch { index, excess })?;
+            let is_too_deep = path.matches('/').count() + depth(value) > DEPTH_MAX;
+            if is_too_deep { Err(PatchError::TooDeep { index }) } else { Ok(value.clone()) }
         };
         match op {
-            "add" => add(object, path, check_depth(value())?, &mut shifted).ok_or_else(|| missing(path))?,
+            "add" => add(object, path, admit(value)?, &mut shifted).ok_or_else(|| missing(path))?,
             "remove" => drop(remove(object, path, &mut shifted).ok_or_else(|| missing(path))?),
             "replace" => match object.pointer_mut(path) {
-                Some(found) => *found = check_depth(value())?,
+                Some(found) => *found = admit(value)?,
                 // Unlike the standard, Kubernetes and Kustomize make a missing field of a map.
                 None => match parent(object, path) {
-                    Some((Value::Object(fields), name)) => drop(fields.insert(name, check_depth(value())?)),
+                    Some((Value::Object(fields), name)) => drop(fields.insert(name, admit(value)?)),
                     _ => return Err(missing(path)),
                 },
             },
             "move" => {
-                let moved = remove(object, from, &mut shifted).ok_or_else(|| missing(from))?;
-                count_copy(&moved)?;
-                add(object, path, check_depth(moved)?, &mut shifted).ok_or_else(|| missing(path))?;
+                let moved = admit(&remove(object, from, &mut shifted).ok_or_else(|| missing(from))?)?;
+                add(object, path, moved, &mut shifted).ok_or_else(|| missing(path))?;
             }
             "copy" => {
-                let found = object.pointer(from).ok_or_else(|| missing(from))?;
-                count_copy(found)?;
-                let copy = check_depth(found.clone())?;
+                let copy = admit(object.pointer(from).ok_or_else(|| missing(from))?)?;
                 add(object, path, copy, &mut shifted).ok_or_else(|| missing(path))?;
             }
-            "test" if is_equal(object.pointer(path).unwrap_or(&Value::Null), &value()) => {}
+            "test" if is_equal(object.pointer(path).unwrap_or(&Value::Null), value) => {}
             "test" => return Err(PatchError::TestFailed { index, path: path.to_owned() }),
             _ => return Err(PatchError::UnknownOperation { index, op: op.to_owned() }),
         }

@@ -178,7 +178,7 @@ fn a_patch_that_makes_the_object_grow_without_end_is_refused() {
         patch(&mut object.clone(), &(0..60).map(copy).collect::<Value>(), PatchKind::Operations)
     };
     let doubled = copies(|n| format!("/data/a{n}"));
-    assert!(matches!(doubled, Err(PatchError::CopiesTooMuch { .. })), "{doubled:?}");
+    assert!(matches!(doubled, Err(PatchError::AddsTooMuch { .. })), "{doubled:?}");
     assert_eq!(copies(|_| "/data/a".to_owned()), Err(PatchError::TooDeep { index: 31 }));
     let many = vec![json!({"op": "test", "path": "/data/a", "value": 1}); OPERATIONS_MAX + 1];
     let refused = patch(&mut object.clone(), &many.into(), PatchKind::Operations);

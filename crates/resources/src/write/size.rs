@@ -11,6 +11,8 @@ use serde_json::Value;
 const OBJECT_BYTES_MAX: usize = 3 << 19;
 /// The largest JSON of an Event, in bytes.
 const EVENT_BYTES_MAX: usize = 16 << 10;
+/// How many values the status of an object that is beyond the limit may grow to.
+const FREE_STATUS_VALUES: usize = 10_000;
 
 impl Planning<'_> {
     /// Refuses an object that has too many values, or will have them once its managers are recorded.
@@ -34,13 +36,18 @@ impl Planning<'_> {
         managed::check_size(object, self.write.resource.object_type())
     }
 
-    /// An object that is beyond the limit already can be changed as long as only its metadata grows. It may come from an older
-    /// version, or from a message of gRPC.
+    /// An object that is beyond the limit already can be changed as long as only its metadata or a small status grows. It may
+    /// come from an older version, or from a message of gRPC.
     fn refuse_excess(&self, object: &Value, measured: Result<(), Excess>) -> Result<(), Refusal> {
         let Err(excess) = measured else { return Ok(()) };
         let content = |object: &Value| -> usize {
             let fields = object.as_object().into_iter().flatten();
-            fields.filter(|(name, _)| *name != "metadata").map(|(_, value)| size::count(value)).sum()
+            let counted = |(name, value): (&String, &Value)| match name.as_str() {
+                "metadata" => 0,
+                "status" => size::count(value).saturating_sub(FREE_STATUS_VALUES),
+                _ => size::count(value),
+            };
+            fields.map(counted).sum()
         };
         let is_kept = |former: &Value| self.measure(former).is_err() && content(object) <= content(former);
         if self.former().is_some_and(is_kept) {

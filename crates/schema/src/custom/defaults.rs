@@ -3,11 +3,8 @@
 use super::schema::Schema;
 use super::text;
 use crate::normalize::Mismatch;
-use crate::size::{Budget, MAP_VALUES, Position, TEXT_BYTES_MAX, VALUES_MAX};
+use crate::size::{Budget, Excess, MAP_VALUES, Position};
 use serde_json::{Value, json};
-
-/// How many values the defaults may add to one object. A list repeats the defaults of its elements.
-const ADDED_VALUES_MAX: usize = VALUES_MAX / 2;
 
 /// Fills in the defaults of a normalized `CustomResourceDefinition`. A second call changes nothing.
 pub fn fill_definition(definition: &mut Value) {
@@ -21,40 +18,69 @@ pub fn fill_definition(definition: &mut Value) {
 }
 
 impl Schema {
-    /// Fills in the defaults of absent fields, and of nulls that the schema does not allow.
+    /// Fills in the defaults of absent fields, and of nulls that the schema does not allow: all of them, or none if they are too large
+    /// together. A list repeats the defaults of its elements.
     pub(crate) fn fill_defaults(&self, object: &mut Value) -> Result<(), Mismatch> {
-        self.fill(object, &mut Budget::default()).ok_or_else(|| Mismatch {
+        let mut added = Budget::default();
+        self.count_defaults(object, &mut added).map_err(|excess| Mismatch {
             path: String::new(),
-            message: format!(
-                "the defaults of the object have more than {ADDED_VALUES_MAX} values or {TEXT_BYTES_MAX} bytes of text"
-            ),
-        })
+            message: format!("the defaults of the object have {excess}"),
+        })?;
+        if added.values() > 0 {
+            self.fill(object);
+        }
+        Ok(())
     }
 
-    fn fill(&self, value: &mut Value, added: &mut Budget) -> Option<()> {
-        if value.is_null() && !self.is_nullable && self.default.is_some() {
-            *value = self.copy_default(added)?;
+    /// Counts the values that [`Self::fill`] would add.
+    fn count_defaults(&self, value: &Value, added: &mut Budget) -> Result<(), Excess> {
+        match (value, &self.items) {
+            (Value::Null, _) if !self.is_nullable => self.count_own_default(added),
+            (Value::Object(fields), _) => {
+                if fields.is_empty() && !self.defaulted.is_empty() {
+                    added.add(MAP_VALUES - 1, 0)?;
+                }
+                for name in self.defaulted.iter().filter(|name| !fields.contains_key(*name)) {
+                    added.add(0, name.len())?;
+                    self.properties[name].count_own_default(added)?;
+                }
+                fields
+                    .iter()
+                    .try_for_each(|(name, value)| self.field(name).map_or(Ok(()), |of| of.count_defaults(value, added)))
+            }
+            (Value::Array(items), Some(schema)) => items.iter().try_for_each(|item| schema.count_defaults(item, added)),
+            _ => Ok(()),
+        }
+    }
+
+    fn count_own_default(&self, added: &mut Budget) -> Result<(), Excess> {
+        let Some(default) = &self.default else { return Ok(()) };
+        added.add_value(default, Position::Field)?;
+        if default.is_null() { Ok(()) } else { self.count_defaults(default, added) }
+    }
+
+    fn fill(&self, value: &mut Value) {
+        if let Some(default) = &self.default
+            && value.is_null()
+            && !self.is_nullable
+        {
+            value.clone_from(default);
         }
         match (value, &self.items) {
             (Value::Object(fields), _) => {
                 for name in &self.defaulted {
                     if !fields.contains_key(name) {
-                        added.add(if fields.is_empty() { MAP_VALUES - 1 } else { 0 }, name.len()).ok()?;
-                        fields.insert(name.clone(), self.properties[name].copy_default(added)?);
+                        fields.insert(name.clone(), self.properties[name].default.clone().unwrap_or_default());
                     }
                 }
-                fields
-                    .iter_mut()
-                    .try_for_each(|(name, value)| self.field(name).map_or(Some(()), |of| of.fill(value, added)))
+                for (name, value) in fields {
+                    if let Some(schema) = self.field(name) {
+                        schema.fill(value);
+                    }
+                }
             }
-            (Value::Array(items), Some(schema)) => items.iter_mut().try_for_each(|item| schema.fill(item, added)),
-            _ => Some(()),
+            (Value::Array(items), Some(schema)) => items.iter_mut().for_each(|item| schema.fill(item)),
+            _ => {}
         }
-    }
-
-    fn copy_default(&self, added: &mut Budget) -> Option<Value> {
-        let default = self.default.as_ref()?;
-        added.add_value(default, Position::Field).ok()?;
-        (added.values() <= ADDED_VALUES_MAX).then(|| default.clone())
     }
 }

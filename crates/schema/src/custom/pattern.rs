@@ -11,15 +11,17 @@ const SOURCE_BYTES_MAX: usize = 32 << 10;
 /// How deeply groups, repetitions and classes may be nested. The compiler recurses along them.
 const NESTING_MAX: u32 = 64;
 /// The limits of a definition that is written. The compiler needs several times the memory of its result.
-const OF_WRITTEN: Limits = Limits { memory: 16 << 20, source_bytes: 128 << 10 };
+const OF_WRITTEN: Limits = Limits { memory: 32 << 20, source_bytes: 128 << 10, wide_class: 512 << 10 };
 /// The limits of a stored definition: version 0.4 has taken larger patterns.
-const OF_STORED: Limits = Limits { memory: 64 << 20, source_bytes: usize::MAX };
+const OF_STORED: Limits = Limits { memory: 64 << 20, source_bytes: usize::MAX, wide_class: 64 << 10 };
 
 /// The limits of the different patterns of one definition together.
 #[derive(Clone, Copy)]
 struct Limits {
     memory: usize,
     source_bytes: usize,
+    /// The share of the memory for a class whose case is ignored, in a pattern that goes beyond ASCII.
+    wide_class: usize,
 }
 
 #[derive(Debug)]
@@ -121,7 +123,7 @@ impl Patterns {
         }
         let too_large = || format!("the compiled patterns of a definition may have at most {} bytes", limits.memory);
         let translated = translate(source);
-        self.memory = self.memory.saturating_add(overhead(&translated));
+        self.memory = self.memory.saturating_add(overhead(&translated, limits));
         let left = limits.memory.checked_sub(self.memory).ok_or_else(too_large)?;
         let built = NFA::compiler()
             .configure(thompson::Config::new().nfa_size_limit(Some(left)).which_captures(WhichCaptures::None))
@@ -147,14 +149,18 @@ impl Patterns {
 
 /// The share of the limit on memory that a pattern takes besides its automaton. Unicode classes count too, and more so if case is ignored,
 /// because they are slow to compile even if the automaton is small.
-fn overhead(pattern: &str) -> usize {
+fn overhead(pattern: &str, limits: Limits) -> usize {
     let unicode_classes = pattern.matches(r"\p").count() + pattern.matches(r"\P").count();
     let ignores_case = pattern
         .split("(?")
         .skip(1)
         .any(|group| group.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i'));
     let folded_classes = if ignores_case { unicode_classes + pattern.matches('[').count() } else { 0 };
-    (4 + 16 * unicode_classes + 64 * folded_classes) << 10
+    // Ignoring case takes time for each character in the ranges of a class.
+    let is_wide = !pattern.is_ascii()
+        || [r"\p", r"\P", r"\x", r"\u", r"\U", "[^", "[:^"].iter().any(|sign| pattern.contains(sign));
+    let folded_class = if is_wide { limits.wide_class } else { 64 << 10 };
+    ((4 + 16 * unicode_classes) << 10) + folded_class * folded_classes
 }
 
 /// Rewrites a pattern for Rust. In Go, `\d`, `\s`, `\w` and `\b` know only ASCII, classes have no nesting and no operators, and a

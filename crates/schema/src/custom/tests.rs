@@ -317,6 +317,7 @@ fn defaults_and_checks_that_multiply_are_refused() {
     let definition = parsed(&json!({"schema": {"type": "array", "items": items}}));
     let mut object = widget(&json!({"spec": vec![json!({}); 100]}));
     assert!(ObjectType::from(definition.storage_version()).fill_defaults(&mut object).is_err());
+    assert_eq!(object["spec"][0], json!({}));
 
     let definition = parsed(&json!({"schema": {"type": "string", "pattern": "(a{1,100}){1,100}b"}}));
     let causes = definition.storage_version().validate(&widget(&json!({"spec": "a".repeat(1 << 20)})), None);
@@ -336,9 +337,9 @@ fn long_texts_pass_the_patterns_of_published_definitions() {
 #[test]
 fn a_stored_definition_keeps_patterns_that_a_new_one_may_not_have() {
     let property = |number| (format!("p{number}"), json!({"type": "string", "pattern": format!("^{number}$")}));
-    let properties: Value = (0..5_000).map(property).collect();
+    let properties: Value = (0..9_000).map(property).collect();
     let definition = stored(manifest(&json!({"schema": {"type": "object", "properties": properties}})));
-    assert!(Definition::validate(&definition, None)[0].message.contains("16777216 bytes"));
+    assert!(Definition::validate(&definition, None)[0].message.contains("33554432 bytes"));
     assert_eq!(Definition::validate(&definition, Some(&definition)), []);
     assert!(Definition::parse(&definition).is_ok());
 }

@@ -10,7 +10,7 @@ mod tests;
 pub use read::{ReadError, parse_json};
 use serde_json::Value;
 
-/// The most values of a body or an object. So many take about 22 MB. Published definitions have up to a third of them.
+/// The most values of a body or an object. So many take about 22 MB. Published definitions of 800 KB without descriptions have up to 146,000.
 pub const VALUES_MAX: usize = 160_000;
 /// How many values a map counts as, besides its content. It has room for eleven fields as soon as it has one.
 pub const MAP_VALUES: usize = 5;

@@ -4,6 +4,8 @@ use super::{Budget, DEPTH_MAX, Excess, Position};
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::map::Entry;
 use serde_json::{Map, Number, Value};
+use serde_saphyr::options::{DuplicateKeyPolicy, MergeKeyPolicy};
+use std::borrow::Cow;
 use std::fmt;
 
 /// The key of YAML whose maps are merged into the surrounding one.
@@ -33,18 +35,21 @@ impl Budget {
     /// Parses JSON that stands within `depth` lists and maps.
     pub(crate) fn read_json(&mut self, bytes: &[u8], depth: usize) -> Result<Value, ReadError> {
         let mut parser = serde_json::Deserializer::from_slice(bytes);
-        let seed = Seed { budget: self, depth, position: Position::Element, is_yaml: false };
+        let seed = Seed { budget: self, depth, position: Position::Element, yaml: None };
         let value = seed.deserialize(&mut parser).and_then(|value| parser.end().map(|()| value));
         value.map_err(|error| self.excess.map_or_else(|| ReadError::Syntax(error.to_string()), ReadError::Excess))
     }
 
-    /// Reads a document from a parser of YAML that passes repeated keys and `<<` on. Repeated keys are refused. Merges are made
-    /// here, because a parser would buffer their values before they are counted.
+    /// Parses one document of YAML. Repeated keys are refused. Merges are made here, because the parser would buffer their values
+    /// before they are counted.
     ///
     /// # Errors
     /// Those of the parser. [`Self::excess`] says whether a limit is the cause.
-    pub fn read_yaml<'de, D: Deserializer<'de>>(&mut self, parser: D) -> Result<Value, D::Error> {
-        Seed { budget: self, depth: 0, position: Position::Element, is_yaml: true }.deserialize(parser)
+    pub fn read_yaml(&mut self, text: &str, mut options: serde_saphyr::Options) -> Result<Value, serde_saphyr::Error> {
+        options.duplicate_keys = DuplicateKeyPolicy::PassThrough;
+        options.merge_keys = MergeKeyPolicy::AsOrdinary;
+        let seed = Seed { budget: self, depth: 0, position: Position::Element, yaml: Some(text) };
+        serde_saphyr::with_deserializer_from_str_with_options(text, options, |parser| seed.deserialize(parser))
     }
 }
 
@@ -54,12 +59,13 @@ struct Seed<'a> {
     /// How many lists and maps surround it.
     depth: usize,
     position: Position,
-    is_yaml: bool,
+    /// The whole text, if it is YAML.
+    yaml: Option<&'a str>,
 }
 
 impl Seed<'_> {
     fn part(&mut self, position: Position) -> Seed<'_> {
-        Seed { budget: self.budget, depth: self.depth + 1, position, is_yaml: self.is_yaml }
+        Seed { budget: self.budget, depth: self.depth + 1, position, yaml: self.yaml }
     }
 
     fn add<E: Error>(&mut self, values: usize, text_bytes: usize) -> Result<(), E> {
@@ -80,11 +86,11 @@ impl Seed<'_> {
 
     /// The fields of a map take precedence over merged ones, and earlier maps over later ones. A merged field counts again, because
     /// nested merges move it once for each level.
-    fn merge<E: Error>(&mut self, fields: &mut Map<String, Value>) -> Result<(), E> {
-        let sources = match fields.remove(MERGE_KEY) {
-            None | Some(Value::Null) => Vec::new(),
-            Some(Value::Array(sources)) => sources,
-            Some(source) => vec![source],
+    fn merge<E: Error>(&mut self, fields: &mut Map<String, Value>, merged: Value) -> Result<(), E> {
+        let sources = match merged {
+            Value::Null => Vec::new(),
+            Value::Array(sources) => sources,
+            source => vec![source],
         };
         for source in sources {
             let Value::Object(source) = source else { return Err(E::custom("`<<` needs a map, or a list of maps")) };
@@ -162,47 +168,63 @@ impl<'de> Visitor<'de> for Seed<'_> {
         let while_empty = self.position.map_values(true);
         self.enter(while_empty)?;
         let mut fields = Map::new();
+        let mut merges = Vec::new();
         while let Some(name) = map.next_key_seed(Name)? {
-            let for_content = if fields.is_empty() { self.position.map_values(false) - while_empty } else { 0 };
-            self.add(for_content, name.len())?;
+            let is_first = fields.is_empty() && merges.is_empty();
+            self.add(if is_first { self.position.map_values(false) - while_empty } else { 0 }, name.len())?;
+            if name == MERGE_KEY && self.yaml.is_some_and(|text| !is_quoted_in(text, &name)) {
+                merges.push(map.next_value_seed(self.part(Position::Field))?);
+                continue;
+            }
             match fields.entry(name) {
-                Entry::Occupied(field) if self.is_yaml => {
+                Entry::Occupied(field) if self.yaml.is_some() => {
                     return Err(Error::custom(format_args!("duplicate field `{:.SHOWN_MAX$}`", field.key())));
                 }
                 field => *field.or_insert(Value::Null) = map.next_value_seed(self.part(Position::Field))?,
             }
         }
-        if self.is_yaml {
-            self.merge(&mut fields)?;
+        // As in Kubernetes, a later `<<` takes precedence.
+        for merged in merges.into_iter().rev() {
+            self.merge::<A::Error>(&mut fields, merged)?;
         }
         Ok(fields.into())
     }
+}
+
+/// Whether a name is a part of the text, and has a quote before it there. The parser does not pass on the style of a key.
+fn is_quoted_in(text: &str, name: &str) -> bool {
+    let before = name.as_ptr().addr().checked_sub(text.as_ptr().addr() + 1);
+    matches!(before.and_then(|at| text.as_bytes().get(at)), Some(b'"' | b'\''))
 }
 
 /// Reads the name of a field. YAML allows numbers and booleans there.
 struct Name;
 
 impl<'de> DeserializeSeed<'de> for Name {
-    type Value = String;
+    type Value = Cow<'de, str>;
 
-    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<String, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Self::Value, D::Error> {
         parser.deserialize_any(self)
     }
 }
 
 macro_rules! as_text {
     ($($method:ident $type:ty),*) => {$(
-        fn $method<E: Error>(self, name: $type) -> Result<String, E> {
-            Ok(name.to_string())
+        fn $method<E: Error>(self, name: $type) -> Result<Self::Value, E> {
+            Ok(name.to_string().into())
         }
     )*};
 }
 
-impl Visitor<'_> for Name {
-    type Value = String;
+impl<'de> Visitor<'de> for Name {
+    type Value = Cow<'de, str>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("a string as the name of a field")
+    }
+
+    fn visit_borrowed_str<E: Error>(self, name: &'de str) -> Result<Self::Value, E> {
+        Ok(name.into())
     }
 
     as_text!(visit_str &str, visit_bool bool, visit_i64 i64, visit_u64 u64, visit_i128 i128, visit_u128 u128, visit_f64 f64);

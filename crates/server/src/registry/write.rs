@@ -109,14 +109,19 @@ impl Registry {
             id,
         };
         let mut is_confirmed = false;
+        // A result that waits for the confirmation of its state. It may take long to find, so it is kept if that state is the present one.
+        let mut unconfirmed = None;
         loop {
-            let mut refused = None;
             if is_confirmed || !is_dry_run && attempt.id.is_none() && attempt.state.check_level(NOTED_SINCE).is_ok() {
                 attempt.state.check_level(NOTED_SINCE).map_err(|outdated| failed(outdated.into()))?;
                 if let Some(repeated) = attempt.repeated() {
                     return Ok(repeated);
                 }
-                match attempt.run(|attempt| attempt.write.plan(&attempt.state, now_ms())).await? {
+                let planned = match unconfirmed.take() {
+                    Some((revision, planned)) if revision == attempt.state.revision => planned,
+                    _ => attempt.run(|attempt| attempt.write.plan(&attempt.state, now_ms())).await?,
+                };
+                match planned {
                     Err(refusal) if is_confirmed => return Err(WriteError::Refused(refusal)),
                     Ok(plan) if is_confirmed && (is_dry_run || plan.command.is_none()) => {
                         return attempt.run(|attempt| attempt.dry_run(plan)).await?;
@@ -125,15 +130,10 @@ impl Registry {
                         Err(WriteError::Failed(error, _)) if is_lost_race(&error) => check_time(&key, deadline)?,
                         result => return result,
                     },
-                    Err(refusal) => refused = Some((refusal, attempt.state.revision)),
-                    Ok(_) => {}
+                    planned => unconfirmed = Some((attempt.state.revision, planned)),
                 }
             }
             attempt.state = self.forward.read(false, deadline).await.map_err(failed)?;
-            // The same state would lead to the same refusal, which may take long to find.
-            if let Some((refusal, _)) = refused.filter(|(_, revision)| *revision == attempt.state.revision) {
-                return Err(WriteError::Refused(refusal));
-            }
             is_confirmed = true;
         }
     }

@@ -125,7 +125,7 @@ fn check_default_metadata(source: &Field<'_>, schema: &Schema, checker: &mut Che
     }
     let mut metadata = schema.default.clone().unwrap_or_else(|| json!({}));
     let filled = schema.fill_defaults(&mut metadata);
-    checker.spend_on_values(source, size::count(&metadata));
+    checker.spend_on_values(source, if filled.is_ok() { size::count(&metadata) } else { size::VALUES_MAX });
     if let Err(mismatch) = filled.and_then(|()| normalize(&mut metadata, Message::named(OBJECT_META))) {
         source.invalid_secret(&format!("the defaults must be valid metadata: {mismatch}"));
     }
