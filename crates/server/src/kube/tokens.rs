@@ -40,6 +40,8 @@ fn find(state: &State, kind: ObjectKind, namespace: &str, name: &str) -> Option<
 }
 
 /// The `deletionTimestamp` of an object that is being deleted. That of a pod is the end of its grace period.
+///
+/// A pod that its node is still stopping has none here: a second deletion with a shorter grace can put that time in the past.
 fn deleted_at_ms(state: &State, kind: ObjectKind, namespace: &str, name: &str) -> Option<u64> {
     let key = key_of(kind, namespace, name);
     if kind != ObjectKind::Pod {
@@ -47,6 +49,9 @@ fn deleted_at_ms(state: &State, kind: ObjectKind, namespace: &str, name: &str) -
     }
     let pod = state.pods.get(&key)?;
     let deletion = pod.deletion.as_ref()?;
+    if pod.binding.is_some() && pod.hold.is_none() && !pod.has_finished() {
+        return None;
+    }
     Some(deletion.at_ms.saturating_add(if pod.binding.is_some() { deletion.grace_ms } else { 0 }))
 }
 

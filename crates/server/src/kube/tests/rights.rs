@@ -180,12 +180,12 @@ async fn a_token_ends_a_minute_after_the_deletion_timestamp_of_an_object_that_st
     let signer = grant.sign(&authority.fingerprint(), authority.token_key()).parse().unwrap();
     let named = || Reference { name: "kept".to_owned(), uid: String::new() };
     let account = Bound { namespace: "default".to_owned(), serviceaccount: named(), ..Bound::default() };
-    let spec = json!({"nodeName": "n1", "containers": [{"name": "main", "image": "pause"}]});
+    let spec = json!({"nodeSelector": {"no": "node"}, "containers": [{"name": "main", "image": "pause"}]});
     // The account comes last, because the other tokens end with it.
     let table = [
-        ("secrets", Bound { secret: Some(named()), ..account.clone() }, 0),
-        ("pods", Bound { pod: Some(named()), ..account.clone() }, 30_000),
-        ("serviceaccounts", account, 0),
+        ("secrets", Bound { secret: Some(named()), ..account.clone() }),
+        ("pods", Bound { pod: Some(named()), ..account.clone() }),
+        ("serviceaccounts", account.clone()),
     ];
     for (plural, ..) in &table {
         let mut object = json!({"metadata": {"name": "kept", "finalizers": ["example.com/keep"]}});
@@ -194,14 +194,22 @@ async fn a_token_ends_a_minute_after_the_deletion_timestamp_of_an_object_that_st
         }
         kube.write("POST", &format!("/api/v1/namespaces/default/{plural}"), &object).await;
     }
-    for (plural, bound, grace_ms) in table {
+    let pods = "/api/v1/namespaces/default/pods";
+    let on_node = json!({"nodeName": "n1", "containers": spec["containers"]});
+    kube.write("POST", pods, &json!({"metadata": {"name": "stopping"}, "spec": on_node})).await;
+    kube.write("DELETE", &format!("{pods}/stopping"), &json!({})).await;
+    let stopping = Bound { pod: Some(Reference { name: "stopping".to_owned(), uid: String::new() }), ..account };
+    let state = kube.0.registry.forward().core().state();
+    assert!(tokens::bound_user(&state, &stopping, &signer, 1_000_000).is_ok(), "its node is still stopping it");
+
+    for (plural, bound) in table {
         let claims = Claims::new(bound, Vec::new(), 0, 3_600);
         let counts =
             |now_ms| tokens::user_of(&kube.0.registry.forward().core().state(), &claims, &signer, now_ms).is_ok();
         assert!(counts(1_000_000), "{plural}");
         kube.write("DELETE", &format!("/api/v1/namespaces/default/{plural}/kept"), &json!({})).await;
         // The server of these tests decides everything at 1 ms.
-        assert_eq!([counts(grace_ms + 60_000), counts(grace_ms + 60_001)], [true, false], "{plural}");
+        assert_eq!([counts(60_000), counts(60_001)], [true, false], "{plural}");
     }
 }
 
