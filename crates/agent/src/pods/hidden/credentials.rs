@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::OWNER_TOKEN_FILE_VARIABLE;
+use crate::layout::cluster_dir;
 use crate::pods::user_dirs;
 
 /// Paths below a home directory.
@@ -137,6 +138,9 @@ impl Credentials {
     /// The places, and the files that they refer to now.
     pub(super) fn paths(&self) -> Vec<PathBuf> {
         let mut paths: Vec<PathBuf> = self.kubeconfigs.iter().flat_map(|path| named_in(path)).collect();
+        // The kubeconfig of a local cluster lies in its data directory.
+        let kubeconfigs: Vec<PathBuf> = self.kubeconfigs.iter().flat_map(fs::canonicalize).collect();
+        paths.extend(kubeconfigs.iter().filter_map(|path| cluster_dir(path)).map(Path::to_owned));
         for place in &self.places {
             self.add_sparing_programs(place, &mut paths);
             let entries = fs::read_dir(place).into_iter().flatten().flatten().take(ENTRIES_MAX);
@@ -195,6 +199,8 @@ mod tests {
             fs::set_permissions(top.join(path), fs::Permissions::from_mode(mode)).unwrap();
         };
         write("work/one.yaml", "users: [{user: {client-key: keys/one.pem}}, {user: {tokenFile: /token}}]", 0o600);
+        write("stopped/kubeconfig", "", 0o600);
+        write("stopped/cluster.json", "", 0o644);
         write("home/.docker/config.json", "", 0o600);
         write("home/.docker/bin/docker", "", 0o755);
         for (target, mode) in
@@ -207,7 +213,7 @@ mod tests {
         let variable = |name: &str| {
             let value = match name {
                 "HOME" => "TOP/home",
-                "KUBECONFIG" => "TOP/work/one.yaml::TOP/work/two.yaml",
+                "KUBECONFIG" => "TOP/work/one.yaml::TOP/work/two.yaml:TOP/stopped/kubeconfig",
                 "XDG_CONFIG_HOME" => "TOP/config",
                 "GNUPGHOME" => "TOP/gpg",
                 "DOCKER_CONFIG" => "",
@@ -228,6 +234,7 @@ mod tests {
             ("work/one.yaml", true),
             ("work/two.yaml", true),
             ("work/keys/one.pem", true),
+            ("stopped/authority.pem", true),
             ("/token", true),
             ("home/dotfiles/key", true),
             ("vault/key", true),
