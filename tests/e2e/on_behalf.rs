@@ -24,8 +24,7 @@ fn server(cluster: &Cluster) -> SocketAddr {
     cluster.address("s1").parse().expect("an address")
 }
 
-/// Lets the server answer at another address, as one that listens on all addresses does: each connection is passed on from the
-/// address that it came from. Returns these addresses.
+/// Passes each connection to an address on to the server, from the source that it came from. Returns these sources.
 fn serve_at(cluster: &Cluster, address: SocketAddr) -> mpsc::Receiver<IpAddr> {
     let listener = TcpListener::bind(address).expect("the address is free");
     let server = server(cluster);
@@ -105,14 +104,19 @@ fn services_node_ports_links_and_the_lasting_port_need_a_token() {
 #[test]
 fn host_ports_and_forwarded_ports_need_a_token() {
     let cluster = on_machine_network();
-    let token = token(&cluster);
     let [port, host_port] = [free_port(), free_port()];
     let ports = json!([{"containerPort": port, "hostPort": host_port}]);
     let pod = SocketAddr::new(apply_pod(&cluster, &json!([{"name": "main", "image": "pause", "ports": ports}])), port);
     cluster.wait_ready(&["web"]);
-    let _sources = serve_at(&cluster, pod);
-    cluster.ok(&["--cluster", &pod.to_string(), "get", "secrets"]);
+    // The servers of a local cluster listen only on 127.0.0.1. One that is started by hand may answer at the address of a pod.
+    let user = format!("--trust-user={}", rustix::process::geteuid().as_raw());
+    let listen = format!("--listen={pod}");
+    let _server = Follower::start(&cluster, &["server", "--dns=off", "--data-dir=by-hand", &listen, &user]);
+    let read_token = || std::fs::read_to_string(cluster.working_dir().join("by-hand/admin-token"));
+    cluster.wait("the server has made its first token", || read_token().is_ok());
+    let token = read_token().unwrap().trim().to_owned();
 
+    assert_needs_token(&cluster, &token, &pod.to_string());
     assert_needs_token(&cluster, &token, &format!("127.0.0.1:{host_port}"));
     let forward = Follower::start(&cluster, &["port-forward", "--address=127.0.0.1", "web", &format!(":{port}")]);
     let line = forward.next_line("Forwarding from ");
@@ -120,7 +124,7 @@ fn host_ports_and_forwarded_ports_need_a_token() {
 }
 
 #[test]
-fn probes_and_hooks_call_their_pod_whatever_host_they_name_and_without_rights() {
+fn probes_and_hooks_call_only_their_pod_whatever_host_they_name() {
     let cluster = on_machine_network();
     // The server has this port at 127.0.0.1, where a call would succeed without reaching the pod.
     let port = server(&cluster).port();
@@ -133,7 +137,7 @@ fn probes_and_hooks_call_their_pod_whatever_host_they_name_and_without_rights() 
     let sources = serve_at(&cluster, SocketAddr::new(apply_pod(&cluster, &containers), port));
     cluster.wait_ready(&["web"]);
     let seen: Vec<IpAddr> = sources.try_iter().collect();
-    assert!(seen.len() >= 3 && seen.iter().all(|source| *source == WITHOUT_RIGHTS), "{seen:?}");
+    assert!(seen.len() >= 3 && seen.iter().all(|source| *source == Ipv4Addr::LOCALHOST), "{seen:?}");
     cluster.ok(&["delete", "pod", "web", "--wait"]);
 
     let port = free_port();
@@ -142,7 +146,23 @@ fn probes_and_hooks_call_their_pod_whatever_host_they_name_and_without_rights() 
     let sources = serve_at(&cluster, SocketAddr::new(apply_pod(&cluster, &containers), port));
     cluster.wait_ready(&["web"]);
     cluster.ok(&["delete", "pod", "web", "--wait"]);
-    assert_eq!(sources.recv_timeout(PATIENCE), Ok(WITHOUT_RIGHTS));
+    assert_eq!(sources.recv_timeout(PATIENCE), Ok(Ipv4Addr::LOCALHOST.into()));
+}
+
+#[test]
+fn a_pod_sees_localhost_as_the_source_of_host_ports_and_forwarded_ports() {
+    let cluster = on_machine_network();
+    let [port, host_port] = [free_port(), free_port()];
+    let ports = json!([{"containerPort": port, "hostPort": host_port}]);
+    let pod = SocketAddr::new(apply_pod(&cluster, &json!([{"name": "main", "image": "pause", "ports": ports}])), port);
+    cluster.wait_ready(&["web"]);
+    let sources = serve_at(&cluster, pod);
+    let forward = Follower::start(&cluster, &["port-forward", "--address=127.0.0.1", "web", &format!(":{port}")]);
+    let line = forward.next_line("Forwarding from ");
+    for address in [&format!("127.0.0.1:{host_port}"), line.split(' ').nth(2).unwrap()] {
+        let _stream = TcpStream::connect(address).unwrap();
+        assert_eq!(sources.recv_timeout(PATIENCE), Ok(Ipv4Addr::LOCALHOST.into()), "{address}");
+    }
 }
 
 #[test]

@@ -27,6 +27,7 @@ const TABLES: [&str; 2] = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 ///
 /// A user is named only if all of this holds:
 /// * The other end has the address 127.0.0.1 or ::1. Proxies that call for others use another one.
+/// * This end does not have the address of a pod. Proxies and probes call those from 127.0.0.1.
 /// * The kernel describes the very socket that was asked for, and a process still holds it. For one that was closed, it names
 ///   root, or the user of a program that listens at the same port by now.
 /// * The user has a number here.
@@ -57,6 +58,10 @@ pub fn check() -> io::Result<()> {
 fn user_by(source: Source, accepted: impl AsFd) -> io::Result<Option<u32>> {
     let Some((here, there)) = ends(&accepted)? else { return Ok(None) };
     if ![IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)].contains(&there.0) {
+        return Ok(None);
+    }
+    let pods = domain::address::PODS;
+    if matches!(here.0, IpAddr::V4(address) if (pods.first..pods.first + pods.count).contains(&address.to_bits())) {
         return Ok(None);
     }
     let Some(found) = source.find(there, here)? else { return Ok(None) };
@@ -311,6 +316,17 @@ mod tests {
             // The kernel names the listener that has the port now.
             let found = source.find(there, here).unwrap().unwrap();
             assert_eq!((found.local, found.state), (there, TCP_LISTEN), "{source:?}");
+        }
+    }
+
+    #[test]
+    fn nobody_vouches_for_a_call_to_the_address_of_a_pod() {
+        for (address, is_known) in [("127.64.0.9", false), ("127.111.255.9", false), ("127.0.1.1", true)] {
+            let listener = TcpListener::bind((address, 0)).unwrap();
+            let _client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            let (accepted, from) = listener.accept().unwrap();
+            assert_eq!(from.ip(), Ipv4Addr::LOCALHOST);
+            assert_eq!(user_at(&accepted).unwrap().is_some(), is_known, "{address}");
         }
     }
 

@@ -6,11 +6,27 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
 
 use tokio::net::{TcpSocket, TcpStream};
 
 /// The address from which [`connect`] reaches the loopback addresses of the machine.
 pub const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+
+/// The addresses of pods in the machine's network. No server recognises its owner in a connection to one of them.
+pub const PODS: RangeInclusive<Ipv4Addr> = Ipv4Addr::new(127, 64, 0, 0)..=Ipv4Addr::new(127, 111, 255, 255);
+
+/// Connects like [`connect`], but from 127.0.0.1 if the target is in [`PODS`]: by default, programs such as Redis and PostgreSQL
+/// serve no other source.
+///
+/// # Errors
+/// As for [`connect`].
+pub async fn connect_to_pod(target: SocketAddr) -> io::Result<TcpStream> {
+    match target.ip() {
+        IpAddr::V4(address) if PODS.contains(&address) => TcpStream::connect(target).await,
+        IpAddr::V4(_) | IpAddr::V6(_) => connect(target).await,
+    }
+}
 
 /// Connects from an address that gives no rights.
 ///
@@ -54,6 +70,15 @@ mod tests {
             let target = SocketAddr::new(target.parse().unwrap(), listener.local_addr().unwrap().port());
             let _stream = connect(target).await.unwrap();
             assert_eq!(listener.accept().await.unwrap().1.ip(), SOURCE, "{target}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_the_address_of_a_pod_is_called_from_localhost() {
+        for (address, source) in [("127.64.0.9", Ipv4Addr::LOCALHOST), ("127.0.0.1", SOURCE), ("127.112.0.9", SOURCE)] {
+            let listener = TcpListener::bind((address, 0)).await.unwrap();
+            let _stream = connect_to_pod(listener.local_addr().unwrap()).await.unwrap();
+            assert_eq!(listener.accept().await.unwrap().1.ip(), source, "{address}");
         }
     }
 

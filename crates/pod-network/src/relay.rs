@@ -129,7 +129,7 @@ impl Relay {
         let target = target.ok_or(io::ErrorKind::ConnectionRefused)?;
         match &self.worker {
             Some(worker) => worker.run(async { TcpSocket::new_v4() }).await?.connect(target).await,
-            None => outbound::connect(target).await,
+            None => outbound::connect_to_pod(target).await,
         }
     }
 

@@ -44,7 +44,7 @@ pub enum Network {
 impl Network {
     async fn connect(self, address: SocketAddr) -> Result<TcpStream, String> {
         let connected = match self {
-            Self::Machine => outbound::connect(address).await,
+            Self::Machine => outbound::connect_to_pod(address).await,
             Self::Node => TcpStream::connect(address).await,
         };
         connected.map_err(|error| format!("connecting to {address}: {error}"))
@@ -95,6 +95,12 @@ mod tests {
     use super::*;
     use std::net::Ipv4Addr;
     use tokio_stream::wrappers::TcpListenerStream;
+
+    #[test]
+    fn the_addresses_that_are_called_from_localhost_are_those_at_which_servers_trust_nobody() {
+        let pods = domain::address::PODS;
+        assert_eq!(outbound::PODS, Ipv4Addr::from(pods.first)..=Ipv4Addr::from(pods.first + pods.count - 1));
+    }
 
     #[tokio::test]
     async fn grpc_asks_the_standard_health_service() {

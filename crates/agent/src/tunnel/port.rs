@@ -97,7 +97,7 @@ pub(crate) async fn forward(
 
 /// In a pod's own network, the program may listen at any address. Localhost comes first, as in Kubernetes.
 async fn connect(network: Option<PodNamespace>, pod: SocketAddrV4) -> io::Result<TcpStream> {
-    let Some(network) = network else { return outbound::connect(pod.into()).await };
+    let Some(network) = network else { return outbound::connect_to_pod(pod.into()).await };
     let connect_to = async |address: IpAddr| {
         let socket = network.within(if address.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 })?;
         socket.connect((address, pod.port()).into()).await
