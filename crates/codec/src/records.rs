@@ -24,7 +24,7 @@ use domain::names::{Endpoint, NamedPod, NamedService, NamesUpdate};
 use domain::object::{
     Attachment, Binding, Budget, Claim, Class, ContainerStatus, Deletion, Growth, Hold, LeftBehind, Meta, Namespace,
     Node, Phase, Pod, PodClaim, PodEnd, PodStatus, Server, Service, Set, Shutdown, Stored, TemplateRevision, Unplaced,
-    Unreachable, Volume, VolumePhase,
+    Unreachable, Volume, VolumePhase, WrittenVolume,
 };
 use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
 use domain::security::{ContainerSecurity, PodSecurity};
@@ -448,6 +448,7 @@ record! {
         7: deployment since 4,
     }
     LeftBehind { 1: node, 2: at_ms, 3: volumes since 4 }
+    WrittenVolume { 1: name, 2: handle }
     Unplaced { 1: node_count, 2: reasons }
     Claim { 1: meta, 2: spec, 3: volume, 4: is_lost, 5: deleting_at_ms, 6: finalizers }
     Volume {

@@ -10,7 +10,7 @@ use codec::{
 };
 use domain::event::{Batch, Event, Registration};
 use domain::id::{Fence, Key, Ordinal, RequestId, Revision, Uid};
-use domain::object::{LeftBehind, Node, Pod};
+use domain::object::{LeftBehind, Node, Pod, WrittenVolume};
 use domain::spec::Template;
 use domain::{AppliedBatch, Command, EventLevel, ObjectKind, Request, State};
 use proptest::prelude::*;
@@ -184,7 +184,11 @@ fn every_command_and_message_has_a_sample() {
 #[test]
 fn a_snapshot_is_the_state_with_its_indexes() {
     let mut state = samples::state();
-    let left = LeftBehind { node: "n1".into(), at_ms: 5, volumes: ["disk".into()].into() };
+    let left = LeftBehind {
+        node: "n1".into(),
+        at_ms: 5,
+        volumes: [WrittenVolume { name: "disk".into(), handle: "pvc-1".into() }].into(),
+    };
     state.left_behind.insert((Key::new("default", "web-2"), Uid(7)), left);
     samples::access_events().iter().filter(|event| !matches!(event, Event::AuthorityRemoved { .. })).for_each(
         |event| {

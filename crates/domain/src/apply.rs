@@ -426,7 +426,7 @@ impl State {
         {
             let mut left = LeftBehind { node: binding.node.clone(), at_ms: self.at_ms, volumes: Box::default() };
             if self.event_level >= WRITERS_SINCE {
-                left.volumes = self.written_volumes(pod).map(|(_, volume)| volume.clone()).collect();
+                left.volumes = self.written_volumes(pod).map(|(_, volume)| volume).collect();
             }
             self.left_behind.insert((key.clone(), uid), left);
         }

@@ -378,7 +378,16 @@ pub struct LeftBehind {
     /// The time of the force-deletion.
     pub at_ms: u64,
     /// The volumes that it may write to; empty below event level 4.
-    pub volumes: Box<[VolumeName]>,
+    pub volumes: Box<[WrittenVolume]>,
+}
+
+/// A volume that a pod may write to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WrittenVolume {
+    /// Its name.
+    pub name: VolumeName,
+    /// Its handle, which names the storage also after the volume is gone.
+    pub handle: Name,
 }
 
 /// The hold of a pod on an unreachable node, with its evidence.

@@ -13,24 +13,51 @@ use std::sync::Arc;
 /// Pods by their keys.
 type Pods<'a> = BTreeMap<&'a Key, &'a Arc<Pod>>;
 
-impl Pod {
-    /// Whether no other pod may start in its place. `recreates` says whether its deployment has the strategy `Recreate`.
-    pub(crate) fn keeps_place(&self, recreates: bool) -> bool {
-        let is_ending = self.is_held_or_ending() && self.hold.is_none();
-        match (self.claims.is_empty(), is_ending) {
-            (true, _) => recreates && self.hold.is_some(),
-            (false, true) => !is_on(Mutant::EndingPodReplaced),
-            (false, false) => self.hold.is_some(),
+/// Which pods of a workload keep their places, besides the held ones with claims.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Keeping {
+    /// Held pods without claims do.
+    all_held: bool,
+    /// Ending pods with a writable claim do, because their node may already be cut off.
+    ending_writers: bool,
+}
+
+impl Keeping {
+    /// That of the strictest workload.
+    pub(crate) const ALL: Self = Self { all_held: true, ending_writers: true };
+
+    /// The pods of a rolling deployment with several replicas run together anyway, so one that ends delays no other.
+    const fn of_deployment(spec: &WorkloadSpec) -> Self {
+        Self { all_held: spec.recreates(), ending_writers: spec.recreates() || spec.replicas <= 1 }
+    }
+
+    /// Whether no other pod may start in the place of this one.
+    pub(crate) fn keeps(self, pod: &Pod) -> bool {
+        match pod.hold {
+            Some(_) => self.all_held || !pod.claims.is_empty(),
+            None => self.keeps_ending() && pod.is_held_or_ending() && pod.has_writable_claim(),
         }
+    }
+
+    /// Whether ending pods with a writable claim keep their places.
+    pub(crate) fn keeps_ending(self) -> bool {
+        self.ending_writers && !is_on(Mutant::EndingPodReplaced)
     }
 }
 
 impl State {
+    /// Which pods keep their places in a replica set.
+    pub(crate) fn keeping(&self, key: &Key, set: &Workload) -> Keeping {
+        match self.deployment_of(key, set) {
+            Some((_, deployment)) => Keeping::of_deployment(&deployment.spec),
+            None => Keeping { all_held: false, ending_writers: set.spec.replicas <= 1 },
+        }
+    }
+
     /// The strays whose places a replica set must leave empty. They include those of its deployment.
     pub(crate) fn strays_of_set<'a>(&'a self, key: &Key, set: &Workload) -> Pods<'a> {
         let deployment = self.deployment_of(key, set);
-        let recreates = deployment.is_some_and(|(_, deployment)| deployment.spec.recreates());
-        let mut pods = self.place_keepers(&key.namespace, recreates);
+        let mut pods = self.place_keepers(&key.namespace, self.keeping(key, set));
         pods.retain(|pod_key, pod| {
             let is_counted = self.replica_set_of(pod_key, pod).is_some_and(|(own, _)| own == key);
             let was_counted = pod.hold.as_ref().is_some_and(|hold| hold.replica_set == key.name);
@@ -45,7 +72,7 @@ impl State {
 
     /// The strays whose places all replica sets of a deployment must leave empty.
     pub(crate) fn strays_of_deployment<'a>(&'a self, key: &Key, deployment: &Workload) -> Pods<'a> {
-        let mut pods = self.place_keepers(&key.namespace, deployment.spec.recreates());
+        let mut pods = self.place_keepers(&key.namespace, Keeping::of_deployment(&deployment.spec));
         pods.retain(|pod_key, pod| self.is_stray_of_deployment(key, deployment, pod_key, pod));
         pods
     }
@@ -56,10 +83,10 @@ impl State {
     }
 
     /// The pods of a namespace that keep a place, except for those of stateful sets, whose names do that.
-    fn place_keepers<'a>(&'a self, namespace: &Name, recreates: bool) -> Pods<'a> {
+    fn place_keepers<'a>(&'a self, namespace: &Name, keeping: Keeping) -> Pods<'a> {
         let held = self.held().filter(|(key, _)| key.namespace == *namespace);
         let with_claims = self.held_or_ending_in(namespace).filter_map(|key| self.pods.get_key_value(key));
-        held.chain(with_claims).filter(|(_, pod)| pod.is_bare() && pod.keeps_place(recreates)).collect()
+        held.chain(with_claims).filter(|(_, pod)| pod.is_bare() && keeping.keeps(pod)).collect()
     }
 
     fn is_stray_of_deployment(&self, key: &Key, deployment: &Workload, pod_key: &Key, pod: &Pod) -> bool {

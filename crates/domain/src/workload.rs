@@ -198,7 +198,7 @@ pub struct Census {
     pub available: u32,
     /// All that are held.
     pub held: u32,
-    /// Those that are to go, and keep their places until they are gone: held ones, and ending ones with claims.
+    /// Those that are to go, and keep their places until they are gone: held ones, and some ending writers.
     pub blocking: u32,
     /// Held ones with claims.
     pub held_with_claims: u32,

@@ -1,8 +1,9 @@
 //! The pods that may write to a volume, and the force-deleted pods that may still do so beside their successors.
 //! `plan/sharing.rs` decides which of them may run together.
 
-use crate::id::{Key, Name, NodeName, Uid, VolumeName};
-use crate::object::{LeftBehind, Pod};
+use crate::driver::DriverInfo;
+use crate::id::{Key, Name, NodeName, Uid};
+use crate::object::{LeftBehind, Pod, Volume, WrittenVolume};
 use crate::spec::{AccessModes, Template};
 use crate::state::State;
 use crate::workload::WorkloadSpec;
@@ -26,10 +27,9 @@ impl AccessModes {
 }
 
 impl Pod {
-    /// Whether it uses a claim, and not only through read-only mounts.
-    #[must_use]
-    pub fn may_write(&self, claim: &Key) -> bool {
-        self.claims.iter().any(|used| used.claim == *claim && !self.template.only_reads(&used.volume))
+    /// Whether it uses any claim, and not only through read-only mounts.
+    pub(crate) fn has_writable_claim(&self) -> bool {
+        self.claims.iter().any(|used| !self.template.only_reads(&used.volume))
     }
 
     /// Whether it has a node, and is held or has been asked to stop. Another pod may then be meant to replace it.
@@ -39,16 +39,41 @@ impl Pod {
     }
 }
 
+impl LeftBehind {
+    /// Whether it may write to the storage with this handle.
+    #[must_use]
+    pub fn may_write_to(&self, handle: &Name) -> bool {
+        self.volumes.iter().any(|volume| volume.handle == *handle)
+    }
+}
+
 impl State {
+    /// Whether a pod uses a claim, and not only through read-only mounts.
+    pub(crate) fn may_write(&self, pod: &Pod, claim: &Key) -> bool {
+        pod.claims.iter().any(|used| used.claim == *claim && !pod.template.only_reads(&used.volume))
+            && !self.is_mounted_read_only(claim)
+    }
+
+    /// Whether nodes mount a claim read-only, whatever its pods ask for. As in Kubernetes, that protection of a ReadOnlyMany claim is up
+    /// to the driver, and directories have none.
+    pub(crate) fn is_mounted_read_only(&self, claim: &Key) -> bool {
+        let claim = self.claims.get(claim).filter(|claim| claim.spec.access.is_read_only());
+        let volume = claim.and_then(|claim| self.volumes.get(claim.volume.as_ref()?));
+        volume.is_some_and(|volume| DriverInfo::of(&volume.spec.driver).has_clients)
+    }
+
     /// The claims that a pod may write to, with their volumes.
-    pub fn written_volumes<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = (&'a Key, &'a VolumeName)> {
-        let claims = pod.claims.iter().map(|used| &used.claim).filter(|claim| pod.may_write(claim));
-        claims.filter_map(|claim| Some((claim, self.claims.get(claim)?.volume.as_ref()?)))
+    pub fn written_volumes<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = (&'a Key, WrittenVolume)> {
+        let claims = pod.claims.iter().map(|used| &used.claim).filter(|claim| self.may_write(pod, claim));
+        claims.filter_map(|claim| {
+            let name = self.claims.get(claim)?.volume.clone()?;
+            Some((claim, WrittenVolume { handle: self.volumes.get(&name)?.spec.handle.clone(), name }))
+        })
     }
 
     /// The pods that have a node and may write to a claim, in key order.
     pub fn writers<'a>(&'a self, claim: &'a Key) -> impl Iterator<Item = (&'a Key, &'a Arc<Pod>)> {
-        self.users(claim).filter(|(_, pod)| pod.binding.is_some() && pod.may_write(claim))
+        self.users(claim).filter(|(_, pod)| pod.binding.is_some() && self.may_write(pod, claim))
     }
 
     /// The ReadWriteOnce claims to which an old and a new pod write together during a rolling update of a deployment.
@@ -82,15 +107,21 @@ impl State {
 
     /// The pods that have got a node since a force-deletion, and may write to a volume of the deleted pod.
     pub fn successors<'a>(&'a self, left: &'a LeftBehind) -> impl Iterator<Item = &'a Key> {
-        let claims = left.volumes.iter().filter_map(|volume| self.volumes.get(volume)?.claim.as_ref());
+        let claims = left.volumes.iter().filter_map(|written| self.volume_with_storage(written)?.claim.as_ref());
         let users = claims.flat_map(|(claim, _)| self.users(claim));
         users.filter(|(_, pod)| self.succeeds(pod, left)).map(|(key, _)| key)
+    }
+
+    /// The volume that has this storage now. A retained one may have been made again under another name.
+    fn volume_with_storage(&self, written: &WrittenVolume) -> Option<&Arc<Volume>> {
+        let has_handle = |volume: &&Arc<Volume>| volume.spec.handle == written.handle;
+        self.volumes.get(&written.name).filter(has_handle).or_else(|| self.volumes.values().find(has_handle))
     }
 
     fn succeeds(&self, pod: &Pod, left: &LeftBehind) -> bool {
         pod.binding.as_ref().is_some_and(|binding| binding.at_ms >= left.at_ms)
             && !left.volumes.is_empty()
-            && self.written_volumes(pod).any(|(_, volume)| left.volumes.contains(volume))
+            && self.written_volumes(pod).any(|(_, volume)| left.may_write_to(&volume.handle))
     }
 
     /// The force-deleted pods that may still run on a node.

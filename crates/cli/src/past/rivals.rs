@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use domain::event::RemovalCause;
-use domain::id::{Key, Uid, VolumeName};
-use domain::object::Pod;
+use domain::id::{Key, Name, Uid, VolumeName};
+use domain::object::{Pod, WrittenVolume};
 use domain::{Event, State};
 
 use super::trace::Trace;
@@ -18,18 +18,22 @@ impl Trace {
         let mut state = State::clone(&self.log.start);
         let mut search = Search::default();
         for ((_, uid), left) in &state.left_behind {
-            search.give_up(*uid, left.volumes.iter());
+            search.give_up(*uid, left.volumes.iter().cloned());
         }
         for (key, pod) in state.pods.iter().filter(|(_, pod)| pod.binding.is_some()) {
             for (_, uid, left) in state.former_copies(key) {
-                let common = state.written_volumes(pod).find(|(_, volume)| left.volumes.contains(volume));
-                search.rivals.extend(common.map(|(_, volume)| ((uid.0, pod.meta.uid.0), volume.clone())));
+                let common = state.written_volumes(pod).find(|(_, volume)| left.may_write_to(&volume.handle));
+                search.rivals.extend(common.map(|(_, volume)| ((uid.0, pod.meta.uid.0), volume.name)));
             }
             search.add_users(&state, key, pod, |other_key, other| {
                 other.meta.uid < pod.meta.uid && is_surge(&state, (key, pod), (other_key, other))
             });
         }
         for batch in &self.log.batches {
+            // A batch that was decided at another revision has no effect.
+            if batch.base != state.revision {
+                continue;
+            }
             for event in &batch.events {
                 if let Event::PodRemoved { pod, uid, cause } | Event::PodEnded { pod, uid, cause } = event
                     && !matches!(cause, RemovalCause::Stopped | RemovalCause::NeverPlaced)
@@ -37,9 +41,7 @@ impl Trace {
                 {
                     search.give_up(*uid, state.written_volumes(pod).map(|(_, volume)| volume));
                 }
-            }
-            state.apply_batch(batch);
-            for event in &batch.events {
+                state.apply(event);
                 if let Event::PodBound { pod: key, .. } = event
                     && let Some(pod) = state.pods.get(key)
                 {
@@ -53,23 +55,23 @@ impl Trace {
 
 #[derive(Default)]
 struct Search {
-    /// The writers of each volume that an exit has removed.
-    given_up: BTreeMap<VolumeName, BTreeSet<Uid>>,
+    /// The writers that an exit has removed, by the handles of their volumes.
+    given_up: BTreeMap<Name, BTreeSet<Uid>>,
     rivals: Rivals,
 }
 
 impl Search {
-    fn give_up<'a>(&mut self, uid: Uid, volumes: impl Iterator<Item = &'a VolumeName>) {
+    fn give_up(&mut self, uid: Uid, volumes: impl Iterator<Item = WrittenVolume>) {
         for volume in volumes {
-            self.given_up.entry(volume.clone()).or_default().insert(uid);
+            self.given_up.entry(volume.handle).or_default().insert(uid);
         }
     }
 
     /// Adds the rivals of a pod that has just got its node.
     fn add_bound(&mut self, state: &State, key: &Key, pod: &Pod) {
         for (_, volume) in state.written_volumes(pod) {
-            for former in self.given_up.get(volume).into_iter().flatten() {
-                self.rivals.insert((former.0, pod.meta.uid.0), volume.clone());
+            for former in self.given_up.get(&volume.handle).into_iter().flatten() {
+                self.rivals.insert((former.0, pod.meta.uid.0), volume.name.clone());
             }
         }
         self.add_users(state, key, pod, |other_key, other| {
@@ -86,7 +88,7 @@ impl Search {
             }
             for (other_key, other) in state.writers(claim).filter(|(other, _)| *other != key) {
                 if access.read_write_once_pod || is_rival(other_key, other) {
-                    self.rivals.insert((other.meta.uid.0, pod.meta.uid.0), volume.clone());
+                    self.rivals.insert((other.meta.uid.0, pod.meta.uid.0), volume.name.clone());
                 }
             }
         }

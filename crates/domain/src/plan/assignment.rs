@@ -184,10 +184,10 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
     if api.has_token {
         Arc::make_mut(&mut template).add_token_volume(&api_access::volume_name(pod.meta.uid));
     }
-    for volume in read_only_volumes(state, pod) {
+    for used in pod.claims.iter().filter(|used| state.is_mounted_read_only(&used.claim)) {
         let Template { init_containers, containers, .. } = Arc::make_mut(&mut template);
         let mounts = init_containers.iter_mut().chain(containers).flat_map(|container| &mut container.mounts);
-        mounts.filter(|mount| mount.volume == *volume).for_each(|mount| mount.read_only = true);
+        mounts.filter(|mount| mount.volume == used.volume).for_each(|mount| mount.read_only = true);
     }
     let services = || in_namespace(&state.services, &key.namespace).map(|(_, service)| service.meta.uid);
     let newest_service = || services().filter(|uid| *uid < pod.meta.uid).max().unwrap_or_default();
@@ -208,16 +208,6 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
         stop_within_ms: pod.deletion.as_ref().map(|d| d.grace_ms),
         annotations: pod.meta.annotations.clone(),
     }
-}
-
-/// The pod's names for the network volumes that it has claimed only for reading. As in Kubernetes, that protection is up to the
-/// driver, and directories have none.
-fn read_only_volumes<'a>(state: &'a State, pod: &'a Pod) -> impl Iterator<Item = &'a Name> {
-    pod.claims.iter().filter_map(|used| {
-        let claim = state.claims.get(&used.claim).filter(|claim| claim.spec.access.is_read_only())?;
-        let volume = state.volumes.get(claim.volume.as_ref()?)?;
-        driver::DriverInfo::of(&volume.spec.driver).has_clients.then_some(&used.volume)
-    })
 }
 
 fn former_clients(volume: &Volume) -> Vec<FormerClient> {

@@ -29,7 +29,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
         vec![Event::ClaimUpdated { claim: key.clone(), labels, annotations, spec }]
     } else if claim.volume.is_none() {
         let waits = class_of(state, claim.spec.class.as_ref()).is_some_and(|(_, class)| class.spec.waits_for_consumer);
-        bind_with_seed(state, draft.seed, key, &claim, waits)
+        bind(state, draft.seed, key, &claim, waits)
     } else {
         Vec::new()
     };
@@ -80,14 +80,9 @@ pub(crate) fn reclaimed(name: &VolumeName, volume: &Volume) -> Vec<Event> {
         .collect()
 }
 
-/// Binds a claim that has waited for a pod. The random part of a new volume's name comes from the time alone.
-pub(crate) fn bind(state: &State, key: &Key, claim: &Claim, waits: bool) -> Vec<Event> {
-    bind_with_seed(state, 0, key, claim, waits)
-}
-
 /// Binds a claim to an existing volume, or to one that is provisioned for it. With `waits`, nothing is provisioned yet,
 /// because the volume waits for a pod.
-fn bind_with_seed(state: &State, seed: u64, key: &Key, claim: &Claim, waits: bool) -> Vec<Event> {
+pub(crate) fn bind(state: &State, seed: u64, key: &Key, claim: &Claim, waits: bool) -> Vec<Event> {
     if let Some(volume) = best_free_volume(state, key, claim) {
         return vec![Event::ClaimBound { claim: key.clone(), volume }];
     }

@@ -74,7 +74,7 @@ fn bind(draft: &mut Draft, key: &Key, pod: &Pod) {
         if let Some(found) = draft.state().claims.get(&pod_claim.claim).cloned()
             && found.volume.is_none()
         {
-            draft.record_all(claim::bind(draft.state(), &pod_claim.claim, &found, false));
+            draft.record_all(claim::bind(draft.state(), draft.seed, &pod_claim.claim, &found, false));
         }
     }
     let mut events = vec![Event::PodBound { pod: key.clone(), node: node.clone(), address }];

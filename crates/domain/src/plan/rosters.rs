@@ -111,7 +111,7 @@ impl Rosters {
 
     /// The numbers of the pods of a replica set.
     pub(crate) fn census(&mut self, state: &State, key: &Key, set: &Workload) -> Census {
-        self.of_replica_set(state, key, set).census(state)
+        self.of_replica_set(state, key, set).census(state, key, set)
     }
 
     pub(crate) fn of_budget(&mut self, state: &State, key: &Key, budget: &Budget) -> &Coverage {

@@ -5,7 +5,8 @@
 //! |---|---|
 //! | has `ReadWriteOncePod` | if no other pod has it |
 //! | has `ReadWriteMany` | beside any other pod: they share it on purpose |
-//! | has neither | unless it may write, and a held or ending pod may still write, too |
+//! | has only `ReadOnlyMany` | unless its mounts let it write, and those of a held pod do, too |
+//! | has `ReadWriteOnce` | unless it may write, and a held or ending pod may still write, too |
 //!
 //! Besides, the pods that write are on one node, unless a mode of the volume lets several nodes write.
 
@@ -42,8 +43,10 @@ pub(crate) fn blocker<'a>(state: &'a State, pod: &Pod, key: &'a Key, claim: &Cla
     if access.read_write_many {
         return None;
     }
-    let writer = state.held_or_ending_users(key).find(|user| state.pods[*user].may_write(key))?;
-    (pod.may_write(key) && !is_on(Mutant::StartedBesideFormerWriter)).then_some(Blocker::FormerWriter(writer))
+    // The pods of a ReadOnlyMany claim run together anyway, so one that ends in order delays no other.
+    let is_awaited = |user: &Pod| state.may_write(user, key) && (user.hold.is_some() || !access.is_read_only());
+    let writer = state.held_or_ending_users(key).find(|user| is_awaited(&state.pods[*user]))?;
+    (state.may_write(pod, key) && !is_on(Mutant::StartedBesideFormerWriter)).then_some(Blocker::FormerWriter(writer))
 }
 
 /// The nodes whose use of a volume keeps a pod from all other nodes.
@@ -54,7 +57,7 @@ pub(crate) fn exclusive_nodes<'a>(state: &'a State, pod: &Pod, key: &'a Key, vol
     }
     // A ReadOnlyMany claim says that its pods only read, whatever their mounts allow.
     let is_for_reading = state.claims.get(key).is_some_and(|claim| claim.spec.access.is_read_only());
-    if access.read_write_many || is_for_reading || !pod.may_write(key) {
+    if access.read_write_many || is_for_reading || !state.may_write(pod, key) {
         return Vec::new();
     }
     let bindings = state.writers(key).filter_map(|(_, writer)| writer.binding.as_ref());

@@ -8,6 +8,7 @@ use crate::lookup::DEFINITION;
 use crate::names::in_namespace;
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
+use crate::strays::Keeping;
 use crate::workload::WorkloadKind;
 
 /// Adds the changes of an event for owners and dependents. `state` is the state before it.
@@ -61,7 +62,7 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
     let (kind, key) = event.object();
     let before = state.meta(kind, &key);
     let concerns_strays = match kind {
-        ObjectKind::Pod => state.pods.get(&key).is_some_and(|pod| pod.is_bare() && pod.keeps_place(true)),
+        ObjectKind::Pod => state.pods.get(&key).is_some_and(|pod| pod.is_bare() && Keeping::ALL.keeps(pod)),
         ObjectKind::ReplicaSet => matches!(event, Event::OwnersChanged { .. } | Event::WorkloadRemoved { .. }),
         // Its strategy decides about the held pods that it had.
         ObjectKind::Deployment => matches!(event, Event::WorkloadApplied { .. } | Event::WorkloadRemoved { .. }),

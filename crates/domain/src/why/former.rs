@@ -3,7 +3,7 @@
 use super::{Exit, Explanation, Reason};
 use crate::draft::display_name;
 use crate::id::{Key, NodeName};
-use crate::object::Pod;
+use crate::object::{Pod, Volume};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
 use crate::storage_client::OldWriter;
@@ -85,10 +85,11 @@ fn add_evidence(state: &State, key: &Key, found: &mut Explanation) {
             }
         }
     }
-    let is_common =
-        |volume| state.former_copies(key).any(|(former, _, left)| former == key || left.volumes.contains(volume));
+    let is_common = |volume: &Volume| {
+        state.former_copies(key).any(|(former, _, left)| former == key || left.may_write_to(&volume.spec.handle))
+    };
     let volumes = state.pods.get(key).into_iter().flat_map(|pod| state.volumes_of(pod));
-    for (volume, record) in volumes.filter(|(volume, _)| is_common(volume)) {
+    for (volume, record) in volumes.filter(|(_, record)| is_common(record)) {
         for OldWriter { is_refused, words } in nodes.iter().map(|node| state.old_writer(record, node)) {
             let writers = if is_refused { "only one copy can" } else { "both copies may" };
             found.evidence.push(format!("{writers} write to volume {volume}; driver {} {words}", record.spec.driver));

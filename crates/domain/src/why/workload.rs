@@ -94,7 +94,7 @@ fn explain_pods(state: &State, name: &str, workload: &Workload, new: &Pods<'_>, 
         return waits(Reason::WaitsForPodToGo, "is gone", former);
     }
     if count < wanted as usize {
-        if let Some(ending) = new.iter().find(|(_, pod)| pod.keeps_place(false)) {
+        if let Some(ending) = new.iter().find(|(_, pod)| pod.is_held_or_ending() && pod.has_writable_claim()) {
             return waits(Reason::WaitsForPodToGo, "has stopped", ending);
         }
         let sentence = format!("{name} has {count} of {wanted} pods, and is about to make the others");

@@ -317,10 +317,16 @@ fn an_ending_pod_of_a_deleted_deployment_keeps_a_place_of_the_next_one() {
 }
 
 #[test]
-fn a_deleted_pod_without_claims_is_replaced_at_once() {
-    let mut story = Story::deployed(workload(1, "a", bounds(1, 0)));
-    story.delete_pod(&story.names().remove(0));
-    assert_eq!(story.names().len(), 2);
+fn a_deleted_pod_is_replaced_at_once_if_it_cannot_write_or_shares_its_claim_with_other_replicas() {
+    let mut reader = with_claim(workload(1, "a", None));
+    let mount = domain::spec::Mount { volume: "files".into(), read_only: true, ..Default::default() };
+    Arc::make_mut(&mut reader.template).containers[0].mounts.push(mount);
+    for spec in [workload(1, "a", None), reader, with_claim(workload(3, "a", bounds(1, 0)))] {
+        let mut story = sharing(spec.clone());
+        story.delete_pod(&story.names().remove(0));
+        let placed = story.draft.state().pods.values().filter(|pod| pod.binding.is_some());
+        assert_eq!(placed.count(), spec.replicas as usize + 1);
+    }
 }
 
 #[test]

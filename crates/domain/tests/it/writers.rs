@@ -4,7 +4,9 @@ use crate::story::jobs::job;
 use crate::story::objects::{apply_workload, bounds, object, with_claim, workload};
 use crate::story::{Story, key, template};
 use domain::driver::{DRIVER_DIR, DRIVER_LOOP};
-use domain::spec::{AccessModes, Labels, Mount, NamedClaim, VolumeSpec};
+use domain::extra::Propagation;
+use domain::id::VolumeName;
+use domain::spec::{AccessModes, Labels, Mount, NamedClaim, Reclaim, VolumeSpec};
 use domain::workload::WorkloadKind;
 use domain::{Command, ObjectKind};
 use std::sync::Arc;
@@ -211,4 +213,31 @@ fn only_a_later_writer_is_the_successor_of_a_force_deleted_pod() {
     assert!(start(&mut story, "reader", "n2", true) && start(&mut story, "second", "n3", false));
     let counts = ["sharer", "reader", "second"].map(|pod| former_copies(&story, pod).len());
     assert_eq!(counts, [0, 0, 1]);
+}
+
+#[test]
+fn an_ending_pod_of_a_claim_for_reading_delays_no_other() {
+    let mut story = with_volume(DRIVER_DIR, "R", "R");
+    assert!(start(&mut story, "first", "n1", false));
+    story.delete_pod("first");
+    assert!(start(&mut story, "second", "n2", false));
+}
+
+#[test]
+fn a_former_writer_is_shown_on_its_storage_under_another_name_of_the_volume() {
+    let mut story = with_volume(DRIVER_DIR, "O", "O");
+    let retained =
+        VolumeSpec { reclaim: Reclaim::Retain, ..story.draft.state().volumes[&VolumeName::new("disk")].spec.clone() };
+    story.change(crate::storage::apply_volume("disk", retained.clone(), false));
+    assert!(start(&mut story, "first", "n1", false));
+    story.partition("n1");
+    story.force_delete("first");
+    story.delete(&object(ObjectKind::PersistentVolumeClaim, "files"), Propagation::Unsaid);
+    story.delete(&object(ObjectKind::PersistentVolume, "disk"), Propagation::Unsaid);
+    story.change(crate::storage::apply_volume("again", retained, false));
+    story.make_claim("files", modes("O"));
+    assert!(start(&mut story, "second", "n2", false));
+    assert_eq!(former_copies(&story, "second"), ["first"]);
+    story.heal("n1", &[]);
+    assert_eq!(former_copies(&story, "second"), [] as [&str; 0]);
 }

@@ -1,5 +1,5 @@
 //! Replica sets: keeps the number of their pods. Never ends a hold: a held pod without claims is no longer counted, and any other keeps
-//! its place. A deleted pod with claims keeps it until it has stopped, because its node may already be cut off.
+//! its place. A deleted pod that writes to a claim [may keep it](crate::strays::Keeping) until it has stopped.
 
 mod roster;
 
@@ -26,7 +26,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let (state, rosters) = draft.with_rosters();
     let Some(set) = state.replica_sets.get(key).filter(|set| !set.meta.is_deleting()).cloned() else { return };
     let roster = rosters.of_replica_set(state, key, &set);
-    let census = roster.census(state);
+    let census = roster.census(state, key, &set);
     let mut events = adoptions_and_releases(state, key, &set, roster);
     if events.is_empty() {
         events = discounts(state, roster);
@@ -64,10 +64,8 @@ fn adoptions_and_releases(state: &State, key: &Key, set: &Workload, roster: &Ros
         return Vec::new();
     }
     // Other labels are no exit: such a pod is released when its hold ends.
-    let keeps_place = |key: &Key| {
-        let pod = &state.pods[key];
-        pod.keeps_place(state.stand_in(key, pod) == Some(StandIn::Recreates))
-    };
+    let keeps_place =
+        |key: &Key| matches!(state.stand_in(key, &state.pods[key]), Some(StandIn::HasClaim | StandIn::Recreates));
     let released = roster.unselected.iter().filter(|pod| !keeps_place(pod));
     ownership(state, WorkloadKind::ReplicaSet, key, set, released)
 }

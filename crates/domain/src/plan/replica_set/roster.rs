@@ -16,6 +16,8 @@ const ANNOTATION_COST: &str = "controller.kubernetes.io/pod-deletion-cost";
 pub(crate) struct Roster {
     /// Without the numbers of held pods, which depend on the deployment.
     counts: Census,
+    /// The number of pods with a writable claim that are being deleted, have not stopped, and are not held.
+    ending_writers: u32,
     pub(super) held: BTreeSet<Key>,
     /// Pods that have ended, and are not being deleted yet.
     pub(super) ended: BTreeSet<Key>,
@@ -66,7 +68,7 @@ impl Roster {
             (&mut self.counts.total, true),
             (&mut self.counts.unended, pod.end.is_none()),
             (&mut self.counts.replicas, is_replica),
-            (&mut self.counts.blocking, pod.hold.is_none() && pod.keeps_place(false)),
+            (&mut self.ending_writers, pod.hold.is_none() && pod.is_held_or_ending() && pod.has_writable_claim()),
             (&mut self.counts.ready, is_replica && pod.is_ready()),
             (&mut self.counts.available, is_replica && pod.is_ready() && pod.is_available),
         ] {
@@ -103,8 +105,11 @@ impl Roster {
     }
 
     /// The numbers of the pods.
-    pub(crate) fn census(&self, state: &State) -> Census {
+    pub(crate) fn census(&self, state: &State, key: &Key, set: &Workload) -> Census {
         let mut census = self.counts;
+        if self.ending_writers > 0 && state.keeping(key, set).keeps_ending() {
+            census.blocking = self.ending_writers;
+        }
         for key in &self.held {
             let pod = &state.pods[key];
             let stand_in = state.stand_in(key, pod);
