@@ -98,7 +98,8 @@ impl Deployment<'_> {
         };
         let patch = Patch::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
         let options = WriteOptions { request_id: request_id.cloned(), ..WriteOptions::default() };
-        dynamic::patch(self.client, self.resource, self.namespace, name, &patch, &options).await?;
+        let changed = dynamic::patch(self.client, self.resource, self.namespace, name, &patch, &options).await?;
+        print::warnings(&changed.warnings);
         Ok(())
     }
 }

@@ -252,7 +252,8 @@ pub(super) fn of_past(trace: &Trace) -> Vec<Frame> {
             .iter()
             .filter(|process| process.since_ms <= at_ms && process.until_ms.is_none_or(|until_ms| at_ms < until_ms));
         shown.add_copies_on_removed_nodes(running.map(|process| (&process.pod, &process.node)));
-        shown.add_successors(overlaps.iter().filter(|overlap| overlap.span.contains(&at_ms)));
+        let lasts = |overlap: &&Overlap| at_ms < overlap.span.end || overlap.span.end == facts.ended_ms;
+        shown.add_successors(overlaps.iter().filter(|overlap| overlap.span.start <= at_ms).filter(lasts));
         let active = || {
             facts
                 .faults
