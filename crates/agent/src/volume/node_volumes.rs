@@ -149,6 +149,7 @@ impl NodeVolumes {
     #[must_use]
     pub(crate) fn with_drivers(self, supports: &[Support], ceph: Option<Arc<CephDriver>>) -> Self {
         let found = supports.iter().filter_map(|support| support.found.clone().ok()).collect();
+        let ceph = ceph.map(|driver| Arc::new(driver.for_node(&self.data_dir)));
         Self { ceph, ..Self::new(self.data_dir, self.storage_root, found) }
     }
 

@@ -30,9 +30,19 @@ pub(super) fn find(name: &str) -> Option<PathBuf> {
 
 /// Runs a program to its end, with no input.
 pub(super) fn run<A: AsRef<OsStr>>(name: &str, arguments: impl IntoIterator<Item = A>) -> Ended {
-    let program = find(name).unwrap_or_else(|| Path::new(name).to_owned());
-    let output = Command::new(program).args(arguments).env("LC_ALL", "C").stdin(Stdio::null()).output();
-    match output {
+    run_command(command(name).args(arguments))
+}
+
+/// The command for a program, with no input.
+pub(super) fn command(name: &str) -> Command {
+    let mut command = Command::new(find(name).unwrap_or_else(|| Path::new(name).to_owned()));
+    command.env("LC_ALL", "C").stdin(Stdio::null());
+    command
+}
+
+/// Runs a [`command`] to its end.
+pub(super) fn run_command(command: &mut Command) -> Ended {
+    match command.output() {
         Ok(output) => {
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
             let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));

@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use agent_core::{BLOCK_MS_MIN, is_lasting_block};
+use container_runtime::marks::NODE_DIR_VARIABLE;
 use domain::driver::{CEPHFS_FILE_SYSTEM, CEPHFS_GROUP};
 use domain::storage_client::{Blocked, FormerClient};
 use domain::storage_name::split_alias;
@@ -83,6 +84,8 @@ pub enum CephError {
 #[derive(Clone, Debug)]
 pub(super) struct Ceph {
     dir: PathBuf,
+    /// The data directory of the node that makes the calls, if a node does.
+    node_dir: Option<PathBuf>,
 }
 
 /// The place of a subvolume.
@@ -167,7 +170,11 @@ impl Blocklist {
 
 impl Ceph {
     pub(super) fn new(dir: &Path) -> Self {
-        Self { dir: dir.to_owned() }
+        Self { dir: dir.to_owned(), node_dir: None }
+    }
+
+    pub(super) fn for_node(&self, node_dir: &Path) -> Self {
+        Self { dir: self.dir.clone(), node_dir: Some(node_dir.to_owned()) }
     }
 
     /// The arguments by which Ceph's programs find the cluster.
@@ -177,9 +184,13 @@ impl Ceph {
     }
 
     fn run(&self, words: &[&str]) -> Result<String, CephError> {
-        let limit = ["--signal=KILL".into(), ANSWER_SECONDS_MAX.to_string().into(), "ceph".into()];
-        let command = ["--format=json"].iter().chain(words).map(OsString::from);
-        let ended = programs::run("timeout", limit.into_iter().chain(self.arguments()).chain(command));
+        let mut command = programs::command("timeout");
+        command.args(["--signal=KILL", &ANSWER_SECONDS_MAX.to_string(), "ceph"]);
+        command.args(self.arguments()).arg("--format=json").args(words);
+        if let Some(node_dir) = &self.node_dir {
+            command.env(NODE_DIR_VARIABLE, node_dir);
+        }
+        let ended = programs::run_command(&mut command);
         match ended.code {
             Some(0) => Ok(ended.stdout),
             // `timeout` kills itself with its group.

@@ -42,6 +42,11 @@ impl CephDriver {
         Self { ceph: Ceph::new(dir), measured: Mutex::default() }
     }
 
+    /// A driver for the same Ceph whose calls are processes of a node. A call that waits for Ceph then ends with that node.
+    pub(super) fn for_node(&self, node_dir: &Path) -> Self {
+        Self { ceph: self.ceph.for_node(node_dir), measured: Mutex::default() }
+    }
+
     /// Why this machine cannot mount such volumes, if it cannot. Ceph is not asked.
     pub fn check_machine(dir: &Path) -> Result<(), String> {
         if !rustix::process::geteuid().is_root() {
