@@ -357,10 +357,10 @@ mod tests {
 
     #[test]
     fn a_body_has_as_many_values_as_its_json() {
-        // Each container has a name that is not set, which is no value.
+        // Each container has a `workingDir` that is not set, which is no value.
         let pod = |arguments: usize| {
             let first = field(2, &field(4, b"a").repeat(arguments));
-            body("v1", "Pod", &field(2, &[first, field(2, &field(1, b"")).repeat(30_000)].concat()))
+            body("v1", "Pod", &field(2, &[first, field(2, &field(5, b"")).repeat(30_000)].concat()))
         };
         let room = crate::size::VALUES_MAX - crate::size::count(&decode(&pod(1)).unwrap());
         assert!(decode(&pod(1 + room)).is_ok());

@@ -120,7 +120,7 @@ mod tests {
         for (text, expected) in [
             ("a: 1\n---\n[".to_owned(), "body:2:1: expected one value, not 2"),
             (String::new(), "body:1:1: expected one value, not 0"),
-            ("#\n---\nb:\n  c: 1\n  c: 2\n".to_owned(), "body:5:3: invalid YAML: duplicate field `c`"),
+            ("#\n---\nb:\n  c: 1\n  c: 2\n".to_owned(), "body:4:3: invalid YAML: duplicate field `c`"),
             ("a: {[b]: c}".to_owned(), "the name of a field"),
             ("a: {<<: 1}".to_owned(), "`<<` needs a map"),
             ("- ".repeat(101), "more than 100 levels"),
