@@ -20,31 +20,49 @@ const PAUSE_MIN: Duration = Duration::from_millis(30);
 /// and the longest.
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 
-/// How many clusters run now.
-static RUNNING: Mutex<usize> = Mutex::new(0);
-/// Notified when one has ended.
-static ENDED: Condvar = Condvar::new();
-
-/// The right to run a cluster until this is dropped.
+/// A limit on how many things of one sort run side by side.
 #[derive(Debug)]
-pub(crate) struct Turn(());
+pub(crate) struct Turns {
+    per_processor: usize,
+    running: Mutex<usize>,
+    /// Notified when one has ended.
+    ended: Condvar,
+}
+
+impl Turns {
+    pub(crate) const fn new(per_processor: usize) -> Self {
+        Self { per_processor, running: Mutex::new(0), ended: Condvar::new() }
+    }
+
+    /// Waits until few enough run.
+    pub(crate) fn take(&'static self) -> Turn {
+        let most = self.per_processor * std::thread::available_parallelism().map_or(1, NonZero::get);
+        let running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_full = |running: &mut usize| most <= *running;
+        *self.ended.wait_while(running, is_full).unwrap_or_else(PoisonError::into_inner) += 1;
+        Turn(self)
+    }
+}
+
+/// Tests wait for more than half of their time, so this many clusters keep the processors busy, and more would only make each of
+/// them slower.
+static CLUSTERS: Turns = Turns::new(3);
+
+/// The right to run one of a limited number of things, until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Turn(&'static Turns);
 
 impl Turn {
-    /// Waits until there are few enough clusters: three for each processor. Tests wait for more than half of their time,
-    /// so this many keep the processors busy, and more would only make each of them slower.
+    /// Waits for the right to run a cluster.
     pub(crate) fn take() -> Self {
-        let most = 3 * std::thread::available_parallelism().map_or(1, NonZero::get);
-        let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_full = |running: &mut usize| most <= *running;
-        *ENDED.wait_while(running, is_full).unwrap_or_else(PoisonError::into_inner) += 1;
-        Self(())
+        CLUSTERS.take()
     }
 }
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        *RUNNING.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
-        ENDED.notify_one();
+        *self.0.running.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
+        self.0.ended.notify_one();
     }
 }
 

@@ -16,7 +16,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::free_port::free_port;
-use crate::harness::{Cluster, SHORT_LEASE, Said};
+use crate::harness::{Cluster, SHORT_LEASE, Said, Turn, Turns};
 use crate::transcripts::repository;
 use crate::volumes::assert_nothing_left;
 use crate::{needs, procs};
@@ -25,7 +25,11 @@ use crate::{needs, procs};
 struct Ceph {
     /// Not below `/tmp`, which pods do not see anyway.
     dir: TempDir,
+    _turn: Turn,
 }
+
+/// Each call of `ceph` starts Python. With more Cephs side by side, a first mount takes longer than the tests wait.
+static CEPHS: Turns = Turns::new(1);
 
 impl Ceph {
     /// A directory that agents accept, without a Ceph.
@@ -36,7 +40,7 @@ impl Ceph {
         for name in ["ceph.conf", "ceph.client.holdfast.keyring"] {
             fs::write(dir.path().join(name), "").expect("the directory is new");
         }
-        Self { dir }
+        Self { dir, _turn: CEPHS.take() }
     }
 
     fn start() -> Self {
