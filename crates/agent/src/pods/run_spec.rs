@@ -233,7 +233,7 @@ pub(crate) fn run_spec(
                 (sandbox.layers, sandbox.stop_signal) = (context.images.layers(image), image.stop_signal);
                 sandbox.image_volumes = image.volumes.iter().map(PathBuf::from).collect();
             } else {
-                sandbox.hidden = context.hidden.paths();
+                sandbox.hidden = context.hidden.paths().map_err(io)?;
             }
             (cwd, Some(sandbox))
         }

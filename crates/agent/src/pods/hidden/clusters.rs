@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -25,17 +26,20 @@ struct Found {
 }
 
 impl Clusters {
-    pub(super) fn data_dirs(&self) -> Vec<PathBuf> {
+    /// The data directories of the clusters that run, or have run. It fails if the processes cannot be listed.
+    pub(super) fn data_dirs(&self, proc_dir: &Path) -> io::Result<Vec<PathBuf>> {
         let asked_at = Instant::now();
         let mut found = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if found.searched_at.is_none_or(|at| asked_at > at + SEARCH_LASTS) {
+            let entries = fs::read_dir(proc_dir)
+                .map_err(|error| io::Error::new(error.kind(), format!("listing {}: {error}", proc_dir.display())))?;
             found.searched_at = Some(Instant::now());
             found.data_dirs.retain(|dir| dir.join(api::cluster_file::NAME).exists());
-            let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-            let processes = entries.filter(|entry| entry.file_name().as_bytes().iter().all(u8::is_ascii_digit));
+            // A process may end while the others are listed.
+            let processes = entries.flatten().filter(|entry| entry.file_name().as_bytes().iter().all(u8::is_ascii_digit));
             found.data_dirs.extend(processes.filter_map(|process| cluster_of(&process.path())));
         }
-        found.data_dirs.iter().cloned().collect()
+        Ok(found.data_dirs.iter().cloned().collect())
     }
 }
 
@@ -53,6 +57,15 @@ fn cluster_of(process: &Path) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_search_that_fails_is_an_error_each_time() {
+        let top = tempfile::tempdir().unwrap();
+        let clusters = Clusters::default();
+        for _ in 0..2 {
+            assert_eq!(clusters.data_dirs(&top.path().join("missing")).unwrap_err().kind(), io::ErrorKind::NotFound);
+        }
+    }
 
     #[test]
     fn a_cluster_is_found_by_the_command_line_or_the_log_of_a_process() {

@@ -4,7 +4,8 @@
 mod clusters;
 mod credentials;
 
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use self::clusters::Clusters;
 use self::credentials::Credentials;
@@ -28,7 +29,7 @@ impl Hidden {
     }
 
     /// The paths for a container that starts now. Some may not exist. This reads files.
-    pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        [self.own.clone(), self.credentials.paths(), self.clusters.data_dirs()].concat()
+    pub(crate) fn paths(&self) -> io::Result<Vec<PathBuf>> {
+        Ok([self.own.clone(), self.credentials.paths(), self.clusters.data_dirs(Path::new("/proc"))?].concat())
     }
 }
