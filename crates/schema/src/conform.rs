@@ -1,40 +1,52 @@
 //! Gives a value the form that clients of Kubernetes can read.
 
-use crate::table::{Message, Shape, Type};
+use crate::table::{Field, Message, Shape, Type};
+use crate::{quantity, scalar};
 use serde_json::{Map, Value, json};
 
-/// Removes the fields that the type lacks, and adds required ones with their zeros: typed clients refuse a whole list if one of
-/// its objects lacks such a field. Times lose their fractions of a second.
+/// Removes the fields that the type lacks and the values of another type, and adds required fields with their zeros: typed
+/// clients refuse a whole list for one such object. Times lose their fractions of a second.
+///
+/// Values of another type come from the kept fields of gRPC, which take any JSON.
 pub fn conform(value: &mut Value, message: &Message) {
     let mut fields = if let Value::Object(fields) = value.take() { fields } else { Map::new() };
+    fields
+        .retain(|name, value| message.field(name).is_some_and(|field| !value.is_null() && conform_field(value, field)));
     for field in message.fields.iter().filter(|field| field.is_required) {
-        if fields.get(field.name).is_none_or(Value::is_null) {
-            fields.insert(field.name.to_owned(), zero(field.shape, field.kind));
+        if !fields.contains_key(field.name) {
+            let mut value = zero(field.shape, field.kind);
+            conform_field(&mut value, field);
+            fields.insert(field.name.to_owned(), value);
         }
     }
-    fields.retain(|name, value| {
-        let Some(field) = message.field(name).filter(|field| field.is_required || !value.is_null()) else {
-            return false;
-        };
-        match (field.shape, value) {
-            (Shape::List, Value::Array(items)) => items.iter_mut().for_each(|item| conform_one(item, field.kind)),
-            (Shape::Map, Value::Object(items)) => items.values_mut().for_each(|item| conform_one(item, field.kind)),
-            (_, one) => conform_one(one, field.kind),
-        }
-        true
-    });
     *value = fields.into();
 }
 
-fn conform_one(value: &mut Value, kind: Type) {
-    match (kind, &mut *value) {
-        (Type::Message(name), _) => conform(value, Message::named(name)),
-        (Type::Time, Value::String(time)) => {
-            if let Some(fraction) = time.find('.') {
-                time.replace_range(fraction.., "Z");
-            }
+/// Returns whether the value has the shape and the type of its field. A list or a map loses its elements of another type.
+fn conform_field(value: &mut Value, field: &Field) -> bool {
+    match (field.shape, value) {
+        (Shape::One, value) => return conform_one(value, field.kind),
+        (Shape::List, Value::Array(items)) => items.retain_mut(|item| conform_one(item, field.kind)),
+        (Shape::Map, Value::Object(items)) => items.retain(|_, item| conform_one(item, field.kind)),
+        (Shape::List | Shape::Map, _) => return false,
+    }
+    true
+}
+
+/// Returns whether the value has this type. Null is the zero of every type.
+fn conform_one(value: &mut Value, kind: Type) -> bool {
+    match (kind, &*value) {
+        (Type::Message(name), Value::Object(_) | Value::Null) => {
+            conform(value, Message::named(name));
+            true
         }
-        _ => {}
+        (Type::Message(_), _) => false,
+        (_, Value::Null) => true,
+        // Only secrets and config maps have large values of this type, and the server has encoded those itself.
+        (Type::Bytes, value) => value.is_string(),
+        // A quantity keeps its spelling.
+        (Type::Quantity, Value::String(text)) => quantity::canonical(text).is_some(),
+        _ => scalar::normalize(value, kind).is_ok(),
     }
 }
 
@@ -54,6 +66,15 @@ pub(crate) fn zero(shape: Shape, kind: Type) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn values_of_another_type_go() {
+        let mut spec = json!({"automountServiceAccountToken": "false", "priority": 2.0, "os": "linux", "volumes": {"a": {}},
+            "imagePullSecrets": ["a", {"name": "b"}], "overhead": {"cpu": "1x", "memory": "1024Mi"}, "containers": 1});
+        conform(&mut spec, Message::find("v1", "PodSpec").unwrap());
+        let expected = json!({"priority": 2, "imagePullSecrets": [{"name": "b"}], "overhead": {"memory": "1024Mi"}, "containers": []});
+        assert_eq!(spec, expected);
+    }
 
     #[test]
     fn foreign_fields_go_and_required_ones_come() {
