@@ -105,7 +105,8 @@ impl Custom {
     pub(crate) fn show(&self, object: &mut Value) {
         // A definition whose defaults have become too large must not hide its objects. A write is refused with the reason.
         drop(ObjectType::Custom(self.definition.storage_version()).fill_defaults(object));
-        self.version().convert(object).expect("invariant: the server makes the metadata");
+        // Nor must one that has made a part of the object an embedded resource, whose metadata is invalid. A write must mend that.
+        drop(self.version().convert(object));
     }
 
     /// The definitions of the columns of a table.

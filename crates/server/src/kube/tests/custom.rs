@@ -29,6 +29,20 @@ fn kinds(lines: &[String]) -> Vec<&str> {
 }
 
 #[tokio::test]
+async fn an_object_that_does_not_fit_a_later_definition_is_listed_and_can_be_mended() {
+    let kube = start().await;
+    let mut defined = kube.define(&widgets()).await;
+    let path = "/apis/a.test/v1/namespaces/default/widgets";
+    let spec = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": {"a": 1}}});
+    let mut object = kube.write("POST", path, &json!({"metadata": {"name": "a"}, "spec": spec})).await;
+    defined["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] = json!({"spec": {"type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true}});
+    kube.write("PUT", &format!("{DEFINITIONS}/widgets.a.test"), &defined).await;
+    assert_eq!(kube.get(path).await["items"][0]["spec"], spec);
+    object["spec"]["metadata"]["labels"]["a"] = "1".into();
+    assert_eq!(kube.write("PUT", &format!("{path}/a"), &object).await["spec"], object["spec"]);
+}
+
+#[tokio::test]
 async fn a_custom_kind_with_the_name_of_a_built_in_one_has_none_of_its_rules() {
     let kube = start().await;
     for kind in ["Service", "Pod", "Event", "EndpointSlice", "CustomResourceDefinition"] {
