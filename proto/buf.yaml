@@ -11,11 +11,11 @@ modules:
         - SERVICE_SUFFIX
         - RPC_REQUEST_STANDARD_NAME
         - RPC_RESPONSE_STANDARD_NAME
-        # Released calls share messages. crates/api/tests/published.rs makes sure that no further call shares its request.
+        # Released calls share messages. crates/api/tests/it/published.rs makes sure that no further call shares its request.
         - RPC_REQUEST_RESPONSE_UNIQUE
     breaking:
       use: [FILE]
-      # The released files lack these options. crates/api/tests/published.rs holds their values.
+      # The released files lack these options. crates/api/tests/it/published.rs holds their values.
       except: [FILE_SAME_GO_PACKAGE, FILE_SAME_JAVA_MULTIPLE_FILES, FILE_SAME_JAVA_PACKAGE]
   # Servers and agents of both programs run side by side during an upgrade: only names may change.
   - path: .

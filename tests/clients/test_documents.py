@@ -48,7 +48,7 @@ def test_operators(tmp_path):
     (tmp_path / "example_test.go").write_text(go)
     (tmp_path / "cut.yaml").write_text(fault)
     program = Path(os.environ["HOLDFAST_PROGRAM"])
-    (tmp_path / "install.yaml").write_text(subprocess.check_output([program, "example", "web"], text=True))
+    (tmp_path / "install.yaml").write_text(subprocess.check_output([program, "example", "web"], text=True, timeout=60))
     variables = {
         **os.environ,
         "PATH": f"{program.parent}:{os.environ['PATH']}",
@@ -60,12 +60,12 @@ def test_operators(tmp_path):
 
 
 def test_rust(cluster, tmp_path):
-    subprocess.run(["cargo", "init", "--quiet", "--name", "examples-of-the-guide", tmp_path], check=True)
+    subprocess.run(["cargo", "init", "--quiet", "--name", "examples-of-the-guide", tmp_path], check=True, timeout=60)
     for line in re.findall(r"^cargo add .*", (ROOT / "docs" / "guide" / "rust.md").read_text(), re.MULTILINE):
-        subprocess.run([word.replace("HOLDFAST", str(ROOT)) for word in line.split()], cwd=tmp_path, check=True)
+        subprocess.run([word.replace("HOLDFAST", str(ROOT)) for word in line.split()], cwd=tmp_path, check=True, timeout=600)
     (tmp_path / "src" / "bin").mkdir()
     names = [f"example{number}" for number, _ in enumerate(examples("rust"))]
     for name, text in zip(names, examples("rust"), strict=True):
         (tmp_path / "src" / "bin" / f"{name}.rs").write_text(text)
-    subprocess.run(["cargo", "build", "--quiet", "--target-dir", tmp_path / "target"], cwd=tmp_path, check=True)
+    subprocess.run(["cargo", "build", "--quiet", "--target-dir", tmp_path / "target"], cwd=tmp_path, check=True, timeout=3600)
     run_in_turn(cluster, *([tmp_path / "target" / "debug" / name] for name in names))

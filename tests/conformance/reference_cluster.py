@@ -42,7 +42,7 @@ def free_ports(count):
 
 def make_keys(home):
     def openssl(*words):
-        subprocess.run(["openssl", *words], cwd=home, check=True, capture_output=True)
+        subprocess.run(["openssl", *words], cwd=home, check=True, capture_output=True, timeout=60)
 
     def certificate(name, subject, *more):
         openssl("ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", f"{name}.key")
@@ -83,7 +83,7 @@ def write_kubeconfig(home, server):
 
 def etcd_reports_progress():
     """With an older etcd the watch cache cannot serve `sendInitialEvents`; without the cache, the server can."""
-    text = subprocess.run(["etcd", "--version"], capture_output=True, text=True).stdout
+    text = subprocess.run(["etcd", "--version"], capture_output=True, text=True, timeout=60).stdout
     version = tuple(map(int, re.search(r"(\d+)\.(\d+)\.(\d+)", text).groups()))
     return version >= (3, 5, 13) or (3, 4, 31) <= version < (3, 5, 0)
 

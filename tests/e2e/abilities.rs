@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, PRESENT, SMALL};
 use crate::needs;
@@ -13,7 +14,7 @@ struct SmallDisk(PathBuf);
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        assert!(Command::new("umount").arg("--lazy").arg(&self.0).status().expect("there is umount").success());
+        assert!(Command::new("umount").arg("--lazy").arg(&self.0).status_in_time().expect("there is umount").success());
     }
 }
 
@@ -34,7 +35,7 @@ fn a_full_disk_takes_nothing_from_a_node() {
         Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=32m", "test"])
             .arg(&dir)
-            .status()
+            .status_in_time()
             .expect("there is mount")
             .success()
     );
@@ -71,7 +72,7 @@ fn a_cluster_whose_machine_allows_less_starts_only_after_a_persons_word() {
         let script = format!(r#"{setup} "$0" up --detach "$@""#);
         let mut command = Command::new("unshare");
         command.args(["-Ur", "sh", "-c", &script, PRESENT, "--data-dir", &cluster.data_dir()]).args(SMALL).args(flags);
-        let ended = command.output().expect("unshare starts");
+        let ended = command.output_in_time().expect("unshare starts");
         (ended.status.success(), String::from_utf8_lossy(&ended.stderr).into_owned())
     };
     assert!(up("", &[]).1.contains("pods run in sandboxes"));
@@ -103,7 +104,7 @@ fn a_mount_that_the_user_cannot_reach_costs_no_sandbox() {
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", &script, "-"]).arg(up.get_program()).args(up.get_args());
     command.envs(up.get_envs().filter_map(|(name, value)| Some((name, value?)))).current_dir(cluster.working_dir());
-    let said = crate::harness::Said::from(command.output().unwrap());
+    let said = crate::harness::Said::from(command.output_in_time().unwrap());
     assert_eq!(said.code, Some(0), "{said:#?}");
     assert!(features(&cluster).contains(&("sandbox".to_owned(), true)), "{said:#?}");
 }

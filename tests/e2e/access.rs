@@ -12,6 +12,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use time_limit::CommandInTime as _;
 
 /// The user who typed `sudo`.
 const ANNA: u32 = 65_531;
@@ -54,7 +55,7 @@ spec:
 
 /// Runs the binary as another user.
 fn run_as(user: u32, cluster: &Cluster, arguments: &[&str]) -> Said {
-    cluster.command(arguments).uid(user).gid(user).output().expect("the binary starts").into()
+    cluster.command(arguments).uid(user).gid(user).output_in_time().expect("the binary starts").into()
 }
 
 /// The files below a directory in which this user can read something private.
@@ -155,8 +156,12 @@ fn a_cluster_that_was_started_with_sudo_obeys_the_user_who_typed_it() {
     fs::set_permissions(cluster.working_dir(), Permissions::from_mode(0o755)).expect("the directory is ours");
     let data_dir = cluster.data_dir();
     let arguments = [&["up", "--detach", "--data-dir", &data_dir][..], &SMALL].concat();
-    let said: Said =
-        cluster.command(&arguments).env("SUDO_UID", ANNA.to_string()).output().expect("the binary starts").into();
+    let said: Said = cluster
+        .command(&arguments)
+        .env("SUDO_UID", ANNA.to_string())
+        .output_in_time()
+        .expect("the binary starts")
+        .into();
     assert_eq!(said.code, Some(0), "{said:#?}");
     let as_anna = |arguments: &[&str]| {
         let said = run_as(ANNA, &cluster, arguments);

@@ -7,6 +7,7 @@ use crate::sets::set;
 use rustix::process::Signal;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::Stdio;
+use time_limit::ChildInTime as _;
 
 /// One container that only writes, one that reads lines, one that reads until its input ends, and one at a terminal.
 const TALKERS: &str = "      terminationGracePeriodSeconds: 1
@@ -64,7 +65,7 @@ fn attached(cluster: &Cluster) {
         // Leaving ends nothing, so the next one finds it reading.
         drop(stdin);
         child.kill().expect("it still listens");
-        child.wait().expect("a child can be waited for");
+        child.wait_in_time().expect("a child can be waited for");
 
         let mut shell = Console::start(cluster, &[&attach("shell")[..], &["-it"]].concat(), [33, 77]);
         shell.expect("resized 33 77\r\n");
@@ -83,7 +84,7 @@ fn attached(cluster: &Cluster) {
     child.stdin.take().expect("stdin is a pipe").write_all(&[b'x'; 100_000]).expect("it reads");
     cluster.wait("it has read everything", || cluster.ok(&["logs", "talk-0", "-c", "once"]) == "100000\n");
     child.kill().expect("it still listens");
-    child.wait().expect("a child can be waited for");
+    child.wait_in_time().expect("a child can be waited for");
     assert!(!cluster.ok(&["logs", "talk-0", "-c", "reader"]).contains("over"));
 
     // The exit code is that of the connection: here a signal ends it, and the container runs on.
@@ -118,7 +119,7 @@ fn attached(cluster: &Cluster) {
         let mut child = again.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("the binary starts");
         let line = BufReader::new(child.stdout.take().expect("stdout is a pipe")).lines().next();
         let _ = child.kill();
-        child.wait().expect("a child can be waited for");
+        child.wait_in_time().expect("a child can be waited for");
         line.is_some_and(|line| line.is_ok_and(|line| line.starts_with("line ")))
     });
 }

@@ -10,6 +10,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 /// Ends the pods of an agent's directory, which outlive the agent.
 struct Pods(PathBuf);
@@ -51,7 +52,7 @@ fn servers_that_go_back_in_time_ask_their_agents_which_pods_run() {
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(without_cluster(&["recover", "--data-dir", &data, "--yes"]).code, Some(1), "the server runs");
     first.server.signal(Signal::TERM);
-    assert!(Command::new("cp").args(["-a", &data, &copy]).status().unwrap().success());
+    assert!(Command::new("cp").args(["-a", &data, &copy]).status_in_time().unwrap().success());
     first.server.start(&[], None);
     running(&first);
     first.ok(&["delete", "pod", "web-1", "--wait"]);

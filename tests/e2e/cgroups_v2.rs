@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::json;
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, PATIENCE, PRESENT, SMALL, eventually};
 use crate::needs;
@@ -35,7 +36,7 @@ impl Group {
         command.args(["-c", r#"echo $$ > "$0/cgroup.procs" && exec "$@""#]).arg(&self.0).args(wrapper);
         command.arg(up.get_program()).args(up.get_args()).args(SMALL).current_dir(cluster.working_dir());
         command.envs(up.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        let ended = command.output().expect("sh starts");
+        let ended = command.output_in_time().expect("sh starts");
         assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
     }
 }
@@ -44,7 +45,7 @@ impl Drop for Group {
     fn drop(&mut self) {
         let mut remove = Command::new("find");
         remove.arg(&self.0).args(["-depth", "-type", "d", "-delete"]);
-        let is_removed = eventually(PATIENCE, || remove.output().expect("there is find").status.success());
+        let is_removed = eventually(PATIENCE, || remove.output_in_time().expect("there is find").status.success());
         assert!(is_removed || std::thread::panicking(), "processes are left in {}", self.0.display());
     }
 }
@@ -61,7 +62,8 @@ fn start_limited(cluster: &Cluster, name: &str) -> PathBuf {
     cluster.apply(&cluster.file("pod.json", &pod.to_string()));
     cluster.wait_ready(&[name]);
     let mut find = Command::new("find");
-    let found = find.args([ROOT, "-name", &format!("holdfast-{own}-0-*")]).output().expect("there is find").stdout;
+    let found =
+        find.args([ROOT, "-name", &format!("holdfast-{own}-0-*")]).output_in_time().expect("there is find").stdout;
     let group = PathBuf::from(String::from_utf8_lossy(&found).trim());
     assert_limited(&group);
     group
@@ -105,7 +107,7 @@ fn needs_systemd() {
 
 #[track_caller]
 fn systemctl(arguments: &[&str]) -> String {
-    let ended = Command::new("systemctl").args(arguments).output().expect("there is systemctl");
+    let ended = Command::new("systemctl").args(arguments).output_in_time().expect("there is systemctl");
     assert!(ended.status.success() || std::thread::panicking(), "{}", String::from_utf8_lossy(&ended.stderr));
     String::from_utf8_lossy(&ended.stdout).trim().to_owned()
 }
@@ -140,7 +142,7 @@ fn systemd_starts_an_agent_again_beside_its_pods() {
     ]);
     run.args(["--name=m1", "--data-dir=m1", "--storage-root=volumes", "--token-file=token"]);
     run.arg(format!("--server=1={}", cluster.address("s1"))).current_dir(cluster.working_dir());
-    assert!(run.status().expect("there is systemd-run").success());
+    assert!(run.status_in_time().expect("there is systemd-run").success());
     let first = start_limited(&cluster, "one");
     systemctl(&["restart", &service.0]);
     start_limited(&cluster, "two");

@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, SMALL};
 use crate::needs;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 /// The directory with all sources.
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -17,7 +18,7 @@ fn python(script: &str) -> Command {
 
 #[track_caller]
 fn run(command: &mut Command) {
-    let output = command.output().expect("python3 starts");
+    let output = command.output_in_time().expect("python3 starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 

@@ -9,6 +9,7 @@ use std::io::{Read as _, Write as _};
 use std::process::Child;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
+use time_limit::ChildInTime as _;
 
 pub(crate) struct Console {
     own: File,
@@ -101,14 +102,14 @@ impl Console {
         let after = rustix::termios::tcgetattr(other).expect("a terminal has attributes");
         assert_eq!(after.local_modes, self.before.local_modes, "the terminal is as it was");
         assert_eq!(after.input_modes, self.before.input_modes, "the terminal is as it was");
-        self.child.wait().expect("a child can be waited for").code()
+        self.child.wait_in_time().expect("a child can be waited for").code()
     }
 }
 
 impl Drop for Console {
     fn drop(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.child.wait_in_time();
     }
 }
 

@@ -8,6 +8,7 @@ use std::fs;
 use std::io::Read as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::process::Stdio;
+use time_limit::ChildInTime as _;
 
 #[test]
 fn files_are_copied_both_ways_through_every_server() {
@@ -104,7 +105,7 @@ fn a_copy_whose_way_breaks_says_so() {
     let stdout = child.stdout.as_mut().expect("stdout is a pipe");
     stdout.read_exact(&mut [0; 512]).expect("the copy begins");
     cluster.ok(&["fault", "kill", &node]);
-    let said = Said::from(child.wait_with_output().expect("a child can be waited for"));
+    let said = Said::from(child.wait_with_output_in_time().expect("a child can be waited for"));
     assert!(
         said.code == Some(3) && said.stderr.contains(&format!("the connection to node {node} broke")),
         "{:?}",

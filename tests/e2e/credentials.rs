@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::json;
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, PRESENT, SMALL, Said};
 use crate::needs;
@@ -67,7 +68,7 @@ impl Home {
         let grant = access::Grant { role: access::Role::Admin, name: MARKER.to_owned(), number: 1, expires_at_s: 0 };
         self.write("work/token", &grant.sign(&authority.fingerprint(), authority.token_key()));
         command.env("HOLDFAST_TOKEN_FILE", self.path("work/token"));
-        let said = Said::from(command.current_dir(cluster.working_dir()).output().expect("it starts"));
+        let said = Said::from(command.current_dir(cluster.working_dir()).output_in_time().expect("it starts"));
         assert_eq!(said.code, Some(0), "this test needs root or user namespaces: {said:#?}");
     }
 }

@@ -8,6 +8,7 @@ use rustix::process::Signal;
 use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 fn cluster() -> Cluster {
     let cluster = Cluster::up();
@@ -30,7 +31,7 @@ pub(crate) fn run_with_input(cluster: &Cluster, arguments: &[&str], input: &[u8]
     let input = input.to_vec();
     // Beside the reading: both pipes may be full at once.
     let writing = std::thread::spawn(move || stdin.write_all(&input));
-    let said = child.wait_with_output().expect("a child can be waited for").into();
+    let said = child.wait_with_output_in_time().expect("a child can be waited for").into();
     writing.join().expect("writing does not panic").expect("everything was read");
     said
 }
@@ -91,7 +92,7 @@ fn a_command_ends_with_its_reader_and_with_the_way_to_its_node() {
     };
     let mut client = start("86411");
     client.kill().expect("the client can be killed");
-    client.wait().expect("a child can be waited for");
+    client.wait_in_time().expect("a child can be waited for");
     assert!(eventually(PATIENCE, || !is_alive("86411")), "the command outlives its reader");
     let (leader, others) = cluster.leader();
     for (server, marker) in [(leader, "86415"), (others[0], "86416")] {
@@ -103,7 +104,7 @@ fn a_command_ends_with_its_reader_and_with_the_way_to_its_node() {
     cluster.ok(&["fault", "partition", &node]);
     let said = cluster.run(&["exec", "web-0", "--", "true"]);
     assert!(said.code == Some(3) && said.stderr.contains(&format!("node {node} cannot be reached")), "{said:#?}");
-    let said = Said::from(client.wait_with_output().expect("a child can be waited for"));
+    let said = Said::from(client.wait_with_output_in_time().expect("a child can be waited for"));
     assert!(said.code == Some(3) && said.stderr.contains(&format!("the connection to node {node} broke")), "{said:#?}");
     assert!(eventually(PATIENCE, || !is_alive("86412")), "the command outlives the way to its node");
     cluster.ok(&["fault", "heal"]);
@@ -123,7 +124,7 @@ fn abandon_unread_input(cluster: &Cluster, address: &str, marker: &str) {
         100_000 < read && std::mem::replace(&mut last, now.clone()) == now
     });
     client.kill().expect("the client can be killed");
-    client.wait().expect("a child can be waited for");
+    client.wait_in_time().expect("a child can be waited for");
     assert!(eventually(PATIENCE, || !is_alive(marker)), "the command outlives its client at {address}");
 }
 
@@ -239,8 +240,12 @@ fn containers_and_commands_do_not_inherit_ignored_signals() {
     let cluster = Cluster::prepared(&[]);
     let mut up = Command::new("sh");
     up.args(["-c", r#"trap '' QUIT USR1; exec "$0" up --detach "$@""#, PRESENT]).args(SMALL);
-    let said: Said =
-        up.current_dir(cluster.working_dir()).env_remove("HOLDFAST_CLUSTER").output().expect("sh starts").into();
+    let said: Said = up
+        .current_dir(cluster.working_dir())
+        .env_remove("HOLDFAST_CLUSTER")
+        .output_in_time()
+        .expect("sh starts")
+        .into();
     assert_eq!(said.code, Some(0), "{said:#?}");
     cluster.apply(&cluster.file("web.yaml", &idle("web", 1, "")));
     cluster.wait_ready(&["web-0"]);

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Condvar, Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 /// How long any condition may take before a test fails; generous, since machines that build are busy.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -121,7 +122,7 @@ impl From<Output> for Said {
 pub(crate) fn without_cluster(arguments: &[&str]) -> Said {
     let mut command = Command::new(PRESENT);
     command.args(arguments).env_remove("HOLDFAST_CLUSTER").stdin(Stdio::null());
-    command.output().expect("the binary starts").into()
+    command.output_in_time().expect("the binary starts").into()
 }
 
 impl Cluster {
@@ -164,10 +165,10 @@ impl Cluster {
             return self;
         }
         // The sources may be in a directory that only root can enter, such as its home.
-        if Command::new(&self.program).arg("--version").uid(NOBODY).gid(NOBODY).output().is_err() {
+        if Command::new(&self.program).arg("--version").uid(NOBODY).gid(NOBODY).output_in_time().is_err() {
             let copy = self.dir.path().join("holdfast");
             // Another process writes the copy: a child that a test forks meanwhile would keep the file open and busy.
-            assert!(Command::new("cp").args([&self.program, &copy]).status().expect("there is cp").success());
+            assert!(Command::new("cp").args([&self.program, &copy]).status_in_time().expect("there is cp").success());
             self.program = copy;
         }
         self.of_user(NOBODY)
@@ -240,7 +241,7 @@ impl Cluster {
 
     /// Runs the binary; the outcome is the caller's to judge.
     pub(crate) fn run(&self, arguments: &[&str]) -> Said {
-        self.command(arguments).output().expect("the binary starts").into()
+        self.command(arguments).output_in_time().expect("the binary starts").into()
     }
 
     /// Runs the binary and wants it to refuse: exit code 1, and why on standard error.
@@ -514,7 +515,7 @@ impl Follower {
         let mut stderr = String::new();
         self.child.stderr.take().expect("stderr is a pipe").read_to_string(&mut stderr).expect("stderr is text");
         let stdout = self.lines.iter().collect::<Vec<_>>().join("\n");
-        let code = self.child.wait().expect("a child can be waited for").code();
+        let code = self.child.wait_in_time().expect("a child can be waited for").code();
         Said { code, stdout, stderr }
     }
 }
@@ -523,7 +524,7 @@ impl Drop for Follower {
     /// One that nobody has waited for would go on for ever.
     fn drop(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.child.wait_in_time();
     }
 }
 

@@ -22,6 +22,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 use tokio_stream::StreamExt as _;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
@@ -121,7 +122,7 @@ impl Server {
         let mut line = wrapper.iter().copied().chain([PRESENT]).chain(arguments.iter().copied());
         let mut command = Command::new(line.next().expect("a program"));
         command.args(line).env("HOLDFAST_CLUSTER", self.address.to_string()).stdin(Stdio::null());
-        command.output().expect("the program starts").into()
+        command.output_in_time().expect("the program starts").into()
     }
 
     fn signal(&self, signal: Signal) {
@@ -133,7 +134,7 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.process.kill();
-        let _ = self.process.wait();
+        let _ = self.process.wait_in_time();
     }
 }
 

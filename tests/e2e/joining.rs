@@ -11,6 +11,7 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 /// A place for the processes of one cluster.
 pub(crate) struct Place {
@@ -143,14 +144,14 @@ impl Process {
         let has_ended = eventually(PATIENCE, || child.try_wait().expect("a child can be waited for").is_some());
         let _ = child.kill();
         assert!(has_ended, "it still runs:\n{}", self.said());
-        assert_ne!(child.wait().expect("a child can be waited for").code(), Some(0));
+        assert_ne!(child.wait_in_time().expect("a child can be waited for").code(), Some(0));
         self.said()
     }
 
     pub(crate) fn signal(&mut self, signal: Signal) {
         let mut child = self.child.take().expect("it was started");
         kill_process(Pid::from_child(&child), signal).expect("it runs");
-        child.wait().expect("a child can be waited for");
+        child.wait_in_time().expect("a child can be waited for");
     }
 
     /// Runs a command for the cluster of this server.
@@ -161,7 +162,7 @@ impl Process {
             Some(token) => command.env("HOLDFAST_TOKEN", token),
             None => command.env_remove("HOLDFAST_TOKEN"),
         };
-        command.env_remove("HOLDFAST_TOKEN_FILE").output().expect("the binary starts").into()
+        command.env_remove("HOLDFAST_TOKEN_FILE").output_in_time().expect("the binary starts").into()
     }
 }
 
@@ -169,7 +170,7 @@ impl Drop for Process {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
-            let _ = child.wait();
+            let _ = child.wait_in_time();
         }
     }
 }

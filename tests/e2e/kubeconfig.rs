@@ -8,6 +8,7 @@ use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use time_limit::CommandInTime as _;
 
 const TOKEN: &str = "local-kubeconfig";
 
@@ -40,14 +41,14 @@ fn address(config: &Value) -> String {
 /// Whether the token of a kubeconfig is an administrator's, at its address and over TLS.
 fn works(cluster: &Cluster, config: &Value) -> bool {
     let mut command = cluster.command(&["--cluster", &address(config), "get", "secrets"]);
-    command.env("HOLDFAST_TOKEN", token(config)).output().expect("the binary starts").status.success()
+    command.env("HOLDFAST_TOKEN", token(config)).output_in_time().expect("the binary starts").status.success()
 }
 
 /// Runs the binary with the directory of the test as its home.
 fn run_at_home(cluster: &Cluster, arguments: &[&str]) -> Said {
     let mut command = cluster.command(arguments);
     command.env("HOME", cluster.working_dir()).env_remove("KUBECONFIG");
-    let said = Said::from(command.output().expect("the binary starts"));
+    let said = Said::from(command.output_in_time().expect("the binary starts"));
     assert_eq!(said.code, Some(0), "holdfast {}: {said:#?}", arguments.join(" "));
     said
 }
@@ -81,7 +82,7 @@ fn connect_to_follower(cluster: &Cluster) -> TcpStream {
 fn chosen_server(cluster: &Cluster) -> Option<&'static str> {
     let config = saved(cluster);
     let mut command = cluster.command(&["--cluster", &address(&config), "status", "-o", "json"]);
-    let output = command.env("HOLDFAST_TOKEN", token(&config)).output().expect("the binary starts");
+    let output = command.env("HOLDFAST_TOKEN", token(&config)).output_in_time().expect("the binary starts");
     let status: Value = serde_json::from_slice(&output.stdout).ok()?;
     SERVERS.into_iter().find(|server| status["answeredBy"] == *server)
 }
@@ -194,7 +195,7 @@ fn a_context_is_merged_on_request_and_removed_by_a_purge() {
     assert!(merged["current-context"] == name && works(&cluster, &merged));
 
     let mut into_own = cluster.command(&["kubeconfig", "--merge"]);
-    let said = Said::from(into_own.env("KUBECONFIG", cluster.path("kubeconfig")).output().unwrap());
+    let said = Said::from(into_own.env("KUBECONFIG", cluster.path("kubeconfig")).output_in_time().unwrap());
     assert!(said.code == Some(1) && said.stderr.contains("unset KUBECONFIG"), "{said:#?}");
 
     run_at_home(&cluster, &["down"]);

@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, Follower, SMALL};
 use crate::sandbox::sandboxes_with;
 use crate::sets::set;
+use time_limit::ChildInTime as _;
 
 /// Every turn leaves a line in the scratch volume, which the sidecar keeps saying.
 const TURNS: &str = "      terminationGracePeriodSeconds: 20
@@ -66,7 +67,7 @@ fn a_pod_takes_its_turns(cluster: &Cluster) {
         .spawn()
         .expect("the binary starts");
     cluster.ok(&["delete", "pod", "turns-0"]);
-    let said = follow.wait_with_output().expect("it ends with the container");
+    let said = follow.wait_with_output_in_time().expect("it ends with the container");
     let said = String::from_utf8_lossy(&said.stdout).into_owned();
     let mut turns: Vec<&str> = said.lines().filter(|line| !line.is_empty() && *line != "here").collect();
     // Nothing orders the first words of containers that have started, and of a hook.

@@ -13,6 +13,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::os::unix::fs::chown;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 fn running(cluster: &Cluster) -> Vec<i32> {
     procs::of_directory(Path::new(&cluster.data_dir()))
@@ -94,7 +95,7 @@ fn a_foreground_cluster_applies_its_files_and_ends_with_ctrl_c() {
         assert!(cluster.is_ready(pod), "{pod} was waited for");
     }
     signal(i32::try_from(child.id()).expect("a process number fits"), Signal::INT);
-    let status = child.wait().expect("it ends");
+    let status = child.wait_in_time().expect("it ends");
     assert_eq!(status.code(), Some(0), "told to end, it has done what it was asked");
     assert_eq!(running(&cluster), [] as [i32; 0]);
     cluster.up_again();
@@ -117,7 +118,7 @@ fn up_says_why_a_pod_waits_also_if_its_set_is_not_the_first() {
     };
     cluster.wait("both pods are explained", || is_explained("app-0") && is_explained("db-0"));
     cluster.ok(&["label", "node", "n1", "disk=ssd"]);
-    assert!(child.wait().expect("it ends").success());
+    assert!(child.wait_in_time().expect("it ends").success());
 }
 
 #[test]
@@ -228,7 +229,7 @@ fn a_foreground_cluster_suggests_commands_that_work_and_reports_holds_and_faults
     cluster.ok(&["fault", "restart", leader]);
     expect(&format!("{leader} is started again"));
     signal(i32::try_from(child.id()).expect("a process number fits"), Signal::INT);
-    assert_eq!(child.wait().expect("it ends").code(), Some(0));
+    assert_eq!(child.wait_in_time().expect("it ends").code(), Some(0));
     let reported = reported();
     assert!(reported.ends_with("stopping the cluster\nthe cluster is stopped; its data is kept\n"), "{reported}");
     assert_eq!(reported.matches("held").count(), 2, "a node that is stopped is no news: {reported}");
@@ -262,7 +263,9 @@ fn a_running_cluster_is_found_from_below_its_directory_and_in_the_list() {
     std::fs::create_dir_all(&below).expect("a directory can be made");
     let run_below = |arguments: &[&str]| {
         let mut command = cluster.command(arguments);
-        Said::from(command.env_remove("HOLDFAST_CLUSTER").current_dir(&below).output().expect("the binary starts"))
+        Said::from(
+            command.env_remove("HOLDFAST_CLUSTER").current_dir(&below).output_in_time().expect("the binary starts"),
+        )
     };
     let nodes = "node/n1\nnode/n2\nnode/n3\n";
     assert_eq!(run_below(&["get", "nodes", "-o", "name"]).stdout, nodes);
@@ -297,7 +300,9 @@ fn the_cluster_of_another_user_is_not_found_from_below_its_directory() {
     std::fs::create_dir_all(&below).expect("a directory can be made");
     let run_below = |arguments: &[&str]| {
         let mut command = cluster.command(arguments);
-        Said::from(command.env_remove("HOLDFAST_CLUSTER").current_dir(&below).output().expect("the binary starts"))
+        Said::from(
+            command.env_remove("HOLDFAST_CLUSTER").current_dir(&below).output_in_time().expect("the binary starts"),
+        )
     };
     let description = cluster.path("cluster.json");
     chown(&description, Some(NOBODY), None).expect("root may give a file away");
@@ -318,7 +323,7 @@ fn commands_act_only_on_the_cluster_of_their_directory() {
 
     // A copy of the directory of a cluster that runs.
     let copy = beside("copy");
-    let copied = Command::new("cp").args(["-a", &data_dir, &copy]).status().expect("there is cp");
+    let copied = Command::new("cp").args(["-a", &data_dir, &copy]).status_in_time().expect("there is cp");
     assert!(copied.success());
     for arguments in [
         &["down", "--data-dir", &copy][..],
@@ -364,7 +369,7 @@ fn the_mounts_of_users_stay_when_a_cluster_ends() {
     let cluster = Cluster::prepared(&SMALL);
     let disk = cluster.path("s1");
     std::fs::create_dir_all(&disk).expect("a directory can be made");
-    let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "test"]).arg(&disk).status();
+    let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "test"]).arg(&disk).status_in_time();
     assert!(mount.expect("there is mount").success(), "this test needs the right to mount");
     cluster.up_again();
     cluster.apply(&cluster.file("set.yaml", &idle("kept", 1, "")));
@@ -373,7 +378,7 @@ fn the_mounts_of_users_stay_when_a_cluster_ends() {
     assert!(cluster.ok(&["get", "sts", "-o", "name"]).contains("kept"), "the disk of the server was there");
     let launcher = cluster.description()["launcher"]["pid"].to_string().parse().expect("it is a number");
     let refused = cluster.refused(&["down", "--purge"]);
-    let unmounted = Command::new("umount").arg(&disk).status().expect("there is umount");
+    let unmounted = Command::new("umount").arg(&disk).status_in_time().expect("there is umount");
     assert!(refused.contains("is still mounted") && unmounted.success(), "{refused}");
     assert!(eventually(PATIENCE, || !procs::is_running(launcher)), "the launcher of a stopped cluster goes on");
     cluster.ok(&["down", "--purge"]);
@@ -391,7 +396,7 @@ fn a_cluster_without_sets_offers_an_example_that_starts_as_printed() {
     let script = format!("holdfast() {{ '{PRESENT}' \"$@\"; }}\n{line}");
     let mut shell = Command::new("sh");
     shell.args(["-c", &script]).env("HOLDFAST_CLUSTER", cluster.data_dir()).current_dir(cluster.path(""));
-    assert!(shell.status().expect("there is a shell").success(), "{line}");
+    assert!(shell.status_in_time().expect("there is a shell").success(), "{line}");
     cluster.wait_ready(&["web-0", "web-1", "web-2"]);
 
     cluster.ok(&["down"]);

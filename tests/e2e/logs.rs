@@ -4,6 +4,7 @@ use crate::harness::{Cluster, Follower, SMALL};
 use crate::sets::set;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::Stdio;
+use time_limit::ChildInTime as _;
 
 /// Says hello, counts for ever, and says goodbye.
 const TALKER: &str = "      terminationGracePeriodSeconds: 5
@@ -199,7 +200,7 @@ fn a_slow_reader_gets_every_line_also_when_the_agent_starts_again() {
     drop(lines);
     let mut said = String::new();
     client.stderr.take().expect("stderr is a pipe").read_to_string(&mut said).expect("stderr is text");
-    client.wait().expect("a child can be waited for");
+    client.wait_in_time().expect("a child can be waited for");
     assert_eq!(said, "", "nothing is missing");
 
     // Without a reader, only the end was kept.

@@ -7,6 +7,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 const KEPT: &str = "apiVersion: v1
 kind: ConfigMap
@@ -131,7 +132,8 @@ impl<'a> CopiedCluster<'a> {
     fn of(original: &'a Cluster) -> Self {
         let data_dir = original.working_dir().join("copy").display().to_string();
         crate::overlays::open_work_directories(original);
-        let copied = Command::new("cp").args(["-a", &original.data_dir(), &data_dir]).status().expect("there is cp");
+        let copied =
+            Command::new("cp").args(["-a", &original.data_dir(), &data_dir]).status_in_time().expect("there is cp");
         assert!(copied.success());
         Self { original, data_dir }
     }

@@ -8,6 +8,7 @@ mod site;
 
 use std::collections::BTreeSet;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 use self::page::{PAGES, Step, section, sections, steps};
 use self::promises::{Writes, items, lives, text, wait_whole};
@@ -409,7 +410,7 @@ fn systemd_accepts_the_units() {
         std::fs::write(&copy, text.replace("/usr/local/bin/holdfast", PRESENT).replace("=ip ", "=true ")).unwrap();
         verify.arg(copy);
     }
-    let said = Said::from(verify.output().expect("systemd-analyze starts"));
+    let said = Said::from(verify.output_in_time().expect("systemd-analyze starts"));
     // An unknown setting is only a warning. Other units of this machine may have some, too.
     assert!(said.code == Some(0) && !said.stderr.contains("holdfast-"), "{said:#?}");
 }

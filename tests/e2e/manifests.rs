@@ -6,6 +6,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Stdio;
 use std::time::Duration;
+use time_limit::ChildInTime as _;
 
 const SET: &str = "sample-statefulset";
 
@@ -33,7 +34,7 @@ fn follow_until_available(cluster: &Cluster, pod: &str) -> std::thread::JoinHand
             }
         }
         child.kill().expect("it can be ended");
-        child.wait().expect("it ends");
+        child.wait_in_time().expect("it ends");
         seen
     })
 }

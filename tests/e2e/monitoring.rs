@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 const ALERTS: &str = include_str!("../../cluster-config/alerts.yaml");
 const REFERENCE: &str = include_str!("../../docs/reference/monitoring.md");
@@ -57,7 +58,7 @@ fn promtool(cluster: &Cluster, what: &str, text: &str) {
     let mut command = Command::new("promtool");
     command.args(["check", what]).args((what == "rules").then_some(&path));
     command.stdin(std::fs::File::open(&path).expect("it was just written"));
-    let said = Said::from(command.output().expect("promtool starts"));
+    let said = Said::from(command.output_in_time().expect("promtool starts"));
     assert_eq!(said.code, Some(0), "{said:#?}\n{text}");
 }
 
@@ -102,7 +103,7 @@ fn metrics_logs_and_checks_follow_a_cluster_through_its_faults() {
     let mut up = cluster.command(&["up", "--detach", "--servers=3", "--agents=1", "--data-dir", &cluster.data_dir()]);
     // No process would start if it got these.
     up.args(SHORT_LEASE).env("HOLDFAST_SERVER_TICK", "never").env("HOLDFAST_AGENT_CONFIG", "missing");
-    let said = Said::from(up.output().unwrap());
+    let said = Said::from(up.output_in_time().unwrap());
     assert_eq!(said.code, Some(0), "{said:#?}");
     let agent = cluster.description()["nodes"]["n1"]["metrics"].as_str().unwrap().to_owned();
     assert!(cluster.ok(&["status", "--check", "-o", "wide"]).contains(&format!("n1: http://{agent}/metrics")));
@@ -204,8 +205,9 @@ fn assert_alerts_for_two_copies(cluster: &Cluster, count: u32) {
         "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [query]}],
     });
     let file = cluster.file("tests.json", &tests.to_string());
-    let said =
-        Said::from(Command::new("promtool").args(["test", "rules"]).arg(file).output().expect("promtool starts"));
+    let said = Said::from(
+        Command::new("promtool").args(["test", "rules"]).arg(file).output_in_time().expect("promtool starts"),
+    );
     assert_eq!(said.code, Some(0), "{said:#?}");
 }
 

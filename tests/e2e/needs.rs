@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use time_limit::CommandInTime as _;
 
 /// The Python of the system. Pods of every user can run it, unlike one in a home directory.
 pub(crate) const PYTHON: &str = "/usr/bin/python3";
@@ -36,7 +37,7 @@ pub(crate) fn program(name: &str) {
 /// A requirement that a line of the shell checks.
 #[track_caller]
 pub(crate) fn success_of(line: &str, requirement: &str) {
-    let output = Command::new("sh").args(["-c", line]).stdin(Stdio::null()).output().expect("sh starts");
+    let output = Command::new("sh").args(["-c", line]).stdin(Stdio::null()).output_in_time().expect("sh starts");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "this test needs {requirement}, but `{line}` fails\n{stderr}");
 }

@@ -7,6 +7,7 @@ use std::thread;
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType};
 use serde_json::json;
+use time_limit::CommandInTime as _;
 
 use crate::free_port::free_port;
 use crate::harness::{Cluster, Follower, PATIENCE, PRESENT, SMALL};
@@ -63,8 +64,9 @@ fn apply_pod(cluster: &Cluster, containers: &serde_json::Value) -> IpAddr {
 #[track_caller]
 fn assert_needs_token(cluster: &Cluster, token: &str, address: &str) {
     let arguments = ["--cluster", address, "get", "secrets"];
-    let is_served =
-        || cluster.command(&arguments).env("HOLDFAST_TOKEN", token).output().expect("it starts").status.success();
+    let is_served = || {
+        cluster.command(&arguments).env("HOLDFAST_TOKEN", token).output_in_time().expect("it starts").status.success()
+    };
     cluster.wait(&format!("{address} leads to the server"), is_served);
     let said = cluster.run(&arguments);
     assert!(said.code == Some(1) && said.stderr.contains(REFUSAL), "{address}: {said:#?}");

@@ -2,6 +2,7 @@
 //! finalizers, on the kinds that have one.
 
 use serde_json::json;
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, Follower, SMALL, Said};
 use crate::sets::idle;
@@ -268,8 +269,9 @@ fn finalizers_and_owners_of_the_kinds_with_messages_are_set_and_removed() {
     fails(&cluster, "delete cm owner --wait --timeout=1ms", "it is kept by the finalizer example.com/backup");
     shows(&cluster, "why cm/owner", "example.com/backup");
     let mut edit = cluster.command(&["edit", "cm", "owner"]);
-    let edited =
-        Said::from(edit.env("KUBE_EDITOR", "sed -i -e '/^ *finalizers:/d' -e '/^ *- example.com/d'").output().unwrap());
+    let edited = Said::from(
+        edit.env("KUBE_EDITOR", "sed -i -e '/^ *finalizers:/d' -e '/^ *- example.com/d'").output_in_time().unwrap(),
+    );
     assert_eq!(edited.stdout, "configmap/owner edited\n", "{edited:#?}");
     ok(&cluster, "wait cm/owner cm/owned --for=delete");
     assert_eq!(ok(&cluster, "get cm -o name"), "configmap/freed\n");
@@ -387,7 +389,7 @@ fn written_endpoints_are_read_and_changed_with_or_without_a_service() {
                 .command(&["edit", "ep/outside"])
                 .env("KUBE_EDITOR", script)
                 .env("TMPDIR", cluster.working_dir())
-                .output()
+                .output_in_time()
                 .unwrap(),
         )
     };
@@ -436,7 +438,7 @@ fn an_edit_is_not_saved_into_a_new_object_of_the_same_name() {
     cluster.apply(&cluster.file("web.yaml", &deployment("web", 0)));
     let edit = |script: &str| {
         let mut command = cluster.command(&["edit", "deploy/web"]);
-        Said::from(command.env("KUBE_EDITOR", script).env("TMPDIR", cluster.working_dir()).output().unwrap())
+        Said::from(command.env("KUBE_EDITOR", script).env("TMPDIR", cluster.working_dir()).output_in_time().unwrap())
     };
     assert_eq!(edit("sed -i '/^  namespace:/d'").stdout, "deployment.apps/web unchanged\n");
     let holdfast = format!("{} --cluster {}", env!("CARGO_BIN_EXE_holdfast"), cluster.data_dir());
@@ -454,7 +456,10 @@ fn manifests_name_the_objects_to_edit() {
     cluster.apply(&cluster.file("web.yaml", &format!("{}\n---\n{map}", deployment("web", 0))));
     let mut command = cluster.command(&["edit", "-f", "web.yaml"]);
     command.env("KUBE_EDITOR", "sed -i '/^  replicas:/s/0/2/'").env("TMPDIR", cluster.working_dir());
-    assert_eq!(Said::from(command.output().unwrap()).stdout, "deployment.apps/web edited\nconfigmap/c edited\n");
+    assert_eq!(
+        Said::from(command.output_in_time().unwrap()).stdout,
+        "deployment.apps/web edited\nconfigmap/c edited\n"
+    );
     assert_eq!(cluster.field("deploy", "web", "/spec/replicas"), Some(json!(2)));
     assert_eq!(cluster.field("cm", "c", "/data/replicas"), Some(json!("2")));
     cluster.file("other.yaml", "{apiVersion: example.com/v1, kind: Unknown, metadata: {name: u}}");

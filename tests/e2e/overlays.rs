@@ -1,6 +1,7 @@
 //! For tests that copy or remove the directories of running containers.
 
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 use crate::harness::Cluster;
 
@@ -10,5 +11,7 @@ pub(crate) fn open_work_directories(cluster: &Cluster) {
     let script = r#"for dir in "$0"/*/pods/*/containers/*/*/layers/*/work/work; do
         [ ! -d "$dir" ] || chmod -R u+rwX "$dir" || exit
     done"#;
-    assert!(Command::new("sh").args(["-c", script, &cluster.data_dir()]).status().expect("sh starts").success());
+    assert!(
+        Command::new("sh").args(["-c", script, &cluster.data_dir()]).status_in_time().expect("sh starts").success()
+    );
 }

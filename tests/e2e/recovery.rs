@@ -5,6 +5,7 @@ use crate::sets::{idle, unplaceable};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 const BY_SNAPSHOT: &str = "the state was replaced by the leader's snapshot";
 
@@ -227,7 +228,7 @@ fn a_server_that_still_has_what_the_others_lost_says_so_and_ends() {
     // An old copy of the only other server that knows of the last changes is put back, while the one that has them is down.
     kill(witness);
     let (directory, copy) = (cluster.path(witness), cluster.path("copy"));
-    let copied = Command::new("cp").arg("-a").args([&directory, &copy]).status().expect("there is cp");
+    let copied = Command::new("cp").arg("-a").args([&directory, &copy]).status_in_time().expect("there is cp");
     assert!(copied.success());
     restart(witness);
     cluster.wait_same_digest();

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use rustix::process::{Pid, Signal};
 use serde_json::Value;
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, SMALL};
 use crate::needs;
@@ -98,8 +99,13 @@ fn the_same_holds_for_a_user_without_privileges() {
     let cluster = sandboxes_as(Some(NOBODY), &SMALL);
     whatever_happens(&cluster);
     cluster.ok(&["down"]);
-    let removed =
-        Command::new("rm").arg("-rf").arg(cluster.path("n1")).uid(NOBODY).gid(NOBODY).output().expect("rm starts");
+    let removed = Command::new("rm")
+        .arg("-rf")
+        .arg(cluster.path("n1"))
+        .uid(NOBODY)
+        .gid(NOBODY)
+        .output_in_time()
+        .expect("rm starts");
     assert!(removed.status.success(), "{removed:?}");
 }
 

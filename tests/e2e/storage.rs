@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, SMALL};
 use crate::sets::writers;
 use std::collections::BTreeSet;
+use time_limit::CommandInTime as _;
 
 const KEEPING: &str = "apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -245,7 +246,7 @@ fn a_new_volume_gets_another_name_after_older_data_was_put_back() {
     let cluster = Cluster::up_with(&SMALL);
     let saved = cluster.working_dir().join("saved").display().to_string();
     let shell = |line: &str| {
-        let status = std::process::Command::new("sh").args(["-c", line, &cluster.data_dir(), &saved]).status();
+        let status = std::process::Command::new("sh").args(["-c", line, &cluster.data_dir(), &saved]).status_in_time();
         assert!(status.expect("sh starts").success(), "{line}");
     };
     let new_volume = || {

@@ -12,6 +12,7 @@ use std::process::Command;
 use client::dynamic::{self, ApiResource, DynamicObject};
 use client::{Client, ClusterAddress};
 use serde_json::{Value, json};
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, PATIENCE, SERVERS, Said, eventually, without_cluster};
 
@@ -73,7 +74,7 @@ fn unpack(archive: &Path, directory: &Path, options: &[&str]) {
     let mut tar = Command::new("tar");
     // The archive has one directory, which got its name from the script that made it.
     tar.args(options).args(["--no-same-owner", "--strip-components=1", "-xzf"]).arg(archive).arg("-C").arg(directory);
-    assert!(tar.status().expect("there is tar").success());
+    assert!(tar.status_in_time().expect("there is tar").success());
 }
 
 /// A stopped cluster with the data of a release, and a lock to hold while it runs: all copies have the same cluster id.
@@ -225,7 +226,7 @@ fn has_every_token(cluster: &Cluster) {
         let token = recorded["tokens"][name].as_str().expect("the script has recorded it");
         let mut command = cluster.command(arguments);
         command.env("HOLDFAST_CLUSTER", &servers).env("HOLDFAST_TOKEN", token);
-        Said::from(command.output().expect("the binary starts"))
+        Said::from(command.output_in_time().expect("the binary starts"))
     };
     for (name, kind) in [("anna", "secrets"), ("grafana", "sts")] {
         let said = run(name, &["get", kind]);

@@ -13,6 +13,7 @@ use std::fs::{File, read_link};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::AsFd as _;
 use std::process::{Command, Stdio};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status};
 
@@ -37,7 +38,7 @@ fn in_own_network(deed: impl FnOnce() + Send) {
             move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network)).expect("root may enter it");
             let address = format!("{ADDRESS}/32");
             for arguments in [&["link", "set", "lo", "up"][..], &["address", "add", address.as_str(), "dev", "lo"]] {
-                let output = Command::new("ip").args(arguments).output().expect("ip starts");
+                let output = Command::new("ip").args(arguments).output_in_time().expect("ip starts");
                 assert!(output.status.success(), "ip {}: {output:?}", arguments.join(" "));
             }
             deed();
@@ -45,7 +46,7 @@ fn in_own_network(deed: impl FnOnce() + Send) {
         done.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     });
     let _ = keeper.kill();
-    keeper.wait().expect("a child can be waited for");
+    keeper.wait_in_time().expect("a child can be waited for");
 }
 
 /// Sends a token unencrypted, as a program without TLS would.

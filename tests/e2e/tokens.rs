@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 use tonic::transport::Endpoint;
 use tonic::{Code, Request};
 
@@ -52,7 +53,7 @@ impl Closed {
     fn run(&self, token: &str, arguments: &[&str]) -> Said {
         let mut command = Command::new(PRESENT);
         command.args(arguments).env("HOLDFAST_CLUSTER", &self.address).env("HOLDFAST_TOKEN", token);
-        let said: Said = command.stdin(Stdio::null()).output().expect("the binary starts").into();
+        let said: Said = command.stdin(Stdio::null()).output_in_time().expect("the binary starts").into();
         let signature = token.rsplit('.').next().unwrap_or_default();
         assert!(signature.is_empty() || !said.stderr.contains(signature), "a token stays out of messages: {said:#?}");
         said
@@ -88,7 +89,7 @@ impl Drop for Closed {
     fn drop(&mut self) {
         // It may have ended already.
         let _ = self.server.kill();
-        let _ = self.server.wait();
+        let _ = self.server.wait_in_time();
     }
 }
 

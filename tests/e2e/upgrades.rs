@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, PRESENT, SERVERS, SMALL};
 use crate::kubernetes::Kubectl;
@@ -38,7 +39,7 @@ fn first_release() -> PathBuf {
 #[track_caller]
 fn install(program: &Path, place: &Path) {
     let beside = place.with_extension("new");
-    let copied = Command::new("cp").args([program, &beside]).status().expect("there is cp");
+    let copied = Command::new("cp").args([program, &beside]).status_in_time().expect("there is cp");
     assert!(copied.success());
     std::fs::rename(&beside, place).expect("the program can be replaced");
 }

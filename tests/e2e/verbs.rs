@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, Follower, PRESENT, SHORT_LEASE, SMALL, Said};
 use crate::needs;
@@ -88,7 +89,7 @@ fn objects_are_chosen_shown_and_edited_as_with_kubectl() {
     let edit = |editor: &str| {
         let mut command = cluster.command(&["edit", "sts", "web"]);
         command.env("KUBE_EDITOR", editor).env("TMPDIR", Path::new(&cluster.data_dir()));
-        Said::from(command.output().expect("the binary starts"))
+        Said::from(command.output_in_time().expect("the binary starts"))
     };
     assert_eq!(edit("sed -i 's/replicas: 2/replicas: 1/'").stdout, "statefulset.apps/web edited\n");
     cluster.wait("web-1 is gone", || cluster.list("pods").len() == 1);
@@ -177,7 +178,7 @@ fn completed(cluster: &Cluster, line: &str) -> Vec<String> {
     "#;
     let mut shell = Command::new("bash");
     shell.args(["--norc", "-c", SCRIPT, PRESENT, line]).env("HOLDFAST_CLUSTER", cluster.data_dir());
-    let said = Said::from(shell.stdin(Stdio::null()).output().expect("bash starts"));
+    let said = Said::from(shell.stdin(Stdio::null()).output_in_time().expect("bash starts"));
     assert_eq!((said.code, said.stderr.as_str()), (Some(0), ""), "{line}");
     said.stdout.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
 }

@@ -4,6 +4,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use std::time::Duration;
+use time_limit::CommandInTime as _;
 
 use crate::console::Console;
 use crate::exec::is_alive;
@@ -181,7 +182,8 @@ fn the_walk_for_a_user_without_privileges() {
         made.expect("root can write there")
     };
     walk(&cluster);
-    let host = std::process::Command::new("df").arg("-h").arg(cluster.path("storage")).output().expect("df runs");
+    let host =
+        std::process::Command::new("df").arg("-h").arg(cluster.path("storage")).output_in_time().expect("df runs");
     let host = String::from_utf8_lossy(&host.stdout).into_owned();
     let host =
         host.lines().nth(1).and_then(|line| line.split_whitespace().nth(1)).expect("df says the size").to_owned();

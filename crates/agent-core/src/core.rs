@@ -6,13 +6,14 @@
 
 use crate::ledger::Ledger;
 use crate::lookout::Lookout;
-use crate::message::{Config, Failure, Input, LivePod, Output};
+use crate::message::{CloseCause, Config, Failure, Input, LivePod, Output};
 use crate::outbox::Outbox;
 use crate::pod::{NodeFacts, Pod, REMOVE_RETRY_MS};
 use crate::pods::Pods;
 use crate::value_sources::ValueSources;
 use domain::agent::{
-    AssignedConfig, AssignedPod, Assignment, AssignmentChange, FromAgent, ToAgent, VolumeRemoval, silence_ms_max,
+    AssignedConfig, AssignedPod, Assignment, AssignmentChange, FromAgent, INVALID_NODE_NAME, ToAgent, VolumeRemoval,
+    silence_ms_max,
 };
 use domain::config::ConfigKind;
 use domain::id::{BootId, Fence, Incarnation, Key, Name, Revision, Uid, VolumeName};
@@ -601,14 +602,16 @@ impl AgentCore {
 
     fn close(&mut self, leader: Option<u64>, reason: String, out: &mut Vec<Output>) {
         self.session = SessionState::Closed;
-        out.push(Output::CloseSession { leader, reason, is_refused: false });
+        out.push(Output::CloseSession { leader, reason, cause: CloseCause::Ordinary });
     }
 
     /// Ends a session in which the node cannot be registered.
     fn refuse(&mut self, reason: &str, out: &mut Vec<Output>) {
         self.session = SessionState::Closed;
         self.lookout.end(Lookout::GivenUp, out);
+        // Servers send only a sentence.
+        let cause = if reason.starts_with(INVALID_NODE_NAME) { CloseCause::InvalidName } else { CloseCause::Refused };
         let reason = format!("registration refused: {reason}");
-        out.push(Output::CloseSession { leader: None, reason, is_refused: true });
+        out.push(Output::CloseSession { leader: None, reason, cause });
     }
 }

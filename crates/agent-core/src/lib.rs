@@ -28,8 +28,8 @@ pub use ledger::{FORMER_BOOTS_MAX, Ledger};
 pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_EVICTED, WHOLE_POD};
 pub use local::PLACE_RETRY_MS;
 pub use message::{
-    Config, Exit, FIRST_PROCESS, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod, Milestones,
-    Output, PodFile, ProbeKind, ProbeResult, VolumeContent,
+    CloseCause, Config, Exit, FIRST_PROCESS, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod,
+    Milestones, Output, PodFile, ProbeKind, ProbeResult, VolumeContent,
 };
 pub use mounts::{BLOCK_MS_MIN, is_lasting_block};
 pub use outbox::RESEND_AFTER_MS;

@@ -225,9 +225,8 @@ pub enum Output {
     SaveLedger(Arc<Ledger>),
     /// Send a message to the server; it is lost if there is no session.
     Send(FromAgent),
-    /// Close the session, and try the named leader next, or any server if there is none. If the registration was refused, the
-    /// reason is for a person. Has no result.
-    CloseSession { leader: Option<u64>, reason: String, is_refused: bool },
+    /// Close the session, and try the named leader next, or any server if there is none. Has no result.
+    CloseSession { leader: Option<u64>, reason: String, cause: CloseCause },
     /// Begin or end to ask all servers whether they lead, beside the session. Has no result: a leader that is found goes to
     /// [`LeaderSearch::on_leader_found`](crate::LeaderSearch::on_leader_found).
     LookForLeader { is_on: bool },
@@ -265,4 +264,15 @@ pub enum Output {
     RemoveVolume(VolumeRemoval),
     /// The node is shut down as far as possible: the process of the agent may end.
     End,
+}
+
+/// Why the core closes a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CloseCause {
+    /// The leader has changed, or is silent.
+    Ordinary,
+    /// The registration was refused, and may succeed later. The reason is for a person.
+    Refused,
+    /// The name of the node is invalid, so no registration can succeed.
+    InvalidName,
 }

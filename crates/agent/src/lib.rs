@@ -18,6 +18,7 @@ pub mod volume;
 pub mod workload;
 
 pub use config::{AgentConfig, AgentError, RuntimeChoice, SHUTDOWN_GRACE_MS_DEFAULT};
+pub use machine::SHARED_NETWORK;
 pub use monitor::Monitor;
 pub use network::ports;
 pub use network::service_proxy::ServiceProxy;

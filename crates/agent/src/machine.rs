@@ -135,7 +135,7 @@ fn network(pod_range: Option<AddressRange>, has_pod_networks: bool) -> String {
     match pod_range {
         Some(range) if has_pod_networks => format!("each pod's own: pods have addresses of {range}"),
         Some(range) => format!("the node's own: pods have addresses of {range}"),
-        None => "the machine's: pods have addresses of its loopback".to_owned(),
+        None => SHARED_NETWORK.to_owned(),
     }
 }
 
@@ -148,6 +148,9 @@ fn pod_addresses(range: AddressRange) -> String {
         Err(error) => format!("off: {first} cannot be used: {error}"),
     }
 }
+
+/// The feature `network` of a node whose pods share the network of the machine.
+pub const SHARED_NETWORK: &str = "the machine's: pods have addresses of its loopback";
 
 /// Describes the kind of sandbox, and the reasons against a better one.
 fn sandboxes(probed: &Probed) -> String {

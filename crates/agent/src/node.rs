@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::CloseCause;
 use agent_core::{AgentCore, Config, Input, Ledger, Output};
 use agent_ledger::LedgerJournal;
-use api::name::INVALID_NODE_NAME;
 use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::marks::node_mark;
@@ -21,6 +21,7 @@ use domain::agent::{AssignedVolume, ToAgent};
 use domain::api_access;
 use domain::event::Registration;
 use domain::id::NodeName;
+use futures_util::future::BoxFuture;
 use journal::{DirDisk, Options};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -57,77 +58,90 @@ const LEDGER_SEGMENT_BYTES: u64 = 256 << 10;
 /// `shut_down` completes, the machine is shutting down: the agent then ends its pods within their grace, reports that
 /// to the control plane, and returns.
 pub async fn run(
-    mut config: AgentConfig,
-    leave: impl Future<Output = ()>,
-    shut_down: impl Future<Output = ()>,
+    config: AgentConfig,
+    leave: impl Future<Output = ()> + Send,
+    shut_down: impl Future<Output = ()> + Send,
 ) -> Result<(), AgentError> {
-    let saved = Saved::load(&mut config)?;
-    if config.server_addresses().all().is_empty() {
-        return Err(AgentError::NoServer);
-    }
-    let data_dir = create_dir(&config.data_dir)?;
-    let _lock = lock_node(&config)?;
-    create_dir(&layout::pods_dir(&data_dir))?;
-    let mut ledger_file = open_ledger(&data_dir)?;
-    if let Some(ledger) = saved.after_renaming(&config, ledger_file.saved())? {
-        ledger_file.save(Arc::new(ledger)).map_err(|source| AgentError::Ledger { source })?;
-    }
-    // Deletes directories that a former agent had no time to delete. Failures are ignored: the next start tries again.
-    let _ = files::remove_tree(&layout::removed_pods_dir(&data_dir));
-    let ledger = Ledger::clone(ledger_file.saved());
-    let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
-    let mut context = NodeContext::new(&config, data_dir, inputs)?;
-    let mut leave = std::pin::pin!(leave);
-    let Abilities { sandbox, drivers, groups, mut features } = tokio::select! {
-        found = abilities::find(config.runtime, &context) => found?,
-        () = &mut leave => return Ok(()),
-    };
-    context.sandbox = sandbox.kind;
-    let (ceph, ceph_feature) = abilities::find_ceph(config.ceph.as_deref(), sandbox.kind.is_some()).await?;
-    context.volumes = context.volumes.with_drivers(&drivers, ceph);
-    context.runtime = context.runtime.with_cgroups(groups);
-    // If this fails, for example because the storage belongs to another user, pods can run all the same.
-    if let Err(error) = privacy::restrict(&context) {
-        tracing::warn!(%error, "other users may be able to read files of pods");
-    }
-    let (names_receiver, known) = names::names_channel();
-    let membership = Membership::new(&config, Some(saved));
-    let (servers, api_feature, _serving_api) = serve_api(&config, &mut context, &membership)?;
-    let (dns_feature, _serving_names) = serve_names(&config, &mut context, known, servers)?;
-    features.extend([
-        (api_access::FEATURE, api_feature.to_owned()),
-        ("feature/volumes-cephfs", ceph_feature),
-        ("feature/dns", dns_feature),
-        ("feature/stand-in", if context.catalogue.has_stand_in() { "on" } else { "off: not wanted" }.to_owned()),
-        ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
-    ]);
-    let registration = identified(config.registration(&sandbox, &drivers, &features)?, &ledger)?;
-    let context = Arc::new(context);
-    let tunnels = Tunnels::new(Some(Arc::clone(&context)));
-    let mut pods = Pods::new(Arc::clone(&context));
-    let live = pods.adopt(&ledger).await;
-    let volumes: Vec<_> =
-        ledger.pods.values().filter(|pod| !pod.is_finished).flat_map(|pod| pod.volumes.clone()).collect();
-    reconcile_volumes(&context, volumes).await;
-    tracing::info!(node = config.node, boot = %registration.boot_id, pods = live.len(), "agent begins");
+    run_boxed(config, Box::pin(leave), Box::pin(shut_down)).await
+}
 
-    let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
-    let core = AgentCore::recover(core_config, ledger, live);
-    let session_config = SessionConfig {
-        membership,
-        token_file: config.token_file.clone(),
-        tunnels,
-        names_receiver: Some(names_receiver),
-        renewal: Renewal::of(&config),
-        monitor: config.monitor.clone(),
-    };
-    let _joining = JoinSet::from_iter([session::joining::join_later(config.clone())]);
-    let shutdown_grace_ms = config.shutdown_grace_ms;
-    let going_down = async move {
-        shut_down.await;
-        shutdown_grace_ms
-    };
-    serve(core, Some(ledger_file), pods, session_config, inbox, (leave, going_down)).await
+fn run_boxed<'a>(
+    mut config: AgentConfig,
+    leave: BoxFuture<'a, ()>,
+    shut_down: BoxFuture<'a, ()>,
+) -> BoxFuture<'a, Result<(), AgentError>> {
+    Box::pin(async move {
+        let saved = Saved::load(&mut config)?;
+        if config.server_addresses().all().is_empty() {
+            return Err(AgentError::NoServer);
+        }
+        let data_dir = create_dir(&config.data_dir)?;
+        let _lock = lock_node(&config)?;
+        create_dir(&layout::pods_dir(&data_dir))?;
+        let mut ledger_file = open_ledger(&data_dir)?;
+        if let Some(ledger) = saved.after_renaming(&config, ledger_file.saved())? {
+            ledger_file.save(Arc::new(ledger)).map_err(|source| AgentError::Ledger { source })?;
+        }
+        // Deletes directories that a former agent had no time to delete. Failures are ignored: the next start tries again.
+        let _ = files::remove_tree(&layout::removed_pods_dir(&data_dir));
+        let ledger = Ledger::clone(ledger_file.saved());
+        let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
+        let mut context = NodeContext::new(&config, data_dir, inputs)?;
+        let mut leave = std::pin::pin!(leave);
+        let Abilities { sandbox, drivers, groups, mut features } = tokio::select! {
+            found = abilities::find(config.runtime, &context) => found?,
+            () = &mut leave => return Ok(()),
+        };
+        context.sandbox = sandbox.kind;
+        let (ceph, ceph_feature) = abilities::find_ceph(config.ceph.as_deref(), sandbox.kind.is_some()).await?;
+        context.volumes = context.volumes.with_drivers(&drivers, ceph);
+        context.runtime = context.runtime.with_cgroups(groups);
+        // If this fails, for example because the storage belongs to another user, pods can run all the same.
+        if let Err(error) = privacy::restrict(&context) {
+            tracing::warn!(%error, "other users may be able to read files of pods");
+        }
+        let (names_receiver, known) = names::names_channel();
+        let membership = Membership::new(&config, Some(saved));
+        let (servers, api_feature, _serving_api) = serve_api(&config, &mut context, &membership)?;
+        let (dns_feature, _serving_names) = serve_names(&config, &mut context, known, servers)?;
+        features.extend([
+            (api_access::FEATURE, api_feature.to_owned()),
+            ("feature/volumes-cephfs", ceph_feature),
+            ("feature/dns", dns_feature),
+            (
+                "feature/stand-in",
+                if context.catalogue.has_stand_in() { "on" } else { domain::feature::NOT_WANTED }.to_owned(),
+            ),
+            ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
+        ]);
+        let registration = identified(config.registration(&sandbox, &drivers, &features)?, &ledger)?;
+        let context = Arc::new(context);
+        let tunnels = Tunnels::new(Some(Arc::clone(&context)));
+        let mut pods = Pods::new(Arc::clone(&context));
+        let live = pods.adopt(&ledger).await;
+        let volumes: Vec<_> =
+            ledger.pods.values().filter(|pod| !pod.is_finished).flat_map(|pod| pod.volumes.clone()).collect();
+        reconcile_volumes(&context, volumes).await;
+        tracing::info!(node = config.node, boot = %registration.boot_id, pods = live.len(), "agent begins");
+
+        let core_config = Config { node: NodeName::new(&config.node), registration, heartbeat_ms: config.heartbeat_ms };
+        let core = AgentCore::recover(core_config, ledger, live);
+        let session_config = SessionConfig {
+            membership,
+            token_file: config.token_file.clone(),
+            tunnels,
+            names_receiver: Some(names_receiver),
+            renewal: Renewal::of(&config),
+            monitor: config.monitor.clone(),
+        };
+        let _joining = JoinSet::from_iter([session::joining::join_later(config.clone())]);
+        let shutdown_grace_ms = config.shutdown_grace_ms;
+        let going_down = async move {
+            shut_down.await;
+            shutdown_grace_ms
+        };
+        serve(core, Some(ledger_file), pods, session_config, inbox, (leave, going_down)).await
+    })
 }
 
 /// Adds the id of the data directory, which counts only if the ledger has none yet. Refuses a boot that has ended: the
@@ -339,14 +353,11 @@ impl<R: Runtime> Node<R> {
                     session.send(&message);
                 }
             }
-            Output::CloseSession { leader, reason, is_refused } => {
-                if reason.contains(INVALID_NODE_NAME) {
-                    return Err(AgentError::Refused { reason });
-                }
-                if is_refused {
-                    tracing::warn!(reason, "leaving the session");
-                } else {
-                    tracing::info!(?leader, reason, "leaving the session");
+            Output::CloseSession { leader, reason, cause } => {
+                match cause {
+                    CloseCause::InvalidName => return Err(AgentError::Refused { reason }),
+                    CloseCause::Refused => tracing::warn!(reason, "leaving the session"),
+                    CloseCause::Ordinary => tracing::info!(?leader, reason, "leaving the session"),
                 }
                 if let Some(session) = self.session.take() {
                     session.close(leader, &self.closings);

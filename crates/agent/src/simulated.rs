@@ -10,6 +10,7 @@ use container_runtime::sandbox_probe::Probed;
 use domain::agent::VolumeRemoval;
 use domain::id::{Name, NodeName, Uid};
 use domain::spec::Resources;
+use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -32,41 +33,51 @@ const RUNS: &str = "nothing (simulated)";
 pub async fn run_simulated(
     config: AgentConfig,
     count: u32,
-    shutdown: impl Future<Output = ()>,
+    shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), AgentError> {
-    if config.server_addresses().current().is_empty() {
-        return Err(AgentError::NoServer);
-    }
-    // The new boot id tells the control plane that no pod of a former process is left.
-    let boot_id = machine::random_id()?;
-    let (stop, stopped) = watch::channel(false);
-    let mut nodes = JoinSet::new();
-    for number in 0..count {
-        let name = format!("{}-{number}", config.node);
-        let mut own = AgentConfig::new(&name, PathBuf::new(), config.servers.clone(), PathBuf::new());
-        own.routes.clone_from(&config.routes);
-        own.unnumbered_servers.clone_from(&config.unnumbered_servers);
-        own.boot_id = Some(boot_id.clone());
-        own.machine_id = Some(format!("simulated-{name}"));
-        own.capacity = Some(config.capacity.unwrap_or(CAPACITY));
-        own.cluster.clone_from(&config.cluster);
-        own.labels.clone_from(&config.labels);
-        own.pods_max = config.pods_max;
-        own.heartbeat_ms = config.heartbeat_ms;
-        let mut stopped = stopped.clone();
-        nodes.spawn(run_one(own, async move {
-            // An error means that the sender is gone, and the nodes must end, too.
-            let _ = stopped.wait_for(|is_over| *is_over).await;
-        }));
-    }
-    tracing::info!(count, boot = boot_id, "simulated nodes begin");
-    tokio::select! {
-        () = shutdown => {}
-        Some(Ok(Err(error))) = nodes.join_next() => return Err(error),
-    }
-    stop.send_replace(true);
-    while nodes.join_next().await.is_some() {}
-    Ok(())
+    run_simulated_boxed(config, count, Box::pin(shutdown)).await
+}
+
+fn run_simulated_boxed(
+    config: AgentConfig,
+    count: u32,
+    shutdown: BoxFuture<'_, ()>,
+) -> BoxFuture<'_, Result<(), AgentError>> {
+    Box::pin(async move {
+        if config.server_addresses().current().is_empty() {
+            return Err(AgentError::NoServer);
+        }
+        // The new boot id tells the control plane that no pod of a former process is left.
+        let boot_id = machine::random_id()?;
+        let (stop, stopped) = watch::channel(false);
+        let mut nodes = JoinSet::new();
+        for number in 0..count {
+            let name = format!("{}-{number}", config.node);
+            let mut own = AgentConfig::new(&name, PathBuf::new(), config.servers.clone(), PathBuf::new());
+            own.routes.clone_from(&config.routes);
+            own.unnumbered_servers.clone_from(&config.unnumbered_servers);
+            own.boot_id = Some(boot_id.clone());
+            own.machine_id = Some(format!("simulated-{name}"));
+            own.capacity = Some(config.capacity.unwrap_or(CAPACITY));
+            own.cluster.clone_from(&config.cluster);
+            own.labels.clone_from(&config.labels);
+            own.pods_max = config.pods_max;
+            own.heartbeat_ms = config.heartbeat_ms;
+            let mut stopped = stopped.clone();
+            nodes.spawn(run_one(own, async move {
+                // An error means that the sender is gone, and the nodes must end, too.
+                let _ = stopped.wait_for(|is_over| *is_over).await;
+            }));
+        }
+        tracing::info!(count, boot = boot_id, "simulated nodes begin");
+        tokio::select! {
+            () = shutdown => {}
+            Some(Ok(Err(error))) = nodes.join_next() => return Err(error),
+        }
+        stop.send_replace(true);
+        while nodes.join_next().await.is_some() {}
+        Ok(())
+    })
 }
 
 async fn run_one(config: AgentConfig, shutdown: impl Future<Output = ()>) -> Result<(), AgentError> {

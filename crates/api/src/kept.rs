@@ -11,10 +11,8 @@ use serde_json::{Map, Value};
 
 use crate::v1;
 
-/// The flag of a pod that asks for the token of its account.
-pub(crate) const MOUNTS_TOKEN: &str = "automountServiceAccountToken";
-/// The flag of a pod that asks for the variables of services.
-pub(crate) const LINKS_SERVICES: &str = "enableServiceLinks";
+pub(crate) use domain::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
+
 /// The flags that `disabled_flags` can name. Earlier servers drop that field, whereas a kept field would change their digest.
 pub(crate) const FLAGS: [&str; 2] = [MOUNTS_TOKEN, LINKS_SERVICES];
 

@@ -2,6 +2,7 @@
 
 use domain::config::ConfigKind;
 use domain::record::Store;
+use domain::workload::WorkloadKind;
 use domain::{ObjectKind, StoredKind};
 use std::borrow::Cow;
 use std::fmt;
@@ -132,50 +133,109 @@ impl ApiResource {
     }
 }
 
+/// The kinds without a message of gRPC, which are read and written as JSON: their stores, versions, plurals and short names.
+const UNTYPED: &[(Store, &str, &str, &[&str])] = {
+    use Store::{Namespaces, Stored, Workloads};
+    use StoredKind as Kind;
+    &[
+        (Namespaces, "v1", "namespaces", &["ns"]),
+        (Workloads(WorkloadKind::CronJob), "batch/v1", "cronjobs", &["cj"]),
+        (Workloads(WorkloadKind::DaemonSet), "apps/v1", "daemonsets", &["ds"]),
+        (Workloads(WorkloadKind::Job), "batch/v1", "jobs", &[]),
+        (Workloads(WorkloadKind::Deployment), "apps/v1", "deployments", &["deploy"]),
+        (Workloads(WorkloadKind::ReplicaSet), "apps/v1", "replicasets", &["rs"]),
+        (Stored(Kind::CSIDriver), "storage.k8s.io/v1", "csidrivers", &[]),
+        (Stored(Kind::ClusterRole), "rbac.authorization.k8s.io/v1", "clusterroles", &[]),
+        (Stored(Kind::ClusterRoleBinding), "rbac.authorization.k8s.io/v1", "clusterrolebindings", &[]),
+        (
+            Stored(Kind::CustomResourceDefinition),
+            "apiextensions.k8s.io/v1",
+            "customresourcedefinitions",
+            &["crd", "crds"],
+        ),
+        (Stored(Kind::HorizontalPodAutoscaler), "autoscaling/v2", "horizontalpodautoscalers", &["hpa"]),
+        (Stored(Kind::Ingress), "networking.k8s.io/v1", "ingresses", &["ing"]),
+        (Stored(Kind::IngressClass), "networking.k8s.io/v1", "ingressclasses", &[]),
+        (Stored(Kind::Lease), "coordination.k8s.io/v1", "leases", &[]),
+        (Stored(Kind::LimitRange), "v1", "limitranges", &["limits"]),
+        (
+            Stored(Kind::MutatingWebhookConfiguration),
+            "admissionregistration.k8s.io/v1",
+            "mutatingwebhookconfigurations",
+            &[],
+        ),
+        (Stored(Kind::NetworkPolicy), "networking.k8s.io/v1", "networkpolicies", &["netpol"]),
+        (Stored(Kind::PodTemplate), "v1", "podtemplates", &[]),
+        (Stored(Kind::PriorityClass), "scheduling.k8s.io/v1", "priorityclasses", &["pc"]),
+        (Stored(Kind::ReplicationController), "v1", "replicationcontrollers", &["rc"]),
+        (Stored(Kind::ResourceQuota), "v1", "resourcequotas", &["quota"]),
+        (Stored(Kind::Role), "rbac.authorization.k8s.io/v1", "roles", &[]),
+        (Stored(Kind::RoleBinding), "rbac.authorization.k8s.io/v1", "rolebindings", &[]),
+        (Stored(Kind::RuntimeClass), "node.k8s.io/v1", "runtimeclasses", &[]),
+        (Stored(Kind::ServiceAccount), "v1", "serviceaccounts", &["sa"]),
+        (
+            Stored(Kind::ValidatingAdmissionPolicy),
+            "admissionregistration.k8s.io/v1",
+            "validatingadmissionpolicies",
+            &[],
+        ),
+        (
+            Stored(Kind::ValidatingAdmissionPolicyBinding),
+            "admissionregistration.k8s.io/v1",
+            "validatingadmissionpolicybindings",
+            &[],
+        ),
+        (
+            Stored(Kind::ValidatingWebhookConfiguration),
+            "admissionregistration.k8s.io/v1",
+            "validatingwebhookconfigurations",
+            &[],
+        ),
+    ]
+};
+
+static UNTYPED_ROWS: LazyLock<Vec<ApiResource>> = LazyLock::new(|| {
+    let row = |&(store, api_version, plural, short_names): &(Store, &'static str, &'static str, &[&'static str])| {
+        let kind = store.kind().expect("invariant: these stores have objects of their own");
+        ApiResource {
+            api_version: api_version.into(),
+            kind: kind.as_str().into(),
+            plural: plural.into(),
+            short_names: short_names.iter().copied().map(Cow::Borrowed).collect(),
+            scope: if kind.is_namespaced() { Scope::Namespaced } else { Scope::Cluster },
+            verbs: Verb::ALL,
+            readers: Readers::Viewers,
+            store,
+        }
+    };
+    UNTYPED.iter().map(row).collect()
+});
+
+/// The rows of the kinds that can be written, and have no message of gRPC.
+pub fn untyped() -> impl Iterator<Item = &'static ApiResource> {
+    UNTYPED_ROWS.iter()
+}
+
+/// The second form of [`ENDPOINTS`], which only the Kubernetes API has.
+pub static ENDPOINT_SLICE: ApiResource = ApiResource {
+    api_version: Cow::Borrowed("discovery.k8s.io/v1"),
+    kind: Cow::Borrowed("EndpointSlice"),
+    plural: Cow::Borrowed("endpointslices"),
+    short_names: Cow::Borrowed(&[]),
+    scope: Scope::Namespaced,
+    verbs: DERIVED,
+    readers: Readers::Viewers,
+    store: Store::Endpoints,
+};
+
 /// The group and the version in which a kind is served. `None` if it is no built-in kind of Kubernetes.
 #[must_use]
-pub const fn api_version_of(kind: ObjectKind) -> Option<&'static str> {
-    use {ObjectKind as Typed, StoredKind as Stored};
-    Some(match kind {
-        Typed::Cluster | Typed::Server | Typed::Token | Typed::Stored(Stored::Custom(_)) => return None,
-        Typed::ConfigMap
-        | Typed::Namespace
-        | Typed::Node
-        | Typed::PersistentVolume
-        | Typed::PersistentVolumeClaim
-        | Typed::Pod
-        | Typed::Secret
-        | Typed::Service
-        | Typed::Stored(
-            Stored::Endpoints
-            | Stored::Event
-            | Stored::LimitRange
-            | Stored::PodTemplate
-            | Stored::ReplicationController
-            | Stored::ResourceQuota
-            | Stored::ServiceAccount,
-        ) => "v1",
-        Typed::DaemonSet | Typed::Deployment | Typed::ReplicaSet | Typed::StatefulSet => "apps/v1",
-        Typed::CronJob | Typed::Job => "batch/v1",
-        Typed::PodDisruptionBudget => "policy/v1",
-        Typed::StorageClass | Typed::Stored(Stored::CSIDriver) => "storage.k8s.io/v1",
-        Typed::Stored(Stored::ClusterRole | Stored::ClusterRoleBinding | Stored::Role | Stored::RoleBinding) => {
-            "rbac.authorization.k8s.io/v1"
-        }
-        Typed::Stored(Stored::HorizontalPodAutoscaler) => "autoscaling/v2",
-        Typed::Stored(Stored::Ingress | Stored::IngressClass | Stored::NetworkPolicy) => "networking.k8s.io/v1",
-        Typed::Stored(Stored::CustomResourceDefinition) => "apiextensions.k8s.io/v1",
-        Typed::Stored(Stored::EndpointSlice) => "discovery.k8s.io/v1",
-        Typed::Stored(Stored::Lease) => "coordination.k8s.io/v1",
-        Typed::Stored(Stored::PriorityClass) => "scheduling.k8s.io/v1",
-        Typed::Stored(Stored::RuntimeClass) => "node.k8s.io/v1",
-        Typed::Stored(
-            Stored::MutatingWebhookConfiguration
-            | Stored::ValidatingAdmissionPolicy
-            | Stored::ValidatingAdmissionPolicyBinding
-            | Stored::ValidatingWebhookConfiguration,
-        ) => "admissionregistration.k8s.io/v1",
-    })
+pub fn api_version_of(kind: ObjectKind) -> Option<&'static str> {
+    if matches!(kind, ObjectKind::Stored(StoredKind::Custom(_))) {
+        return None;
+    }
+    let mut rows = Kinds::built_in().iter().chain(untyped()).chain([&ENDPOINT_SLICE]);
+    rows.find(|row| row.kind == kind.as_str()).map(|row| &*row.api_version)
 }
 
 /// Objects that the server derives from other objects.
@@ -279,8 +339,21 @@ mod tests {
 
     #[test]
     fn no_two_kinds_share_a_name() {
-        let names: Vec<_> = Kinds::built_in().iter().flat_map(ApiResource::names).collect();
+        let names: Vec<_> = Kinds::built_in().iter().chain(untyped()).flat_map(ApiResource::names).collect();
         assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "{names:?}");
+    }
+
+    #[test]
+    fn every_kind_of_kubernetes_has_a_row_a_type_and_rules() {
+        for &kind in ObjectKind::ALL {
+            if matches!(kind, ObjectKind::Cluster | ObjectKind::Server | ObjectKind::Token) {
+                assert_eq!(api_version_of(kind), None);
+                continue;
+            }
+            let api_version = api_version_of(kind).unwrap_or_else(|| panic!("{kind} has no row in this file"));
+            assert!(schema::Message::find(api_version, kind.as_str()).is_some(), "{kind} is not in the table of types");
+            assert!(schema::has_rules(kind.as_str()), "{kind} has no row in crates/schema/src/kinds.rs");
+        }
     }
 
     #[test]

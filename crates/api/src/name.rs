@@ -10,9 +10,6 @@ pub const SUBDOMAIN_LEN_MAX: usize = 253;
 /// The longest name of a set: its pods' revision label must still fit.
 pub const SET_NAME_LEN_MAX: usize = 52;
 
-/// The reason for which a server refuses an agent begins with this if the name of its node is invalid.
-pub const INVALID_NODE_NAME: &str = "invalid name of a node: ";
-
 /// Why a name is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NameError {

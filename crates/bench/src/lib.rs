@@ -35,6 +35,7 @@ use cli::error::CliError;
 use cli::globals::Globals;
 use cli::output::print;
 use container_runtime::processes::ignored_signals;
+use futures_util::future::LocalBoxFuture;
 use rustix::process::Signal;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
@@ -116,13 +117,15 @@ enum Form {
 }
 
 /// Runs a benchmark, on the given cluster or on one of its own.
-pub async fn run(bench: &Bench, globals: &Globals) -> Result<(), CliError> {
-    if globals.namespace.is_some() {
-        print::note("warning: --namespace has no effect: a benchmark chooses its own");
-    }
-    let measuring = Box::pin(measure(bench, globals.cluster.as_deref()));
-    // This benchmark handles signals itself, because it must still delete its objects after one.
-    if matches!(bench, Bench::Kubernetes(_)) { measuring.await } else { until_signal(measuring).await }
+pub fn run<'a>(bench: &'a Bench, globals: &'a Globals) -> LocalBoxFuture<'a, Result<(), CliError>> {
+    Box::pin(async move {
+        if globals.namespace.is_some() {
+            print::note("warning: --namespace has no effect: a benchmark chooses its own");
+        }
+        let measuring = Box::pin(measure(bench, globals.cluster.as_deref()));
+        // This benchmark handles signals itself, because it must still delete its objects after one.
+        if matches!(bench, Bench::Kubernetes(_)) { measuring.await } else { until_signal(measuring).await }
+    })
 }
 
 /// Cancels the work at SIGINT, SIGTERM or SIGHUP.

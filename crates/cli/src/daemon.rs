@@ -169,6 +169,7 @@ pub(crate) fn listen(kind: SignalKind) -> Result<tokio::signal::unix::Signal, Cl
 #[cfg(test)]
 mod tests {
     use super::*;
+    use time_limit::CommandInTime as _;
 
     /// The hook belongs to the whole process, so the test runs itself again as a child.
     #[test]
@@ -180,7 +181,7 @@ mod tests {
         }
         let mut child = std::process::Command::new(std::env::current_exe().unwrap());
         child.args(["a_panic_is_one_line_of_json", "--nocapture"]).env(CHILD, "1").env("RUST_BACKTRACE", "0");
-        let line: Value = serde_json::from_slice(&child.output().unwrap().stderr).unwrap();
+        let line: Value = serde_json::from_slice(&child.output_in_time().unwrap().stderr).unwrap();
         assert!(line["fields"]["message"].as_str().unwrap().ends_with("two\nlines"), "{line}");
     }
 }

@@ -39,6 +39,8 @@ pub struct CliError {
     pub hint_needs_cluster: bool,
     /// Causes that a verb handles itself.
     pub cause: Cause,
+    /// The field that a server has refused as invalid, such as `spec.replicas`.
+    pub invalid_field: Option<Box<str>>,
 }
 
 /// The causes of errors that verbs tell apart.
@@ -67,6 +69,7 @@ impl CliError {
             hint: None,
             hint_needs_cluster: false,
             cause: Cause::Other,
+            invalid_field: None,
         }
     }
 
@@ -179,6 +182,10 @@ impl From<Status> for CliError {
             // The error comes from the connection, not from a server.
             _ if std::error::Error::source(&status).is_some() => {
                 Self::unreachable(format!("lost the connection to the server: {message}")).inspect_with("holdfast status")
+            }
+            _ if api::reason::of(&status) == api::reason::INVALID => {
+                let field = status.metadata().get("holdfast-field").and_then(|field| field.to_str().ok());
+                Self { invalid_field: field.map(Box::from), ..Self::refused(message) }
             }
             _ if api::reason::of(&status) == api::reason::NOT_RUNNING => {
                 Self::refused(message).hint("if it is starting: holdfast wait --for=condition=Ready pod/NAME")

@@ -6,7 +6,7 @@ use api::kinds::Kinds;
 use api::manifest;
 use client::dynamic::ApiResource;
 use client::{Client, Resource};
-use resources::untyped_rows;
+use futures_util::future::BoxFuture;
 
 use crate::any_object::Pages;
 use crate::error::CliError;
@@ -180,22 +180,28 @@ fn is_custom(resource: &ApiResource) -> bool {
 
 /// Whether a word names a kind without a message that servers of this version serve.
 fn is_served_as_json(text: &str) -> bool {
-    untyped_rows().any(|row| row.names().contains(&text.to_ascii_lowercase()))
+    api::kinds::untyped().any(|row| row.names().contains(&text.to_ascii_lowercase()))
 }
 
 /// The rows of the kinds that servers of this version have.
 pub fn built_in_rows() -> impl Iterator<Item = api::kinds::ApiResource> {
-    Kinds::built_in().iter().cloned().chain(untyped_rows())
+    Kinds::built_in().iter().chain(api::kinds::untyped()).cloned()
 }
 
 /// The names of the objects of a kind in a namespace.
 ///
 /// # Errors
 /// If the cluster does not answer, or does not serve the kind.
-pub async fn names_of(client: &Client, kind: &str, namespace: &str) -> Result<Vec<String>, CliError> {
-    let kind = Catalogue::for_words(client, &[kind.to_owned()]).await?.parse(kind)?;
-    let (_, objects) = Pages::new(client, &kind, namespace, "").all().await?;
-    Ok(objects.iter().map(|object| object.name().to_owned()).collect())
+pub fn names_of<'a>(
+    client: &'a Client,
+    kind: &'a str,
+    namespace: &'a str,
+) -> BoxFuture<'a, Result<Vec<String>, CliError>> {
+    Box::pin(async move {
+        let kind = Catalogue::for_words(client, &[kind.to_owned()]).await?.parse(kind)?;
+        let (_, objects) = Pages::new(client, &kind, namespace, "").all().await?;
+        Ok(objects.iter().map(|object| object.name().to_owned()).collect())
+    })
 }
 
 /// Every kind with its shortest word, for the help of `get`.
@@ -204,7 +210,7 @@ pub(crate) fn list_of_kinds() -> String {
         short if short == resource.word() => short.to_owned(),
         short => format!("{} ({short})", resource.word()),
     });
-    let others = untyped_rows().map(|row| match row.short_names.first() {
+    let others = api::kinds::untyped().map(|row| match row.short_names.first() {
         Some(short) => format!("{} ({short})", row.singular()),
         None => row.singular(),
     });
@@ -279,7 +285,7 @@ mod tests {
 
     #[test]
     fn every_name_of_such_a_kind_is_known_without_a_cluster() {
-        for name in untyped_rows().flat_map(|row| row.names()) {
+        for name in api::kinds::untyped().flat_map(|row| row.names()) {
             assert!(parse_kind(&name).unwrap_err().message.contains("use kubectl"), "{name}");
         }
     }

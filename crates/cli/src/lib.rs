@@ -16,6 +16,7 @@ pub mod daemon;
 mod deletion;
 mod deployments;
 pub mod error;
+mod fault_objects;
 pub mod globals;
 pub mod kinds;
 mod kubeconfig;

@@ -129,7 +129,7 @@ pub struct Sources {
 #[derive(Debug, Default)]
 pub struct Manifests {
     pub objects: Vec<Manifest>,
-    /// A line for each field without effect.
+    /// A line for each field without effect, and for each that Kubernetes would refuse.
     warnings: Vec<String>,
 }
 
@@ -161,7 +161,7 @@ impl Manifests {
             let content = manifest::read(&name, &text);
             mistakes.extend(content.mistakes.iter().map(ToString::to_string));
             hint = hint.or_else(|| content.mistakes.into_iter().find_map(|mistake| mistake.hint));
-            all.warnings.extend(content.warnings.iter().map(ToString::to_string));
+            all.warnings.extend(content.warnings.iter().chain(&content.objections).map(ToString::to_string));
             let bodies =
                 content.documents.into_iter().map(Body::Typed).chain(content.untyped.into_iter().map(Body::Untyped));
             let first = all.objects.len();
@@ -220,11 +220,7 @@ pub fn read_classes(text: &str) -> Vec<Manifest> {
 
 /// The commands that make the built-in storage classes.
 pub(crate) fn class_commands() -> Vec<domain::Command> {
-    let command = |given: &Manifest| {
-        let Some(Object::StorageClass(object)) = given.object() else { return None };
-        let (class, labels, annotations, spec) = api::convert::class_from_wire(object).ok()?;
-        Some(domain::Command::ApplyClass { class, spec, labels, annotations })
-    };
+    let command = |given: &Manifest| api::convert::command_from_wire(given.object()?).ok()?;
     let commands: Option<_> = read_classes(STORAGE_CLASSES).iter().map(command).collect();
     commands.expect("invariant: the built-in classes are valid")
 }

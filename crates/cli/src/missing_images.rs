@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use agent::image::Catalogue;
 use api::manifest::Object;
 use client::{Client, ClusterAddress, Resource, objects};
+use futures_util::future::BoxFuture;
 use images::Store;
 use local_cluster::{ClusterFile, Layout};
 
@@ -13,25 +14,27 @@ use crate::manifests::Manifest;
 use crate::output::print;
 
 /// Prints a note for each missing image. The images of another cluster, or of another user, are not known here.
-pub async fn warn(address: &ClusterAddress, given: &[Manifest]) {
-    let (Some(catalogue), store) = (catalogue_of(address), Store::of_user()) else { return };
-    let has_run = |image: &str| local_dir(address).is_ok_and(|dir| agent::used_images::mark(dir, image).exists());
-    let missing =
-        given.iter().flat_map(Manifest::images).filter(|(image, _)| has_run(image) || !catalogue.knows(image));
-    let missing = missing.filter(|(image, _)| store.find(image).is_ok_and(|found| found.is_none()));
-    let missing: BTreeSet<(&str, bool)> =
-        missing.map(|(image, has_command)| (image, !has_command || has_run(image))).collect();
-    if missing.is_empty() || has_stand_in(&Client::new(address)).await {
-        return;
-    }
-    for (image, waits) in &missing {
-        let effect =
-            if *waits { "its containers wait for it" } else { "the command of its container runs on this machine" };
-        print::note(format!("image {image} is not loaded: {effect}"));
-    }
-    print::note(
-        "load an image with `docker save IMAGE | holdfast image load -`, or run stand-ins with `holdfast up --stand-in`",
-    );
+pub fn warn<'a>(address: &'a ClusterAddress, given: &'a [Manifest]) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let (Some(catalogue), store) = (catalogue_of(address), Store::of_user()) else { return };
+        let has_run = |image: &str| local_dir(address).is_ok_and(|dir| agent::used_images::mark(dir, image).exists());
+        let missing =
+            given.iter().flat_map(Manifest::images).filter(|(image, _)| has_run(image) || !catalogue.knows(image));
+        let missing = missing.filter(|(image, _)| store.find(image).is_ok_and(|found| found.is_none()));
+        let missing: BTreeSet<(&str, bool)> =
+            missing.map(|(image, has_command)| (image, !has_command || has_run(image))).collect();
+        if missing.is_empty() || has_stand_in(&Client::new(address)).await {
+            return;
+        }
+        for (image, waits) in &missing {
+            let effect =
+                if *waits { "its containers wait for it" } else { "the command of its container runs on this machine" };
+            print::note(format!("image {image} is not loaded: {effect}"));
+        }
+        print::note(
+            "load an image with `docker save IMAGE | holdfast image load -`, or run stand-ins with `holdfast up --stand-in`",
+        );
+    })
 }
 
 fn catalogue_of(address: &ClusterAddress) -> Option<Catalogue> {

@@ -41,7 +41,9 @@ impl Entry<'_> {
     ) -> Result<(AnyObject, Vec<String>), CliError> {
         let assumed = (options.dry_run && self.follows_its_class).then(|| object.clone());
         match (send(client, object, before, options).await, assumed) {
-            (Err(error), Some(object)) if error.message.contains(domain::NEEDS_CLASS) => Ok((object, Vec::new())),
+            (Err(error), Some(object)) if error.invalid_field.as_deref() == Some("spec.storageClassName") => {
+                Ok((object, Vec::new()))
+            }
             (sent, _) => sent,
         }
     }

@@ -11,6 +11,7 @@ use api::v1::services_client::ServicesClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
 use client::{Client, Resource, objects, read};
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::any_object::{self, Pages};
@@ -123,31 +124,33 @@ fn parse_selector(text: &str) -> Result<String, String> {
 }
 
 /// The objects that the words name or the flags select.
-pub async fn find_objects(
-    client: &Client,
-    words: &[String],
-    selection: &Selection,
-    namespace: &str,
-) -> Result<Vec<(Kind, String)>, CliError> {
-    match Targets::resolve(client, words).await? {
-        Targets::Kinds(kinds) if selection.is_given() => {
-            let mut chosen = Vec::new();
-            for kind in kinds {
-                let mut pages = Pages::new(client, &kind, namespace, &selection.selector);
-                while let Some((_, found)) = pages.next().await? {
-                    chosen.extend(found.iter().map(|object| (kind.clone(), object.name().to_owned())));
+pub fn find_objects<'a>(
+    client: &'a Client,
+    words: &'a [String],
+    selection: &'a Selection,
+    namespace: &'a str,
+) -> BoxFuture<'a, Result<Vec<(Kind, String)>, CliError>> {
+    Box::pin(async move {
+        match Targets::resolve(client, words).await? {
+            Targets::Kinds(kinds) if selection.is_given() => {
+                let mut chosen = Vec::new();
+                for kind in kinds {
+                    let mut pages = Pages::new(client, &kind, namespace, &selection.selector);
+                    while let Some((_, found)) = pages.next().await? {
+                        chosen.extend(found.iter().map(|object| (kind.clone(), object.name().to_owned())));
+                    }
                 }
+                Ok(chosen)
             }
-            Ok(chosen)
+            Targets::Kinds(_) => {
+                Err(CliError::usage("expected names (KIND NAME…), --all or -l KEY=VALUE").hint("holdfast get KIND"))
+            }
+            Targets::Objects(_) if selection.is_given() => {
+                Err(CliError::usage("names cannot be combined with --all or -l"))
+            }
+            Targets::Objects(objects) => Ok(objects),
         }
-        Targets::Kinds(_) => {
-            Err(CliError::usage("expected names (KIND NAME…), --all or -l KEY=VALUE").hint("holdfast get KIND"))
-        }
-        Targets::Objects(_) if selection.is_given() => {
-            Err(CliError::usage("names cannot be combined with --all or -l"))
-        }
-        Targets::Objects(objects) => Ok(objects),
-    }
+    })
 }
 
 /// The same for verbs that change objects. It prints a note if there are none.

@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 use client::{Client, ClusterAddress};
+use futures_util::future::LocalBoxFuture;
 
 use crate::commands;
 use crate::commands::apply::Apply;
@@ -153,61 +154,65 @@ pub enum Verb {
 }
 
 /// Executes a verb. The exit code is 0, or that of the command that it ran in a container.
-pub async fn run(verb: Verb, globals: &Globals) -> Result<u8, CliError> {
-    let address = match verb {
-        Verb::Get(_) | Verb::Describe(_) | Verb::Why(_) | Verb::Events(_) => globals.find_cluster_unless_past()?,
-        // These start, stop and change the cluster of exactly the directory that they are given. `clusters` needs no cluster,
-        // so an unusable one must not stop it.
-        Verb::Up(_) | Verb::Down(_) | Verb::Recover(_) | Verb::Backup(Backup::Restore { .. }) | Verb::Clusters(_) => {
-            globals.exact_cluster()?
-        }
-        _ => globals.find_cluster()?,
-    };
-    let given_namespace = globals.namespace.as_deref();
-    let namespace = globals.namespace();
-    let id = globals.request_id.as_ref();
-    let done = match verb {
-        Verb::Exec(args) => return commands::exec::run(&Client::new(&address), &args, namespace).await,
-        Verb::Run(args) => return commands::run::run(&address, &args, namespace, id).await,
-        Verb::Attach(args) => return commands::attach::run(&Client::new(&address), &args, namespace).await,
-        Verb::Up(args) => Box::pin(commands::up::run(&args, &address, given_namespace)).await,
-        Verb::Down(args) => commands::down::run(&args, &address).await,
-        Verb::Recover(args) => tokio::task::block_in_place(|| commands::recover::run(&args, &address)),
-        Verb::Clusters(args) => commands::clusters::run(&args),
-        Verb::Status(args) => commands::status::run(&address, &args).await,
-        Verb::Member(verb) => commands::member::run(&address, &verb, id).await,
-        Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
-        Verb::Token(verb) => commands::token::run(&address, &verb, id).await,
-        Verb::Kubeconfig(args) => Box::pin(commands::kubeconfig::run(&args, &address)).await,
-        Verb::Apply(args) => commands::apply::run(&address, &args, given_namespace, id).await,
-        Verb::Create(args) => commands::create::run(&address, &args, given_namespace, id).await,
-        Verb::Kustomize(args) => commands::kustomize::run(&args),
-        Verb::Image(_) => unreachable!("invariant: it has run before any thread existed"),
-        Verb::Delete(args) => commands::delete::run(&Client::new(&address), &args, given_namespace, id).await,
-        Verb::Scale(args) => commands::scale::run(&Client::new(&address), &args, namespace, id).await,
-        Verb::Set(set) => commands::set::run(&Client::new(&address), &set, namespace, id).await,
-        Verb::Label(args) => {
-            commands::label::run(&Client::new(&address), &args, MetadataField::Labels, namespace, id).await
-        }
-        Verb::Annotate(args) => {
-            commands::label::run(&Client::new(&address), &args, MetadataField::Annotations, namespace, id).await
-        }
-        Verb::Patch(args) => commands::patch::run(&Client::new(&address), &args, namespace, id).await,
-        Verb::Edit(args) => commands::edit::run(&Client::new(&address), &args, given_namespace).await,
-        Verb::Diff(args) => commands::diff::run(&Client::new(&address), &args, given_namespace).await,
-        Verb::Drain(args) => commands::drain::run(&Client::new(&address), &args).await,
-        Verb::Rollout(verb) => commands::rollout::run(&Client::new(&address), &verb, namespace, id).await,
-        Verb::Logs(args) => commands::logs::run(&Client::new(&address), &args, namespace).await,
-        Verb::Cp(args) => commands::cp::run(&Client::new(&address), &args, namespace).await,
-        Verb::PortForward(args) => commands::port_forward::run(Client::new(&address), &args, namespace).await,
-        Verb::Wait(args) => commands::wait::run(&Client::new(&address), &args, namespace).await,
-        Verb::Cordon(args) => commands::cordon::run(&Client::new(&address), &args.nodes, true, id).await,
-        Verb::Uncordon(args) => commands::cordon::run(&Client::new(&address), &args.nodes, false, id).await,
-        Verb::Get(_) | Verb::Describe(_) | Verb::Why(_) | Verb::Events(_) => {
-            Box::pin(read(&verb, &address, globals)).await
-        }
-    };
-    done.map(|()| 0).map_err(|error| hint_if_unreachable(error, &address))
+pub fn run(verb: Verb, globals: &Globals) -> LocalBoxFuture<'_, Result<u8, CliError>> {
+    Box::pin(async move {
+        let address = match verb {
+            Verb::Get(_) | Verb::Describe(_) | Verb::Why(_) | Verb::Events(_) => globals.find_cluster_unless_past()?,
+            // These start, stop and change the cluster of exactly the directory that they are given. `clusters` needs no cluster,
+            // so an unusable one must not stop it.
+            Verb::Up(_)
+            | Verb::Down(_)
+            | Verb::Recover(_)
+            | Verb::Backup(Backup::Restore { .. })
+            | Verb::Clusters(_) => globals.exact_cluster()?,
+            _ => globals.find_cluster()?,
+        };
+        let given_namespace = globals.namespace.as_deref();
+        let namespace = globals.namespace();
+        let id = globals.request_id.as_ref();
+        let done = match verb {
+            Verb::Exec(args) => return commands::exec::run(&Client::new(&address), &args, namespace).await,
+            Verb::Run(args) => return commands::run::run(&address, &args, namespace, id).await,
+            Verb::Attach(args) => return commands::attach::run(&Client::new(&address), &args, namespace).await,
+            Verb::Up(args) => Box::pin(commands::up::run(&args, &address, given_namespace)).await,
+            Verb::Down(args) => commands::down::run(&args, &address).await,
+            Verb::Recover(args) => tokio::task::block_in_place(|| commands::recover::run(&args, &address)),
+            Verb::Clusters(args) => commands::clusters::run(&args),
+            Verb::Status(args) => commands::status::run(&address, &args).await,
+            Verb::Member(verb) => commands::member::run(&address, &verb, id).await,
+            Verb::Backup(verb) => commands::backup::run(&address, &verb, id).await,
+            Verb::Token(verb) => commands::token::run(&address, &verb, id).await,
+            Verb::Kubeconfig(args) => Box::pin(commands::kubeconfig::run(&args, &address)).await,
+            Verb::Apply(args) => commands::apply::run(&address, &args, given_namespace, id).await,
+            Verb::Create(args) => commands::create::run(&address, &args, given_namespace, id).await,
+            Verb::Kustomize(args) => commands::kustomize::run(&args),
+            Verb::Image(_) => unreachable!("invariant: it has run before any thread existed"),
+            Verb::Delete(args) => commands::delete::run(&Client::new(&address), &args, given_namespace, id).await,
+            Verb::Scale(args) => commands::scale::run(&Client::new(&address), &args, namespace, id).await,
+            Verb::Set(set) => commands::set::run(&Client::new(&address), &set, namespace, id).await,
+            Verb::Label(args) => {
+                commands::label::run(&Client::new(&address), &args, MetadataField::Labels, namespace, id).await
+            }
+            Verb::Annotate(args) => {
+                commands::label::run(&Client::new(&address), &args, MetadataField::Annotations, namespace, id).await
+            }
+            Verb::Patch(args) => commands::patch::run(&Client::new(&address), &args, namespace, id).await,
+            Verb::Edit(args) => commands::edit::run(&Client::new(&address), &args, given_namespace).await,
+            Verb::Diff(args) => commands::diff::run(&Client::new(&address), &args, given_namespace).await,
+            Verb::Drain(args) => commands::drain::run(&Client::new(&address), &args).await,
+            Verb::Rollout(verb) => commands::rollout::run(&Client::new(&address), &verb, namespace, id).await,
+            Verb::Logs(args) => commands::logs::run(&Client::new(&address), &args, namespace).await,
+            Verb::Cp(args) => commands::cp::run(&Client::new(&address), &args, namespace).await,
+            Verb::PortForward(args) => commands::port_forward::run(Client::new(&address), &args, namespace).await,
+            Verb::Wait(args) => commands::wait::run(&Client::new(&address), &args, namespace).await,
+            Verb::Cordon(args) => commands::cordon::run(&Client::new(&address), &args.nodes, true, id).await,
+            Verb::Uncordon(args) => commands::cordon::run(&Client::new(&address), &args.nodes, false, id).await,
+            Verb::Get(_) | Verb::Describe(_) | Verb::Why(_) | Verb::Events(_) => {
+                Box::pin(read(&verb, &address, globals)).await
+            }
+        };
+        done.map(|()| 0).map_err(|error| hint_if_unreachable(error, &address))
+    })
 }
 
 /// Executes a verb that can also read the past.

@@ -2,7 +2,6 @@
 //! of the messages that it carries.
 
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
@@ -12,6 +11,7 @@ use access::dial::{Connector, DialError};
 use access::liveness::silence_behind;
 use access::{Channel, Dialer};
 use api::reason;
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
 use tonic::{Code, Response, Status};
@@ -114,7 +114,7 @@ impl Caller {
 }
 
 /// One call to one server. It keeps the reply for itself.
-type Attempt<'a> = Pin<Box<dyn Future<Output = Result<(), Status>> + Send + 'a>>;
+type Attempt<'a> = BoxFuture<'a, Result<(), Status>>;
 
 /// The attempts that have no answer yet, at most one for each server. None is dropped before the end of the call:
 /// without its answer, it is unknown whether the server has carried out a change.
@@ -422,86 +422,93 @@ impl Client {
         Ok(reply.expect("invariant: an attempt that succeeds leaves its reply"))
     }
 
-    /// Calls one server after another until one answers. It knows no types of messages, so that it is compiled once and not
-    /// for each method.
-    async fn try_servers<'a>(
-        &self,
-        servers: &[Server],
-        call: &mut (dyn FnMut(Channel) -> Attempt<'a> + Send),
+    /// Calls one server after another until one answers. It knows no types of messages and is boxed, so that it is compiled once and
+    /// not for each method in each crate.
+    fn try_servers<'a, 'b: 'a>(
+        &'a self,
+        servers: &'a [Server],
+        call: &'a mut (dyn FnMut(Channel) -> Attempt<'b> + Send),
         within_ms: u64,
         is_change: bool,
-    ) -> Result<(), Unanswered> {
-        let mut deadline = Instant::now() + Duration::from_millis(within_ms);
-        // A caller that has set a time of its own means it.
-        let mut progress =
-            (!is_change && !self.is_lasting() && within_ms == ANSWER_MS_MAX).then(|| Progress::of(servers));
-        let mut patience = Duration::from_millis(FIRST_ATTEMPT_MS_MAX);
-        let starting_until = deadline.min(Instant::now() + patience);
-        let (mut is_first_round, mut is_any_running, mut may_be_done) = (true, false, false);
-        let (mut last, mut distrusted) = (no_server(), None);
-        let mut attempts = Attempts(servers.iter().map(|_| None).collect());
-        let health = self.inner.health.as_ref();
-        let first = health.map_or_else(|| self.preferred(servers), HealthTracker::next_healthy);
-        loop {
-            let mut other_count = 0;
-            for index in (first..servers.len()).chain(0..first) {
-                let server = &servers[index];
-                let is_leaderless = is_change && !may_be_done && is_not_done(&last);
-                if is_leaderless && deadline < Instant::now() + NO_LEADER_ANSWER_MAX {
-                    if attempts.are_answered() {
-                        return Err(Unanswered::NotDone(last));
+    ) -> BoxFuture<'a, Result<(), Unanswered>> {
+        Box::pin(async move {
+            let mut deadline = Instant::now() + Duration::from_millis(within_ms);
+            // A caller that has set a time of its own means it.
+            let mut progress =
+                (!is_change && !self.is_lasting() && within_ms == ANSWER_MS_MAX).then(|| Progress::of(servers));
+            let mut patience = Duration::from_millis(FIRST_ATTEMPT_MS_MAX);
+            let starting_until = deadline.min(Instant::now() + patience);
+            let (mut is_first_round, mut is_any_running, mut may_be_done) = (true, false, false);
+            let (mut last, mut distrusted) = (no_server(), None);
+            let mut attempts = Attempts(servers.iter().map(|_| None).collect());
+            let health = self.inner.health.as_ref();
+            let first = health.map_or_else(|| self.preferred(servers), HealthTracker::next_healthy);
+            loop {
+                let mut other_count = 0;
+                for index in (first..servers.len()).chain(0..first) {
+                    let server = &servers[index];
+                    let is_leaderless = is_change && !may_be_done && is_not_done(&last);
+                    if is_leaderless && deadline < Instant::now() + NO_LEADER_ANSWER_MAX {
+                        if attempts.are_answered() {
+                            return Err(Unanswered::NotDone(last));
+                        }
+                    } else if attempts.0[index].is_none() {
+                        attempts.0[index] = Some(call(server.channel.clone()));
                     }
-                } else if attempts.0[index].is_none() {
-                    attempts.0[index] = Some(call(server.channel.clone()));
+                    let until = deadline.min(Instant::now() + patience);
+                    let answer = tokio::select! {
+                        answer = attempts.next() => Some(answer),
+                        () = tokio::time::sleep_until(until) => None,
+                        () = until_silent(&server.channel), if is_first_round => None,
+                    };
+                    last = match answer {
+                        Some((_, Ok(()))) => return Ok(()),
+                        Some((_, Err(status))) if !is_worth_another_try(&status) => {
+                            return Err(Unanswered::Status(status));
+                        }
+                        Some((asked, Err(status))) => {
+                            let (is_refused, why) = (is_refused_connection(&status), why_distrusted(&status));
+                            let is_sent = !is_refused && why.is_none();
+                            is_any_running |= is_sent;
+                            may_be_done |= is_sent && !is_not_done(&status);
+                            distrusted = why.or(distrusted);
+                            other_count += usize::from(reason::of(&status) == reason::OTHER_CLUSTER);
+                            servers[asked].named_in(&status)
+                        }
+                        None => {
+                            is_any_running = true;
+                            // The reason that another server gave says more than silence.
+                            if reason::of(&last).is_empty() { server.silent() } else { last }
+                        }
+                    };
+                    deadline = progress.as_mut().and_then(Progress::later_deadline).unwrap_or(deadline);
+                    self.inner.preferred.store(index + 1, Ordering::Relaxed);
+                    if let Some(health) = health {
+                        health.note_failure(index);
+                    }
+                    if deadline <= Instant::now() {
+                        return Err(Unanswered::Status(last));
+                    }
                 }
-                let until = deadline.min(Instant::now() + patience);
-                let answer = tokio::select! {
-                    answer = attempts.next() => Some(answer),
-                    () = tokio::time::sleep_until(until) => None,
-                    () = until_silent(&server.channel), if is_first_round => None,
-                };
-                last = match answer {
-                    Some((_, Ok(()))) => return Ok(()),
-                    Some((_, Err(status))) if !is_worth_another_try(&status) => return Err(Unanswered::Status(status)),
-                    Some((asked, Err(status))) => {
-                        let (is_refused, why) = (is_refused_connection(&status), why_distrusted(&status));
-                        let is_sent = !is_refused && why.is_none();
-                        is_any_running |= is_sent;
-                        may_be_done |= is_sent && !is_not_done(&status);
-                        distrusted = why.or(distrusted);
-                        other_count += usize::from(reason::of(&status) == reason::OTHER_CLUSTER);
-                        servers[asked].named_in(&status)
-                    }
-                    None => {
-                        is_any_running = true;
-                        // The reason that another server gave says more than silence.
-                        if reason::of(&last).is_empty() { server.silent() } else { last }
-                    }
-                };
-                deadline = progress.as_mut().and_then(Progress::later_deadline).unwrap_or(deadline);
-                self.inner.preferred.store(index + 1, Ordering::Relaxed);
-                if let Some(health) = health {
-                    health.note_failure(index);
+                if servers.len() <= other_count {
+                    // There are no servers, or all belong to another cluster.
+                    let is_not_done = !may_be_done && !servers.is_empty();
+                    return Err(if is_not_done { Unanswered::NotDone(last) } else { Unanswered::Status(last) });
                 }
+                if !is_any_running
+                    && starting_until <= Instant::now()
+                    && !health.is_some_and(HealthTracker::was_answered)
+                {
+                    // Every connection was refused: no server runs, and waiting would not start one.
+                    return Err(distrusted.map_or(Unanswered::NotRunning, Unanswered::Distrusted));
+                }
+                (is_first_round, patience) = (false, Duration::from_millis(ATTEMPT_MS_MAX));
+                tokio::time::sleep_until(deadline.min(Instant::now() + ROUND_PAUSE)).await;
                 if deadline <= Instant::now() {
                     return Err(Unanswered::Status(last));
                 }
             }
-            if servers.len() <= other_count {
-                // There are no servers, or all belong to another cluster.
-                let is_not_done = !may_be_done && !servers.is_empty();
-                return Err(if is_not_done { Unanswered::NotDone(last) } else { Unanswered::Status(last) });
-            }
-            if !is_any_running && starting_until <= Instant::now() && !health.is_some_and(HealthTracker::was_answered) {
-                // Every connection was refused: no server runs, and waiting would not start one.
-                return Err(distrusted.map_or(Unanswered::NotRunning, Unanswered::Distrusted));
-            }
-            (is_first_round, patience) = (false, Duration::from_millis(ATTEMPT_MS_MAX));
-            tokio::time::sleep_until(deadline.min(Instant::now() + ROUND_PAUSE)).await;
-            if deadline <= Instant::now() {
-                return Err(Unanswered::Status(last));
-            }
-        }
+        })
     }
 }
 

@@ -11,6 +11,7 @@ use api::v1::pods_client::PodsClient;
 use api::v1::services_client::ServicesClient;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use api::v1::storage_client::StorageClient;
+use futures_util::future::BoxFuture;
 use tonic::Status;
 
 use crate::connection::{Client, REPLY_BYTES_MAX, request_id_or_new};
@@ -84,38 +85,58 @@ pub async fn page(
     selector: &str,
     continue_token: String,
 ) -> Result<(u64, Vec<Object>, String), Error> {
-    let label_selector = selector.to_owned();
-    let request =
-        v1::ListRequest { namespace: namespace.to_owned(), label_selector, stale: false, limit: PAGE, continue_token };
-    macro_rules! all {
-        ($client:ident.$method:ident) => {{
-            let reply = read!(client, $client.$method(request))?;
-            (reply.revision, reply.items.into_iter().map(Object::from).collect(), reply.continue_token)
-        }};
-    }
-    Ok(match resource {
-        Resource::StatefulSet => all!(StatefulSetsClient.list),
-        Resource::Pod => all!(PodsClient.list),
-        Resource::Claim => all!(StorageClient.list_claims),
-        Resource::Volume => all!(StorageClient.list_volumes),
-        Resource::Class => all!(StorageClient.list_classes),
-        Resource::Node => all!(NodesClient.list),
-        Resource::Service => all!(ServicesClient.list),
-        Resource::Endpoints => all!(ServicesClient.list_endpoints),
-        Resource::Budget => all!(DisruptionsClient.list),
-        Resource::ConfigMap => all!(ConfigsClient.list_config_maps),
-        Resource::Secret => all!(ConfigsClient.list_secrets),
-        Resource::Revision => all!(StatefulSetsClient.list_revisions),
-        Resource::Attachment => all!(StorageClient.list_attachments),
-        Resource::Event => {
-            let filter = v1::WatchRequest { namespace: namespace.to_owned(), ..whole_history() };
-            let events = past_events(client, filter).await?;
-            (
-                events.last().map_or(0, |event| event.revision),
-                events.into_iter().filter(|event| !event.is_routine()).map(event_object).collect(),
-                String::new(),
-            )
+    page_boxed(client, resource, namespace, selector, continue_token).await
+}
+
+/// The result of [`page`].
+type Page = (u64, Vec<Object>, String);
+
+fn page_boxed<'a>(
+    client: &'a Client,
+    resource: Resource,
+    namespace: &'a str,
+    selector: &'a str,
+    continue_token: String,
+) -> BoxFuture<'a, Result<Page, Error>> {
+    Box::pin(async move {
+        let label_selector = selector.to_owned();
+        let request = v1::ListRequest {
+            namespace: namespace.to_owned(),
+            label_selector,
+            stale: false,
+            limit: PAGE,
+            continue_token,
+        };
+        macro_rules! all {
+            ($client:ident.$method:ident) => {{
+                let reply = read!(client, $client.$method(request))?;
+                (reply.revision, reply.items.into_iter().map(Object::from).collect(), reply.continue_token)
+            }};
         }
+        Ok(match resource {
+            Resource::StatefulSet => all!(StatefulSetsClient.list),
+            Resource::Pod => all!(PodsClient.list),
+            Resource::Claim => all!(StorageClient.list_claims),
+            Resource::Volume => all!(StorageClient.list_volumes),
+            Resource::Class => all!(StorageClient.list_classes),
+            Resource::Node => all!(NodesClient.list),
+            Resource::Service => all!(ServicesClient.list),
+            Resource::Endpoints => all!(ServicesClient.list_endpoints),
+            Resource::Budget => all!(DisruptionsClient.list),
+            Resource::ConfigMap => all!(ConfigsClient.list_config_maps),
+            Resource::Secret => all!(ConfigsClient.list_secrets),
+            Resource::Revision => all!(StatefulSetsClient.list_revisions),
+            Resource::Attachment => all!(StorageClient.list_attachments),
+            Resource::Event => {
+                let filter = v1::WatchRequest { namespace: namespace.to_owned(), ..whole_history() };
+                let events = past_events(client, filter).await?;
+                (
+                    events.last().map_or(0, |event| event.revision),
+                    events.into_iter().filter(|event| !event.is_routine()).map(event_object).collect(),
+                    String::new(),
+                )
+            }
+        })
     })
 }
 
@@ -124,28 +145,39 @@ pub async fn page(
 /// # Errors
 /// [`Error::NotFound`] if there is no object of this name, and otherwise as [`Client::read`].
 pub async fn get(client: &Client, resource: Resource, namespace: &str, name: &str) -> Result<(u64, Object), Error> {
-    let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
-    macro_rules! one {
-        ($client:ident.$method:ident) => {{
-            let reply = read!(client, $client.$method(request)).map_err(|error| about(error, resource, name))?;
-            (reply.revision, Object::from(reply.object.ok_or(Error::NoObject)?))
-        }};
-    }
-    Ok(match resource {
-        Resource::StatefulSet => one!(StatefulSetsClient.get),
-        Resource::Pod => one!(PodsClient.get),
-        Resource::Claim => one!(StorageClient.get_claim),
-        Resource::Volume => one!(StorageClient.get_volume),
-        Resource::Class => one!(StorageClient.get_class),
-        Resource::Node => one!(NodesClient.get),
-        Resource::Service => one!(ServicesClient.get),
-        Resource::Endpoints => one!(ServicesClient.get_endpoints),
-        Resource::Budget => one!(DisruptionsClient.get),
-        Resource::ConfigMap => one!(ConfigsClient.get_config_map),
-        Resource::Secret => one!(ConfigsClient.get_secret),
-        Resource::Revision => one!(StatefulSetsClient.get_revision),
-        Resource::Attachment => one!(StorageClient.get_attachment),
-        Resource::Event => return Err(Error::EventName),
+    get_boxed(client, resource, namespace, name).await
+}
+
+fn get_boxed<'a>(
+    client: &'a Client,
+    resource: Resource,
+    namespace: &'a str,
+    name: &'a str,
+) -> BoxFuture<'a, Result<(u64, Object), Error>> {
+    Box::pin(async move {
+        let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
+        macro_rules! one {
+            ($client:ident.$method:ident) => {{
+                let reply = read!(client, $client.$method(request)).map_err(|error| about(error, resource, name))?;
+                (reply.revision, Object::from(reply.object.ok_or(Error::NoObject)?))
+            }};
+        }
+        Ok(match resource {
+            Resource::StatefulSet => one!(StatefulSetsClient.get),
+            Resource::Pod => one!(PodsClient.get),
+            Resource::Claim => one!(StorageClient.get_claim),
+            Resource::Volume => one!(StorageClient.get_volume),
+            Resource::Class => one!(StorageClient.get_class),
+            Resource::Node => one!(NodesClient.get),
+            Resource::Service => one!(ServicesClient.get),
+            Resource::Endpoints => one!(ServicesClient.get_endpoints),
+            Resource::Budget => one!(DisruptionsClient.get),
+            Resource::ConfigMap => one!(ConfigsClient.get_config_map),
+            Resource::Secret => one!(ConfigsClient.get_secret),
+            Resource::Revision => one!(StatefulSetsClient.get_revision),
+            Resource::Attachment => one!(StorageClient.get_attachment),
+            Resource::Event => return Err(Error::EventName),
+        })
     })
 }
 
@@ -199,12 +231,22 @@ impl ApplyOptions {
 /// # Errors
 /// As [`Client::change`]; [`Error::is_conflict`] if the object was changed after `expected_revision`.
 pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> Result<(Object, Vec<String>), Error> {
-    check_if_large(&object).map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let request_id = request_id_or_new(options.request_id.as_ref())?;
-    let ApplyOptions { dry_run, expected_revision, .. } = *options;
-    let update_mask = (!options.update_mask.is_empty()).then(|| v1::FieldMask { paths: options.update_mask.clone() });
-    let mut warnings = Vec::new();
-    macro_rules! put {
+    apply_boxed(client, object, options).await
+}
+
+fn apply_boxed<'a>(
+    client: &'a Client,
+    object: Object,
+    options: &'a ApplyOptions,
+) -> BoxFuture<'a, Result<(Object, Vec<String>), Error>> {
+    Box::pin(async move {
+        check_if_large(&object).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let request_id = request_id_or_new(options.request_id.as_ref())?;
+        let ApplyOptions { dry_run, expected_revision, .. } = *options;
+        let update_mask =
+            (!options.update_mask.is_empty()).then(|| v1::FieldMask { paths: options.update_mask.clone() });
+        let mut warnings = Vec::new();
+        macro_rules! put {
         ($client:ident.$method:ident($request:ident, $object:expr) $(, $warnings:ident)?) => {{
             let object = Some((*$object).clone());
             let request = v1::$request { object, request_id, expected_revision, dry_run, update_mask };
@@ -213,29 +255,30 @@ pub async fn apply(client: &Client, object: Object, options: &ApplyOptions) -> R
             Object::from(reply.object.unwrap_or(*$object))
         }};
     }
-    let applied = match object {
-        Object::StatefulSet(set) => put!(StatefulSetsClient.apply(ApplyStatefulSetRequest, set), warnings),
-        Object::Service(service) => put!(ServicesClient.apply(ApplyServiceRequest, service), warnings),
-        Object::PersistentVolumeClaim(claim) => {
-            let names = claim.metadata.as_ref().map_or_else(Vec::new, |metadata| metadata.finalizers.clone());
-            let are_meant =
-                update_mask.is_none() || options.update_mask.iter().any(|path| path == "metadata.finalizers");
-            let (finalizers, object) = (are_meant.then_some(v1::Finalizers { names }), Some((*claim).clone()));
-            let request =
-                v1::ApplyClaimRequest { object, request_id, expected_revision, dry_run, finalizers, update_mask };
-            let reply = change!(client, StorageClient.apply_claim(request))?;
-            warnings = reply.warnings;
-            Object::from(reply.object.unwrap_or(*claim))
-        }
-        Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod), warnings),
-        Object::PersistentVolume(volume) => put!(StorageClient.apply_volume(ApplyVolumeRequest, volume), warnings),
-        Object::StorageClass(class) => put!(StorageClient.apply_class(ApplyClassRequest, class), warnings),
-        Object::PodDisruptionBudget(budget) => put!(DisruptionsClient.apply(ApplyBudgetRequest, budget)),
-        Object::ConfigMap(config) => put!(ConfigsClient.apply_config_map(ApplyConfigMapRequest, config)),
-        Object::Secret(secret) => put!(ConfigsClient.apply_secret(ApplySecretRequest, secret)),
-        other => return Err(Error::NotApplicable(other.kind().kind)),
-    };
-    Ok((applied, warnings))
+        let applied = match object {
+            Object::StatefulSet(set) => put!(StatefulSetsClient.apply(ApplyStatefulSetRequest, set), warnings),
+            Object::Service(service) => put!(ServicesClient.apply(ApplyServiceRequest, service), warnings),
+            Object::PersistentVolumeClaim(claim) => {
+                let names = claim.metadata.as_ref().map_or_else(Vec::new, |metadata| metadata.finalizers.clone());
+                let are_meant =
+                    update_mask.is_none() || options.update_mask.iter().any(|path| path == "metadata.finalizers");
+                let (finalizers, object) = (are_meant.then_some(v1::Finalizers { names }), Some((*claim).clone()));
+                let request =
+                    v1::ApplyClaimRequest { object, request_id, expected_revision, dry_run, finalizers, update_mask };
+                let reply = change!(client, StorageClient.apply_claim(request))?;
+                warnings = reply.warnings;
+                Object::from(reply.object.unwrap_or(*claim))
+            }
+            Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod), warnings),
+            Object::PersistentVolume(volume) => put!(StorageClient.apply_volume(ApplyVolumeRequest, volume), warnings),
+            Object::StorageClass(class) => put!(StorageClient.apply_class(ApplyClassRequest, class), warnings),
+            Object::PodDisruptionBudget(budget) => put!(DisruptionsClient.apply(ApplyBudgetRequest, budget)),
+            Object::ConfigMap(config) => put!(ConfigsClient.apply_config_map(ApplyConfigMapRequest, config)),
+            Object::Secret(secret) => put!(ConfigsClient.apply_secret(ApplySecretRequest, secret)),
+            other => return Err(Error::NotApplicable(other.kind().kind)),
+        };
+        Ok((applied, warnings))
+    })
 }
 
 /// How an object is deleted.
@@ -262,49 +305,62 @@ pub async fn delete(
     name: &str,
     options: &DeleteOptions,
 ) -> Result<bool, Error> {
-    let request_id = request_id_or_new(options.request_id.as_ref())?;
-    let (namespace, name) = (namespace.to_owned(), name.to_owned());
-    let named = name.clone();
-    let plain = v1::DeleteRequest {
-        namespace: namespace.clone(),
-        name: name.clone(),
-        request_id: request_id.clone(),
-        expected_revision: None,
-    };
-    let reply = match resource {
-        Resource::StatefulSet => {
-            let orphan = options.orphan;
-            let request = v1::DeleteStatefulSetRequest { namespace, name, orphan, request_id, expected_revision: None };
-            change!(client, StatefulSetsClient.delete(request))
-        }
-        Resource::Pod => {
-            let request = v1::DeletePodRequest {
-                namespace,
-                name,
-                grace_period_seconds: options.grace_period_seconds,
-                force: options.force,
-                request_id,
-                ..v1::DeletePodRequest::default()
-            };
-            change!(client, PodsClient.delete(request))
-        }
-        Resource::Node => {
-            let request = v1::NodeRequest { name, request_id, expected_revision: None };
-            let removed = change!(client, NodesClient.remove(request));
-            removed.map(|reply| v1::DeleteReply { revision: reply.revision, gone: true })
-        }
-        Resource::Claim => change!(client, StorageClient.delete_claim(plain)),
-        Resource::Volume => change!(client, StorageClient.delete_volume(plain)),
-        Resource::Class => change!(client, StorageClient.delete_class(plain)),
-        Resource::Service => change!(client, ServicesClient.delete(plain)),
-        Resource::Budget => change!(client, DisruptionsClient.delete(plain)),
-        Resource::ConfigMap => change!(client, ConfigsClient.delete_config_map(plain)),
-        Resource::Secret => change!(client, ConfigsClient.delete_secret(plain)),
-        Resource::Attachment | Resource::Endpoints | Resource::Event | Resource::Revision => {
-            return Err(Error::NotDeletable(resource));
-        }
-    };
-    Ok(reply.map_err(|error| about(error, resource, &named))?.gone)
+    delete_boxed(client, resource, namespace, name, options).await
+}
+
+fn delete_boxed<'a>(
+    client: &'a Client,
+    resource: Resource,
+    namespace: &'a str,
+    name: &'a str,
+    options: &'a DeleteOptions,
+) -> BoxFuture<'a, Result<bool, Error>> {
+    Box::pin(async move {
+        let request_id = request_id_or_new(options.request_id.as_ref())?;
+        let (namespace, name) = (namespace.to_owned(), name.to_owned());
+        let named = name.clone();
+        let plain = v1::DeleteRequest {
+            namespace: namespace.clone(),
+            name: name.clone(),
+            request_id: request_id.clone(),
+            expected_revision: None,
+        };
+        let reply = match resource {
+            Resource::StatefulSet => {
+                let orphan = options.orphan;
+                let request =
+                    v1::DeleteStatefulSetRequest { namespace, name, orphan, request_id, expected_revision: None };
+                change!(client, StatefulSetsClient.delete(request))
+            }
+            Resource::Pod => {
+                let request = v1::DeletePodRequest {
+                    namespace,
+                    name,
+                    grace_period_seconds: options.grace_period_seconds,
+                    force: options.force,
+                    request_id,
+                    ..v1::DeletePodRequest::default()
+                };
+                change!(client, PodsClient.delete(request))
+            }
+            Resource::Node => {
+                let request = v1::NodeRequest { name, request_id, expected_revision: None };
+                let removed = change!(client, NodesClient.remove(request));
+                removed.map(|reply| v1::DeleteReply { revision: reply.revision, gone: true })
+            }
+            Resource::Claim => change!(client, StorageClient.delete_claim(plain)),
+            Resource::Volume => change!(client, StorageClient.delete_volume(plain)),
+            Resource::Class => change!(client, StorageClient.delete_class(plain)),
+            Resource::Service => change!(client, ServicesClient.delete(plain)),
+            Resource::Budget => change!(client, DisruptionsClient.delete(plain)),
+            Resource::ConfigMap => change!(client, ConfigsClient.delete_config_map(plain)),
+            Resource::Secret => change!(client, ConfigsClient.delete_secret(plain)),
+            Resource::Attachment | Resource::Endpoints | Resource::Event | Resource::Revision => {
+                return Err(Error::NotDeletable(resource));
+            }
+        };
+        Ok(reply.map_err(|error| about(error, resource, &named))?.gone)
+    })
 }
 
 /// The state of the cluster but for its digest, within a time.
@@ -323,11 +379,17 @@ pub async fn digested_status(client: &Client, stale: bool, within_ms: u64) -> Re
     ask_for_status(client, v1::StatusRequest { stale, without_digest: false }, within_ms).await
 }
 
-async fn ask_for_status(client: &Client, request: v1::StatusRequest, within_ms: u64) -> Result<v1::StatusReply, Error> {
-    let ask = |channel| async move {
-        ClusterClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX).status(request).await
-    };
-    client.read_within(within_ms, ask).await
+fn ask_for_status(
+    client: &Client,
+    request: v1::StatusRequest,
+    within_ms: u64,
+) -> BoxFuture<'_, Result<v1::StatusReply, Error>> {
+    Box::pin(async move {
+        let ask = |channel| async move {
+            ClusterClient::new(channel).max_decoding_message_size(REPLY_BYTES_MAX).status(request).await
+        };
+        client.read_within(within_ms, ask).await
+    })
 }
 
 /// How full the volume of a claim is, within a time.

@@ -2,6 +2,7 @@
 
 use api::v1;
 use api::v1::history_client::HistoryClient;
+use futures_util::future::BoxFuture;
 
 use crate::connection::Client;
 use crate::error::Error;
@@ -19,12 +20,18 @@ pub fn whole_history() -> v1::WatchRequest {
 /// # Errors
 /// As [`Watch::next`].
 pub async fn past_events(client: &Client, request: v1::WatchRequest) -> Result<Vec<v1::Event>, Error> {
-    let mut watch = Watch::start(client, request).await?;
-    let mut events = Vec::new();
-    while let Some(reply) = watch.next().await? {
-        events.extend(reply.events);
-    }
-    Ok(events)
+    past_events_boxed(client, request).await
+}
+
+fn past_events_boxed(client: &Client, request: v1::WatchRequest) -> BoxFuture<'_, Result<Vec<v1::Event>, Error>> {
+    Box::pin(async move {
+        let mut watch = Watch::start(client, request).await?;
+        let mut events = Vec::new();
+        while let Some(reply) = watch.next().await? {
+            events.extend(reply.events);
+        }
+        Ok(events)
+    })
 }
 
 /// Events as they happen. When a server ends or falls silent, the watch goes on at another one, after the last revision

@@ -7,6 +7,8 @@ use super::{CodecError, Record, decode};
 use domain::id::{Key, RequestId, Revision};
 use domain::object::Pod;
 use domain::spec::Template;
+use domain::workload::ByKind;
+use domain::workload::WorkloadKind;
 use domain::{EventLevel, PodIndex, State};
 use imbl::OrdMap;
 use std::convert::Infallible;
@@ -53,6 +55,14 @@ const LEVEL_TWO_SINCE: u32 = 40;
 const DAEMON_SETS: u32 = 50;
 const JOBS: u32 = 51;
 const CRON_JOBS: u32 = 52;
+/// The fields of the workloads, in the order in which they are written.
+const WORKLOADS: [(WorkloadKind, u32); WorkloadKind::ALL.len()] = [
+    (WorkloadKind::Deployment, DEPLOYMENTS),
+    (WorkloadKind::DaemonSet, DAEMON_SETS),
+    (WorkloadKind::Job, JOBS),
+    (WorkloadKind::CronJob, CRON_JOBS),
+    (WorkloadKind::ReplicaSet, REPLICA_SETS),
+];
 
 /// The target size of a piece; a single object may make it larger.
 pub(super) const PIECE_BYTES: usize = 1 << 20;
@@ -116,11 +126,9 @@ fn encode<E>(
     state.access.write_field(ACCESS, out);
     state.level_two_since.write_field(LEVEL_TWO_SINCE, out);
     encode_map(&state.namespaces, NAMESPACES, out, &mut written)?;
-    encode_map(&state.deployments, DEPLOYMENTS, out, &mut written)?;
-    encode_map(&state.daemon_sets, DAEMON_SETS, out, &mut written)?;
-    encode_map(&state.jobs, JOBS, out, &mut written)?;
-    encode_map(&state.cron_jobs, CRON_JOBS, out, &mut written)?;
-    encode_map(&state.replica_sets, REPLICA_SETS, out, &mut written)?;
+    for (kind, number) in WORKLOADS {
+        encode_map(&state.workloads[kind], number, out, &mut written)?;
+    }
     encode_map(&state.stored, STORED, out, &mut written)?;
     encode_map(&state.configs, 14, out, &mut written)?;
     for template in out.end_templates() {
@@ -234,8 +242,8 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     let (mut servers, mut founders, mut last_server) = (None, None, None);
     let (mut node_incarnations, mut requests, mut configs, mut past) = (None, None, None, None);
     let (mut event_level, mut left_behind, mut access, mut namespaces) = (None, None, None, None);
-    let (mut daemon_sets, mut jobs, mut cron_jobs) = (None, None, None);
-    let (mut deployments, mut replica_sets, mut stored) = (None, None, None);
+    let mut workloads: ByKind<Option<_>> = ByKind::default();
+    let mut stored = None;
     let mut level_two_since = None;
     while let Some((number, wire)) = input.key()? {
         match number {
@@ -266,11 +274,11 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
             ACCESS => Field::read_field(&mut access, wire, &mut input)?,
             LEVEL_TWO_SINCE => Field::read_field(&mut level_two_since, wire, &mut input)?,
             NAMESPACES => Field::read_field(&mut namespaces, wire, &mut input)?,
-            DEPLOYMENTS => Field::read_field(&mut deployments, wire, &mut input)?,
-            DAEMON_SETS => Field::read_field(&mut daemon_sets, wire, &mut input)?,
-            JOBS => Field::read_field(&mut jobs, wire, &mut input)?,
-            CRON_JOBS => Field::read_field(&mut cron_jobs, wire, &mut input)?,
-            REPLICA_SETS => Field::read_field(&mut replica_sets, wire, &mut input)?,
+            DEPLOYMENTS => Field::read_field(&mut workloads[WorkloadKind::Deployment], wire, &mut input)?,
+            DAEMON_SETS => Field::read_field(&mut workloads[WorkloadKind::DaemonSet], wire, &mut input)?,
+            JOBS => Field::read_field(&mut workloads[WorkloadKind::Job], wire, &mut input)?,
+            CRON_JOBS => Field::read_field(&mut workloads[WorkloadKind::CronJob], wire, &mut input)?,
+            REPLICA_SETS => Field::read_field(&mut workloads[WorkloadKind::ReplicaSet], wire, &mut input)?,
             STORED => Field::read_field(&mut stored, wire, &mut input)?,
             _ => input.unknown("State", number, wire)?,
         }
@@ -300,11 +308,9 @@ fn all_but_pods(mut input: Decoder<'_>) -> Result<State, CodecError> {
     state.access = Field::finish(access)?;
     state.level_two_since = Field::finish(level_two_since)?;
     state.namespaces = Field::finish(namespaces)?;
-    state.deployments = Field::finish(deployments)?;
-    state.daemon_sets = Field::finish(daemon_sets)?;
-    state.jobs = Field::finish(jobs)?;
-    state.cron_jobs = Field::finish(cron_jobs)?;
-    state.replica_sets = Field::finish(replica_sets)?;
+    for kind in WorkloadKind::ALL {
+        state.workloads[kind] = Field::finish(workloads[kind].take())?;
+    }
     state.stored = Field::finish(stored)?;
     Ok(state)
 }

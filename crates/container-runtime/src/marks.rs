@@ -96,6 +96,7 @@ pub fn variable<'a>(environ: &'a [u8], name: &str) -> Option<&'a OsStr> {
 mod tests {
     use super::*;
     use crate::processes::kill_with_descendants;
+    use time_limit::ChildInTime as _;
 
     #[test]
     fn what_a_node_has_forgotten_is_killed_wherever_its_directory_is_now() {
@@ -121,12 +122,12 @@ mod tests {
         assert_eq!(found.forgotten, [Identity::of_child(forgotten.id()).unwrap()]);
         assert_eq!(found.commands, []);
         kill_with_descendants(&found.forgotten);
-        forgotten.wait().unwrap();
+        forgotten.wait_in_time().unwrap();
         assert_eq!(strays(&mark, &kept), Strays::default());
         assert!([&mut known, &mut stranger].into_iter().all(|child| child.try_wait().unwrap().is_none()));
         for mut child in [known, stranger] {
             child.kill().unwrap();
-            child.wait().unwrap();
+            child.wait_in_time().unwrap();
         }
     }
 }

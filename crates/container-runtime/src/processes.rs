@@ -241,6 +241,7 @@ pub(crate) fn pids() -> impl Iterator<Item = i32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use time_limit::ChildInTime as _;
 
     #[test]
     fn a_hostile_command_name_does_not_shift_the_fields() {
@@ -269,6 +270,6 @@ mod tests {
         let first = Identity::of(1).map_or(age, Identity::age);
         assert!(age <= first, "{first:?}");
         child.kill().unwrap();
-        child.wait().unwrap();
+        child.wait_in_time().unwrap();
     }
 }

@@ -43,8 +43,6 @@ const ADOPT_PAUSE: Duration = Duration::from_millis(10);
 /// How long the end of killed probes and hooks is awaited. One that waits for a disk that does not answer ends only when the disk
 /// does, and the node must not be away until then.
 const COMMANDS_END_WITHIN: Duration = Duration::from_secs(2);
-/// How the error begins when a start has run out of time.
-pub(crate) const NOTHING_HAPPENED: &str = "nothing happened";
 const UMASK: u32 = 0o022;
 
 /// The specification of a container.
@@ -100,6 +98,8 @@ pub enum RuntimeError {
     Spawn { exe: PathBuf, source: io::Error },
     #[error("the shim in {} did not start the container: {said}", dir.display())]
     ShimFailed { dir: PathBuf, said: String },
+    #[error("the shim in {} did not start the container: nothing happened for {} s", dir.display(), START_TIMEOUT.as_secs())]
+    ShimTimedOut { dir: PathBuf },
     #[error("looking at the container in {}", dir.display())]
     Inspect { dir: PathBuf, source: io::Error },
 }
@@ -207,15 +207,18 @@ impl ContainerRuntime {
             return Ok(Handle { dir, shim: file.shim, container: file.container });
         }
         let said = match announced {
-            Ok(Err(error)) if error.kind() != io::ErrorKind::UnexpectedEof => error.to_string(),
-            Ok(_) => fs::read_to_string(dir.join(SHIM_LOG_FILE)).unwrap_or_default().trim().to_owned(),
-            Err(_) => format!("{NOTHING_HAPPENED} for {} s", START_TIMEOUT.as_secs()),
+            Ok(Err(error)) if error.kind() != io::ErrorKind::UnexpectedEof => Some(error.to_string()),
+            Ok(_) => Some(fs::read_to_string(dir.join(SHIM_LOG_FILE)).unwrap_or_default().trim().to_owned()),
+            Err(_) => None,
         };
         kill_everything_under(&dir).await;
         reap(child.id().cast_signed());
         let of_container = dir.clone();
         let _ = tokio::task::spawn_blocking(move || remove_cgroups(&of_container)).await;
-        Err(RuntimeError::ShimFailed { dir, said })
+        Err(match said {
+            Some(said) => RuntimeError::ShimFailed { dir, said },
+            None => RuntimeError::ShimTimedOut { dir },
+        })
     }
 
     /// Finds a container again by its directory, after a restart of the agent.

@@ -12,7 +12,7 @@ use crate::errors::with_causes;
 use crate::files;
 use crate::privileges::Privileges;
 use crate::refusal::Refusal;
-use crate::runtime::{ContainerRuntime, NOTHING_HAPPENED, RunSpec};
+use crate::runtime::{ContainerRuntime, RunSpec, RuntimeError};
 use crate::sandbox::{ENTERING_NAMESPACES, RootKind, Sandbox, SandboxKind, SandboxVolume};
 
 /// How long one attempt may take.
@@ -46,8 +46,8 @@ pub async fn probe(runtime: &ContainerRuntime, dir: &Path) -> Result<Probed, Ref
                 let _ = files::remove_tree(dir);
                 return Ok(Probed { kind: Some(kind), refusals });
             }
-            Ok(Err(reason)) => judge(reason, dir),
-            Err(_) => Refusal::passing(format!("{NOTHING_HAPPENED} for {} s", TIMEOUT.as_secs())),
+            Ok(Err(failure)) => judge(failure, dir),
+            Err(_) => Refusal::passing(format!("nothing happened for {} s", TIMEOUT.as_secs())),
         };
         if refusal.is_passing {
             clear(dir).await;
@@ -60,19 +60,44 @@ pub async fn probe(runtime: &ContainerRuntime, dir: &Path) -> Result<Probed, Ref
     Ok(Probed { kind: None, refusals })
 }
 
-fn judge(reason: String, dir: &Path) -> Refusal {
+/// Why an attempt has failed. Each variant has the reason for people.
+enum Failure {
+    TimedOut(String),
+    /// The kernel allows no more namespaces, which it reports as a lack of space.
+    NamespaceLimit(String),
+    Other(String),
+}
+
+impl Failure {
+    /// Parses the error of a shim or of a container. It comes from another process, as a text.
+    fn of_text(reason: String) -> Self {
+        if reason.contains(ENTERING_NAMESPACES) && reason.contains("No space") {
+            Self::NamespaceLimit(reason)
+        } else {
+            Self::Other(reason)
+        }
+    }
+}
+
+impl From<RuntimeError> for Failure {
+    fn from(error: RuntimeError) -> Self {
+        match error {
+            RuntimeError::ShimTimedOut { .. } => Self::TimedOut(with_causes(&error)),
+            _ => Self::of_text(with_causes(&error)),
+        }
+    }
+}
+
+fn judge(failure: Failure, dir: &Path) -> Refusal {
     // On a full disk, the processes of the attempt cannot even write down their error.
     if let Err(error) = fs::write(dir.join("spare"), vec![1; SPARE_BYTES]) {
         return Refusal::passing(format!("writing to {}: {error}", dir.display()));
     }
-    if reason.contains(NOTHING_HAPPENED) {
-        return Refusal::passing(reason);
+    match failure {
+        Failure::TimedOut(reason) => Refusal::passing(reason),
+        Failure::NamespaceLimit(reason) => Refusal::lasting(reason),
+        Failure::Other(reason) => Refusal::of(reason),
     }
-    // The kernel reports a limit of namespaces as a lack of space.
-    if reason.contains(ENTERING_NAMESPACES) && reason.contains("No space") {
-        return Refusal::lasting(reason);
-    }
-    Refusal::of(reason)
 }
 
 async fn clear(dir: &Path) {
@@ -90,9 +115,9 @@ fn kinds(is_root: bool) -> Vec<SandboxKind> {
     as_root.chain(roots.map(kind(true))).collect()
 }
 
-async fn try_kind(runtime: &ContainerRuntime, dir: &Path, number: usize, kind: SandboxKind) -> Result<(), String> {
+async fn try_kind(runtime: &ContainerRuntime, dir: &Path, number: usize, kind: SandboxKind) -> Result<(), Failure> {
     let volume = dir.join("volume");
-    fs::create_dir_all(&volume).map_err(|error| format!("making {}: {error}", volume.display()))?;
+    fs::create_dir_all(&volume).map_err(|error| Failure::Other(format!("making {}: {error}", volume.display())))?;
     let target = "/var/lib/holdfast-probe/volume";
     let sandbox = Sandbox {
         files: BTreeMap::from([("/etc/hosts".into(), String::new())]),
@@ -108,12 +133,12 @@ async fn try_kind(runtime: &ContainerRuntime, dir: &Path, number: usize, kind: S
         privileges: Privileges::default(),
         limits: Limits::default(),
     };
-    let handle = runtime.start(&dir.join(number.to_string()), &spec).await.map_err(|error| with_causes(&error))?;
-    let status = runtime.wait(&handle).await.map_err(|error| with_causes(&error))?;
+    let handle = runtime.start(&dir.join(number.to_string()), &spec).await?;
+    let status = runtime.wait(&handle).await?;
     match status.message {
         // A machine without that little program can have sandboxes all the same.
-        Some(message) if !message.starts_with("cannot run") => Err(message),
-        None if status.code != 0 => Err(format!("it ended with exit code {}", status.code)),
+        Some(message) if !message.starts_with("cannot run") => Err(Failure::of_text(message)),
+        None if status.code != 0 => Err(Failure::Other(format!("it ended with exit code {}", status.code))),
         Some(_) | None => Ok(()),
     }
 }

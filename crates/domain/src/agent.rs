@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+/// The reason for which a server refuses an agent begins with this if the name of its node is invalid.
+pub const INVALID_NODE_NAME: &str = "invalid name of a node: ";
+
 /// The default time between two heartbeats of an agent.
 pub const HEARTBEAT_MS: u64 = 1_000;
 /// The shortest time after which an agent gives up a silent server.
@@ -204,7 +207,7 @@ impl AssignedPod {
     /// Its host name.
     #[must_use]
     pub fn hostname(&self) -> &str {
-        self.template.kept_text("hostname").filter(|_| self.set.as_str().is_empty()).unwrap_or(self.pod.name.as_str())
+        self.template.hostname().filter(|_| self.set.as_str().is_empty()).unwrap_or(self.pod.name.as_str())
     }
 }
 

@@ -3,6 +3,7 @@
 
 use crate::config::{ConfigKind, ConfigRef, ConfigSpec};
 use crate::event::Event;
+use crate::feature::Feature;
 use crate::id::{Key, Name, Uid};
 use crate::lookup::ACCOUNT;
 use crate::object::Node;
@@ -61,7 +62,7 @@ pub fn volume_name(pod: Uid) -> Name {
 
 impl Node {
     pub(crate) fn gives_tokens(&self) -> bool {
-        self.info.get(&FEATURE.into()).is_some_and(|said| said.as_str().starts_with("on"))
+        self.info.get(&FEATURE.into()).is_some_and(|said| Feature::parse(said.as_str()).is_on())
     }
 }
 
@@ -139,11 +140,10 @@ impl State {
         if self.certificates().next().is_none() {
             return ApiAccess::default();
         }
-        let is_asked = |flag: &str| template.kept.get(&flag.into()).is_some_and(|json| json.as_str() == "true");
         let account = self.stored.get(&(ACCOUNT, Key::new(namespace.as_str(), template.account())));
         let is_declined = template.options.has_no_token
-            || account.is_some_and(|account| account.facts.has_no_token) && !is_asked("automountServiceAccountToken");
-        let is_old = set.is_some_and(|set| self.is_before_level_two(set)) && !is_asked("enableServiceLinks");
+            || account.is_some_and(|account| account.facts.has_no_token) && !template.asks_for_token();
+        let is_old = set.is_some_and(|set| self.is_before_level_two(set)) && !template.asks_for_service_links();
         ApiAccess {
             has_address: true,
             has_token: !is_declined && template.every_container().any(|container| lacks_mount(&container.mounts)),
@@ -172,10 +172,7 @@ impl Template {
         ];
         self.local_volumes
             .push(LocalVolume { name: name.clone(), source: LocalSource::Projected { sources, mode: 0o644 } });
-        self.kept.insert(
-            format!("volumes/{name}/projected/sources/0/serviceAccountToken").into(),
-            format!(r#"{{"expirationSeconds":{TOKEN_SECONDS},"path":"token"}}"#).into(),
-        );
+        self.set_token_source(name, TOKEN_SECONDS);
         let mount = Mount { volume: name.clone(), path: MOUNT_PATH.to_owned(), read_only: true, ..Mount::default() };
         let containers = self.init_containers.iter_mut().chain(&mut self.containers);
         containers.filter(|one| lacks_mount(&one.mounts)).for_each(|container| container.mounts.push(mount.clone()));
@@ -185,7 +182,7 @@ impl Template {
     pub(crate) fn without_token_volume(mut self) -> Self {
         let is_other = |volume: &Name| !volume.as_str().starts_with(VOLUME_PREFIX);
         self.local_volumes.retain(|volume| is_other(&volume.name));
-        self.kept.retain(|path, _| !path.as_str().starts_with(&format!("volumes/{VOLUME_PREFIX}")));
+        self.forget_kept_of_volumes(VOLUME_PREFIX);
         let containers = self.init_containers.iter_mut().chain(&mut self.containers);
         containers.for_each(|container| container.mounts.retain(|mount| is_other(&mount.volume)));
         self

@@ -6,6 +6,7 @@ use crate::object::{Budget, Pod};
 use crate::object_kind::ObjectKind;
 use crate::spec::{Amount, BudgetBound, BudgetSpec};
 use crate::state::State;
+use crate::workload::WorkloadKind;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -109,13 +110,15 @@ impl Coverage {
                 Manager::Set(name) => {
                     replicas.extend(state.sets.get(&key_of(name)).map(|set| (set.meta.uid, set.spec.replicas)));
                 }
-                Manager::ReplicaSet(name, uid) => match state.replica_sets.get_key_value(&key_of(name)) {
-                    Some((key, set)) if set.meta.uid == *uid => {
-                        let workload = state.deployment_of(key, set).map_or(set, |(_, deployment)| deployment);
-                        replicas.insert(workload.meta.uid, workload.spec.replicas);
+                Manager::ReplicaSet(name, uid) => {
+                    match state.workloads[WorkloadKind::ReplicaSet].get_key_value(&key_of(name)) {
+                        Some((key, set)) if set.meta.uid == *uid => {
+                            let workload = state.deployment_of(key, set).map_or(set, |(_, deployment)| deployment);
+                            replicas.insert(workload.meta.uid, workload.spec.replicas);
+                        }
+                        _ => orphans += count,
                     }
-                    _ => orphans += count,
-                },
+                }
                 Manager::None => orphans += count,
             }
         }

@@ -6,6 +6,7 @@ use crate::object_kind::ObjectKind;
 use crate::spec::Labels;
 use crate::state::State;
 use crate::workload::Workload;
+use crate::workload::WorkloadKind;
 use jiff::Timestamp;
 use jiff::tz::Offset;
 use std::sync::Arc;
@@ -130,7 +131,8 @@ impl State {
     #[must_use]
     pub fn jobs_of<'a>(&'a self, key: &'a Key, cron: &Workload) -> Vec<(&'a Key, &'a Arc<Workload>)> {
         let own = (ObjectKind::CronJob, key, cron.meta.uid);
-        let mut jobs: Vec<_> = self.managed(own, (ObjectKind::Job, &self.jobs), |job| &job.meta).collect();
+        let mut jobs: Vec<_> =
+            self.managed(own, (ObjectKind::Job, &self.workloads[WorkloadKind::Job]), |job| &job.meta).collect();
         jobs.sort_by_key(|(_, job)| job.meta.uid);
         jobs
     }

@@ -149,8 +149,10 @@ impl Draft {
                 self.time_passed_at_ms = at_ms;
                 self.dirty.pods.extend(self.state.ready_unavailable().cloned());
                 self.dirty.sets.extend(self.state.sets_with_stuck_pods());
-                self.dirty.jobs.extend(plan::due::workloads(&self.state, WorkloadKind::Job).cloned());
-                self.dirty.cron_jobs.extend(plan::due::workloads(&self.state, WorkloadKind::CronJob).cloned());
+                self.dirty.workloads[WorkloadKind::Job]
+                    .extend(plan::due::workloads(&self.state, WorkloadKind::Job).cloned());
+                self.dirty.workloads[WorkloadKind::CronJob]
+                    .extend(plan::due::workloads(&self.state, WorkloadKind::CronJob).cloned());
                 self.dirty.collected.extend(plan::namespace::waiting(&self.state));
                 let due = plan::due::timed(&self.state).filter(|(at_ms, _)| *at_ms <= self.state.at_ms);
                 self.record_all(due.map(|(_, event)| event).collect());

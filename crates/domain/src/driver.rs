@@ -2,6 +2,7 @@
 //! drivers.
 
 use crate::id::{Fence, Name, VolumeName};
+use crate::object::PodStatus;
 use crate::object::{Attachment, Node, Volume};
 use crate::spec::AccessModes;
 use crate::state::State;
@@ -118,10 +119,22 @@ pub fn refusal(node: &Node, driver: &Name) -> Option<String> {
     }
 }
 
-/// The message that an agent reports with [`REASON_NOT_MADE`]. [`crate::storage_refusal`] finds the volume in it.
+/// Stands between the handle and the cause in that message. Released agents send it, so it cannot change.
+const NOT_MADE: &str = " cannot be made: ";
+
+/// The message that an agent reports with [`REASON_NOT_MADE`].
 #[must_use]
 pub fn not_made(handle: &str, why: &str) -> String {
-    format!("volume {handle} cannot be made: {why}")
+    format!("volume {handle}{NOT_MADE}{why}")
+}
+
+/// The handle of the storage that a node could not make, if the status of a pod says so.
+pub(crate) fn handle_not_made(status: &PodStatus) -> Option<&str> {
+    if status.reason.as_str() != REASON_NOT_MADE {
+        return None;
+    }
+    let (handle, _) = status.message.as_str().strip_prefix("volume ")?.split_once(NOT_MADE)?;
+    Some(handle)
 }
 
 /// The fence that the storage of a volume must have seen before a node may use it; 0 if the node may make the storage.

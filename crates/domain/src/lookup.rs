@@ -7,6 +7,7 @@ use crate::id::{ClassName, Key, Name, NodeName, Uid, VolumeName};
 use crate::object::{Meta, Stored, VolumePhase};
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
+use crate::workload::WorkloadKind;
 use imbl::OrdMap;
 use mutants::{Mutant, is_on};
 use std::sync::Arc;
@@ -28,17 +29,17 @@ impl State {
         Some(match kind {
             ObjectKind::ConfigMap => &self.configs.get(&(ConfigKind::ConfigMap, key.clone()))?.meta,
             ObjectKind::Secret => &self.configs.get(&(ConfigKind::Secret, key.clone()))?.meta,
-            ObjectKind::Deployment => &self.deployments.get(key)?.meta,
-            ObjectKind::CronJob => &self.cron_jobs.get(key)?.meta,
-            ObjectKind::DaemonSet => &self.daemon_sets.get(key)?.meta,
-            ObjectKind::Job => &self.jobs.get(key)?.meta,
+            ObjectKind::CronJob
+            | ObjectKind::DaemonSet
+            | ObjectKind::Deployment
+            | ObjectKind::Job
+            | ObjectKind::ReplicaSet => &self.workloads[WorkloadKind::of(kind)?].get(key)?.meta,
             ObjectKind::Namespace => &self.namespaces.get(&key.name)?.meta,
             ObjectKind::Node => &self.nodes.get(&NodeName::from(name()))?.meta,
             ObjectKind::PersistentVolume => &self.volumes.get(&VolumeName::from(name()))?.meta,
             ObjectKind::PersistentVolumeClaim => &self.claims.get(key)?.meta,
             ObjectKind::Pod => &self.pods.get(key)?.meta,
             ObjectKind::PodDisruptionBudget => &self.budgets.get(key)?.meta,
-            ObjectKind::ReplicaSet => &self.replica_sets.get(key)?.meta,
             ObjectKind::Service => &self.services.get(key)?.meta,
             ObjectKind::StatefulSet => &self.sets.get(key)?.meta,
             ObjectKind::StorageClass => &self.classes.get(&ClassName::from(name()))?.meta,
@@ -63,14 +64,17 @@ impl State {
             ObjectKind::ConfigMap => of_kind(&self.configs, ConfigKind::ConfigMap, first),
             ObjectKind::Secret => of_kind(&self.configs, ConfigKind::Secret, first),
             ObjectKind::Stored(kind) => of_kind(&self.stored, kind, first),
-            ObjectKind::Deployment => from(&self.deployments, first),
-            ObjectKind::CronJob => from(&self.cron_jobs, first),
-            ObjectKind::DaemonSet => from(&self.daemon_sets, first),
-            ObjectKind::Job => from(&self.jobs, first),
+            ObjectKind::CronJob
+            | ObjectKind::DaemonSet
+            | ObjectKind::Deployment
+            | ObjectKind::Job
+            | ObjectKind::ReplicaSet => {
+                let kind = WorkloadKind::of(kind).expect("invariant: these are workloads");
+                from(&self.workloads[kind], first)
+            }
             ObjectKind::PersistentVolumeClaim => from(&self.claims, first),
             ObjectKind::Pod => from(&self.pods, first),
             ObjectKind::PodDisruptionBudget => from(&self.budgets, first),
-            ObjectKind::ReplicaSet => from(&self.replica_sets, first),
             ObjectKind::Service => from(&self.services, first),
             ObjectKind::StatefulSet => from(&self.sets, first),
             ObjectKind::Namespace => Box::new(self.namespaces.keys().map(|name| Key::cluster_wide(name.as_str()))),

@@ -200,13 +200,13 @@ impl Pod {
     /// Its host name, if that is not its name.
     #[must_use]
     pub fn hostname(&self) -> Option<&str> {
-        self.template.kept_text("hostname").filter(|_| self.is_bare())
+        self.template.hostname().filter(|_| self.is_bare())
     }
 
     /// The service below which it has a name of its own, or empty. As in Kubernetes, a pod without a set needs a host name for that.
     #[must_use]
     pub fn subdomain(&self) -> Name {
-        let own = self.hostname().and_then(|_| self.template.kept_text("subdomain"));
+        let own = self.hostname().and_then(|_| self.template.subdomain());
         own.map_or_else(|| self.service_name.clone(), Name::new)
     }
 

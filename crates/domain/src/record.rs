@@ -144,7 +144,7 @@ impl Store {
             }
             Self::Budgets => one(&state.budgets, key, Value::Budget),
             Self::Namespaces => one(&state.namespaces, &key.name, Value::Namespace),
-            Self::Workloads(kind) => one(state.workloads(kind), key, |workload| Value::Workload(kind, workload)),
+            Self::Workloads(kind) => one(&state.workloads[kind], key, |workload| Value::Workload(kind, workload)),
             Self::Stored(kind) => {
                 Some(Record::new(key, Value::Stored(kind, Arc::clone(state.stored.get(&(kind, key.clone()))?))))
             }
@@ -193,7 +193,7 @@ impl Store {
             }
             Self::Budgets => records(state.budgets.range(first.clone()..), Value::Budget),
             Self::Workloads(kind) => {
-                records(state.workloads(kind).range(first.clone()..), move |one| Value::Workload(kind, one))
+                records(state.workloads[kind].range(first.clone()..), move |one| Value::Workload(kind, one))
             }
             Self::Stored(kind) => {
                 let of_kind = state.stored.range((kind, first.clone())..).take_while(move |((of, _), _)| *of == kind);

@@ -7,7 +7,6 @@ use crate::extra::TemplateMeta;
 use crate::id::{ClassName, Key, Name, NodeName, Ordinal};
 pub use crate::labels::Labels;
 use crate::security::{ContainerSecurity, PodSecurity};
-use std::borrow::Cow;
 use std::sync::Arc;
 
 /// A StatefulSet's spec.
@@ -218,8 +217,8 @@ pub struct PodOptions {
     pub metadata: TemplateMeta,
 }
 
-/// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect. Agents
-/// read a few that got one later, which leaves the digests of templates as they are.
+/// Fields of a manifest that have no field of their own here: the path of each, and its value as JSON. Most have no effect.
+/// [`crate::kept`] reads those that have one.
 pub type KeptFields = Labels;
 
 /// Which containers start again after their end.
@@ -273,25 +272,6 @@ impl Template {
             && self.node_name == other.node_name
     }
 
-    /// The kept fields, without those that Kubernetes fills in or has two names for.
-    fn meant_kept(&self) -> impl Iterator<Item = (&Name, Cow<'_, str>)> {
-        let is_filled_in = |path: &str| matches!(path, "serviceAccount" | "serviceAccountName" | "enableServiceLinks");
-        self.kept.iter().filter(move |(path, _)| !is_filled_in(path.as_str())).map(|(path, json)| {
-            match path.as_str().ends_with("/serviceAccountToken") {
-                true => (path, json.as_str().replace(r#""expirationSeconds":3600,"#, "").into()),
-                false => (path, json.as_str().into()),
-            }
-        })
-    }
-
-    /// The name of its service account.
-    #[must_use]
-    pub fn account(&self) -> &str {
-        let named = |path: &str| self.kept.iter().find(|(known, _)| known.as_str() == path);
-        let json = named("serviceAccountName").or_else(|| named("serviceAccount"));
-        json.map_or(crate::DEFAULT_ACCOUNT, |(_, json)| json.as_str().trim_matches('"'))
-    }
-
     /// Whether both have the same spelling and options.
     #[must_use]
     pub fn is_written_like(&self, other: &Self) -> bool {
@@ -302,15 +282,6 @@ impl Template {
     #[must_use]
     pub fn written_like(&self, other: &Self) -> Self {
         Self { spelling: other.spelling.clone(), options: other.options.clone(), ..self.clone() }
-    }
-
-    /// A kept field that is a name.
-    #[must_use]
-    pub fn kept_text(&self, path: &str) -> Option<&str> {
-        let (_, json) = self.kept.iter().find(|(known, _)| known.as_str() == path)?;
-        let text = json.as_str().strip_prefix('"')?.strip_suffix('"')?;
-        let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-        ((1..=63).contains(&text.len()) && text.bytes().all(is_plain)).then_some(text)
     }
 
     /// Whether its pods endure a taint.

@@ -14,7 +14,7 @@ use crate::object_kind::{ObjectKind, StoredKind};
 use crate::requests::Requests;
 use crate::roll_call::Past;
 use crate::status::Progress;
-use crate::workload::{Workload, WorkloadKind};
+use crate::workload::{ByKind, Workload, WorkloadKind};
 use imbl::{OrdMap, OrdSet};
 use std::sync::Arc;
 
@@ -50,16 +50,8 @@ pub struct State {
     pub configs: OrdMap<(ConfigKind, Key), Arc<Config>>,
     /// Namespaces; there are none below event level 2.
     pub namespaces: OrdMap<Name, Arc<Namespace>>,
-    /// Deployments.
-    pub deployments: OrdMap<Key, Arc<Workload>>,
-    /// Replica sets.
-    pub replica_sets: OrdMap<Key, Arc<Workload>>,
-    /// Daemon sets.
-    pub daemon_sets: OrdMap<Key, Arc<Workload>>,
-    /// Jobs.
-    pub jobs: OrdMap<Key, Arc<Workload>>,
-    /// Cron jobs.
-    pub cron_jobs: OrdMap<Key, Arc<Workload>>,
+    /// Deployments, replica sets, daemon sets, jobs and cron jobs.
+    pub workloads: ByKind<OrdMap<Key, Arc<Workload>>>,
     /// The objects of all stored kinds.
     pub stored: OrdMap<(StoredKind, Key), Arc<Stored>>,
     /// Nodes.
@@ -85,6 +77,62 @@ pub struct State {
     /// The tokens of callers, and the authorities that sign them.
     pub access: Arc<Access>,
     pub(crate) index: Index,
+}
+
+/// The maps of a state that hold objects. Code that must see every kind destructures this, so that the compiler names it when a kind is added.
+#[derive(Clone, Copy, Debug)]
+#[allow(missing_docs, reason = "the fields of `State` have them")]
+pub struct Maps<'a> {
+    pub sets: &'a OrdMap<Key, Arc<Set>>,
+    pub pods: &'a OrdMap<Key, Arc<Pod>>,
+    pub claims: &'a OrdMap<Key, Arc<Claim>>,
+    pub volumes: &'a OrdMap<VolumeName, Arc<Volume>>,
+    pub classes: &'a OrdMap<ClassName, Arc<Class>>,
+    pub services: &'a OrdMap<Key, Arc<Service>>,
+    pub budgets: &'a OrdMap<Key, Arc<Budget>>,
+    pub configs: &'a OrdMap<(ConfigKind, Key), Arc<Config>>,
+    pub namespaces: &'a OrdMap<Name, Arc<Namespace>>,
+    pub workloads: &'a ByKind<OrdMap<Key, Arc<Workload>>>,
+    pub stored: &'a OrdMap<(StoredKind, Key), Arc<Stored>>,
+    pub nodes: &'a OrdMap<NodeName, Arc<Node>>,
+}
+
+impl State {
+    /// Its maps of objects.
+    #[must_use]
+    pub const fn maps(&self) -> Maps<'_> {
+        let Self {
+            sets,
+            pods,
+            claims,
+            volumes,
+            classes,
+            services,
+            budgets,
+            configs,
+            namespaces,
+            workloads,
+            stored,
+            nodes,
+            // These hold no objects.
+            revision: _,
+            at_ms: _,
+            cluster: _,
+            identity: _,
+            node_incarnations: _,
+            servers: _,
+            founders: _,
+            last_server: _,
+            event_level: _,
+            level_two_since: _,
+            requests: _,
+            past: _,
+            left_behind: _,
+            access: _,
+            index: _,
+        } = self;
+        Maps { sets, pods, claims, volumes, classes, services, budgets, configs, namespaces, workloads, stored, nodes }
+    }
 }
 
 /// Indexes that are derived from the objects, and never stored.
@@ -421,12 +469,13 @@ impl State {
     pub fn reindex(&mut self, PodIndex(index): PodIndex) {
         self.index = index;
         self.index_dependents();
-        let updating =
-            self.deployments.iter().filter(|(_, deployment)| deployment.noted().progress == Progress::Updating);
+        let updating = self.workloads[WorkloadKind::Deployment]
+            .iter()
+            .filter(|(_, deployment)| deployment.noted().progress == Progress::Updating);
         self.index.updating = updating.map(|(key, _)| key.clone()).collect();
         for kind in [WorkloadKind::Job, WorkloadKind::CronJob] {
             let timers =
-                self.workloads(kind).iter().filter_map(|(key, one)| Some((one.due_at_ms(kind)?, kind, key.clone())));
+                self.workloads[kind].iter().filter_map(|(key, one)| Some((one.due_at_ms(kind)?, kind, key.clone())));
             self.index.timers.extend(timers.collect::<Vec<_>>());
         }
         self.stored.iter().for_each(|((kind, key), stored)| self.index.add_stored(*kind, key, stored));

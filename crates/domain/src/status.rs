@@ -15,6 +15,7 @@ use crate::spec::AccessModes;
 use crate::state::State;
 use crate::why::storage_refusal;
 use crate::workload::Workload;
+use crate::workload::WorkloadKind;
 pub use daemon_set::DaemonSetStatus;
 pub use job::{ActiveJob, JobStatus};
 use mutants::{Mutant, is_on};
@@ -267,7 +268,7 @@ impl State {
                 changed(former.collect(), &node.noted(), Status::Node)
             }
             ObjectKind::Deployment => {
-                let deployment = self.deployments.get(key)?;
+                let deployment = self.workloads[WorkloadKind::Deployment].get(key)?;
                 changed(
                     WorkloadStatus::of_deployment(self, rosters, key, deployment),
                     &deployment.noted(),
@@ -275,19 +276,19 @@ impl State {
                 )
             }
             ObjectKind::ReplicaSet => {
-                let set = self.replica_sets.get(key)?;
+                let set = self.workloads[WorkloadKind::ReplicaSet].get(key)?;
                 changed(WorkloadStatus::of_replica_set(self, rosters, key, set), &set.noted(), Status::ReplicaSet)
             }
             ObjectKind::DaemonSet => {
-                let set = self.daemon_sets.get(key)?;
+                let set = self.workloads[WorkloadKind::DaemonSet].get(key)?;
                 changed(DaemonSetStatus::of(self, key, set), &set.noted_of_daemon_set(), Status::DaemonSet)
             }
             ObjectKind::Job => {
-                let job = self.jobs.get(key)?;
+                let job = self.workloads[WorkloadKind::Job].get(key)?;
                 changed(JobStatus::of(self, key, job), &job.noted_of_job(), Status::Job)
             }
             ObjectKind::CronJob => {
-                let cron = self.cron_jobs.get(key)?;
+                let cron = self.workloads[WorkloadKind::CronJob].get(key)?;
                 changed(ActiveJob::all_of(self, key, cron), &cron.noted_jobs(), Status::CronJob)
             }
             ObjectKind::Namespace => {

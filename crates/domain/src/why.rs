@@ -19,6 +19,7 @@ mod workload;
 use crate::id::{Key, Name, NodeName};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
+use crate::workload::WorkloadKind;
 pub use claim::{missing_classes, missing_owners, owners_without_effect, storage_refusal};
 pub use pod::exits;
 pub use problems::{Problem, problems};
@@ -143,11 +144,19 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::PersistentVolume if state.loses_storage(key) => Some(deletion::explain_storage(key)),
         ObjectKind::PersistentVolume if state.awaits_fence(key) => volume::explain_unfenced(state, key),
         _ if state.meta(kind, key).is_some_and(|meta| meta.is_deleting()) => Some(deletion::explain(state, kind, key)),
-        ObjectKind::Deployment => Some(workload::explain_deployment(state, key, state.deployments.get(key)?)),
-        ObjectKind::ReplicaSet => Some(workload::explain_replica_set(state, key, state.replica_sets.get(key)?)),
-        ObjectKind::DaemonSet => Some(daemon_set::explain(state, key, state.daemon_sets.get(key)?)),
-        ObjectKind::Job => Some(job::explain_job(state, key, state.jobs.get(key)?)),
-        ObjectKind::CronJob => Some(job::explain_cron_job(state, key, state.cron_jobs.get(key)?)),
+        ObjectKind::Deployment => {
+            Some(workload::explain_deployment(state, key, state.workloads[WorkloadKind::Deployment].get(key)?))
+        }
+        ObjectKind::ReplicaSet => {
+            Some(workload::explain_replica_set(state, key, state.workloads[WorkloadKind::ReplicaSet].get(key)?))
+        }
+        ObjectKind::DaemonSet => {
+            Some(daemon_set::explain(state, key, state.workloads[WorkloadKind::DaemonSet].get(key)?))
+        }
+        ObjectKind::Job => Some(job::explain_job(state, key, state.workloads[WorkloadKind::Job].get(key)?)),
+        ObjectKind::CronJob => {
+            Some(job::explain_cron_job(state, key, state.workloads[WorkloadKind::CronJob].get(key)?))
+        }
         ObjectKind::Pod => match state.pods.get(key) {
             Some(pod) => Some(pod::explain(state, key, pod)),
             None => set::explain_owed_pod(state, key).or_else(|| former::explain_gone(state, key)),

@@ -12,6 +12,7 @@ use crate::spec::{Amount, Labels, Taint, Template};
 use crate::state::State;
 use imbl::OrdMap;
 use mutants::{Mutant, is_on};
+use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
 /// The label that tells the replica sets of a deployment, and their pods, apart.
@@ -40,6 +41,15 @@ pub enum WorkloadKind {
 }
 
 impl WorkloadKind {
+    /// All of them, in the order of their declaration.
+    pub const ALL: [Self; 5] = [Self::Deployment, Self::ReplicaSet, Self::DaemonSet, Self::Job, Self::CronJob];
+
+    /// The kind of workload that a kind of object is, if any.
+    #[must_use]
+    pub fn of(kind: ObjectKind) -> Option<Self> {
+        Self::ALL.into_iter().find(|own| own.kind() == kind)
+    }
+
     /// The kind of such objects.
     #[must_use]
     pub const fn kind(self) -> ObjectKind {
@@ -50,6 +60,41 @@ impl WorkloadKind {
             Self::Job => ObjectKind::Job,
             Self::CronJob => ObjectKind::CronJob,
         }
+    }
+}
+
+/// One value for each kind of workload.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ByKind<T>([T; WorkloadKind::ALL.len()]);
+
+impl<T> ByKind<T> {
+    /// Makes the value of each kind.
+    pub fn from_fn(value: impl FnMut(WorkloadKind) -> T) -> Self {
+        Self(WorkloadKind::ALL.map(value))
+    }
+
+    /// Each kind with its value.
+    pub fn iter(&self) -> impl Iterator<Item = (WorkloadKind, &T)> {
+        WorkloadKind::ALL.into_iter().zip(&self.0)
+    }
+
+    /// The values in the order of [`WorkloadKind::ALL`].
+    pub(crate) fn each_mut(&mut self) -> [&mut T; WorkloadKind::ALL.len()] {
+        self.0.each_mut()
+    }
+}
+
+impl<T> Index<WorkloadKind> for ByKind<T> {
+    type Output = T;
+
+    fn index(&self, kind: WorkloadKind) -> &T {
+        &self.0[kind as usize]
+    }
+}
+
+impl<T> IndexMut<WorkloadKind> for ByKind<T> {
+    fn index_mut(&mut self, kind: WorkloadKind) -> &mut T {
+        &mut self.0[kind as usize]
     }
 }
 
@@ -209,24 +254,12 @@ pub struct Census {
 }
 
 impl State {
-    /// The objects of one of these kinds.
-    #[must_use]
-    pub const fn workloads(&self, kind: WorkloadKind) -> &OrdMap<Key, Arc<Workload>> {
-        match kind {
-            WorkloadKind::Deployment => &self.deployments,
-            WorkloadKind::ReplicaSet => &self.replica_sets,
-            WorkloadKind::DaemonSet => &self.daemon_sets,
-            WorkloadKind::Job => &self.jobs,
-            WorkloadKind::CronJob => &self.cron_jobs,
-        }
-    }
-
     /// The workload of this kind that manages an object.
     #[must_use]
     pub fn controller_of(&self, kind: WorkloadKind, key: &Key, meta: &Meta) -> Option<(&Key, &Arc<Workload>)> {
         let owner = meta.controller().filter(|owner| owner.known == Some(kind.kind()))?;
         let found =
-            self.workloads(kind).get_key_value(&Key { namespace: key.namespace.clone(), name: owner.name.clone() });
+            self.workloads[kind].get_key_value(&Key { namespace: key.namespace.clone(), name: owner.name.clone() });
         found.filter(|(_, workload)| workload.meta.uid == owner.uid)
     }
 
@@ -279,7 +312,7 @@ impl State {
     /// The replica sets of a deployment, the oldest first.
     #[must_use]
     pub fn replica_sets_of<'a>(&'a self, key: &'a Key, deployment: &Workload) -> Vec<(&'a Key, &'a Arc<Workload>)> {
-        let kind = (ObjectKind::ReplicaSet, &self.replica_sets);
+        let kind = (ObjectKind::ReplicaSet, &self.workloads[WorkloadKind::ReplicaSet]);
         let mut sets: Vec<_> =
             self.managed((ObjectKind::Deployment, key, deployment.meta.uid), kind, |set| &set.meta).collect();
         sets.sort_by_key(|(_, set)| set.meta.uid);
@@ -304,7 +337,8 @@ impl State {
             return Some(StandIn::HasClaim);
         }
         // Its replica set may have left the deployment since the hold began.
-        let former = self.deployments.get(&Key { namespace: key.namespace.clone(), name: hold.deployment.clone() });
+        let former = self.workloads[WorkloadKind::Deployment]
+            .get(&Key { namespace: key.namespace.clone(), name: hold.deployment.clone() });
         let present = self.deployment_of(set_key, set).map(|(_, deployment)| deployment);
         if present.into_iter().chain(former).any(|deployment| deployment.spec.recreates()) {
             return Some(StandIn::Recreates);
@@ -318,11 +352,7 @@ fn patience_ms(template: &Template) -> Option<u64> {
     let taint =
         Taint { key: "node.kubernetes.io/unreachable".into(), value: Name::default(), effect: "NoExecute".into() };
     let matching = template.tolerations.iter().enumerate().filter(|(_, toleration)| toleration.tolerates(&taint));
-    let mut times = matching
-        .map(|(at, _)| {
-            template.kept.get(&format!("tolerations/{at}/tolerationSeconds").into())?.as_str().parse::<i64>().ok()
-        })
-        .peekable();
+    let mut times = matching.map(|(index, _)| template.toleration_seconds(index)).peekable();
     if times.peek().is_none() {
         return Some(0);
     }

@@ -155,8 +155,8 @@ async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
     globals.use_token_file();
     client::report_outages(|warning| print::note(format!("warning: {warning}")));
     match verb {
-        Verb::Cluster(verb) => Box::pin(cli::verb::run(verb, &globals)).await,
-        Verb::Lab(verb) => Box::pin(lab::experiment::run(verb, &globals)).await.map(|()| 0),
+        Verb::Cluster(verb) => cli::verb::run(verb, &globals).await,
+        Verb::Lab(verb) => lab::experiment::run(verb, &globals).await.map(|()| 0),
         other => run_standalone(other, &globals).await.map(|()| 0),
     }
 }
@@ -165,7 +165,7 @@ async fn run(Cli { globals, verb }: Cli) -> Result<u8, CliError> {
 async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
     let address = globals.exact_cluster()?;
     let done = match verb {
-        Verb::Bench(verb) => Box::pin(bench::run(&verb, globals)).await,
+        Verb::Bench(verb) => bench::run(&verb, globals).await,
         Verb::Sim(args) => tokio::task::block_in_place(|| lab::sim::run(&args)),
         Verb::Example(args) => {
             cli::commands::example::run(&args);
@@ -178,7 +178,7 @@ async fn run_standalone(verb: Verb, globals: &Globals) -> Result<(), CliError> {
         Verb::Man(args) => commands::man::run(&args),
         Verb::Server(args) => cli::commands::server::run(&args).await,
         Verb::Agent(args) => cli::commands::agent::run(&args).await,
-        Verb::Launcher(args) => Box::pin(cli::commands::launcher::run(args)).await,
+        Verb::Launcher(args) => cli::commands::launcher::run(args).await,
         Verb::Complete(args) => commands::complete::run(&args).await,
         Verb::Cluster(_) | Verb::Lab(_) => unreachable!("invariant: `run` executes these"),
     };

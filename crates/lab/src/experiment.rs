@@ -9,6 +9,7 @@ use cli::error::CliError;
 use cli::globals::Globals;
 use cli::local::hint_if_unreachable;
 use cli::past::{self, runs};
+use futures_util::future::LocalBoxFuture;
 
 use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};
@@ -114,15 +115,19 @@ impl LabVerb {
 }
 
 /// Executes `fault` or `experiment`.
-pub async fn run(verb: LabVerb, globals: &Globals) -> Result<(), CliError> {
-    match verb.canonical() {
-        LabVerb::Fault(FaultVerb::Single(verb)) => {
-            let address = globals.find_cluster()?;
-            fault::run(&address, &verb, globals.namespace()).await.map_err(|error| hint_if_unreachable(error, &address))
+pub fn run(verb: LabVerb, globals: &Globals) -> LocalBoxFuture<'_, Result<(), CliError>> {
+    Box::pin(async move {
+        match verb.canonical() {
+            LabVerb::Fault(FaultVerb::Single(verb)) => {
+                let address = globals.find_cluster()?;
+                fault::run(&address, &verb, globals.namespace())
+                    .await
+                    .map_err(|error| hint_if_unreachable(error, &address))
+            }
+            LabVerb::Experiment(verb) => run_experiment(&verb, globals).await,
+            other => unreachable!("invariant: {other:?} is not canonical"),
         }
-        LabVerb::Experiment(verb) => run_experiment(&verb, globals).await,
-        other => unreachable!("invariant: {other:?} is not canonical"),
-    }
+    })
 }
 
 async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliError> {

@@ -401,60 +401,73 @@ fn offset_text(ahead_ms: i64) -> String {
 
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.describe(f, "is")
+    }
+}
+
+impl FaultKind {
+    /// The sentence for the end of a lasting fault, such as "n1 is no longer paused".
+    pub fn ended(&self) -> String {
+        let mut sentence = String::new();
+        self.describe(&mut sentence, "is no longer").expect("invariant: a string takes any text");
+        sentence
+    }
+
+    fn describe(&self, f: &mut dyn fmt::Write, is: &str) -> fmt::Result {
         let (target, from, direction) = match self {
-            Self::Pause { target } => return write!(f, "{target} is paused"),
-            Self::Kill { target } => return write!(f, "{target} is killed"),
-            Self::Shutdown { target } => return write!(f, "{target} is shut down"),
-            Self::PowerLoss { target } => return write!(f, "{target} is without power"),
+            Self::Pause { target } => return write!(f, "{target} {is} paused"),
+            Self::Kill { target } => return write!(f, "{target} {is} killed"),
+            Self::Shutdown { target } => return write!(f, "{target} {is} shut down"),
+            Self::PowerLoss { target } => return write!(f, "{target} {is} without power"),
             Self::Split { side, others } => {
-                return write!(f, "the cluster is split: {} | {}", joined(side), joined(others));
+                return write!(f, "the cluster {is} split: {} | {}", joined(side), joined(others));
             }
-            Self::Disk { target, fault } => return write!(f, "the disk of {target} is {fault}"),
+            Self::Disk { target, fault } => return write!(f, "the disk of {target} {is} {fault}"),
             Self::Clock { target, ahead_ms } => {
-                return write!(f, "the clock of {target} is {}", offset_text(*ahead_ms));
+                return write!(f, "the clock of {target} {is} {}", offset_text(*ahead_ms));
             }
             Self::PodClock { target, ahead_ms } => {
-                return write!(f, "the clock of {target} is {}", offset_text(*ahead_ms));
+                return write!(f, "the clock of {target} {is} {}", offset_text(*ahead_ms));
             }
-            Self::PodPause { target } => return write!(f, "{target} is paused"),
+            Self::PodPause { target } => return write!(f, "{target} {is} paused"),
             Self::Volume { target, volume, fault } => {
                 let volume = volume.as_ref().map_or_else(|| "the storage".to_owned(), |name| format!("volume {name}"));
                 let state = if *fault == VolumeFault::Full { "full" } else { "failing" };
-                return write!(f, "{volume} of {target} is {state}");
+                return write!(f, "{volume} of {target} {is} {state}");
             }
             Self::Damage { target, path, damage, seed, .. } => {
                 let damage = if *damage == Damage::Bit { "a flipped bit" } else { "a lost end" };
-                return write!(f, "file {} of {target} is damaged by {damage} (seed {seed})", path.display());
+                return write!(f, "file {} of {target} {is} damaged by {damage} (seed {seed})", path.display());
             }
-            Self::Cpu { target, percent } => return write!(f, "{target} is running {percent}% of the time"),
+            Self::Cpu { target, percent } => return write!(f, "{target} {is} running {percent}% of the time"),
             Self::Memory { target, bytes } => {
-                return write!(f, "{target} is limited to {} of memory", format_bytes(*bytes));
+                return write!(f, "{target} {is} limited to {} of memory", format_bytes(*bytes));
             }
             Self::Reset { target } => return write!(f, "the connections of {target} are broken"),
             Self::Crash { target, container: None } => return write!(f, "the containers of {target} are killed"),
             Self::Crash { target, container: Some(name) } => {
-                return write!(f, "container {name} of {target} is killed");
+                return write!(f, "container {name} of {target} {is} killed");
             }
-            Self::Restart { target, new_boot: false } => return write!(f, "{target} is started again"),
+            Self::Restart { target, new_boot: false } => return write!(f, "{target} {is} started again"),
             Self::Restart { target, new_boot: true } => {
-                return write!(f, "{target} is started again with a new boot id");
+                return write!(f, "{target} {is} started again with a new boot id");
             }
             Self::Bandwidth { target, from, direction, bytes_per_s } => {
-                write!(f, "{target} is limited to {} bytes a second", format_bytes(*bytes_per_s))?;
+                write!(f, "{target} {is} limited to {} bytes a second", format_bytes(*bytes_per_s))?;
                 f.write_str(if from.is_empty() { "" } else { " to and" })?;
                 (target, from, direction)
             }
             Self::Partition { target, from, direction } => {
-                write!(f, "{target} is partitioned")?;
+                write!(f, "{target} {is} partitioned")?;
                 (target, from, direction)
             }
             Self::Delay { target, from, direction, delay_ms, jitter_ms } => {
                 let jitter = if *jitter_ms == 0 { String::new() } else { format!(" ± {jitter_ms}") };
-                write!(f, "{target} is delayed by {delay_ms}{jitter} ms")?;
+                write!(f, "{target} {is} delayed by {delay_ms}{jitter} ms")?;
                 (target, from, direction)
             }
             Self::Loss { target, from, direction, permille } => {
-                write!(f, "{target} is losing {}% of the packets", f64::from(*permille) / 10.0)?;
+                write!(f, "{target} {is} losing {}% of the packets", f64::from(*permille) / 10.0)?;
                 f.write_str(if from.is_empty() { "" } else { " to and" })?;
                 (target, from, direction)
             }

@@ -6,9 +6,8 @@
 
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
-use std::time::Duration;
 
 use rustix::net::{
     AddressFamily, SendAncillaryBuffer, SendAncillaryMessage, SendFlags, SocketFlags, SocketType, sendmsg, socketpair,
@@ -19,8 +18,6 @@ use tokio::net::{TcpListener, TcpSocket};
 const BACKLOG: u32 = 1_024;
 /// How many sockets one message can carry.
 const SOCKETS_MAX: usize = 64;
-/// How long the question may take whether a process listens.
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 
 /// A port that is held until this is dropped.
 #[derive(Debug)]
@@ -46,7 +43,7 @@ impl HeldPort {
 
     /// Whether a process listens here. Another cluster of this user may have got the port while nobody held it, and shares it.
     pub(crate) fn is_served(&self) -> bool {
-        TcpStream::connect_timeout(&self.address, ANSWER_WITHIN).is_ok()
+        monitoring::is_served(self.address)
     }
 
     /// Holds exactly this port. A program of the same user may listen there already, if it knows held ports.

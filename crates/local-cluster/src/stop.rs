@@ -13,6 +13,7 @@ use anyhow::Context as _;
 use container_runtime::files;
 use container_runtime::mounts::mounted_below;
 use container_runtime::processes::{self, Identity};
+use futures_util::future::BoxFuture;
 use pod_network::directory::{Directory, Holder};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::Signal;
@@ -41,49 +42,51 @@ pub enum Stopped {
 }
 
 /// Stops the cluster of a data directory, and removes the directory if `purge` is set.
-pub async fn down(data_dir: &Path, purge: bool) -> anyhow::Result<Stopped> {
-    let layout = match Layout::open(data_dir) {
-        Ok(layout) => Some(layout),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => return Err(error).with_context(|| format!("opening {}", data_dir.display())),
-    };
-    let file = layout.as_ref().map(ClusterFile::read).transpose()?.flatten();
-    let (Some(layout), Some(file)) = (layout, file) else {
-        let root = Layout::resolve(data_dir)?;
-        if tokio::task::spawn_blocking(move || end_orphans(&root)).await?? {
-            return Ok(Stopped::WithoutLauncher);
-        }
-        let refused = Refused::new(format!("no cluster found in {}", data_dir.display()));
-        return Err(refused.hint("holdfast clusters lists those that run; stop one with --data-dir DIR").into());
-    };
-    let is_launched = match layout.try_lock() {
-        Ok(lock) => lock.is_none(),
-        // The launcher may belong to root, and accept the requests of this user.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => true,
-        Err(error) => return Err(error.into()),
-    };
-    if is_launched {
-        let asking = Control::connect_to(&layout, &file).await;
-        let answer = match asking {
-            Ok(mut control) => control.ask_within(&Request::Down { purge }, LAUNCHER_MS_MAX).await,
-            Err(error) => Err(error),
+pub fn down(data_dir: &Path, purge: bool) -> BoxFuture<'_, anyhow::Result<Stopped>> {
+    Box::pin(async move {
+        let layout = match Layout::open(data_dir) {
+            Ok(layout) => Some(layout),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => return Err(error).with_context(|| format!("opening {}", data_dir.display())),
         };
-        match answer {
-            Ok(Response::Refused { message, hint }) => return Err(Refused { message, hint }.into()),
-            Ok(_) => {
-                let deadline = Instant::now() + Duration::from_millis(LAUNCHER_EXIT_MS_MAX);
-                let launcher = file.launcher.filter(|&launcher| Some(launcher) != Identity::of_self());
-                tokio::task::spawn_blocking(move || procfs::wait_until_gone(launcher, deadline)).await??;
-                return Ok(Stopped::ByLauncher);
+        let file = layout.as_ref().map(ClusterFile::read).transpose()?.flatten();
+        let (Some(layout), Some(file)) = (layout, file) else {
+            let root = Layout::resolve(data_dir)?;
+            if tokio::task::spawn_blocking(move || end_orphans(&root)).await?? {
+                return Ok(Stopped::WithoutLauncher);
             }
-            // The launcher hangs, is paused, or ends at this moment.
-            Err(_) => {}
+            let refused = Refused::new(format!("no cluster found in {}", data_dir.display()));
+            return Err(refused.hint("holdfast clusters lists those that run; stop one with --data-dir DIR").into());
+        };
+        let is_launched = match layout.try_lock() {
+            Ok(lock) => lock.is_none(),
+            // The launcher may belong to root, and accept the requests of this user.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => true,
+            Err(error) => return Err(error.into()),
+        };
+        if is_launched {
+            let asking = Control::connect_to(&layout, &file).await;
+            let answer = match asking {
+                Ok(mut control) => control.ask_within(&Request::Down { purge }, LAUNCHER_MS_MAX).await,
+                Err(error) => Err(error),
+            };
+            match answer {
+                Ok(Response::Refused { message, hint }) => return Err(Refused { message, hint }.into()),
+                Ok(_) => {
+                    let deadline = Instant::now() + Duration::from_millis(LAUNCHER_EXIT_MS_MAX);
+                    let launcher = file.launcher.filter(|&launcher| Some(launcher) != Identity::of_self());
+                    tokio::task::spawn_blocking(move || procfs::wait_until_gone(launcher, deadline)).await??;
+                    return Ok(Stopped::ByLauncher);
+                }
+                // The launcher hangs, is paused, or ends at this moment.
+                Err(_) => {}
+            }
         }
-    }
-    if let Some(refused) = access::refusal_of_stranger(&layout) {
-        return Err(refused.into());
-    }
-    tokio::task::spawn_blocking(move || down_without_launcher(&layout, purge)).await?
+        if let Some(refused) = access::refusal_of_stranger(&layout) {
+            return Err(refused.into());
+        }
+        tokio::task::spawn_blocking(move || down_without_launcher(&layout, purge)).await?
+    })
 }
 
 /// Ends the processes of a cluster whose data directory was removed while it ran, with its launcher and pods. Returns

@@ -11,6 +11,7 @@ use container_runtime::marks::{NODE_DIR_VARIABLE, environ, variable};
 use domain::id::ServerId;
 use domain::{Event, State};
 use rustix::process::Signal;
+use time_limit::ChildInTime as _;
 
 use crate::*;
 
@@ -50,7 +51,7 @@ impl Fixture {
             .spawn()
             .unwrap();
         writer.stdin.take().unwrap().write_all(STAND_IN.as_bytes()).unwrap();
-        assert!(writer.wait().unwrap().success());
+        assert!(writer.wait_in_time().unwrap().success());
         Self { dir }
     }
 
@@ -425,6 +426,6 @@ fn a_server_is_recognised_by_its_command_line() {
     for child in [&mut ours, &mut other] {
         let process = Identity::of_child(child.id()).unwrap();
         procfs::kill_families(|found| found == process).unwrap();
-        child.wait().unwrap();
+        child.wait_in_time().unwrap();
     }
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use agent::volume::CephDriver;
 use anyhow::Context as _;
 use container_runtime::processes;
+use futures_util::future::BoxFuture;
 use journal::DirLock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -284,11 +285,14 @@ impl Running {
     }
 }
 
+/// Receives a line for each step of a start.
+type Progress<'a> = Box<dyn FnMut(&str) + Send + 'a>;
+
 /// Starts the cluster of a data directory, with the launcher in this process.
 ///
 /// Returns when every process is started; see [`Running::wait_ready`]. The Tokio runtime of the caller must run as long
 /// as the cluster.
-pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::Result<Running> {
+pub async fn up(options: UpOptions, mut progress: impl FnMut(&str) + Send) -> anyhow::Result<Running> {
     if options.moved {
         let (layout, _lock) = open(&options)?;
         mark_subvolumes(&layout, &options, &mut progress).await?;
@@ -298,56 +302,62 @@ pub async fn up(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::R
 
 /// The part of [`up()`] that the launcher of [`up_detached`] runs. The marks on the subvolumes of a moved copy come before it, because
 /// the time for a start is limited, and theirs grows with the number of volumes.
-pub async fn launch(options: UpOptions, mut progress: impl FnMut(&str)) -> anyhow::Result<Running> {
-    // From here on, a signal does not end this process at once, so no half-started cluster is left behind.
-    let signals = Signals::new()?;
-    let (layout, lock) = open(&options)?;
-    if let Some(file) = copy_to_take_over(&layout, &options)? {
-        take_over(&layout, file).await?;
-    }
-    let lost_servers = check_data(&layout, &options, &mut progress).await?;
-    let mut held_ports = BTreeMap::new();
-    let mut file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
-    let access = open_access(&layout, &file, &mut progress).await?;
-    let executable = match &options.executable {
-        Some(executable) => executable.clone(),
-        None => std::env::current_exe().context("finding the path of this program")?,
-    };
-    let pod_networks = network_choice::choose(&layout, &mut file, &options, &executable).await?;
-    let (notice_sender, notices) = mpsc::channel(NOTICES_MAX);
-    let (is_ready, is_ready_seen) = watch::channel(false);
-    let spare_servers = ((file.servers.len() - 1) / 2).saturating_sub(lost_servers.len());
-    let mut launcher = Launcher::new(Parts {
-        layout: layout.clone(),
-        _lock: lock,
-        file,
-        access,
-        executable,
-        server_arguments: options.server_arguments,
-        history_bytes: options.history_bytes.unwrap_or(HISTORY_BYTES_DEFAULT),
-        agent_arguments: options.agent_arguments,
-        lost_servers,
-        held_ports,
-        pod_networks,
-        notices: notice_sender,
-        is_ready: is_ready_seen,
-    })
-    .await
-    // If this fails too, the first error matters more.
-    .inspect_err(|_| drop(stop::end_network_daemon(&layout)))?;
-    let (asked, to_answer) = mpsc::channel(ASKED_MAX);
-    let control = ControlSocket::listen(launcher.layout(), &launcher.file().control_socket, asked.clone())?;
-    for name in launcher.startable() {
-        progress(&format!("starting {name}"));
-        if let Err(error) = launcher.start(name) {
-            launcher.abandon().await;
-            control.finish().await;
-            return Err(error.context(format!("starting {name}")));
+pub async fn launch(options: UpOptions, progress: impl FnMut(&str) + Send) -> anyhow::Result<Running> {
+    launch_boxed(options, Box::new(progress)).await
+}
+
+fn launch_boxed(options: UpOptions, mut progress: Progress<'_>) -> BoxFuture<'_, anyhow::Result<Running>> {
+    Box::pin(async move {
+        // From here on, a signal does not end this process at once, so no half-started cluster is left behind.
+        let signals = Signals::new()?;
+        let (layout, lock) = open(&options)?;
+        if let Some(file) = copy_to_take_over(&layout, &options)? {
+            take_over(&layout, file).await?;
         }
-    }
-    let file = launcher.file().clone();
-    let task = tokio::spawn(launcher.run(to_answer, control));
-    Ok(Running { file, layout, asked, notices, is_ready, spare_servers, signals, task })
+        let lost_servers = check_data(&layout, &options, &mut progress).await?;
+        let mut held_ports = BTreeMap::new();
+        let mut file = prepare(&layout, &options, &mut held_ports, &mut progress).await?;
+        let access = open_access(&layout, &file, &mut progress).await?;
+        let executable = match &options.executable {
+            Some(executable) => executable.clone(),
+            None => std::env::current_exe().context("finding the path of this program")?,
+        };
+        let pod_networks = network_choice::choose(&layout, &mut file, &options, &executable).await?;
+        let (notice_sender, notices) = mpsc::channel(NOTICES_MAX);
+        let (is_ready, is_ready_seen) = watch::channel(false);
+        let spare_servers = ((file.servers.len() - 1) / 2).saturating_sub(lost_servers.len());
+        let mut launcher = Launcher::new(Parts {
+            layout: layout.clone(),
+            _lock: lock,
+            file,
+            access,
+            executable,
+            server_arguments: options.server_arguments,
+            history_bytes: options.history_bytes.unwrap_or(HISTORY_BYTES_DEFAULT),
+            agent_arguments: options.agent_arguments,
+            lost_servers,
+            held_ports,
+            pod_networks,
+            notices: notice_sender,
+            is_ready: is_ready_seen,
+        })
+        .await
+        // If this fails too, the first error matters more.
+        .inspect_err(|_| drop(stop::end_network_daemon(&layout)))?;
+        let (asked, to_answer) = mpsc::channel(ASKED_MAX);
+        let control = ControlSocket::listen(launcher.layout(), &launcher.file().control_socket, asked.clone())?;
+        for name in launcher.startable() {
+            progress(&format!("starting {name}"));
+            if let Err(error) = launcher.start(name) {
+                launcher.abandon().await;
+                control.finish().await;
+                return Err(error.context(format!("starting {name}")));
+            }
+        }
+        let file = launcher.file().clone();
+        let task = tokio::spawn(launcher.run(to_answer, control));
+        Ok(Running { file, layout, asked, notices, is_ready, spare_servers, signals, task })
+    })
 }
 
 /// Reads or makes the authority of a cluster whose servers do not run.
@@ -363,54 +373,68 @@ async fn open_access(layout: &Layout, file: &ClusterFile, progress: &mut impl Fn
 }
 
 /// Starts the cluster with a launcher in a process of its own, which outlives this one, and waits until it is ready.
-pub async fn up_detached(options: UpOptions, mut progress: impl FnMut(&str), within_ms: u64) -> anyhow::Result<Status> {
-    let data_dir = &options.data_dir;
-    let (layout, lock) = open(&options)?;
-    // Errors are reported here rather than in the launcher's log.
-    match copy_to_take_over(&layout, &options)? {
-        // A lost server is no news, because the launcher replaces all.
-        Some(_) => check_data(&layout, &options, &mut |_| {}).await?,
-        None => check_data(&layout, &options, &mut progress).await?,
-    };
-    if options.network == Some(NetworkChoice::Netns) {
-        network::probe()?;
-    }
-    mark_subvolumes(&layout, &options, &mut progress).await?;
-    drop(lock);
-    let executable = match &options.executable {
-        Some(executable) => executable.clone(),
-        None => std::env::current_exe().context("finding the path of this program")?,
-    };
-    let log = layout.launcher_log();
-    let said_before = fs::metadata(&log).map_or(0, |metadata| metadata.len());
-    progress("starting the launcher");
-    let arguments = process::launcher_arguments(&layout, &options);
-    let (mut child, launcher) = process::spawn(&executable, &arguments, &log, Stdio::null(), false)?;
-    progress("waiting for the servers and the nodes");
-    let deadline = Instant::now() + Duration::from_millis(within_ms);
-    loop {
-        if let Some(status) = child.try_wait().context("waiting for the launcher")? {
-            // Another launcher may have been faster. It writes to the same log.
-            layout.try_lock()?.ok_or_else(|| runs_already(data_dir))?;
-            if status.code().is_none() {
-                // A signal has left it no time to stop its processes.
-                stop_starting(&layout, child).await?;
+pub async fn up_detached(
+    options: UpOptions,
+    progress: impl FnMut(&str) + Send,
+    within_ms: u64,
+) -> anyhow::Result<Status> {
+    up_detached_boxed(options, Box::new(progress), within_ms).await
+}
+
+fn up_detached_boxed(
+    options: UpOptions,
+    mut progress: Progress<'_>,
+    within_ms: u64,
+) -> BoxFuture<'_, anyhow::Result<Status>> {
+    Box::pin(async move {
+        let data_dir = &options.data_dir;
+        let (layout, lock) = open(&options)?;
+        // Errors are reported here rather than in the launcher's log.
+        match copy_to_take_over(&layout, &options)? {
+            // A lost server is no news, because the launcher replaces all.
+            Some(_) => check_data(&layout, &options, &mut |_| {}).await?,
+            None => check_data(&layout, &options, &mut progress).await?,
+        };
+        if options.network == Some(NetworkChoice::Netns) {
+            network::probe()?;
+        }
+        mark_subvolumes(&layout, &options, &mut progress).await?;
+        drop(lock);
+        let executable = match &options.executable {
+            Some(executable) => executable.clone(),
+            None => std::env::current_exe().context("finding the path of this program")?,
+        };
+        let log = layout.launcher_log();
+        let said_before = fs::metadata(&log).map_or(0, |metadata| metadata.len());
+        progress("starting the launcher");
+        let arguments = process::launcher_arguments(&layout, &options);
+        let (mut child, launcher) = process::spawn(&executable, &arguments, &log, Stdio::null(), false)?;
+        progress("waiting for the servers and the nodes");
+        let deadline = Instant::now() + Duration::from_millis(within_ms);
+        loop {
+            if let Some(status) = child.try_wait().context("waiting for the launcher")? {
+                // Another launcher may have been faster. It writes to the same log.
+                layout.try_lock()?.ok_or_else(|| runs_already(data_dir))?;
+                if status.code().is_none() {
+                    // A signal has left it no time to stop its processes.
+                    stop_starting(&layout, child).await?;
+                }
+                return Err(Refused::new(format!("the launcher exited ({status}){}", last_lines(&log, said_before)))
+                    .hint(format!("tail {}", log.display()))
+                    .into());
             }
-            return Err(Refused::new(format!("the launcher exited ({status}){}", last_lines(&log, said_before)))
-                .hint(format!("tail {}", log.display()))
-                .into());
+            if let Some(status) = ready_status(data_dir).await.filter(|status| status.launcher == launcher) {
+                return Ok(status);
+            }
+            if deadline <= Instant::now() {
+                progress("stopping the cluster");
+                stop_starting(&layout, child).await?;
+                let text = format!("the cluster was not ready after {within_ms} ms, and is stopped");
+                return Err(Refused::new(text).hint(format!("its logs are in {}", layout.logs().display())).into());
+            }
+            tokio::time::sleep(Duration::from_millis(READY_POLL_MS)).await;
         }
-        if let Some(status) = ready_status(data_dir).await.filter(|status| status.launcher == launcher) {
-            return Ok(status);
-        }
-        if deadline <= Instant::now() {
-            progress("stopping the cluster");
-            stop_starting(&layout, child).await?;
-            let text = format!("the cluster was not ready after {within_ms} ms, and is stopped");
-            return Err(Refused::new(text).hint(format!("its logs are in {}", layout.logs().display())).into());
-        }
-        tokio::time::sleep(Duration::from_millis(READY_POLL_MS)).await;
-    }
+    })
 }
 
 /// Ends a launcher that has not become ready, and everything that it has started.

@@ -10,7 +10,7 @@ mod pulse;
 
 use std::time::Duration;
 
-pub use listen::listen;
+pub use listen::{is_served, listen};
 pub use page::{Format, Kind, Page};
 pub use problems::{Line, Problems};
 pub use pulse::Pulse;

@@ -1,9 +1,9 @@
 //! The listening socket of a server, and of the metrics of an agent.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket};
 
 /// How many new connections the kernel keeps until they are accepted.
 const BACKLOG: u32 = 1_024;
@@ -22,16 +22,18 @@ pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
     socket.set_reuseport(true)?;
     socket.bind(address)?;
-    if is_served(socket.local_addr()?).await {
+    let bound = socket.local_addr()?;
+    if tokio::task::spawn_blocking(move || is_served(bound)).await? {
         return Err(io::ErrorKind::AddrInUse.into());
     }
     socket.listen(BACKLOG)
 }
 
-/// Whether a process listens on an address of this machine.
-async fn is_served(mut address: SocketAddr) -> bool {
+/// Whether a process listens on an address of this machine. It blocks for half a second at most.
+#[must_use]
+pub fn is_served(mut address: SocketAddr) -> bool {
     if address.ip().is_unspecified() {
         address.set_ip(if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
     }
-    matches!(tokio::time::timeout(ANSWER, TcpStream::connect(address)).await, Ok(Ok(_)))
+    TcpStream::connect_timeout(&address, ANSWER).is_ok()
 }

@@ -1,14 +1,15 @@
 //! The columns that `kubectl get` prints for each kind. They are made from the JSON of an object.
 
 mod job;
-mod stored;
 
 use crate::pod::HELD;
+use crate::stored_kinds;
 use api::time::{format_duration_ms, parse_ms};
+use domain::ObjectKind;
 use serde_json::{Value, json};
 
-const NONE: &str = "<none>";
-const UNSET: &str = "<unset>";
+pub(crate) const NONE: &str = "<none>";
+pub(crate) const UNSET: &str = "<unset>";
 /// How many addresses a cell shows.
 const ADDRESSES_SHOWN: usize = 3;
 
@@ -35,7 +36,7 @@ pub(crate) struct Row<'a> {
 
 /// Where a cell comes from.
 #[derive(Clone, Copy)]
-enum Cell {
+pub(crate) enum Cell {
     /// A field by its pointer, and the text for an absent one.
     Text(&'static str, &'static str),
     /// The time since a field.
@@ -50,10 +51,10 @@ enum Cell {
 use Cell::{Flag, Made, Number, Since, Text, Typed};
 
 /// A heading and its cell. A heading that begins with `+` is for `-o wide`.
-type Column = (&'static str, Cell);
+pub(crate) type Column = (&'static str, Cell);
 
-const NAME: Column = ("Name", Text("/metadata/name", ""));
-const AGE: Column = ("Age", Since("/metadata/creationTimestamp"));
+pub(crate) const NAME: Column = ("Name", Text("/metadata/name", ""));
+pub(crate) const AGE: Column = ("Age", Since("/metadata/creationTimestamp"));
 const PHASE: Column = ("Status", Made(|row| row.unless_ending(row.text("/status/phase"))));
 const CLASS: Column = ("StorageClass", Text("/spec/storageClassName", ""));
 const ATTRIBUTES: Column = ("VolumeAttributesClass", Text("/spec/volumeAttributesClassName", UNSET));
@@ -216,7 +217,10 @@ fn columns(kind: &str) -> &'static [Column] {
             ("+Name", NAME.1),
         ],
         "Namespace" => &[NAME, PHASE, AGE],
-        _ => stored::columns(kind),
+        _ => match ObjectKind::from_name(kind) {
+            Some(ObjectKind::Stored(kind)) => stored_kinds::row(kind).columns,
+            _ => stored_kinds::PLAIN.columns,
+        },
     }
 }
 
@@ -250,11 +254,11 @@ pub(crate) fn cells(kind: &str, row: &Row<'_>) -> Vec<Value> {
 }
 
 impl Row<'_> {
-    fn at(&self, pointer: &str) -> &Value {
+    pub(crate) fn at(&self, pointer: &str) -> &Value {
         self.object.pointer(pointer).unwrap_or(&Value::Null)
     }
 
-    fn text(&self, pointer: &str) -> String {
+    pub(crate) fn text(&self, pointer: &str) -> String {
         text(self.at(pointer))
     }
 
@@ -269,7 +273,7 @@ impl Row<'_> {
         age.unwrap_or_else(|_| "<unknown>".to_owned())
     }
 
-    fn number(&self, pointer: &str) -> u64 {
+    pub(crate) fn number(&self, pointer: &str) -> u64 {
         self.at(pointer).as_u64().unwrap_or_default()
     }
 
@@ -277,16 +281,16 @@ impl Row<'_> {
         self.at(pointer).as_object().map_or(0, |map| map.len() as u64)
     }
 
-    fn list(&self, pointer: &str) -> impl Iterator<Item = &Value> {
+    pub(crate) fn list(&self, pointer: &str) -> impl Iterator<Item = &Value> {
         elements(self.at(pointer))
     }
 
-    fn joined(&self, pointer: &str, show: fn(&Value) -> String) -> String {
+    pub(crate) fn joined(&self, pointer: &str, show: fn(&Value) -> String) -> String {
         self.list(pointer).map(show).collect::<Vec<_>>().join(",")
     }
 
     /// A reference as `FIRST/NAME`.
-    fn path(&self, pointer: &str, first: &str) -> String {
+    pub(crate) fn path(&self, pointer: &str, first: &str) -> String {
         let reference = self.at(pointer);
         if reference.is_null() {
             String::new()
@@ -304,7 +308,7 @@ fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -312,7 +316,7 @@ fn text(value: &Value) -> String {
     }
 }
 
-fn or(text: String, absent: &str) -> String {
+pub(crate) fn or(text: String, absent: &str) -> String {
     if text.is_empty() { absent.to_owned() } else { text }
 }
 
@@ -345,7 +349,7 @@ pub(crate) fn selector(selector: &Value) -> String {
     or(terms.into_iter().map(|(_, term)| term).collect::<Vec<_>>().join(","), NONE)
 }
 
-fn some_of(mut texts: impl Iterator<Item = String>, absent: &str) -> String {
+pub(crate) fn some_of(mut texts: impl Iterator<Item = String>, absent: &str) -> String {
     let first = texts.by_ref().take(ADDRESSES_SHOWN).collect::<Vec<_>>().join(",");
     match texts.count() {
         0 => or(first, absent),

@@ -190,9 +190,6 @@ fn own_fields(resource: &Resource) -> &[SelectableField] {
 
 /// A field as a text; an absent one is empty.
 fn field(resource: &Resource, item: &Item, name: &str) -> String {
-    let kept = |pod: &domain::object::Pod, name: &str| {
-        pod.template.kept.get(&name.into()).and_then(|json| serde_json::from_str::<String>(json.as_str()).ok())
-    };
     match (item, item.value(), name) {
         (_, _, "metadata.name") => item.key().name.to_string(),
         (_, _, "metadata.namespace") => item.key().namespace.to_string(),
@@ -212,7 +209,10 @@ fn field(resource: &Resource, item: &Item, name: &str) -> String {
                 RestartPolicy::Never => "Never",
             }
             .to_owned(),
-            "spec.schedulerName" => kept(pod, "schedulerName").unwrap_or_else(|| "default-scheduler".to_owned()),
+            "spec.schedulerName" => {
+                let given = pod.template.scheduler_name_json().and_then(|json| serde_json::from_str(json).ok());
+                given.unwrap_or_else(|| "default-scheduler".to_owned())
+            }
             "spec.serviceAccountName" => pod.template.account().to_owned(),
             "spec.hostNetwork" => pod.template.has_node_network.to_string(),
             "status.phase" => pod.status.phase.as_str().to_owned(),

@@ -19,6 +19,7 @@ mod posted;
 mod resource;
 pub mod rights;
 mod spelling;
+mod stored_kinds;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -32,7 +33,7 @@ pub use events::Notice;
 pub use filter::Filter;
 pub use json::to_text;
 pub use migration::{migration, with_spelled_owners};
-pub use resource::{Item, Resource, untyped_rows};
+pub use resource::{Item, Resource};
 pub use view::{Form, RowObject, View};
 
 /// The minor version of Kubernetes whose API this is.

@@ -1,74 +1,19 @@
 //! The resources of the Kubernetes API: the rows of the table of kinds, and those that only this API has.
 
-use crate::custom::{Custom, DEFINITION};
+use crate::custom::Custom;
 use crate::events::Notice;
-use api::kinds::{self, ApiResource, Kinds, Readers, Scope, Verb};
+use crate::stored_kinds;
+use api::kinds::{self, ApiResource, Kinds, Scope, Verb};
 use domain::id::{Key, Revision};
 use domain::record::{Record, Store, Value};
 use domain::workload::WorkloadKind;
 use domain::{ObjectKind, StoredKind};
 use schema::{Message, ObjectType};
-use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
-/// The kinds that have no message of gRPC, with their plurals and their short names.
-const UNTYPED: [(Store, &str, &[Cow<'static, str>]); 28] = [
-    (Store::Namespaces, "namespaces", &[Cow::Borrowed("ns")]),
-    (Store::Workloads(WorkloadKind::CronJob), "cronjobs", &[Cow::Borrowed("cj")]),
-    (Store::Workloads(WorkloadKind::DaemonSet), "daemonsets", &[Cow::Borrowed("ds")]),
-    (Store::Workloads(WorkloadKind::Job), "jobs", &[]),
-    (Store::Workloads(WorkloadKind::Deployment), "deployments", &[Cow::Borrowed("deploy")]),
-    (Store::Workloads(WorkloadKind::ReplicaSet), "replicasets", &[Cow::Borrowed("rs")]),
-    (Store::Stored(StoredKind::CSIDriver), "csidrivers", &[]),
-    (Store::Stored(StoredKind::ClusterRole), "clusterroles", &[]),
-    (Store::Stored(StoredKind::ClusterRoleBinding), "clusterrolebindings", &[]),
-    (Store::Stored(DEFINITION), "customresourcedefinitions", &[Cow::Borrowed("crd"), Cow::Borrowed("crds")]),
-    (Store::Stored(StoredKind::HorizontalPodAutoscaler), "horizontalpodautoscalers", &[Cow::Borrowed("hpa")]),
-    (Store::Stored(StoredKind::Ingress), "ingresses", &[Cow::Borrowed("ing")]),
-    (Store::Stored(StoredKind::IngressClass), "ingressclasses", &[]),
-    (Store::Stored(StoredKind::Lease), "leases", &[]),
-    (Store::Stored(StoredKind::LimitRange), "limitranges", &[Cow::Borrowed("limits")]),
-    (Store::Stored(StoredKind::MutatingWebhookConfiguration), "mutatingwebhookconfigurations", &[]),
-    (Store::Stored(StoredKind::NetworkPolicy), "networkpolicies", &[Cow::Borrowed("netpol")]),
-    (Store::Stored(StoredKind::PodTemplate), "podtemplates", &[]),
-    (Store::Stored(StoredKind::PriorityClass), "priorityclasses", &[Cow::Borrowed("pc")]),
-    (Store::Stored(StoredKind::ReplicationController), "replicationcontrollers", &[Cow::Borrowed("rc")]),
-    (Store::Stored(StoredKind::ResourceQuota), "resourcequotas", &[Cow::Borrowed("quota")]),
-    (Store::Stored(StoredKind::Role), "roles", &[]),
-    (Store::Stored(StoredKind::RoleBinding), "rolebindings", &[]),
-    (Store::Stored(StoredKind::RuntimeClass), "runtimeclasses", &[]),
-    (Store::Stored(StoredKind::ServiceAccount), "serviceaccounts", &[Cow::Borrowed("sa")]),
-    (Store::Stored(StoredKind::ValidatingAdmissionPolicy), "validatingadmissionpolicies", &[]),
-    (Store::Stored(StoredKind::ValidatingAdmissionPolicyBinding), "validatingadmissionpolicybindings", &[]),
-    (Store::Stored(StoredKind::ValidatingWebhookConfiguration), "validatingwebhookconfigurations", &[]),
-];
-
-/// The rows of the kinds that can be written, and have no message of gRPC. It does not load the table of types.
-pub fn untyped_rows() -> impl Iterator<Item = ApiResource> {
-    UNTYPED.into_iter().map(|(store, plural, short_names)| {
-        let kind = store.kind().expect("invariant: these stores have objects of their own");
-        ApiResource {
-            api_version: kinds::api_version_of(kind).expect("invariant: these are kinds of Kubernetes").into(),
-            kind: kind.as_str().into(),
-            plural: plural.into(),
-            short_names: Cow::Borrowed(short_names),
-            scope: if kind.is_namespaced() { Scope::Namespaced } else { Scope::Cluster },
-            verbs: Verb::ALL,
-            readers: Readers::Viewers,
-            store,
-        }
-    })
-}
-
 static ALL: LazyLock<Vec<Arc<Resource>>> = LazyLock::new(|| {
-    let slices = ApiResource {
-        api_version: "discovery.k8s.io/v1".into(),
-        kind: "EndpointSlice".into(),
-        plural: "endpointslices".into(),
-        short_names: Cow::Borrowed(&[]),
-        ..kinds::ENDPOINTS.clone()
-    };
-    let other_forms = [slices, ApiResource { api_version: "events.k8s.io/v1".into(), ..kinds::EVENT.clone() }];
+    let events = ApiResource { api_version: "events.k8s.io/v1".into(), ..kinds::EVENT.clone() };
+    let other_forms = [kinds::ENDPOINT_SLICE.clone(), events];
     let resource = |row: ApiResource| {
         let message = Message::find(&row.api_version, &row.kind).expect("invariant: the table of types has every kind");
         let written = match &*row.kind {
@@ -83,7 +28,7 @@ static ALL: LazyLock<Vec<Arc<Resource>>> = LazyLock::new(|| {
         };
         Arc::new(Resource { kind: row.store.kind(), row, derived, shape: Shape::BuiltIn(message) })
     };
-    Kinds::built_in().iter().cloned().chain(untyped_rows()).chain(other_forms).map(resource).collect()
+    Kinds::built_in().iter().chain(kinds::untyped()).cloned().chain(other_forms).map(resource).collect()
 });
 
 /// A kind, with its type.
@@ -163,30 +108,11 @@ impl Resource {
     }
 
     /// Whether Kubernetes counts the changes of its specs.
-    pub(crate) const fn has_generation(&self) -> bool {
-        use StoredKind as Kind;
-        matches!(
-            self.row.store,
-            Store::Sets
-                | Store::Pods
-                | Store::Budgets
-                | Store::Workloads(_)
-                | Store::Stored(
-                    Kind::Custom(_)
-                        | Kind::CustomResourceDefinition
-                        | Kind::EndpointSlice
-                        | Kind::MutatingWebhookConfiguration
-                        | Kind::ValidatingWebhookConfiguration
-                        | Kind::Ingress
-                        | Kind::IngressClass
-                        | Kind::NetworkPolicy
-                        | Kind::PodTemplate
-                        | Kind::PriorityClass
-                        | Kind::ReplicationController
-                        | Kind::ValidatingAdmissionPolicy
-                        | Kind::ValidatingAdmissionPolicyBinding
-                )
-        )
+    pub(crate) fn has_generation(&self) -> bool {
+        match self.row.store {
+            Store::Stored(kind) => stored_kinds::row(kind).has_generation,
+            store => matches!(store, Store::Sets | Store::Pods | Store::Budgets | Store::Workloads(_)),
+        }
     }
 
     /// The last parts of the paths below one of its objects.
@@ -196,7 +122,7 @@ impl Resource {
             return &["scale", "status"][usize::from(version.scale.is_none())..1 + usize::from(version.has_status)];
         }
         match self.row.store {
-            Store::Stored(StoredKind::ServiceAccount) => &["token"],
+            Store::Stored(kind) => stored_kinds::row(kind).subresources,
             Store::Pods => &["attach", "eviction", "exec", "log", "portforward", "status"],
             Store::Sets | Store::Workloads(WorkloadKind::Deployment | WorkloadKind::ReplicaSet) => &["scale", "status"],
             Store::Workloads(WorkloadKind::CronJob | WorkloadKind::DaemonSet | WorkloadKind::Job) => &["status"],
@@ -206,21 +132,8 @@ impl Resource {
             | Store::Namespaces
             | Store::Nodes
             | Store::Services
-            | Store::Stored(
-                StoredKind::CustomResourceDefinition
-                | StoredKind::HorizontalPodAutoscaler
-                | StoredKind::Ingress
-                | StoredKind::ReplicationController
-                | StoredKind::ResourceQuota
-                | StoredKind::ValidatingAdmissionPolicy,
-            )
             | Store::Volumes => &["status"],
-            Store::Classes
-            | Store::Configs(_)
-            | Store::Endpoints
-            | Store::Log
-            | Store::Revisions
-            | Store::Stored(_) => &[],
+            Store::Classes | Store::Configs(_) | Store::Endpoints | Store::Log | Store::Revisions => &[],
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Objects of a small cluster, as clients get them.
 
 use crate::{Form, Item, Resource, RowObject, View};
-use api::convert::{self, WantedService};
+use api::convert::{self, Desired};
 use api::manifest::{self, Object};
 use domain::event::Registration;
 use domain::id::Key;
@@ -45,11 +45,12 @@ pub(crate) fn state() -> State {
     for read in manifest::parse("test.yaml", MANIFESTS).expect("the manifests are right") {
         let command = match &read.object {
             Object::StatefulSet(set) => {
-                let (set, labels, annotations, spec) = convert::set_from_wire(set).expect("the set is right");
+                let Desired { key: set, labels, annotations, spec } =
+                    convert::set_from_wire(set).expect("the set is right");
                 Command::ApplySet { set, labels, annotations, spec }
             }
             Object::Service(service) => {
-                let WantedService { key, labels, annotations, spec, address } =
+                let (Desired { key, labels, annotations, spec }, address) =
                     convert::service_from_wire(service).expect("a service");
                 Command::ApplyService { service: key, labels, annotations, spec, address }
             }

@@ -6,6 +6,7 @@ mod arbitrary;
 mod conform;
 pub mod custom;
 pub mod defaults;
+mod kinds;
 pub mod managed;
 mod normalize;
 mod object_type;
@@ -18,6 +19,7 @@ mod table;
 pub mod validation;
 
 pub use conform::conform;
+pub use kinds::has_rules;
 pub use normalize::{Mismatch, check, normalize};
 pub use object_type::ObjectType;
 pub use table::{Message, PatchStrategy};

@@ -31,6 +31,7 @@ use api::internal::agents_server::AgentsServer;
 use api::internal::joining_server::JoiningServer;
 use api::internal::peer_server::PeerServer;
 use domain::{AppliedBatch, Names};
+use futures_util::future::LocalBoxFuture;
 use monitoring::listen;
 use std::future::Future;
 use std::sync::Arc;
@@ -48,47 +49,55 @@ use tower::ServiceExt as _;
 /// # Errors
 /// If the server cannot start or continue; [`ServerError::exit_code`] is the exit status for the process.
 pub async fn serve(config: ServerConfig, shutdown: impl Future<Output = ()>) -> Result<(), ServerError> {
-    config.check()?;
-    let mut shutdown = std::pin::pin!(shutdown);
-    let (config, start) = tokio::select! {
-        () = &mut shutdown => return Ok(()),
-        resolved = member_id::resolve_identity(config) => resolved?,
-    };
-    let authority = own_authority(&config.access)?;
-    let config = Arc::new(config);
-    let (opened, batches) = match start {
-        Start::AsMember => {
-            let (opened, batches) = open(&config, 0).await?;
-            (Some(opened), batches)
-        }
-        Start::AsFounder => (None, Vec::new()),
-    };
-    let listener =
-        listen(config.listen).await.map_err(|source| ServerError::Listen { address: config.listen, source })?;
+    serve_boxed(config, Box::pin(shutdown)).await
+}
 
-    let (commands, waiting) = mpsc::channel(INPUTS_MAX);
-    let latest = opened.as_ref().map_or_else(Latest::default, Opened::latest);
-    let core = Core::new(commands, latest, batches);
-    let guard = Guard::new(&config, authority, core.clone());
-    let tokens = OwnTokens::new(config.id, core.clone(), guard.clone());
-    let channels = Channels::new(Addresses::new(&config), tokens);
-    membership::load_identity(&config, channels.addresses())?;
-    let running = run_core(Arc::clone(&config), opened, channels.clone(), core.clone(), waiting);
-    let mut core_end = tokio::spawn(running);
+fn serve_boxed(
+    config: ServerConfig,
+    mut shutdown: LocalBoxFuture<'_, ()>,
+) -> LocalBoxFuture<'_, Result<(), ServerError>> {
+    Box::pin(async move {
+        config.check()?;
+        let (config, start) = tokio::select! {
+            () = &mut shutdown => return Ok(()),
+            resolved = member_id::resolve_identity(config) => resolved?,
+        };
+        let authority = own_authority(&config.access)?;
+        let config = Arc::new(config);
+        let (opened, batches) = match start {
+            Start::AsMember => {
+                let (opened, batches) = open(&config, 0).await?;
+                (Some(opened), batches)
+            }
+            Start::AsFounder => (None, Vec::new()),
+        };
+        let listener =
+            listen(config.listen).await.map_err(|source| ServerError::Listen { address: config.listen, source })?;
 
-    tracing::info!(id = config.id, listen = %config.listen, "serving");
-    guard.announce();
-    let outcome = tokio::select! {
-        () = shutdown => Ok(()),
-        outcome = answer(&config, &core, &guard, channels, listener) => outcome,
-        ended = &mut core_end => {
-            return ended.map_or(Err(ServerError::CoreStopped), |outcome| outcome.and(Err(ServerError::CoreStopped)));
-        }
-    };
-    // If the core has already ended, there is nothing to stop.
-    let _ = core.send_message(CoreMessage::Stop).await;
-    let ended = core_end.await.unwrap_or(Err(ServerError::CoreStopped));
-    outcome.and(ended)
+        let (commands, waiting) = mpsc::channel(INPUTS_MAX);
+        let latest = opened.as_ref().map_or_else(Latest::default, Opened::latest);
+        let core = Core::new(commands, latest, batches);
+        let guard = Guard::new(&config, authority, core.clone());
+        let tokens = OwnTokens::new(config.id, core.clone(), guard.clone());
+        let channels = Channels::new(Addresses::new(&config), tokens);
+        membership::load_identity(&config, channels.addresses())?;
+        let running = run_core(Arc::clone(&config), opened, channels.clone(), core.clone(), waiting);
+        let mut core_end = tokio::spawn(running);
+
+        tracing::info!(id = config.id, listen = %config.listen, "serving");
+        guard.announce();
+        let outcome = tokio::select! {
+            () = shutdown => Ok(()),
+            outcome = answer(&config, &core, &guard, channels, listener) => outcome,
+            ended = &mut core_end => {
+                return ended.map_or(Err(ServerError::CoreStopped), |outcome| outcome.and(Err(ServerError::CoreStopped)));
+            }
+        };
+        // If the core has already ended, there is nothing to stop.
+        let _ = core.send_message(CoreMessage::Stop).await;
+        let ended = core_end.await.unwrap_or(Err(ServerError::CoreStopped));
+        outcome.and(ended)
+    })
 }
 
 /// Recovers the data of the server, as [`Opened::open`] does.

@@ -13,6 +13,7 @@ use crate::{ServerConfig, ServerError};
 use access::Caller;
 use control_core::watch::Ring;
 use domain::{AppliedBatch, State};
+use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -26,32 +27,34 @@ use tonic::transport::Server;
 ///
 /// # Errors
 /// If the connection fails.
-pub async fn show(
+pub fn show(
     state: Arc<State>,
     batches: Vec<Arc<AppliedBatch>>,
     connection: DuplexStream,
-) -> Result<(), ServerError> {
-    let (messages, mut waiting) = mpsc::channel(INPUTS_MAX);
-    let core = Core::new(messages, Latest { state: Arc::clone(&state), ..Latest::default() }, Vec::new());
-    *core.ring() = Ring::of(batches, state.revision, usize::MAX);
-    let (api, guard) = detached(&core);
-    let answering = async {
-        while let Some(message) = waiting.recv().await {
-            // Every other message is dropped, and its call fails.
-            if let CoreMessage::Read { reply, .. } = message {
-                // The caller may have given up.
-                let _ = reply.send(CoreResponse::State(Arc::clone(&state)));
+) -> BoxFuture<'static, Result<(), ServerError>> {
+    Box::pin(async move {
+        let (messages, mut waiting) = mpsc::channel(INPUTS_MAX);
+        let core = Core::new(messages, Latest { state: Arc::clone(&state), ..Latest::default() }, Vec::new());
+        *core.ring() = Ring::of(batches, state.revision, usize::MAX);
+        let (api, guard) = detached(&core);
+        let answering = async {
+            while let Some(message) = waiting.recv().await {
+                // Every other message is dropped, and its call fails.
+                if let CoreMessage::Read { reply, .. } = message {
+                    // The caller may have given up.
+                    let _ = reply.send(CoreResponse::State(Arc::clone(&state)));
+                }
             }
+        };
+        let incoming = tokio_stream::once(Ok::<_, std::io::Error>(connection)).chain(tokio_stream::pending());
+        let routes = grpc::add_all(Routes::default(), &api, &guard);
+        // Only the process that made the connection can call.
+        let server = Server::builder().layer(axum::Extension(Caller::Anybody { user: None }));
+        tokio::select! {
+            served = server.serve_with_incoming(routes, incoming) => served.map_err(ServerError::Transport),
+            () = answering => Ok(()),
         }
-    };
-    let incoming = tokio_stream::once(Ok::<_, std::io::Error>(connection)).chain(tokio_stream::pending());
-    let routes = grpc::add_all(Routes::default(), &api, &guard);
-    // Only the process that made the connection can call.
-    let server = Server::builder().layer(axum::Extension(Caller::Anybody { user: None }));
-    tokio::select! {
-        served = server.serve_with_incoming(routes, incoming) => served.map_err(ServerError::Transport),
-        () = answering => Ok(()),
-    }
+    })
 }
 
 /// The services of a server that has a core, and no other servers.

@@ -264,6 +264,17 @@ impl Group {
     }
 }
 
+/// Returns when two servers that start now have elected a leader. Servers that started earlier have had the time for that, too,
+/// however busy the machine is.
+async fn elect_in_another_group() {
+    let mut other = Group::prepared(EventLevel::NEWEST);
+    for id in [1, 2] {
+        other.start_impatient(id);
+    }
+    other.create_sets("web", 1).await;
+    other.stop_all().await;
+}
+
 fn way_to(address: SocketAddr) -> Channel {
     Endpoint::from_shared(format!("http://{address}")).unwrap().connect_lazy()
 }
@@ -675,8 +686,7 @@ async fn a_new_group_begins_once_its_last_server_answers() {
     for id in [1, 2] {
         group.start_with(id, config(&group, id));
     }
-    // Long enough for an election.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    elect_in_another_group().await;
     let status = group.status(1, true).await.expect("a server that waits answers");
     assert_eq!((status.leader.as_str(), status.revision), ("", 0));
     group.start_with(3, config(&group, 3));
@@ -700,8 +710,7 @@ async fn two_servers_that_lost_their_disks_do_not_overrule_the_third() {
     group.stop_all().await;
     let lost = [1, 2].map(|id| (id, group.set_aside(id)));
     [1, 2].into_iter().for_each(|id| group.start_server(id));
-    // Long enough for an election.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    elect_in_another_group().await;
     group.start_server(3);
     for id in [1, 2] {
         let end = group.end_of(id).await;

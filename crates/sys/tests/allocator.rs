@@ -7,6 +7,7 @@ use std::process::Command;
 use std::{env, fs};
 
 use mimalloc::MiMalloc;
+use time_limit::CommandInTime as _;
 
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
@@ -30,7 +31,7 @@ fn main() {
 fn run_child(variable: Option<&str>) -> String {
     let mut command = Command::new(env::current_exe().expect("the test has a path"));
     command.arg(CHILD).env_remove(VARIABLE).envs(variable.map(|value| (VARIABLE, value)));
-    let output = command.output().expect("the test starts");
+    let output = command.output_in_time().expect("the test starts");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }

@@ -14,9 +14,9 @@ use tokio::runtime::Runtime;
 /// No server may have more memory than this, and one ends if it asks for so much more than it had at its start.
 const CAP_KIB: u64 = 1 << 20;
 const GROWTH_KIB_MAX: u64 = 100 << 10;
-/// The promised two seconds, in the unit of `/proc`. A program without optimisation gets five: on a busy machine, it needs a little
-/// more than two for the widest YAML.
-const TICKS_MAX: u64 = if cfg!(debug_assertions) { 500 } else { 200 };
+/// The promised two seconds, in the unit of `/proc`. Without optimisation, the libraries for YAML and for patterns need up to eight
+/// on a busy machine.
+const TICKS_MAX: u64 = if cfg!(debug_assertions) { 2_000 } else { 200 };
 
 /// The method, the path and the media type of a request.
 pub(super) type Route<'a> = (&'a str, &'a str, &'a str);

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use super::*;
+use time_limit::CommandInTime as _;
 
 const WAYS: [&str; 5] = ["buffered", "synced", "direct", "mapped", "log"];
 
@@ -42,7 +43,8 @@ fn writers() -> String {
 
 /// Whether a client has learnt that it is blocked. Then it has reached Ceph with all that it had to send.
 fn knows_its_block(client: i32) -> bool {
-    let asked = Command::new("ceph").args(["daemon", &format!("/proc/{client}/cwd/admin.sock"), "status"]).output();
+    let asked =
+        Command::new("ceph").args(["daemon", &format!("/proc/{client}/cwd/admin.sock"), "status"]).output_in_time();
     Said::from(asked.expect("ceph starts")).stdout.contains("\"blocklisted\": true")
 }
 

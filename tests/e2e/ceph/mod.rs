@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
+use time_limit::CommandInTime as _;
 
 use crate::free_port::free_port;
 use crate::harness::{Cluster, SHORT_LEASE, Said, Turn, Turns};
@@ -52,7 +53,11 @@ impl Ceph {
     fn listen(&self, address: &str) {
         let port = free_port();
         let said = Said::from(
-            self.script("up").env("ADDRESS", address).env("PORT", port.to_string()).output().expect("bash starts"),
+            self.script("up")
+                .env("ADDRESS", address)
+                .env("PORT", port.to_string())
+                .output_in_time()
+                .expect("bash starts"),
         );
         assert_eq!(said.code, Some(0), "{said:#?}");
         let keyring = fs::metadata(self.dir.path().join("ceph.client.holdfast.keyring")).expect("the script writes it");
@@ -78,7 +83,7 @@ impl Ceph {
     /// Runs `ceph` as the administrator.
     #[track_caller]
     fn ok(&self, line: &str) -> String {
-        let said = Said::from(self.program("ceph").args(line.split(' ')).output().expect("ceph starts"));
+        let said = Said::from(self.program("ceph").args(line.split(' ')).output_in_time().expect("ceph starts"));
         assert_eq!(said.code, Some(0), "{line}: {said:#?}");
         said.stdout
     }
@@ -111,7 +116,7 @@ impl Drop for Ceph {
         if !self.dir.path().exists() {
             return;
         }
-        let said = self.script("down").output().map(Said::from);
+        let said = self.script("down").output_in_time().map(Said::from);
         assert!(std::thread::panicking() || said.as_ref().is_ok_and(|said| said.code == Some(0)), "{said:#?}");
     }
 }
@@ -273,7 +278,7 @@ fn volumes_have_their_size_follow_their_pods_and_end_by_their_policy() {
     drop(stray);
     copy.ok(&["up", "--detach", "--new-cluster", "--data-dir", &copy.data_dir()]);
     // It comes back as from another file system.
-    assert!(Command::new("cp").args(["-a", &aside, &cluster.data_dir()]).status().unwrap().success());
+    assert!(Command::new("cp").args(["-a", &aside, &cluster.data_dir()]).status_in_time().unwrap().success());
     ok(&cluster, "up --detach --moved");
     cluster.wait("the pod is back", || cluster.is_replaced("web-0", &uid));
     assert_eq!(shell_ok(&cluster, "web-0", "cat /data/file"), "stopped\n");
@@ -311,7 +316,11 @@ fn assert_readers_change_nothing(cluster: &Cluster) {
 fn copy_of(cluster: &Cluster) -> Cluster {
     let copy = Cluster::prepared(&[]);
     assert!(
-        Command::new("cp").args(["-a", &cluster.data_dir(), &copy.data_dir()]).status().expect("cp starts").success()
+        Command::new("cp")
+            .args(["-a", &cluster.data_dir(), &copy.data_dir()])
+            .status_in_time()
+            .expect("cp starts")
+            .success()
     );
     copy
 }

@@ -5,6 +5,7 @@
 use std::io::Read as _;
 
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use time_limit::CommandInTime as _;
 
 use super::*;
 use crate::harness::Follower;
@@ -114,7 +115,8 @@ fn a_mount_waits_for_the_settings_of_a_daemon_as_long_as_it_runs() {
     let cluster = ceph.cluster(&["--agents=1"]);
     let keyring = ceph.dir.path().join("standby.keyring");
     let rights = ["mon", "allow profile mds", "mgr", "allow profile mds", "osd", "allow *", "mds", "allow *", "-o"];
-    let made = ceph.program("ceph").args(["auth", "get-or-create", "mds.b"]).args(rights).arg(&keyring).status();
+    let made =
+        ceph.program("ceph").args(["auth", "get-or-create", "mds.b"]).args(rights).arg(&keyring).status_in_time();
     assert!(made.unwrap().success());
     let mut standby = ceph.program("ceph-mds");
     standby.args(["-f", "--id", "b", "--keyring"]).arg(&keyring);
@@ -340,11 +342,11 @@ fn the_small_ceph_ends_with_the_error_of_a_manager_that_cannot_load_its_module()
     let ceph = Ceph::prepared();
     let dir = tempfile::tempdir().unwrap();
     let modules = dir.path().join("modules");
-    assert!(Command::new("cp").args(["-rL", "/usr/share/ceph/mgr"]).arg(&modules).status().unwrap().success());
+    assert!(Command::new("cp").args(["-rL", "/usr/share/ceph/mgr"]).arg(&modules).status_in_time().unwrap().success());
     fs::write(modules.join("volumes/__init__.py"), "raise ImportError('a library is missing')").unwrap();
     let mut up = ceph.script("up");
     up.env("PORT", free_port().to_string()).env("CEPH_ARGS", format!("--mgr_module_path={}", modules.display()));
-    let said = Said::from(up.output().unwrap());
+    let said = Said::from(up.output_in_time().unwrap());
     assert!(said.code == Some(1) && said.stderr.contains("ImportError: a library is missing"), "{said:#?}");
     assert_eq!(procs::of_directory(ceph.dir.path()), [0; 0]);
 }

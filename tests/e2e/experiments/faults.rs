@@ -2,6 +2,7 @@
 
 use std::process::Command;
 use std::time::{Duration, Instant};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use super::*;
 use crate::harness::{Follower, SMALL};
@@ -50,7 +51,7 @@ fn a_server_ends_on_a_bad_disk_and_comes_back_with_the_end_of_the_fault() {
         cluster.wait("the server ends", || ok(&cluster, "fault list").contains("s1 has ended"));
         assert!(cluster.log("s1").contains(error));
         writing.kill().unwrap();
-        writing.wait().unwrap();
+        writing.wait_in_time().unwrap();
         ok(&cluster, "fault heal s1");
         ok(&cluster, &format!("create configmap after-{fault}"));
     }
@@ -127,10 +128,10 @@ fn a_throttled_pod_has_no_free_process_and_goes_on_after_the_death_of_its_launch
 
     let first = cluster.process_of("ledger-0");
     let launcher = cluster.description()["launcher"]["pid"].to_string();
-    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &launcher]).status().unwrap().success());
+    assert!(Command::new("sh").args(["-c", "kill -KILL $0", &launcher]).status_in_time().unwrap().success());
     cluster.wait("the launcher is gone", || !procs::is_running(launcher.parse().unwrap()));
     // The launcher may have died in the moment in which the pod runs.
-    assert!(Command::new("sh").args(["-c", "kill -STOP $0", &first.to_string()]).status().unwrap().success());
+    assert!(Command::new("sh").args(["-c", "kill -STOP $0", &first.to_string()]).status_in_time().unwrap().success());
     cluster.up_again();
     assert_eq!(cluster.process_of("ledger-0"), first);
     assert!(!is_stopped(first));

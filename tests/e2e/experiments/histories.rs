@@ -1,6 +1,7 @@
 //! Loads with a model, on programs that are a few lines of the shell, and histories from elsewhere.
 
 use super::*;
+use time_limit::CommandInTime as _;
 
 /// A set with two pods and a volume each, which its steps and loads use as a database.
 const STORE: &str = "
@@ -154,7 +155,7 @@ rest: 0s",
     let dirs = [place.working_dir().to_owned()].into_iter().chain(std::env::split_paths(&path));
     let mut command = place.command(&["fault", "run", "mine.yaml"]);
     command.env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir()).env("HOME", place.working_dir());
-    let said = Said::from(command.env("PATH", std::env::join_paths(dirs).unwrap()).output().unwrap());
+    let said = Said::from(command.env("PATH", std::env::join_paths(dirs).unwrap()).output_in_time().unwrap());
     assert_eq!(said.code, Some(0), "{said:#?}");
     assert!(read(&place, "holdfast-runs/mine-1/report.html").contains("STATUS: deployed"));
 }

@@ -13,6 +13,7 @@ mod volume_faults;
 mod writers;
 
 use serde_json::Value;
+use time_limit::CommandInTime as _;
 
 use crate::harness::{Cluster, Said};
 use crate::sets::writers;
@@ -27,7 +28,7 @@ fn ok(cluster: &Cluster, line: &str) -> String {
 fn alone(place: &Cluster, line: &str) -> Said {
     let mut command = place.command(&line.split(' ').collect::<Vec<_>>());
     command.env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir());
-    command.output().expect("the binary starts").into()
+    command.output_in_time().expect("the binary starts").into()
 }
 
 fn read(place: &Cluster, file: &str) -> String {

@@ -129,7 +129,7 @@ def start_driver():
         for line in driver.stdout:
             if found := re.search(r"successfully on port (\d+)", line):
                 return driver, found[1]
-        driver.wait()
+        driver.wait(timeout=60)
     sys.exit("chromedriver did not start in five attempts")
 
 
@@ -144,4 +144,4 @@ try:
     call("", method="DELETE")
 finally:
     os.killpg(driver.pid, signal.SIGKILL)
-    driver.wait()
+    driver.wait(timeout=60)

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use serde_json::json;
+use time_limit::CommandInTime as _;
 
 use super::*;
 use crate::harness::{Follower, SHORT_LEASE, SMALL};
@@ -32,7 +33,7 @@ fn browse(cluster: &Cluster, story: &str) {
         .args(["-c", include_str!("page.py"), &address, story, &node])
         .env("HOME", cluster.working_dir())
         .env("TMPDIR", cluster.working_dir());
-    let said = Said::from(browser.output().expect("Python starts"));
+    let said = Said::from(browser.output_in_time().expect("Python starts"));
     assert_eq!(said.code, Some(0), "{said:#?}");
 }
 

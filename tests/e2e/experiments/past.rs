@@ -1,6 +1,7 @@
 //! The past of a local cluster.
 
 use super::*;
+use time_limit::CommandInTime as _;
 
 const OFTEN: [&str; 4] = [
     "--servers=1",
@@ -41,7 +42,7 @@ fn the_past_outlasts_snapshots_and_restarts_and_can_be_read_from_a_copy() {
         .arg("-a")
         .arg(cluster.path(""))
         .arg(cluster.working_dir().join("copy"))
-        .status();
+        .status_in_time();
     assert!(copy.unwrap().success());
     cluster.up_again();
     assert_eq!(

@@ -5,6 +5,7 @@ use crate::console::Console;
 use crate::harness::{SHORT_LEASE, SMALL};
 use crate::needs::{self, PYTHON};
 use crate::pod_networks::of_user;
+use time_limit::ChildInTime as _;
 
 fn findings(result: &Value) -> Vec<bool> {
     result["expectations"].as_array().expect("a list").iter().map(|one| one["isMet"] == true).collect()
@@ -91,7 +92,7 @@ fn an_interrupted_run_removes_its_cluster() {
     let mut run = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::null()).spawn().unwrap();
     std::io::Read::read_exact(run.stdout.as_mut().unwrap(), &mut [0; 17]).unwrap();
     rustix::process::kill_process(rustix::process::Pid::from_child(&run), rustix::process::Signal::INT).unwrap();
-    assert_eq!(run.wait().unwrap().code(), Some(1));
+    assert_eq!(run.wait_in_time().unwrap().code(), Some(1));
     assert_eq!(std::fs::read_dir(place.working_dir()).unwrap().count(), 1);
 }
 

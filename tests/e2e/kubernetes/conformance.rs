@@ -3,6 +3,7 @@
 use crate::harness::{Cluster, Said};
 use crate::needs;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/conformance");
 
@@ -16,7 +17,7 @@ fn answers_are_those_of_kubernetes_except_for_the_known_differences() {
     let mut command = Command::new("python3");
     command.args(["-B", "run.py", "check", "--known=known.txt", "--jobs=8", "--leave", "--kubeconfig"]);
     command.arg(cluster.path("kubeconfig")).current_dir(SUITE).env("TMPDIR", cluster.working_dir());
-    let said = Said::from(command.output().unwrap());
+    let said = Said::from(command.output_in_time().unwrap());
     assert_eq!(said.code, Some(0), "{}\n{}", said.stdout, said.stderr);
     println!("{}", said.stdout);
 }

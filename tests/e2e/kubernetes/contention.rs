@@ -2,12 +2,13 @@
 
 use super::python::python;
 use crate::harness::{Cluster, Follower, Said};
+use time_limit::CommandInTime as _;
 
 #[test]
 #[ignore = "needs the Python package kubernetes"]
 fn contended_patches_neither_fail_nor_lose_an_update() {
     let cluster = Cluster::up_with(&["--agents=1"]);
-    let said = Said::from(python(&cluster, include_str!("contended.py")).output().unwrap());
+    let said = Said::from(python(&cluster, include_str!("contended.py")).output_in_time().unwrap());
     assert_eq!((said.code, said.stdout.trim()), (Some(0), "640 keys"), "{}", said.stderr);
 }
 

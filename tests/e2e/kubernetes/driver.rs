@@ -4,6 +4,7 @@ use crate::harness::{Cluster, Follower, PATIENCE, Said};
 use crate::needs;
 use serde_json::Value;
 use std::process::{Command, Stdio};
+use time_limit::CommandInTime as _;
 
 pub(super) const OLDEST: &str = "kubectl-1.30";
 pub(super) const NEWEST: &str = "kubectl";
@@ -39,7 +40,7 @@ impl<'a> Kubectl<'a> {
     }
 
     pub(super) fn run(self, line: &str, more: &[&str]) -> Said {
-        self.command(line, more).output().expect("kubectl starts").into()
+        self.command(line, more).output_in_time().expect("kubectl starts").into()
     }
 
     #[track_caller]

@@ -4,6 +4,7 @@ use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, SHORT_LEASE, SMALL};
 use crate::needs;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 const CALLER: &str = include_str!("manifests/caller.yaml");
 
@@ -63,7 +64,7 @@ fn a_webhook_is_called_through_its_service_and_a_dead_one_blocks_only_this_api()
         Command::new("openssl")
             .args(line.split(' '))
             .current_dir(cluster.working_dir())
-            .output()
+            .output_in_time()
             .unwrap()
             .status
             .success()

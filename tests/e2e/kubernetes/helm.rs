@@ -4,6 +4,7 @@ use super::driver::{Kubectl, assert_has};
 use crate::harness::{Cluster, PATIENCE, Said};
 use crate::needs;
 use std::process::{Command, Stdio};
+use time_limit::CommandInTime as _;
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/e2e/kubernetes/chart");
 
@@ -14,7 +15,7 @@ fn run(cluster: &Cluster, program: &str, arguments: &[&str]) -> String {
     command.args(arguments).arg("--namespace=shop").stdin(Stdio::null());
     command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
     command.env("KUBECONFIG", cluster.path("kubeconfig")).env("HOME", cluster.working_dir());
-    let said = Said::from(command.output().expect("Helm starts"));
+    let said = Said::from(command.output_in_time().expect("Helm starts"));
     assert_eq!(said.code, Some(0), "{program} {arguments:?}: {said:#?}");
     // Helm logs failed watches and requests, and goes on. Only the warnings of fields and kinds without an effect are expected.
     assert!(said.stderr.lines().all(|line| line.contains("has no effect")), "{program} {arguments:?}: {}", said.stderr);

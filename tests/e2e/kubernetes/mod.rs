@@ -22,6 +22,7 @@ use crate::needs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 pub(crate) use driver::Kubectl;
 
@@ -79,7 +80,7 @@ fn the_owner_gets_nothing_without_a_token() {
             &header,
             &url,
         ]);
-        let said = Said::from(curl.output().unwrap());
+        let said = Said::from(curl.output_in_time().unwrap());
         assert!(said.stdout.ends_with(code), "{token}: {said:#?}");
     }
 }

@@ -5,6 +5,7 @@ use crate::harness::{Cluster, SHORT_LEASE, Said, eventually};
 use crate::needs;
 use std::process::Command;
 use std::time::Duration;
+use time_limit::CommandInTime as _;
 
 /// Patroni waits for its lease of 20 s, and PostgreSQL copies and rewinds its data.
 const PATRONI_PATIENCE: Duration = Duration::from_secs(180);
@@ -17,7 +18,8 @@ fn up(agents: &str) -> Cluster {
 fn with_program(manifest: &str, name: &str) -> String {
     needs::program(name);
     let path =
-        Said::from(Command::new("sh").args(["-c", &format!("command -v {name}")]).output().expect("sh starts")).stdout;
+        Said::from(Command::new("sh").args(["-c", &format!("command -v {name}")]).output_in_time().expect("sh starts"))
+            .stdout;
     assert!(!path.starts_with("/tmp/"), "this test needs {name} outside of /tmp, and has found {path}");
     manifest.replace("PROGRAM", path.trim())
 }

@@ -4,6 +4,7 @@ use super::apply_shop;
 use crate::harness::{Cluster, Follower, Said};
 use crate::needs;
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 pub(super) fn python(cluster: &Cluster, script: &str) -> Command {
     needs::success_of("python3 -c 'import kubernetes'", "the Python package kubernetes");
@@ -22,7 +23,7 @@ fn python_lists_and_watches_every_kind_and_opens_streams() {
     let cluster = Cluster::up();
     apply_shop(&cluster);
     cluster.apply(&cluster.file("lost.yaml", &crate::sets::unplaceable("lost")));
-    let said = Said::from(python(&cluster, include_str!("every_kind.py")).output().unwrap());
+    let said = Said::from(python(&cluster, include_str!("every_kind.py")).output_in_time().unwrap());
     assert_eq!(said.code, Some(0), "{}\n{}", said.stdout, said.stderr);
 }
 
@@ -41,7 +42,7 @@ fn informers_under_random_faults_end_with_the_true_state() {
 
     std::thread::scope(|scope| {
         let mut faults = cluster.command(&["fault", "random", "--seed=41", "--for", &format!("{seconds}s")]);
-        let faults = scope.spawn(move || Said::from(faults.output().unwrap()));
+        let faults = scope.spawn(move || Said::from(faults.output_in_time().unwrap()));
         for round in (0..).take_while(|_| !faults.is_finished()) {
             let (name, manifest) = (format!("map-{}", round % 7), "apiVersion: v1\nkind: ConfigMap\nmetadata");
             let file =

@@ -11,6 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use crate::harness::{PATIENCE, PRESENT, Said, Turn, eventually};
 use crate::needs::is_root;
@@ -62,7 +63,7 @@ impl Site {
         let turn = Turn::take();
         let dir = tempfile::Builder::new().prefix("holdfast-test-").tempdir().expect("a temporary directory");
         let site = dir.path();
-        let probed = unshare(site).args(["sh", "-c", PROBE]).output().map(Said::from);
+        let probed = unshare(site).args(["sh", "-c", PROBE]).output_in_time().map(Said::from);
         let is_possible = probed.as_ref().is_ok_and(|said| said.code == Some(0));
         assert!(is_possible, "this test needs ip, curl, bash, and root or user namespaces: {probed:#?}");
         for name in ["logs", "programs", "release", "volumes"] {
@@ -70,7 +71,7 @@ impl Site {
         }
         fs::write(site.join("hosts"), "").expect("the test's file can be written");
         for (from, to) in [("tests/e2e/machines/bin", "."), ("cluster-config", "release")] {
-            let copied = command("cp", site).arg("-r").arg(repository().join(from)).arg(to).status();
+            let copied = command("cp", site).arg("-r").arg(repository().join(from)).arg(to).status_in_time();
             assert!(copied.expect("there is cp").success());
         }
         for (name, program) in
@@ -117,7 +118,7 @@ impl Site {
         } else {
             command.args(["ssh", machine, line]);
         }
-        command.output().expect("nsenter starts").into()
+        command.output_in_time().expect("nsenter starts").into()
     }
 
     /// Runs a command line that must succeed.
@@ -195,8 +196,8 @@ impl Drop for Site {
             self.explain();
         }
         // Waiting closes the input of the desk's first process, and all other processes end with that one.
-        let _ = self.desk.wait();
+        let _ = self.desk.wait_in_time();
         // Overlays leave directories that their owner may not read.
-        let _ = command("chmod", self.dir.path()).args(["-R", "u+rwX", "."]).status();
+        let _ = command("chmod", self.dir.path()).args(["-R", "u+rwX", "."]).status_in_time();
     }
 }

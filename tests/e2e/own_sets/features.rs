@@ -4,6 +4,7 @@ use super::*;
 use crate::free_port::free_port;
 use crate::harness::SMALL;
 use crate::pod_networks::{PEER, peer, peer_here};
+use time_limit::CommandInTime as _;
 
 const FILES: &str = r#"      shareProcessNamespace: true
       hostAliases: [{ip: 192.0.2.9, hostnames: [old.example]}]
@@ -124,7 +125,7 @@ fn probes_use_https() {
     needs::program("openssl");
     let cluster = Cluster::up_with(&SMALL);
     let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other -keyout key -out cert";
-    let made = Command::new("openssl").args(words.split(' ')).current_dir(cluster.working_dir()).output();
+    let made = Command::new("openssl").args(words.split(' ')).current_dir(cluster.working_dir()).output_in_time();
     assert!(made.expect("openssl starts").status.success());
     ok(&cluster, "create secret tls tls --cert=cert --key=key");
     let probe =

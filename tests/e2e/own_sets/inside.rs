@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::process::Stdio;
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 use super::*;
 use crate::harness::{PRESENT, SMALL, Said};
@@ -76,7 +77,7 @@ fn another_user_reads_and_writes_its_files_whatever_the_umask_of_the_cluster() {
     let cluster = Cluster::prepared(&[]);
     let mut up = Command::new("sh");
     up.args(["-c", r#"umask 077; exec "$0" up --detach "$@""#, PRESENT, "--data-dir", &cluster.data_dir()]).args(SMALL);
-    assert!(up.output().expect("sh starts").status.success());
+    assert!(up.output_in_time().expect("sh starts").status.success());
     ok(&cluster, "create configmap settings --from-literal mode=one");
     apply(&cluster, &set("db", 1, POD));
     cluster.wait_ready(&["db-0"]);
@@ -142,7 +143,7 @@ fn run_with_input_shows_all_output_from_the_first_byte() {
         let mut child =
             run.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
         child.stdin.take().expect("it is a pipe").write_all(b"two\n").expect("the pipe takes it");
-        let said = Said::from(child.wait_with_output().expect("it ends"));
+        let said = Said::from(child.wait_with_output_in_time().expect("it ends"));
         assert!(
             said.code == Some(0) && said.stdout == expected,
             "{script}: {} bytes, {}",

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use time_limit::CommandInTime as _;
 
 use super::*;
 use crate::harness::SMALL;
@@ -111,8 +112,11 @@ fn describe(root: &Path, path: &Path, lines: &mut Vec<String>) {
 
 #[track_caller]
 fn on_machine(cluster: &Cluster, script: &str) {
-    let ended =
-        Command::new("sh").args(["-ec", script]).current_dir(cluster.working_dir()).output().expect("sh starts");
+    let ended = Command::new("sh")
+        .args(["-ec", script])
+        .current_dir(cluster.working_dir())
+        .output_in_time()
+        .expect("sh starts");
     assert!(ended.status.success(), "{script}: {}", String::from_utf8_lossy(&ended.stderr));
 }
 

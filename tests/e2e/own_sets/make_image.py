@@ -21,7 +21,7 @@ def add(tar, path, data=b"", **fields):
 
 def layer(content):
     programs = [shutil.which(name) or name for name in content.get("programs", [])]
-    libraries = subprocess.run(["ldd", *programs], capture_output=True, text=True).stdout if programs else ""
+    libraries = subprocess.run(["ldd", *programs], capture_output=True, text=True, timeout=60).stdout if programs else ""
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w", dereference=True) as tar:
         for path in sorted({*programs, *re.findall(r"(/\S+) \(0x", libraries), *content.get("trees", [])}):

@@ -9,6 +9,7 @@ mod layers;
 mod verbs;
 
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 use crate::harness::Cluster;
 use crate::needs::{self, PYTHON};
@@ -46,6 +47,6 @@ fn make_image(cluster: &Cluster, file: &str, description: &serde_json::Value) {
     python
         .args(["-c", include_str!("make_image.py"), file, &description.to_string()])
         .current_dir(cluster.working_dir());
-    let ended = python.output().expect("python starts");
+    let ended = python.output_in_time().expect("python starts");
     assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
 }

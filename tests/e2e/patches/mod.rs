@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 
 use api::patch::{PatchKind, patch};
 use serde_json::Value;
+use time_limit::CommandInTime as _;
 
 use crate::harness::PRESENT;
 use crate::needs;
@@ -22,7 +23,7 @@ type Outcome = Result<Vec<Value>, String>;
 fn printed(dir: &Path, program: &str, arguments: &[&str]) -> Outcome {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(dir).env("KUBECONFIG", dir.join("none")).stdin(Stdio::null());
-    let ended = command.output().expect("the program starts");
+    let ended = command.output_in_time().expect("the program starts");
     if !ended.status.success() {
         return Err(String::from_utf8_lossy(&ended.stderr).into_owned());
     }
@@ -49,7 +50,8 @@ fn compare(case: impl Fn(&mut Generator, &Path) -> [Outcome; 2]) {
             [Err(reason), Ok(_)] if reason.contains("Kustomize ignores") => {}
             [own, real] => {
                 let show = |outcome: Outcome| outcome.map_or_else(|reason| reason, |all| Value::from(all).to_string());
-                let files = Command::new("grep").args(["-r", ""]).current_dir(&dir).output().expect("there is grep");
+                let files =
+                    Command::new("grep").args(["-r", ""]).current_dir(&dir).output_in_time().expect("there is grep");
                 let files = String::from_utf8_lossy(&files.stdout);
                 wrong.push(format!("seed {seed}\n{files}own:  {}\nreal: {}", show(own), show(real)));
             }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::free_port::free_port;
 use crate::harness::{PRESENT, SMALL};
+use time_limit::CommandInTime as _;
 
 #[test]
 #[ignore = "needs user namespaces"]
@@ -14,7 +15,7 @@ fn up_names_the_cause_and_the_cure_and_uses_the_network_of_the_machine() {
             let script = format!("echo 0 > /proc/sys/user/{limit} && exec {prefix} \"$0\" up --detach \"$@\"");
             let mut command = Command::new("unshare");
             command.args(["-Ur", "sh", "-c", &script, PRESENT, network, "--data-dir", &cluster.data_dir()]).args(SMALL);
-            let ended = command.output().expect("unshare starts");
+            let ended = command.output_in_time().expect("unshare starts");
             (ended.status.code(), String::from_utf8_lossy(&ended.stderr).into_owned())
         };
         for (network, code, text) in

@@ -8,6 +8,7 @@ mod reaching;
 mod services;
 
 use std::process::Command;
+use time_limit::CommandInTime as _;
 
 use crate::harness::Cluster;
 use crate::needs::{self, PYTHON};
@@ -83,7 +84,7 @@ pub(crate) fn peer(cluster: &Cluster, pod: &str, words: &str) -> String {
 /// The output of `peer.py` on this machine.
 pub(crate) fn peer_here(words: &str) -> String {
     let output =
-        Command::new(PYTHON).args(["-Sc", PEER]).args(words.split([' ', ':'])).output().expect("python starts");
+        Command::new(PYTHON).args(["-Sc", PEER]).args(words.split([' ', ':'])).output_in_time().expect("python starts");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
+use time_limit::ChildInTime as _;
 
 use super::*;
 use crate::harness::{PRESENT, SMALL};
@@ -33,7 +34,7 @@ struct Machine(Child);
 impl Drop for Machine {
     fn drop(&mut self) {
         // It may have ended by itself.
-        let _ = (self.0.kill(), self.0.wait());
+        let _ = (self.0.kill(), self.0.wait_in_time());
     }
 }
 

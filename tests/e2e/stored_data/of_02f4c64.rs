@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use time_limit::CommandInTime as _;
 
 use super::{
     differences_of, has_every_file, has_every_kubernetes_object, has_every_object, recorded, release, restore, unpack,
@@ -90,6 +91,6 @@ fn the_scenario_passes_on_a_cluster() {
     needs::program("kubectl");
     let place = Cluster::prepared(&[]);
     let mut command = place.command(&["experiment", "run", &fixture().join("scenario.yaml").display().to_string()]);
-    let said = Said::from(command.env_remove("HOLDFAST_CLUSTER").output().expect("the binary starts"));
+    let said = Said::from(command.env_remove("HOLDFAST_CLUSTER").output_in_time().expect("the binary starts"));
     assert!(said.code == Some(0) && said.stdout.contains("✓ The pod is held."), "{said:#?}");
 }

@@ -14,6 +14,7 @@ mod terminal;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
+use time_limit::ChildInTime as _;
 
 use self::blocks::{Block, Step, blocks};
 pub(crate) use self::output::fits;
@@ -61,7 +62,7 @@ fn follow_readme(is_chosen: impl Fn(&Step) -> bool) {
     for step in blocks(for_everybody).iter().flat_map(Block::steps).filter(is_chosen) {
         terminal.type_in(&step);
     }
-    let ended = first.wait().expect("a child can be waited for");
+    let ended = first.wait_in_time().expect("a child can be waited for");
     assert!(ended.success(), "{ended}: {:#?}", lines.collect::<Vec<_>>());
 }
 

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
+use time_limit::ChildInTime as _;
 
 use super::blocks::{Block, Step};
 use super::coverage::{own_blocks, read_guide};
@@ -94,7 +95,7 @@ impl Terminal {
         let (mut child, mut reader) = self.start(line);
         let mut text = String::new();
         reader.read_to_string(&mut text).expect("commands print text");
-        (child.wait().expect("a child can be waited for").code(), text)
+        (child.wait_in_time().expect("a child can be waited for").code(), text)
     }
 
     /// Runs a command that does not end by itself, until it has printed so many lines.
@@ -102,7 +103,7 @@ impl Terminal {
         let (mut child, reader) = self.start(line);
         let lines: Vec<_> = BufReader::new(&reader).lines().map_while(Result::ok).take(count).collect();
         kill_process(Pid::from_child(&child), Signal::TERM).expect("the child has not been waited for");
-        child.wait().expect("a child can be waited for");
+        child.wait_in_time().expect("a child can be waited for");
         lines.join("\n")
     }
 

@@ -40,7 +40,7 @@ impl ServiceProxy {
     /// A description for users.
     pub(crate) fn describe(self, has_pod_networks: bool) -> String {
         let how = match self {
-            Self::Off => "off: not wanted",
+            Self::Off => domain::feature::NOT_WANTED,
             Self::Node => "on",
             Self::Shared => "on: shared with the other agents of this machine",
         };

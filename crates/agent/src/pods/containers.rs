@@ -441,7 +441,7 @@ fn prepare(
         address: Some(ip_of(pod.address)),
         has_milestones: true,
         has_noted_image: true,
-        falls_back_to_log: termination::falls_back_to_log(&pod.template, &spec.name),
+        falls_back_to_log: pod.template.falls_back_to_log(&spec.name),
         ports: ports::named(spec).filter(|port| port.protocol == Protocol::Tcp).map(|port| port.number).collect(),
     };
     let io = |error: std::io::Error| failure("StartFailed", format!("preparing container {}: {error}", spec.name));

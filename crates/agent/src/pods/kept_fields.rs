@@ -1,18 +1,18 @@
-//! The fields of a template that are stored as JSON among its kept fields, and have an effect.
+//! Parses the [kept fields](domain::kept) of a template that have an effect on a node.
 
 use domain::id::Name;
 use domain::spec::Template;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-/// A value of another type counts as none: earlier releases stored any JSON.
-fn read<T: DeserializeOwned>(template: &Template, path: &str) -> Option<T> {
-    serde_json::from_str(template.kept.get(&Name::new(path))?.as_str()).ok()
+/// A value of another type counts as none.
+fn parse<T: DeserializeOwned>(json: Option<&str>) -> Option<T> {
+    serde_json::from_str(json?).ok()
 }
 
-/// A field of a container that has a text.
-pub(crate) fn of_container(template: &Template, container: &Name, field: &str) -> Option<String> {
-    ["containers", "initContainers"].into_iter().find_map(|list| read(template, &format!("{list}/{container}/{field}")))
+/// The `terminationMessagePath` of a container.
+pub(crate) fn termination_message_path(template: &Template, container: &Name) -> Option<String> {
+    parse(template.termination_message_path_json(container))
 }
 
 /// The options of `dnsConfig`, as `/etc/resolv.conf` has them.
@@ -33,6 +33,6 @@ pub(crate) fn resolver_options(template: &Template) -> Vec<String> {
         serde_json::Value::String(text) => format!("{name}:{text}"),
         number => format!("{name}:{number}"),
     };
-    let config: DnsConfig = read(template, "dnsConfig").unwrap_or_default();
+    let config: DnsConfig = parse(template.dns_config_json()).unwrap_or_default();
     config.options.into_iter().map(word).filter(|word| !word.contains(char::is_whitespace)).collect()
 }

@@ -40,6 +40,7 @@ use pod_network::relay::OpenPort;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
+use tracing::Instrument as _;
 
 use self::containers::Container;
 use self::environment::mirrored;
@@ -155,7 +156,7 @@ impl Pods {
         // of the last action.
         let (actions, inbox) = mpsc::unbounded_channel();
         self.actions.insert(uid, actions);
-        self.tasks.spawn(task.run(inbox));
+        self.tasks.spawn(task.run(inbox).instrument(tracing::debug_span!("pod", uid = uid.0)));
     }
 }
 

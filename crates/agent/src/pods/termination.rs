@@ -23,14 +23,8 @@ const LOG_LINES_MAX: u64 = 80;
 pub(super) fn make_file(attempt_dir: &Path, template: &Template, container: &Name) -> io::Result<(PathBuf, PathBuf)> {
     let file = attempt_dir.join(FILE);
     File::create(&file)?.set_permissions(fs::Permissions::from_mode(0o666))?;
-    let wanted = kept_fields::of_container(template, container, "terminationMessagePath");
+    let wanted = kept_fields::termination_message_path(template, container);
     Ok((wanted.unwrap_or_else(|| PATH_DEFAULT.to_owned()).into(), file))
-}
-
-/// Whether the end of the log is the message of a container that has failed without writing one.
-pub(super) fn falls_back_to_log(template: &Template, container: &Name) -> bool {
-    kept_fields::of_container(template, container, "terminationMessagePolicy")
-        .is_some_and(|it| it == "FallbackToLogsOnError")
 }
 
 /// The end of the file. A plain process has none.

@@ -56,11 +56,12 @@ pub(crate) fn follow<T>(file: Option<PathBuf>, mut sessions: watch::Receiver<T>)
 
 /// The tokens that a volume asks for. Earlier releases stored any JSON here: a source without a path inside of the volume is none.
 fn wishes(pod: &AssignedPod, volume: &Name) -> Vec<Wish> {
-    let prefix = format!("volumes/{volume}/projected/sources/");
-    let own = pod.template.kept.iter().filter(|(path, _)| path.as_str().starts_with(&prefix));
-    let own = own.filter(|(path, _)| path.as_str().ends_with("/serviceAccountToken"));
     let is_inside = |wish: &Wish| wish.path.split('/').all(|part| !matches!(part, "" | ".") && !part.starts_with(".."));
-    own.filter_map(|(_, json)| serde_json::from_str(json.as_str()).ok()).filter(is_inside).collect()
+    pod.template
+        .token_sources_json(volume)
+        .filter_map(|json| serde_json::from_str(json).ok())
+        .filter(is_inside)
+        .collect()
 }
 
 /// Whether a volume of a pod has tokens.

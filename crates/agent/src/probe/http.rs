@@ -2,17 +2,27 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use bytes::Bytes;
+use container_runtime::errors::with_causes;
 use domain::spec::{Header, HttpOptions};
+use http_body_util::Empty;
+use hyper::Request;
+use hyper::client::conn::http1;
+use hyper::header::LOCATION;
+use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::network::ports;
+use crate::probe::write_first::WriteFirst;
 use crate::probe::{Network, tls};
 
-/// A longer status line is not HTTP.
-const STATUS_LINE_BYTES_MAX: usize = 1024;
-/// The place of a redirect is looked for in the beginning of an answer.
+/// The largest head of a response, in bytes.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
+/// The most headers of a response.
+const HEADERS_MAX: usize = 1_000;
+/// The characters that the path of a request cannot have as they are.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`');
 /// A program that redirects more often is not healthy.
 const REDIRECTS_MAX: usize = 10;
 const HTTP_PORT: u16 = 80;
@@ -68,67 +78,60 @@ async fn request(network: Network, target: &Target, http: &HttpOptions) -> Resul
         ("Host", address.to_string()),
     ];
     let usual = usual.into_iter().filter(|(name, _)| !http.headers.iter().any(|header| is_called(header, name)));
-    let headers = usual.chain(http.headers.iter().map(|header| (header.name.as_str(), header.value.clone())));
-    let headers: String = headers.map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-    let request = format!("GET {path} HTTP/1.1\r\n{headers}\r\n");
+    let mut request = Request::get(utf8_percent_encode(path, ESCAPED).to_string());
+    for (name, value) in usual.chain(http.headers.iter().map(|header| (header.name.as_str(), header.value.clone()))) {
+        request = request.header(name, value.as_bytes());
+    }
+    let request =
+        request.body(Empty::new()).map_err(|error| format!("the request to {address} is invalid: {error}"))?;
     let stream = network.connect(*address).await?;
-    if !http.has_tls {
-        return exchange(stream, &request, target).await;
-    }
-    let stream =
-        Box::pin(tls::connect(stream)).await.map_err(|error| format!("beginning TLS with {address}: {error}"))?;
-    exchange(Box::new(stream), &request, target).await
+    let response = if http.has_tls {
+        let stream =
+            Box::pin(tls::connect(stream)).await.map_err(|error| format!("beginning TLS with {address}: {error}"))?;
+        exchange(Box::new(stream), request).await
+    } else {
+        exchange(Box::new(stream), request).await
+    };
+    response.map_err(|error| {
+        if error.is_parse() || error.is_incomplete_message() {
+            format!("http://{address}{path} did not answer in HTTP: {error}")
+        } else {
+            format!("talking to {address}: {}", with_causes(&error))
+        }
+    })
 }
 
-async fn exchange(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    request: &str,
-    target: &Target,
-) -> Result<HttpResponse, String> {
-    let Target { address, path } = target;
-    let failed = |error| format!("talking to {address}: {error}");
-    stream.write_all(request.as_bytes()).await.map_err(failed)?;
-    let mut head = Vec::new();
-    while !head.contains(&b'\n') && head.len() < STATUS_LINE_BYTES_MAX {
-        if stream.read_buf(&mut head).await.map_err(failed)? == 0 {
-            break;
-        }
-    }
-    let code = status_code(&head).ok_or_else(|| format!("http://{address}{path} did not answer in HTTP"))?;
-    if !matches!(code, 301 | 302 | 303 | 307 | 308) {
-        return Ok(HttpResponse { code, location: None });
-    }
-    while location(&head).is_none() && head.len() < HEAD_BYTES_MAX {
-        if stream.read_buf(&mut head).await.map_err(failed)? == 0 {
-            break;
-        }
-    }
-    Ok(HttpResponse { code, location: location(&head).flatten() })
-}
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-fn status_code(head: &[u8]) -> Option<u16> {
-    let line = head.split(|&byte| byte == b'\r' || byte == b'\n').next()?;
-    let line = std::str::from_utf8(line).ok().filter(|line| line.len() < STATUS_LINE_BYTES_MAX)?;
-    let mut words = line.split_ascii_whitespace();
-    words.next().filter(|version| version.starts_with("HTTP/1."))?;
-    words.next()?.parse().ok()
-}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
-/// The value of the header `Location`. `None` if it may still come, `Some(None)` if the headers end without it.
-fn location(head: &[u8]) -> Option<Option<String>> {
-    // The last line may be cut.
-    let whole = head.iter().rposition(|&byte| byte == b'\n').map_or(0, |end| end + 1);
-    for line in head[..whole].split_inclusive(|&byte| byte == b'\n').skip(1).map(<[u8]>::trim_ascii) {
-        if line.is_empty() {
-            return Some(None);
-        }
-        let Some(colon) = line.iter().position(|&byte| byte == b':') else { continue };
-        if line[..colon].eq_ignore_ascii_case(b"location") {
-            let value = String::from_utf8_lossy(line[colon + 1..].trim_ascii()).into_owned();
-            return Some(Some(value).filter(|value| !value.is_empty()));
-        }
-    }
-    None
+/// Sends a request, and reads the head of its response.
+async fn exchange(stream: Box<dyn Stream>, request: Request<Empty<Bytes>>) -> hyper::Result<HttpResponse> {
+    let (mut sender, connection) = http1::Builder::new()
+        .title_case_headers(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .max_headers(HEADERS_MAX)
+        .handshake(TokioIo::new(WriteFirst::new(stream)))
+        .await?;
+    let mut response = Box::pin(sender.send_request(request));
+    let response = tokio::select! {
+        biased;
+        response = &mut response => response?,
+        // At its end, the connection has given the request its response or its error.
+        _ = Box::pin(connection) => response.await?,
+    };
+    let code = response.status().as_u16();
+    let location = response
+        .headers()
+        .get(LOCATION)
+        .filter(|location| !location.is_empty() && matches!(code, 301 | 302 | 303 | 307 | 308));
+    Ok(HttpResponse {
+        code,
+        location: location.map(|location| String::from_utf8_lossy(location.as_bytes()).into_owned()),
+    })
 }
 
 impl Target {
@@ -203,21 +206,24 @@ fn joined(base: &str, reference: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-    #[test]
-    fn only_http_has_a_status_code() {
-        assert_eq!(status_code(b"HTTP/1.1 204 No Content\r\nServer: x\r\n"), Some(204));
-        assert_eq!(status_code(b"HTTP/1.0 500\n"), Some(500));
-        assert_eq!(status_code(b"SSH-2.0-OpenSSH_9.2\r\n"), None);
-        assert_eq!(status_code(b""), None);
-    }
-
-    #[test]
-    fn the_place_of_a_redirect_is_read_once_its_line_is_whole() {
-        let head = b"HTTP/1.1 302 Found\r\nServer: x\r\nLOCATION: /a\r\n\r\n";
-        assert_eq!(location(&head[..42]), None);
-        assert_eq!(location(head), Some(Some("/a".to_owned())));
-        assert_eq!(location(b"HTTP/1.1 302 Found\r\n\r\nLocation: /in-the-body\r\n"), Some(None));
+    #[tokio::test]
+    async fn a_response_counts_even_if_it_comes_before_the_request() {
+        let table: [(&[u8], _); 5] = [
+            (b"HTTP/1.1 204 No Content\r\nServer: x\r\n\r\n", Some(204)),
+            (b"HTTP/1.0 500\n\n", Some(500)),
+            (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\ncut", Some(200)),
+            (b"SSH-2.0-OpenSSH_9.2\r\n", None),
+            (b"", None),
+        ];
+        for (bytes, expected) in table {
+            let (client, mut server) = tokio::io::duplex(1 << 10);
+            server.write_all(bytes).await.unwrap();
+            server.shutdown().await.unwrap();
+            let response = exchange(Box::new(client), Request::new(Empty::new())).await;
+            assert_eq!(response.as_ref().ok().map(|response| response.code), expected, "{response:?}");
+        }
     }
 
     #[test]
@@ -258,7 +264,7 @@ mod tests {
                     b"/good" => "301 Moved\r\nLocation: ok",
                     b"/round" => "307 Again\r\nLocation: /round",
                     b"/away" => "308 Away\r\nLocation: http://127.0.0.2:1/",
-                    b"/ok" => "200 OK",
+                    b"/ok" | b"/a%20b?c=%C3%BC" => "200 OK",
                     _ => "500 Broken",
                 };
                 stream.write_all(format!("HTTP/1.1 {answer}\r\nContent-Length: 0\r\n\r\n").as_bytes()).await.unwrap();
@@ -268,6 +274,7 @@ mod tests {
             async |path: &str| get(Network::Machine, address.ip(), address.port(), path, &HttpOptions::default()).await;
         assert_eq!(ask("/").await, Err(format!("http://{address}/health answered 500")));
         assert_eq!(ask("good").await, Ok(()));
+        assert_eq!(ask("/a b?c=ü").await, Ok(()));
         assert_eq!(ask("/away").await, Ok(()));
         assert!(ask("/round").await.unwrap_err().ends_with("redirects again"));
         serving.abort();

@@ -3,6 +3,7 @@
 
 mod http;
 mod tls;
+mod write_first;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

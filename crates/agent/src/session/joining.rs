@@ -9,6 +9,7 @@ use access::{Dialer, Role, Token, private_file};
 use api::internal::JoinNodeRequest;
 use api::internal::joining_client::JoiningClient;
 use container_runtime::errors::with_causes;
+use futures_util::future::BoxFuture;
 use tonic::{Code, Status};
 
 use crate::config::{AgentConfig, AgentError};
@@ -36,36 +37,40 @@ pub fn has_token(config: &AgentConfig) -> bool {
 ///
 /// # Errors
 /// If the given token is of no use, and there is no other one.
-pub async fn join(mut config: AgentConfig) -> Result<AgentConfig, AgentError> {
-    let path = config.token_file.get_or_insert_with(|| config.data_dir.join(TOKEN)).clone();
-    let saved = token_file::load(&path).map_err(|source| AgentError::Directory { path: path.clone(), source })?;
-    // A damaged file counts as none.
-    let mut saved = saved.and_then(|text| text.parse::<Token>().ok());
-    let other = saved.take_if(|token| token.grant.name != config.node);
-    // A person may have put the join token itself there.
-    let saved = saved.filter(|token| token.grant.role == Role::Node);
-    let Some(given) = config.given_token.take() else {
-        if let Some(other) = other {
-            let (path, owner) = (path.display(), &other.grant.name);
-            tracing::warn!(%path, owner, "the agent has the token of another node, and goes on without one");
-            config.token_file = None;
+pub fn join(mut config: AgentConfig) -> BoxFuture<'static, Result<AgentConfig, AgentError>> {
+    Box::pin(async move {
+        let path = config.token_file.get_or_insert_with(|| config.data_dir.join(TOKEN)).clone();
+        let saved = token_file::load(&path).map_err(|source| AgentError::Directory { path: path.clone(), source })?;
+        // A damaged file counts as none.
+        let mut saved = saved.and_then(|text| text.parse::<Token>().ok());
+        let other = saved.take_if(|token| token.grant.name != config.node);
+        // A person may have put the join token itself there.
+        let saved = saved.filter(|token| token.grant.role == Role::Node);
+        let Some(given) = config.given_token.take() else {
+            if let Some(other) = other {
+                let (path, owner) = (path.display(), &other.grant.name);
+                tracing::warn!(%path, owner, "the agent has the token of another node, and goes on without one");
+                config.token_file = None;
+            }
+            return Ok(config);
+        };
+        Saved::load(&mut config)?;
+        let outcome = match role_of(&config, &given, saved.as_ref()) {
+            Ok(None) => Ok(()),
+            Ok(Some(Role::JoinNode)) if saved.is_some() => {
+                return Ok(AgentConfig { given_token: Some(given), ..config });
+            }
+            Ok(Some(Role::JoinNode)) => exchange(&config, &given, &path).await,
+            Ok(Some(_)) => save(&path, given.trim()),
+            Err(reason) => Err(reason),
+        };
+        match outcome {
+            Ok(()) => {}
+            Err(reason) if saved.is_some() => tracing::warn!(reason, "the agent goes on with the token that it has"),
+            Err(reason) => return Err(AgentError::Token { reason, node: config.node }),
         }
-        return Ok(config);
-    };
-    Saved::load(&mut config)?;
-    let outcome = match role_of(&config, &given, saved.as_ref()) {
-        Ok(None) => Ok(()),
-        Ok(Some(Role::JoinNode)) if saved.is_some() => return Ok(AgentConfig { given_token: Some(given), ..config }),
-        Ok(Some(Role::JoinNode)) => exchange(&config, &given, &path).await,
-        Ok(Some(_)) => save(&path, given.trim()),
-        Err(reason) => Err(reason),
-    };
-    match outcome {
-        Ok(()) => {}
-        Err(reason) if saved.is_some() => tracing::warn!(reason, "the agent goes on with the token that it has"),
-        Err(reason) => return Err(AgentError::Token { reason, node: config.node }),
-    }
-    Ok(config)
+        Ok(config)
+    })
 }
 
 /// Exchanges the join token that [`join`] has left, while the agent runs.

@@ -24,6 +24,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Status, Streaming};
+use tracing::Instrument as _;
 
 use self::membership::Membership;
 use self::renewal::Renewal;
@@ -194,7 +195,7 @@ async fn run_session(
             Ok(receiving_servers) => tokio::select! {
                 biased;
                 status = receiving_servers => log_status("the session broke", &status),
-                () = receive_messages(channel, frames, on_tunnel, events, on_registered, search) => {}
+                () = receive_messages(channel, frames, on_tunnel, events, on_registered, search).instrument(tracing::debug_span!("session")) => {}
             },
             Err(status) => log_status("opening a session", &status),
         }
@@ -276,6 +277,9 @@ async fn receive_messages(
         }
         match codec::decode::<ToAgent>(&frame.payload) {
             Ok(message) => {
+                if let ToAgent::Change(change) = &message {
+                    tracing::debug!(revision = change.revision.0, "the assignment has changed");
+                }
                 search.lock().on_message(&message);
                 if let ToAgent::Registered { .. } = message {
                     on_registered();

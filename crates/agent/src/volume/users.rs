@@ -62,6 +62,7 @@ fn named(process: u32) -> String {
 mod tests {
     use super::*;
     use std::process::{Command, Stdio};
+    use time_limit::ChildInTime as _;
 
     #[test]
     fn a_process_that_works_in_a_file_system_uses_it() {
@@ -69,7 +70,7 @@ mod tests {
         let device = fs::metadata(dir.path()).unwrap().dev();
         let mut child = Command::new("sleep").arg("60").current_dir(dir.path()).stdout(Stdio::null()).spawn().unwrap();
         let (is_user, name) = (has_open(child.id(), device), named(child.id()));
-        child.kill().and_then(|()| child.wait()).unwrap();
+        child.kill().and_then(|()| child.wait_in_time()).unwrap();
         assert!(is_user && !has_open(child.id(), device), "it has ended");
         assert!(name.starts_with(&format!("process {} (", child.id())), "{name}");
     }

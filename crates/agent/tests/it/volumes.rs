@@ -16,6 +16,7 @@ use container_runtime::files;
 use domain::id::Uid;
 use rustix::fs::OFlags;
 use rustix::thread::{CapabilitySet, capabilities};
+use time_limit::{ChildInTime as _, CommandInTime as _};
 
 const MIB: u64 = 1 << 20;
 
@@ -352,7 +353,7 @@ fn an_image_has_all_of_its_space_and_gets_it_again_when_it_is_attached() {
     node.expand(place.driver.name(), &VolumeHandle::new("pv-1"), 32 * MIB).unwrap();
     assert!(is_reserved(32 * MIB));
     // This gives the unused space back to the disk.
-    let trimmed = Command::new("fstrim").arg(content.parent().unwrap()).status();
+    let trimmed = Command::new("fstrim").arg(content.parent().unwrap()).status_in_time();
     assert!(trimmed.is_ok_and(|status| status.success()) && !is_reserved(32 * MIB));
     place.clean("n1", 1);
     node.attach(&place.wanted(2, 5)).unwrap();
@@ -372,7 +373,7 @@ fn a_volume_that_does_not_fit_on_its_disk_is_refused_and_leaves_nothing() {
     let place = Place::with_images();
     let storage = place.dir.path().join("storage");
     fs::create_dir_all(&storage).unwrap();
-    let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=24m", "tmpfs"]).arg(&storage).status();
+    let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=24m", "tmpfs"]).arg(&storage).status_in_time();
     assert!(mounted.unwrap().success());
     let node = place.node("n1");
     let refused = node.attach(&Use { capacity_bytes: 64 * MIB, ..place.wanted(1, 5) }).unwrap_err();
@@ -421,7 +422,7 @@ fn a_volume_that_cannot_be_released_names_the_process_that_uses_it() {
     let content = node.attach(&place.wanted(1, 1)).unwrap().content;
     let mut user = Command::new("sleep").arg("60").current_dir(&content).spawn().unwrap();
     let refused = node.detach_all(Uid(1)).unwrap_err();
-    user.kill().and_then(|()| user.wait()).unwrap();
+    user.kill().and_then(|()| user.wait_in_time()).unwrap();
     assert!(refused.to_string().contains(&format!("process {} (sleep)", user.id())), "{refused}");
     place.clean("n1", 1);
     place.assert_detached("n1");
@@ -447,7 +448,9 @@ fn a_writer_that_was_left_behind_is_cut_off_before_another_node_has_the_image() 
     direct.write_all_at(&Block([1; 4_096]).0, 0).unwrap();
     // The fence does not depend on the reaction of the file system to errors.
     let staging = left_behind.parent().unwrap();
-    assert!(Command::new("mount").args(["-o", "remount,errors=continue"]).arg(staging).status().unwrap().success());
+    assert!(
+        Command::new("mount").args(["-o", "remount,errors=continue"]).arg(staging).status_in_time().unwrap().success()
+    );
 
     let content = new.attach(&place.wanted(2, 6)).unwrap().content;
     assert_eq!(fs::read_to_string(content.join("log")).unwrap(), "acknowledged\n");

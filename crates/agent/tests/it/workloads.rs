@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use agent::probe::{self, Network, Probe};
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
+use time_limit::ChildInTime as _;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -33,14 +34,14 @@ impl Workload {
     /// Asks it to end, as a container is asked.
     fn stop(&mut self) {
         rustix::process::kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        assert!(self.child.wait().unwrap().success());
+        assert!(self.child.wait_in_time().unwrap().success());
     }
 }
 
 impl Drop for Workload {
     fn drop(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = self.child.wait_in_time();
     }
 }
 

@@ -1,5 +1,6 @@
 //! Disruption budgets: reads them with their rules, and writes them with their status.
 
+use super::Desired;
 use super::affinity::{label_selector_from_wire, label_selector_to_wire};
 use super::check::{At, FieldError};
 use super::meta::{Marks, marks_from_wire, meta_to_wire};
@@ -9,13 +10,13 @@ use crate::v1;
 use domain::State;
 use domain::id::Key;
 use domain::object::Budget;
-use domain::spec::{Amount, BudgetBound, BudgetSpec, Labels};
+use domain::spec::{Amount, BudgetBound, BudgetSpec};
 
 /// Reads a budget.
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn budget_from_wire(wire: &v1::PodDisruptionBudget) -> Result<(Key, Labels, Labels, BudgetSpec), FieldError> {
+pub fn budget_from_wire(wire: &v1::PodDisruptionBudget) -> Result<Desired<BudgetSpec>, FieldError> {
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_subdomain)?;
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
@@ -33,7 +34,7 @@ pub fn budget_from_wire(wire: &v1::PodDisruptionBudget) -> Result<(Key, Labels, 
         bound,
         evicts_unready: at.to("unhealthyPodEvictionPolicy").word(&spec.unhealthy_pod_eviction_policy, &policies)?,
     };
-    Ok((key, labels, annotations, spec))
+    Ok(Desired { key, labels, annotations, spec })
 }
 
 fn amount_from_wire(text: &str, at: At<'_>) -> Result<Amount, FieldError> {

@@ -1,5 +1,6 @@
 //! Config maps and secrets, both ways.
 
+use super::Desired;
 use super::check::{At, FieldError};
 use super::meta::{Marks, marks_from_wire, meta_to_wire};
 use crate::name::check_subdomain;
@@ -9,7 +10,6 @@ use base64::engine::general_purpose::STANDARD;
 use domain::State;
 use domain::config::{Blob, CONFIG_BYTES_MAX, Config, ConfigSpec};
 use domain::id::{Key, Name};
-use domain::spec::Labels;
 use std::collections::BTreeMap;
 
 const KEY_LEN_MAX: usize = 253;
@@ -21,7 +21,7 @@ type Entries = BTreeMap<Name, Blob>;
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn config_map_from_wire(wire: &v1::ConfigMap) -> Result<(Key, Labels, Labels, ConfigSpec), FieldError> {
+pub fn config_map_from_wire(wire: &v1::ConfigMap) -> Result<Desired<ConfigSpec>, FieldError> {
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_subdomain)?;
     let data = entries(&wire.data, At::root("data"), |text, _| Ok(text.as_bytes().to_vec()))?;
     let binary_at = At::root("binaryData");
@@ -31,14 +31,14 @@ pub fn config_map_from_wire(wire: &v1::ConfigMap) -> Result<(Key, Labels, Labels
     }
     let spec = ConfigSpec { data, binary_data, type_name: Name::default(), is_immutable: wire.immutable };
     check_size(&spec)?;
-    Ok((key, labels, annotations, spec))
+    Ok(Desired { key, labels, annotations, spec })
 }
 
 /// Reads a secret.
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn secret_from_wire(wire: &v1::Secret) -> Result<(Key, Labels, Labels, ConfigSpec), FieldError> {
+pub fn secret_from_wire(wire: &v1::Secret) -> Result<Desired<ConfigSpec>, FieldError> {
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_subdomain)?;
     let mut data = entries(&wire.data, At::root("data"), decoded)?;
     data.append(&mut entries(&wire.string_data, At::root("stringData"), |text, _| Ok(text.as_bytes().to_vec()))?);
@@ -46,7 +46,7 @@ pub fn secret_from_wire(wire: &v1::Secret) -> Result<(Key, Labels, Labels, Confi
     let spec =
         ConfigSpec { data, binary_data: Entries::new(), type_name: type_name.into(), is_immutable: wire.immutable };
     check_size(&spec)?;
-    Ok((key, labels, annotations, spec))
+    Ok(Desired { key, labels, annotations, spec })
 }
 
 fn entries(

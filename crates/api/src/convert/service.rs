@@ -1,5 +1,6 @@
 //! Services, both ways, and the pods behind them, one way.
 
+use super::Desired;
 use super::check::{At, FieldError, labels_to_wire, once};
 use super::meta::{Marks, marks_from_wire, meta_to_wire};
 use super::pod::address_text;
@@ -10,7 +11,7 @@ use domain::State;
 use domain::id::{Key, Name, uid_text};
 use domain::names::{Endpoint, NamedService};
 use domain::object::{Meta, Service, Stored};
-use domain::spec::{Exposure, Labels, ServicePort, ServiceSpec, TargetPort};
+use domain::spec::{Exposure, ServicePort, ServiceSpec, TargetPort};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
@@ -19,26 +20,11 @@ const PORTS_MAX: usize = 1_000;
 const EXPOSURES: [(&str, Exposure); 3] =
     [("ClusterIP", Exposure::ClusterIp), ("NodePort", Exposure::NodePort), ("LoadBalancer", Exposure::LoadBalancer)];
 
-/// A service as a user requests it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WantedService {
-    /// Its name.
-    pub key: Key,
-    /// Its labels.
-    pub labels: Labels,
-    /// Its annotations.
-    pub annotations: Labels,
-    /// The requested service.
-    pub spec: ServiceSpec,
-    /// The one address that it is to have, if any.
-    pub address: Option<u32>,
-}
-
-/// Reads a service.
+/// Reads a service, and the address that it asks for.
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn service_from_wire(wire: &v1::Service) -> Result<WantedService, FieldError> {
+pub fn service_from_wire(wire: &v1::Service) -> Result<(Desired<ServiceSpec>, Option<u32>), FieldError> {
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_label)?;
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
@@ -49,7 +35,8 @@ pub fn service_from_wire(wire: &v1::Service) -> Result<WantedService, FieldError
     let address = match spec.cluster_ip.as_str() {
         "" | "None" => None,
         text => {
-            Some(text.parse::<Ipv4Addr>().map_err(|_| at.to("clusterIP").refuse("must be \"None\" or an address"))?)
+            let address = text.parse::<Ipv4Addr>().ok().filter(|address| !address.is_unspecified());
+            Some(address.ok_or_else(|| at.to("clusterIP").refuse("must be \"None\" or an address"))?)
         }
     };
     at.to("ports").at_most(PORTS_MAX, spec.ports.len())?;
@@ -67,7 +54,7 @@ pub fn service_from_wire(wire: &v1::Service) -> Result<WantedService, FieldError
     let selector = at.to("selector").labels(&spec.selector)?;
     let (publish_not_ready, kept) = (spec.publish_not_ready_addresses, at.kept(&spec.kept_fields)?);
     let spec = ServiceSpec { selector, ports, publish_not_ready, has_address, exposure, kept };
-    Ok(WantedService { key, labels, annotations, spec, address: address.map(u32::from) })
+    Ok((Desired { key, labels, annotations, spec }, address.map(u32::from)))
 }
 
 fn port_from_wire(wire: &v1::ServicePort, at: At<'_>) -> Result<ServicePort, FieldError> {

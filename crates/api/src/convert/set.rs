@@ -1,5 +1,6 @@
 //! StatefulSets: reads them with their rules, and writes them with the counts of their pods.
 
+use super::Desired;
 use super::check::{At, FieldError, labels_to_wire, once};
 use super::meta::{Marks, condition, marks_from_wire, meta_to_wire, owner_to_wire, refuse_finalizers};
 use super::owners::{template_meta_from_wire, template_meta_to_wire};
@@ -35,7 +36,7 @@ const REVISION_HISTORY_MAX: u32 = 1_000;
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<(Key, Labels, Labels, SetSpec), FieldError> {
+pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldError> {
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_set_name)?;
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
@@ -76,7 +77,7 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<(Key, Labels, Labels, Set
         )?,
         is_paused: spec.paused,
     };
-    Ok((key, labels, annotations, spec))
+    Ok(Desired { key, labels, annotations, spec })
 }
 
 /// Reads a wanted number of pods.

@@ -1,5 +1,6 @@
 //! Claims, volumes, classes and attachments, both ways.
 
+use super::Desired;
 use super::affinity::{nodes_from_wire, nodes_to_wire};
 use super::check::{At, FieldError, labels_to_wire};
 use super::meta::{
@@ -24,18 +25,16 @@ const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 /// The maximum size of the parameters of a class, which are texts of any kind.
 const PARAMETER_BYTES_MAX: usize = 64 << 10;
 
-/// Reads a claim.
+/// Reads a claim and its finalizers.
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn claim_from_wire(
-    wire: &v1::PersistentVolumeClaim,
-) -> Result<(Key, Labels, Labels, ClaimSpec, Vec<Name>), FieldError> {
+pub fn claim_from_wire(wire: &v1::PersistentVolumeClaim) -> Result<(Desired<ClaimSpec>, Vec<Name>), FieldError> {
     let Marks { key, labels, annotations } = all_marks_from_wire(wire.metadata.as_ref(), check_subdomain)?;
     let finalizers = wire.metadata.as_ref().map_or(&[][..], |meta| &meta.finalizers);
     let finalizers = finalizers_from_wire(finalizers, At::root("metadata"))?;
     let spec = claim_spec_from_wire(wire.spec.as_ref(), At::root("spec"))?;
-    Ok((key, labels, annotations, spec, finalizers))
+    Ok((Desired { key, labels, annotations, spec }, finalizers))
 }
 
 /// The specification after an apply to an existing claim. The volume that the claim was bound to is not part of the
@@ -207,7 +206,7 @@ fn claim_condition(state: &State, key: &Key, claim: &Claim) -> Option<v1::Condit
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<(VolumeName, Labels, Labels, VolumeSpec), FieldError> {
+pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<Desired<VolumeSpec>, FieldError> {
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_subdomain)?;
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
@@ -245,7 +244,7 @@ pub fn volume_from_wire(wire: &v1::PersistentVolume) -> Result<(VolumeName, Labe
         parameters: Labels::new(),
         alias: Name::default(),
     };
-    Ok((key.name.as_str().into(), labels, annotations, spec))
+    Ok(Desired { key: Key::cluster_wide(key.name.as_str()), labels, annotations, spec })
 }
 
 fn claim_ref_from_wire(wire: &v1::ObjectReference, at: At<'_>) -> Result<Key, FieldError> {
@@ -354,7 +353,7 @@ fn reclaim_to_wire(reclaim: Reclaim) -> String {
 ///
 /// # Errors
 /// The first field that breaks a rule.
-pub fn class_from_wire(wire: &v1::StorageClass) -> Result<(ClassName, Labels, Labels, ClassSpec), FieldError> {
+pub fn class_from_wire(wire: &v1::StorageClass) -> Result<Desired<ClassSpec>, FieldError> {
     let Marks { key, labels, mut annotations } = marks_from_wire(wire.metadata.as_ref(), check_subdomain)?;
     // It is a field of its own here, and shown as an annotation again.
     let is_default = annotations.remove(&DEFAULT_CLASS.into()).is_some_and(|value| value.as_str() == "true");
@@ -374,7 +373,7 @@ pub fn class_from_wire(wire: &v1::StorageClass) -> Result<(ClassName, Labels, La
         parameters: parameters.collect(),
         kept: At::root("class").kept(&wire.kept_fields)?,
     };
-    Ok((key.name.as_str().into(), labels, annotations, spec))
+    Ok(Desired { key: Key::cluster_wide(key.name.as_str()), labels, annotations, spec })
 }
 
 /// Accepts the name of a driver, or `kubernetes.io/no-provisioner` for classes whose volumes are created by hand.

@@ -17,6 +17,17 @@ impl ApiError {
         self.remote_code.map_or_else(|| reason::code(&self.reason), Code::from_i32)
     }
 
+    /// Whether a change that has failed with this error may have been executed all the same.
+    #[must_use]
+    pub fn leaves_outcome_unknown(&self) -> bool {
+        let is_not_done = [reason::NOT_LEADER, reason::NO_LEADER].contains(&self.reason());
+        !is_not_done
+            && matches!(
+                self.code(),
+                Code::Unavailable | Code::DeadlineExceeded | Code::Internal | Code::Unknown | Code::Cancelled
+            )
+    }
+
     /// The error that another server has returned. Its reason is empty if it comes from the transport.
     #[must_use]
     pub fn from_status(status: &Status) -> Self {

@@ -5,10 +5,31 @@ use std::collections::BTreeSet;
 use domain::security::CONTAINER_CAPABILITIES;
 
 use super::object::Object;
+use crate::v1;
 
 /// The path of each such field of an object, and a sentence.
 pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
     let Some((spec, top)) = object.pod_spec() else { return Vec::new() };
+    let mut advice = of_pod_spec(spec, top);
+    let Object::StatefulSet(set) = object else { return advice };
+    for field in ["hostname", "subdomain"].into_iter().filter(|field| spec.kept_fields.contains_key(*field)) {
+        let sentence =
+            format!("`{field}` has no effect: a pod has its own name as host name, below the service of its set");
+        advice.push((format!("{top}.{field}"), sentence));
+    }
+    let mounts = spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts);
+    let mounted: BTreeSet<&String> = mounts.map(|mount| &mount.name).collect();
+    for (index, claim) in set.spec.iter().flat_map(|spec| &spec.volume_claim_templates).enumerate() {
+        if let Some(unused) = claim.metadata.as_ref().filter(|meta| !mounted.contains(&meta.name)) {
+            let sentence = format!("no container mounts the claim template {}", crate::text::quoted(&unused.name));
+            advice.push((format!("spec.volumeClaimTemplates[{index}]"), sentence));
+        }
+    }
+    advice
+}
+
+/// The path of each such field of the containers of a pod, and a sentence. `top` is the path of the spec.
+pub(super) fn of_pod_spec(spec: &v1::PodSpec, top: &str) -> Vec<(String, String)> {
     let mut advice = Vec::new();
     for (list, containers) in [("initContainers", &spec.init_containers), ("containers", &spec.containers)] {
         for (index, container) in containers.iter().enumerate() {
@@ -32,20 +53,6 @@ pub(super) fn advice(object: &Object) -> Vec<(String, String)> {
             if container.ports.iter().any(|port| port.host_port != 0 && port.protocol == "UDP") && !spec.host_network {
                 add("ports", "a `hostPort` for UDP is reserved on the node, and leads nowhere".to_owned());
             }
-        }
-    }
-    let Object::StatefulSet(set) = object else { return advice };
-    for field in ["hostname", "subdomain"].into_iter().filter(|field| spec.kept_fields.contains_key(*field)) {
-        let sentence =
-            format!("`{field}` has no effect: a pod has its own name as host name, below the service of its set");
-        advice.push((format!("{top}.{field}"), sentence));
-    }
-    let mounts = spec.init_containers.iter().chain(&spec.containers).flat_map(|one| &one.volume_mounts);
-    let mounted: BTreeSet<&String> = mounts.map(|mount| &mount.name).collect();
-    for (index, claim) in set.spec.iter().flat_map(|spec| &spec.volume_claim_templates).enumerate() {
-        if let Some(unused) = claim.metadata.as_ref().filter(|meta| !mounted.contains(&meta.name)) {
-            let sentence = format!("no container mounts the claim template {}", crate::text::quoted(&unused.name));
-            advice.push((format!("spec.volumeClaimTemplates[{index}]"), sentence));
         }
     }
     advice

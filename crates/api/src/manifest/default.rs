@@ -18,7 +18,8 @@ enum Harmless {
 
 use Harmless::{Anything, Flag, Number, Text, Texts};
 
-/// Per message of `objects.proto`.
+/// Per message of `objects.proto`. This list is not derived from the defaults of Kubernetes: a dropped field is no part of the
+/// digest of its template, so a new default there would replace the pods of every set that names it.
 const HARMLESS: &[(&str, &[(&str, Harmless)])] = &[
     ("ObjectMeta", &[("managedFields", Anything), ("selfLink", Anything)]),
     (

@@ -1,273 +1,78 @@
 //! The names of kinds and fields that Kubernetes has and the messages of Holdfast do not.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use prost_reflect::MessageDescriptor;
+use schema::Message;
+
 use super::object::KINDS;
+use crate::kinds::{self, ENDPOINT_SLICE, ENDPOINTS};
 use crate::text::quoted;
 
-/// Kinds of Kubernetes that have no message. A cluster serves some of them as JSON.
-const KINDS_ELSEWHERE: &[&str] = &[
-    "CronJob",
-    "CustomResourceDefinition",
-    "DaemonSet",
-    "Deployment",
-    "Endpoints",
-    "EndpointSlice",
-    "HorizontalPodAutoscaler",
-    "Ingress",
-    "IngressClass",
-    "Job",
-    "Lease",
-    "LimitRange",
-    "MutatingWebhookConfiguration",
-    "Namespace",
-    "NetworkPolicy",
-    "PodSecurityPolicy",
-    "PodTemplate",
-    "PriorityClass",
-    "ReplicaSet",
-    "ReplicationController",
-    "ResourceQuota",
-    "Role",
-    "RoleBinding",
-    "ClusterRole",
-    "ClusterRoleBinding",
-    "RuntimeClass",
-    "ServiceAccount",
-    "CSIDriver",
-    "CSINode",
-    "CSIStorageCapacity",
-    "ValidatingAdmissionPolicy",
-    "ValidatingAdmissionPolicyBinding",
-    "ValidatingWebhookConfiguration",
-    "VolumeAttributesClass",
-];
+/// Kinds of Kubernetes that no cluster serves, but that manifests often have.
+const UNSERVED: [&str; 4] = ["CSINode", "CSIStorageCapacity", "PodSecurityPolicy", "VolumeAttributesClass"];
+/// The only short name among them.
+const UNSERVED_SHORT_NAME: &str = "vac";
 
-/// Fields of Kubernetes that Holdfast lacks, per message of `objects.proto`.
-pub(super) const FIELDS_ELSEWHERE: &[(&str, &[&str])] = &[
-    ("ObjectMeta", &["managedFields", "selfLink"]),
-    ("StatefulSetSelector", &["matchExpressions"]),
-    (
-        "PodSpec",
-        &[
-            "activeDeadlineSeconds",
-            "automountServiceAccountToken",
-            "dnsConfig",
-            "dnsPolicy",
-            "enableServiceLinks",
-            "ephemeralContainers",
-            "hostIPC",
-            "hostPID",
-            "hostUsers",
-            "hostname",
-            "hostnameOverride",
-            "imagePullSecrets",
-            "os",
-            "overhead",
-            "preemptionPolicy",
-            "priority",
-            "priorityClassName",
-            "readinessGates",
-            "resourceClaims",
-            "resources",
-            "runtimeClassName",
-            "schedulerName",
-            "schedulingGates",
-            "serviceAccount",
-            "serviceAccountName",
-            "setHostnameAsFQDN",
-            "subdomain",
-            "topologySpreadConstraints",
-        ],
-    ),
-    (
-        "Container",
-        &["resizePolicy", "restartPolicyRules", "terminationMessagePath", "terminationMessagePolicy", "volumeDevices"],
-    ),
-    (
-        "PodSecurityContext",
-        &[
-            "appArmorProfile",
-            "fsGroupChangePolicy",
-            "seLinuxChangePolicy",
-            "seLinuxOptions",
-            "seccompProfile",
-            "supplementalGroupsPolicy",
-            "sysctls",
-            "windowsOptions",
-        ],
-    ),
-    ("SecurityContext", &["appArmorProfile", "procMount", "seLinuxOptions", "seccompProfile", "windowsOptions"]),
-    ("EnvVarSource", &["fileKeyRef"]),
-    ("ResourceRequirements", &["claims"]),
-    ("VolumeMount", &["mountPropagation", "recursiveReadOnly"]),
-    ("Lifecycle", &["stopSignal"]),
-    ("LifecycleHandler", &["tcpSocket"]),
-    ("HttpGetAction", &["host"]),
-    ("TcpSocketAction", &["host"]),
-    ("Toleration", &["tolerationSeconds"]),
-    ("VolumeProjection", &["clusterTrustBundle", "podCertificate", "serviceAccountToken"]),
-    ("PodAffinityTerm", &["matchLabelKeys", "mismatchLabelKeys"]),
-    (
-        "Volume",
-        &[
-            "awsElasticBlockStore",
-            "azureDisk",
-            "azureFile",
-            "cephfs",
-            "cinder",
-            "csi",
-            "ephemeral",
-            "fc",
-            "flexVolume",
-            "flocker",
-            "gcePersistentDisk",
-            "gitRepo",
-            "glusterfs",
-            "image",
-            "iscsi",
-            "nfs",
-            "photonPersistentDisk",
-            "portworxVolume",
-            "quobyte",
-            "rbd",
-            "scaleIO",
-            "storageos",
-            "vsphereVolume",
-        ],
-    ),
-    (
-        "PodStatus",
-        &[
-            "ephemeralContainerStatuses",
-            "extendedResourceClaimStatus",
-            "hostIPs",
-            "nominatedNodeName",
-            "observedGeneration",
-            "podIPs",
-            "qosClass",
-            "resize",
-            "resourceClaimStatuses",
-        ],
-    ),
-    (
-        "ContainerStatus",
-        &["allocatedResources", "allocatedResourcesStatus", "resources", "stopSignal", "user", "volumeMounts"],
-    ),
-    ("ContainerStateTerminated", &["containerID"]),
-    ("PersistentVolumeClaimSpec", &["dataSource", "dataSourceRef", "volumeAttributesClassName", "volumeMode"]),
-    (
-        "PersistentVolumeClaimStatus",
-        &["allocatedResourceStatuses", "allocatedResources", "currentVolumeAttributesClassName", "modifyVolumeStatus"],
-    ),
-    (
-        "PersistentVolumeSpec",
-        &[
-            "awsElasticBlockStore",
-            "azureDisk",
-            "azureFile",
-            "cephfs",
-            "cinder",
-            "fc",
-            "flexVolume",
-            "flocker",
-            "gcePersistentDisk",
-            "glusterfs",
-            "hostPath",
-            "iscsi",
-            "local",
-            "mountOptions",
-            "nfs",
-            "photonPersistentDisk",
-            "portworxVolume",
-            "quobyte",
-            "rbd",
-            "scaleIO",
-            "storageos",
-            "volumeAttributesClassName",
-            "volumeMode",
-            "vsphereVolume",
-        ],
-    ),
-    (
-        "CsiPersistentVolumeSource",
-        &[
-            "controllerExpandSecretRef",
-            "controllerPublishSecretRef",
-            "fsType",
-            "nodeExpandSecretRef",
-            "nodePublishSecretRef",
-            "nodeStageSecretRef",
-            "readOnly",
-            "volumeAttributes",
-        ],
-    ),
-    ("PersistentVolumeStatus", &["lastPhaseTransitionTime"]),
-    ("StorageClass", &["allowedTopologies", "mountOptions"]),
-    ("NodeSpec", &["configSource", "externalID", "podCIDRs", "providerID"]),
-    (
-        "NodeStatus",
-        &[
-            "config",
-            "daemonEndpoints",
-            "declaredFeatures",
-            "features",
-            "images",
-            "phase",
-            "runtimeHandlers",
-            "volumesAttached",
-            "volumesInUse",
-        ],
-    ),
-    ("NodeSystemInfo", &["kubeProxyVersion", "kubeletVersion", "swap", "systemUUID"]),
-    ("ServiceStatus", &["conditions"]),
-    ("PodDisruptionBudgetStatus", &["conditions", "disruptedPods"]),
-    ("LoadBalancerIngress", &["hostname", "ipMode", "ports"]),
-    ("Condition", &["lastProbeTime", "observedGeneration"]),
-    (
-        "ServiceSpec",
-        &[
-            "allocateLoadBalancerNodePorts",
-            "clusterIPs",
-            "externalIPs",
-            "externalName",
-            "externalTrafficPolicy",
-            "healthCheckNodePort",
-            "internalTrafficPolicy",
-            "ipFamilies",
-            "ipFamilyPolicy",
-            "loadBalancerClass",
-            "loadBalancerIP",
-            "loadBalancerSourceRanges",
-            "sessionAffinity",
-            "sessionAffinityConfig",
-            "trafficDistribution",
-        ],
-    ),
-    ("ServicePort", &["appProtocol"]),
-    ("VolumeAttachmentSource", &["inlineVolumeSpec"]),
-    ("VolumeAttachmentStatus", &["attachmentMetadata"]),
-    ("VolumeError", &["errorCode"]),
-    ("ObjectEvent", &["action", "eventTime", "related", "reportingInstance", "series", "source"]),
-];
+type FieldsByMessage = BTreeMap<String, BTreeSet<&'static str>>;
+
+/// The fields of Kubernetes that each message of `objects.proto` lacks. A message may stand for several types, as `Condition` does.
+pub(super) static FIELDS_ELSEWHERE: LazyLock<FieldsByMessage> = LazyLock::new(|| {
+    let mut missing = FieldsByMessage::new();
+    for kind in KINDS {
+        let name = if kind.kind == kinds::EVENT.kind { "ObjectEvent" } else { kind.kind };
+        let of_kubernetes = Message::find(kind.api_version, kind.kind).expect("invariant: the table has every kind");
+        note_missing_fields(&descriptor(name), of_kubernetes, &mut missing);
+    }
+    missing
+});
+
+fn descriptor(name: &str) -> MessageDescriptor {
+    let found = crate::mask::MESSAGES.get_message_by_name(&format!("holdfast.v1.{name}"));
+    found.expect("invariant: each kind has a message")
+}
+
+/// Compares a message with its type in Kubernetes, and so on with the messages in it.
+fn note_missing_fields(own: &MessageDescriptor, of_kubernetes: &Message, missing: &mut FieldsByMessage) {
+    for name in of_kubernetes.field_names() {
+        // Protobuf spells `podIP` as `podIp`.
+        match own.fields().find(|field| field.json_name().eq_ignore_ascii_case(name)) {
+            Some(field) => {
+                if let (Some(inner), Some(child)) = (field.kind().as_message(), of_kubernetes.child(name)) {
+                    note_missing_fields(inner, child, missing);
+                }
+            }
+            None => {
+                missing.entry(own.name().to_owned()).or_default().insert(name);
+            }
+        }
+    }
+}
 
 /// Whether Kubernetes has a field that the message lacks.
 pub(super) fn has_field_elsewhere(message: &str, field: &str) -> bool {
-    let fields = FIELDS_ELSEWHERE.iter().find(|(known, _)| *known == message);
-    fields.is_some_and(|(_, fields)| fields.contains(&field))
+    FIELDS_ELSEWHERE.get(message).is_some_and(|fields| fields.contains(field))
+}
+
+/// The kinds of Kubernetes that only the service `Objects` can write, and those that no cluster serves.
+fn kinds_elsewhere() -> impl Iterator<Item = &'static str> {
+    let served = kinds::untyped().chain([&ENDPOINTS, &ENDPOINT_SLICE]);
+    served.map(|row| &*row.kind).chain(UNSERVED)
 }
 
 /// Whether a kind of Kubernetes has no message, by its name or as people type it: Deployment, deployments.apps, deploy.
 #[must_use]
 pub fn is_kind_elsewhere(kind: &str) -> bool {
-    const SHORT: [&str; 15] =
-        ["cj", "crd", "deploy", "ds", "hpa", "ing", "limits", "netpol", "ns", "pc", "quota", "rc", "rs", "sa", "vac"];
     let typed = kind.split('.').next().unwrap_or_default().to_lowercase();
     let is_plural = |known: &str| {
         let stems =
             [typed.strip_suffix("ies").map(|stem| format!("{stem}y")), typed.strip_suffix("es").map(str::to_owned)];
         typed.strip_suffix('s') == Some(known) || stems.into_iter().flatten().any(|stem| stem == known)
     };
-    let mut known = KINDS_ELSEWHERE.iter().map(|known| known.to_lowercase());
-    SHORT.contains(&typed.as_str()) || known.any(|known| typed == known || is_plural(&known))
+    typed == UNSERVED_SHORT_NAME
+        || kinds::untyped().any(|row| row.short_names.iter().any(|short| *short == typed))
+        || kinds_elsewhere().map(str::to_lowercase).any(|known| typed == known || is_plural(&known))
 }
 
 /// Why the pods of a manifest run as well without an object of this kind, if they do.
@@ -287,7 +92,7 @@ pub(super) fn is_foreign(api_version: &str, kind: &str) -> bool {
     let is_own = |known: &super::Kind| known.kind == kind;
     let is_own_group = KINDS.iter().any(|known| group(known.api_version) == group(api_version));
     (group(api_version).contains('.') && !is_own_group)
-        || (KINDS_ELSEWHERE.contains(&kind) && !KINDS.iter().any(is_own))
+        || (kinds_elsewhere().any(|known| known == kind) && !KINDS.iter().any(is_own))
 }
 
 /// Whether a version of an API is a former one of the kind, which no cluster takes any more.
@@ -297,7 +102,7 @@ pub(super) fn is_former_version(api_version: &str, kind: super::Kind) -> bool {
 
 /// The kinds with a message, and the others of Kubernetes.
 pub(super) fn all_kinds() -> impl Iterator<Item = &'static str> {
-    KINDS.iter().map(|known| known.kind).chain(KINDS_ELSEWHERE.iter().copied())
+    KINDS.iter().map(|known| known.kind).chain(kinds_elsewhere())
 }
 
 /// The error message for a kind that neither Holdfast nor Kubernetes has.

@@ -10,6 +10,7 @@ mod default;
 mod encoding;
 mod json;
 mod known;
+mod kubernetes;
 mod mend;
 mod node;
 mod object;
@@ -26,16 +27,20 @@ use std::fmt;
 pub use body::{BodyError, parse_body};
 pub use encoding::{EncodingError, decode};
 pub use known::is_kind_elsewhere;
+pub use kubernetes::objections_to_change;
 pub use node::Place;
 pub use object::{KINDS, Kind, ListWriter, Object, Typed, list_to_json, list_to_yaml, to_json, to_yaml};
-pub(crate) use unsupported::is_kept;
+pub use unsupported::kept_field_names;
 pub use untyped::UntypedDocument;
 pub use value::{parse_value, parse_values};
+
+use serde::Deserialize as _;
 
 use node::{Node, Value};
 use reader::{Finding, Notes, Reader};
 
 use crate::text::shown;
+use crate::v1;
 
 /// Beyond this many, mistakes are not told.
 const ERRORS_MAX: usize = 100;
@@ -110,14 +115,17 @@ pub struct Content {
     pub untyped: Vec<UntypedDocument>,
     /// The fields that have no effect; each sentence once.
     pub warnings: Vec<ManifestError>,
+    /// The fields that Holdfast takes and Kubernetes would refuse.
+    pub objections: Vec<ManifestError>,
 }
 
 /// Reads all documents of a file.
 #[must_use]
 pub fn read(file_name: &str, text: &str) -> Content {
     let mut all = Found::default();
+    let mut objections = Vec::new();
     for chunk in syntax::split(text) {
-        let mut found = Found::default();
+        let mut found = Found { source: Some(&chunk.text), ..Found::default() };
         let (nodes, mended) = syntax::read(&chunk.text);
         nodes.iter().filter(|node| !node.is_null()).for_each(|node| found.read(node));
         found.findings.extend(mended);
@@ -126,8 +134,9 @@ pub fn read(file_name: &str, text: &str) -> Content {
         all.findings.extend(found.findings);
         all.untyped.extend(found.untyped);
         all.warnings.extend(found.warnings);
+        objections.extend(found.objections);
     }
-    let Found { documents, mut findings, untyped, warnings } = all;
+    let Found { documents, mut findings, untyped, warnings, .. } = all;
     if documents.is_empty() && findings.is_empty() && untyped.is_empty() && warnings.is_empty() {
         findings.push(Finding::at(Place { line: 1, column: 1 }, "the file contains no object".to_owned()));
     }
@@ -136,7 +145,13 @@ pub fn read(file_name: &str, text: &str) -> Content {
     {
         findings.push(cause);
     }
-    Content { documents, mistakes: errors(file_name, findings), untyped, warnings: each_once(file_name, warnings) }
+    Content {
+        documents,
+        mistakes: errors(file_name, findings),
+        untyped,
+        warnings: each_once(file_name, warnings),
+        objections: errors(file_name, objections),
+    }
 }
 
 /// Reads a file all of whose objects are needed.
@@ -175,13 +190,40 @@ pub fn read_json(value: &serde_json::Value) -> Result<(Object, Vec<ManifestError
     }
 }
 
+/// Reads the pod template of a workload, with the same checks as a manifest. Returns it with the warnings.
+///
+/// # Errors
+/// Every mistake, with a path that begins with `spec.template`.
+pub fn read_template(value: &serde_json::Value) -> Result<(v1::PodTemplateSpec, Vec<String>), Vec<ManifestError>> {
+    const PATH: &str = "spec.template";
+    let node = Node::of_json(value);
+    let notes = Notes::default();
+    let read = v1::PodTemplateSpec::deserialize(Reader::new(&node, PATH.to_owned(), &notes));
+    let mut template = read.map_err(|error| errors("", vec![Finding::at(node.place, error.to_string())]))?;
+    let mut found = Found { findings: notes.findings.take(), ..Found::default() };
+    for kept in notes.kept.take() {
+        let fields = template.spec.as_mut().map(|spec| &mut spec.kept_fields);
+        found.keep(fields.zip(kept.path.strip_prefix("spec/")), &kept);
+    }
+    if let Some(spec) = &mut template.spec {
+        crate::kept::set_flags_apart(spec);
+        let advice = advice::of_pod_spec(spec, &format!("{PATH}.spec"));
+        found.warnings.extend(advice.into_iter().map(|(_, sentence)| Finding::at(node.place, sentence)));
+    }
+    if !found.findings.is_empty() {
+        return Err(errors("", found.findings));
+    }
+    Ok((template, errors("", found.warnings).into_iter().map(|warning| warning.message).collect()))
+}
+
 /// The sentences about the fields of an object that have no effect, or less than in Kubernetes.
 #[must_use]
 pub fn warnings(object: &Object) -> Vec<String> {
-    // These may be large, and have no such field.
-    if matches!(object, Object::ConfigMap(_) | Object::Secret(_)) {
-        return Vec::new();
+    if !object.has_kept_fields() {
+        let advice = advice::advice(object).into_iter().map(|(_, sentence)| Finding::at(Place::default(), sentence));
+        return each_once("", advice.collect()).into_iter().map(|warning| warning.message).collect();
     }
+    // Only the reader knows the message that a kept field belongs to, and so the reason why it has no effect.
     let json = serde_json::to_value(object).expect("invariant: every message can be written as JSON");
     let mut found = Found::default();
     found.read(&Node::of_json(&json));
@@ -209,14 +251,17 @@ fn located(file_name: &str, finding: Finding) -> ManifestError {
 
 /// The content of a document.
 #[derive(Default)]
-struct Found {
+struct Found<'a> {
     documents: Vec<Document>,
     findings: Vec<Finding>,
     untyped: Vec<UntypedDocument>,
     warnings: Vec<Finding>,
+    /// The text of the document. Without one, objections are not looked for.
+    source: Option<&'a str>,
+    objections: Vec<Finding>,
 }
 
-impl Found {
+impl Found<'_> {
     fn note(&mut self, node: &Node, path: &str, message: String) {
         self.findings.push(Finding { place: node.place, path: path.to_owned(), message, hint: None });
     }
@@ -257,7 +302,22 @@ impl Found {
         let known_mistakes = self.findings.len();
         let is_former = self.check_api_version(node, kind);
         let document = self.read_object(node, kind, is_former);
-        self.documents.extend(document.filter(|_| self.findings.len() == known_mistakes));
+        if let Some(document) = document
+            && self.findings.len() == known_mistakes
+        {
+            // A former version has had its warning.
+            if !is_former {
+                self.note_objections(node, &document);
+            }
+            self.documents.push(document);
+        }
+    }
+
+    fn note_objections(&mut self, node: &Node, document: &Document) {
+        let Some(source) = self.source else { return };
+        for objection in kubernetes::objections(node, source, &document.object) {
+            self.objections.push(Finding::at(document.place(&objection.path), objection.sentence));
+        }
     }
 
     fn note_missing_kind(&mut self, node: &Node, entries: &[(Node, Node)]) {
@@ -321,22 +381,19 @@ impl Found {
         let read = read.inspect_err(|error| self.note(node, "", error.to_string())).ok()?;
         let mut object = read.expect("invariant: every kind in KINDS can be read");
         self.findings.extend(notes.findings.take());
-        for reader::Kept { path, json, place, warning } in notes.kept.take() {
-            let Some((kept, rest)) = object.kept_fields(&path) else {
-                self.findings.push(Finding::at(place, format!("{} cannot be kept", shown(&path))));
-                continue;
-            };
-            kept.insert(rest.to_owned(), json);
-            self.warnings.extend(warning.map(|warning| Finding::at(place, warning)));
+        for kept in notes.kept.take() {
+            self.keep(object.kept_fields(&kept.path), &kept);
         }
-        object.pod_spec_mut().into_iter().for_each(crate::kept::set_flags_apart);
+        if let Some(spec) = object.pod_spec_mut() {
+            crate::kept::set_flags_apart(spec);
+        }
         if let (true, Object::StatefulSet(set)) = (is_former, &mut object)
             && let Some(spec) = &mut set.spec
         {
             // In former versions, the selector followed from the template.
             let labels =
                 spec.template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default().labels;
-            spec.selector.get_or_insert(crate::v1::StatefulSetSelector { match_labels: labels });
+            spec.selector.get_or_insert(v1::StatefulSetSelector { match_labels: labels });
         }
         let document = Document { object, line: node.place.line, places: notes.places.take().into_iter().collect() };
         let advice = advice::advice(&document.object).into_iter();
@@ -344,9 +401,20 @@ impl Found {
         Some(document)
     }
 
+    /// Stores a field in the kept fields of its message, under its path there.
+    fn keep(&mut self, place: Option<(&mut BTreeMap<String, String>, &str)>, kept: &reader::Kept) {
+        match place {
+            Some((fields, path)) => {
+                fields.insert(path.to_owned(), kept.json.clone());
+                self.warnings.extend(kept.warning.clone().map(|warning| Finding::at(kept.place, warning)));
+            }
+            None => self.findings.push(Finding::at(kept.place, format!("{} cannot be kept", shown(&kept.path)))),
+        }
+    }
+
     /// Moves everything down, to where the document stands in its file.
     fn shift(&mut self, lines: u64) {
-        for finding in self.findings.iter_mut().chain(&mut self.warnings) {
+        for finding in self.findings.iter_mut().chain(&mut self.warnings).chain(&mut self.objections) {
             finding.place.line += lines;
         }
         self.untyped.iter_mut().for_each(|document| document.shift(lines));

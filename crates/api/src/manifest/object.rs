@@ -183,6 +183,34 @@ impl Object {
         }
     }
 
+    /// Whether any of its messages has kept fields.
+    pub(super) fn has_kept_fields(&self) -> bool {
+        let of_template =
+            |template: &v1::PodTemplateSpec| template.spec.iter().any(|spec| !spec.kept_fields.is_empty());
+        let of_claim = |claim: &v1::PersistentVolumeClaim| claim.spec.iter().any(|spec| !spec.kept_fields.is_empty());
+        match self {
+            Self::StatefulSet(set) => set
+                .spec
+                .iter()
+                .any(|spec| spec.template.iter().any(of_template) || spec.volume_claim_templates.iter().any(of_claim)),
+            Self::ControllerRevision(revision) => {
+                revision.data.iter().flat_map(|data| &data.spec).flat_map(|spec| &spec.template).any(of_template)
+            }
+            Self::Pod(pod) => pod.spec.iter().any(|spec| !spec.kept_fields.is_empty()),
+            Self::PersistentVolumeClaim(claim) => of_claim(claim),
+            Self::PersistentVolume(volume) => volume.spec.iter().any(|spec| !spec.kept_fields.is_empty()),
+            Self::Service(service) => service.spec.iter().any(|spec| !spec.kept_fields.is_empty()),
+            Self::StorageClass(class) => !class.kept_fields.is_empty(),
+            Self::Node(_)
+            | Self::Endpoints(_)
+            | Self::ConfigMap(_)
+            | Self::Secret(_)
+            | Self::PodDisruptionBudget(_)
+            | Self::VolumeAttachment(_)
+            | Self::Event(_) => false,
+        }
+    }
+
     /// The `kept_fields` that hold a field with this path from the top of the object, and the rest of the path.
     pub(super) fn kept_fields<'p>(&mut self, path: &'p str) -> Option<(&mut BTreeMap<String, String>, &'p str)> {
         let in_spec = path.strip_prefix("spec/");

@@ -212,6 +212,15 @@ pub(super) fn child_path(path: &str, name: &str) -> String {
     }
 }
 
+/// The value of a word that is a flag in YAML 1.1, which Kubernetes reads.
+pub(super) fn flag_of_word(word: &str) -> Option<bool> {
+    match word.to_lowercase().as_str() {
+        "yes" | "on" => Some(true),
+        "no" | "off" => Some(false),
+        _ => None,
+    }
+}
+
 /// The last part of a path, for messages.
 fn field_of(path: &str) -> String {
     let key = path.strip_suffix("\"]").and_then(|path| path.rsplit_once("[\"")).map(|(_, key)| key);
@@ -257,16 +266,15 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_bool(match &self.node.value {
-            Value::Bool(flag) => *flag,
-            // Kubernetes reads YAML 1.1.
-            Value::Text(word) if ["yes", "on"].contains(&word.to_lowercase().as_str()) => true,
-            Value::Text(word) if ["no", "off"].contains(&word.to_lowercase().as_str()) => false,
-            _ => {
-                self.note_wrong_type("true or false");
-                false
-            }
-        })
+        let flag = match &self.node.value {
+            Value::Bool(flag) => Some(*flag),
+            Value::Text(word) => flag_of_word(word),
+            _ => None,
+        };
+        if flag.is_none() {
+            self.note_wrong_type("true or false");
+        }
+        visitor.visit_bool(flag.unwrap_or(false))
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

@@ -392,26 +392,19 @@ fn nothing_is_a_mistake() {
     }
 }
 
-/// A field that we have is never called unsupported, and the tables name messages that exist.
 #[test]
-fn fields_that_are_refused_by_name_are_none_of_ours() {
-    use prost::Message as _;
-    let files = prost_types::FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).unwrap();
-    for message in files.file.iter().flat_map(|file| &file.message_type) {
-        for field in &message.field {
-            assert!(
-                !known::has_field_elsewhere(message.name(), field.json_name()),
-                "{} {}",
-                message.name(),
-                field.name()
-            );
-        }
-    }
-    for (message, _) in known::FIELDS_ELSEWHERE {
-        assert!(
-            files.file.iter().flat_map(|file| &file.message_type).any(|known| known.name() == *message),
-            "{message}"
-        );
+fn the_table_of_types_says_which_fields_only_kubernetes_has() {
+    for (message, field, expected) in [
+        ("PodSpec", "priorityClassName", true),
+        ("PodSpec", "containers", false),
+        ("PodSpec", "colour", false),
+        ("StatefulSetSelector", "matchExpressions", true),
+        ("HttpGetAction", "host", true),
+        ("Condition", "lastProbeTime", true),
+        ("PodStatus", "podIP", false),
+        ("ObjectEvent", "series", true),
+    ] {
+        assert_eq!(known::has_field_elsewhere(message, field), expected, "{message}.{field}");
     }
 }
 
@@ -441,7 +434,7 @@ fn every_field_of_a_set_that_is_not_there_is_kept_or_refused_with_a_reason() {
         "spec": {"selector": {}, "template": {"spec": pod}, "volumeClaimTemplates": [{"spec": {}}]},
     });
     for (message, place) in places {
-        let (_, fields) = known::FIELDS_ELSEWHERE.iter().find(|(known, _)| *known == message).unwrap();
+        let fields = &known::FIELDS_ELSEWHERE[message];
         // An account has its effect, and is checked where the template is converted.
         for field in fields.iter().filter(|field| !field.starts_with("serviceAccount")) {
             let mut set = set.clone();

@@ -40,6 +40,7 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("PodSpec", "hostPID hostIPC", Refuse("a pod may not reach the processes of the machine")),
     ("PodSpec", "setHostnameAsFQDN hostnameOverride", Refuse("a pod has its own name as host name")),
     ("PodSpec", "readinessGates schedulingGates", Refuse("no controller is there to open a gate")),
+    ("PodSpec", "workloadRef", Refuse("pods are placed one by one")),
     ("PodSpec", "activeDeadlineSeconds", Refuse("no pod is ended by time")),
     ("PodSpec", "ephemeralContainers", Refuse("use holdfast exec")),
     ("PodSpec", "resources", Refuse("give each container its resources")),
@@ -130,9 +131,10 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
     })
 }
 
-/// Whether some message keeps a field of this name.
-pub(crate) fn is_kept(field: &str) -> bool {
-    TREATMENTS.iter().any(|(_, fields, treatment)| matches!(treatment, Keep(_) | Follow) && lists(fields, field))
+/// The names of the fields that some message keeps.
+pub fn kept_field_names() -> impl Iterator<Item = &'static str> {
+    let kept = TREATMENTS.iter().filter(|(.., treatment)| matches!(treatment, Keep(_) | Follow));
+    kept.flat_map(|(_, fields, _)| fields.split(' '))
 }
 
 fn lists(words: &str, word: &str) -> bool {

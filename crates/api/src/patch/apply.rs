@@ -5,28 +5,29 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::leaves_former_type;
-use super::lists::Key;
+use super::lists::{Key, Place};
 
 /// The object after an apply. It gets the fields of the new manifest, loses those that only the last manifest had, and
 /// keeps the fields that others have added.
 #[must_use]
 pub fn three_way(last: &Value, new: &Value, live: &Value) -> Value {
-    merge("", last, new, live)
+    merge(Place::top(new), last, new, live)
 }
 
-/// `around` is the field that has the values.
-fn merge(around: &str, last: &Value, new: &Value, live: &Value) -> Value {
+fn merge(place: Place<'_>, last: &Value, new: &Value, live: &Value) -> Value {
     let (Value::Object(wanted), Value::Object(there)) = (new, live) else { return new.clone() };
     let mut merged = there.clone();
     merged.retain(|name, _| wanted.contains_key(name) || last.get(name).is_none());
     for (name, value) in wanted {
-        let value = match (value, there.get(name), Key::of(around, name)) {
+        let value = match (value, there.get(name), place.key_for_apply(name)) {
             (Value::Array(new), Some(Value::Array(live)), Some(key))
                 if new.iter().chain(live).all(|element| key.is_in(element)) =>
             {
-                merge_list(name, key, &last[name], new, live)
+                merge_list(place.enter(name), key, &last[name], new, live)
             }
-            (_, Some(live), _) if !leaves_former_type(name, value, live) => merge(name, &last[name], value, live),
+            (_, Some(live), _) if !leaves_former_type(name, value, live) => {
+                merge(place.enter(name), &last[name], value, live)
+            }
             _ => value.clone(),
         };
         merged.insert(name.clone(), value);
@@ -34,7 +35,7 @@ fn merge(around: &str, last: &Value, new: &Value, live: &Value) -> Value {
     Value::Object(merged)
 }
 
-fn merge_list(name: &str, key: Key, last: &Value, new: &[Value], live: &[Value]) -> Value {
+fn merge_list(place: Place<'_>, key: Key, last: &Value, new: &[Value], live: &[Value]) -> Value {
     // Of elements with one name, the first counts.
     let places = |list: &'_ [Value]| -> BTreeMap<String, usize> {
         list.iter().enumerate().rev().map(|(at, element)| (key.whole_name(element), at)).collect()
@@ -45,10 +46,10 @@ fn merge_list(name: &str, key: Key, last: &Value, new: &[Value], live: &[Value])
         let own = key.whole_name(element);
         let Some(there) = in_live.get(&own) else { return element.clone() };
         let former = in_last.get(&own).map_or(&Value::Null, |at| &last[*at]);
-        let mut merged = merge(name, former, element, &live[*there]);
+        let mut merged = merge(place, former, element, &live[*there]);
         // A volume has one source, so that of others goes.
         if let Value::Object(fields) = &mut merged
-            && name == "volumes"
+            && place.field == "volumes"
         {
             fields.retain(|field, _| element.get(field).is_some());
         }

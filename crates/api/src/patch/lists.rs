@@ -13,6 +13,12 @@ pub(super) struct Place<'a> {
 }
 
 impl Place<'_> {
+    /// The top of an object.
+    pub(super) fn top(object: &Value) -> Self {
+        let kind = object["apiVersion"].as_str().zip(object["kind"].as_str());
+        Self { field: "", message: kind.and_then(|(api_version, kind)| Message::find(api_version, kind)) }
+    }
+
     /// The place of the map in a field, or of the elements of the list there.
     pub(super) fn enter(self, field: &str) -> Place<'_> {
         Place { field, message: self.message.and_then(|message| message.child(field)) }
@@ -26,6 +32,12 @@ impl Place<'_> {
             Some(PatchStrategy::MergeBy(field)) => Some(Key::Field(field)),
             None => Key::of(self.field, list),
         }
+    }
+
+    /// The key of a list for `apply`, which also tells ports apart by their protocols.
+    pub(super) fn key_for_apply(self, list: &str) -> Option<Key> {
+        let key = self.key(list)?;
+        Some(Key::of(self.field, list).filter(|by_name| by_name.field() == key.field()).unwrap_or(key))
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use schema::Message;
 use schema::size::{Budget, Position};
 use serde_json::{Map, Value};
 
@@ -41,8 +40,7 @@ impl Dialect {
         if directive(patch) == Some("delete") {
             return Err(malformed(DIRECTIVE, "a patch cannot delete its object".to_owned()));
         }
-        let kind = object["apiVersion"].as_str().zip(object["kind"].as_str()).filter(|_| self == Self::Kubernetes);
-        let top = Place { field: "", message: kind.and_then(|(api_version, kind)| Message::find(api_version, kind)) };
+        let top = if self == Self::Kubernetes { Place::top(object) } else { Place { field: "", message: None } };
         self.check_directives(top, patch)?;
         self.merge(top, object, patch, &mut Budget::default())
     }

@@ -97,6 +97,22 @@ fn an_apply_keeps_what_others_added_and_drops_what_is_not_written_any_more() {
 }
 
 #[test]
+fn an_apply_takes_the_keys_of_lists_from_the_table_of_types() {
+    let policy = |names: &[&str]| {
+        let conditions: Value = names.iter().map(|name| json!({"name": name})).collect();
+        json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingAdmissionPolicy",
+            "spec": {"matchConditions": conditions}})
+    };
+    assert_eq!(three_way(&policy(&["a"]), &policy(&["b"]), &policy(&["a", "added"])), policy(&["b", "added"]));
+    let service = |protocols: &[&str]| {
+        let ports: Value = protocols.iter().map(|protocol| json!({"port": 53, "protocol": protocol})).collect();
+        json!({"apiVersion": "v1", "kind": "Service", "spec": {"ports": ports}})
+    };
+    let both = service(&["TCP", "UDP"]);
+    assert_eq!(three_way(&service(&["TCP"]), &service(&["TCP"]), &both), both);
+}
+
+#[test]
 fn an_apply_leaves_nothing_of_another_source_or_strategy() {
     let written =
         json!({"volumes": [{"name": "v", "configMap": {"name": "x"}}], "updateStrategy": {"type": "OnDelete"}});

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use access::{Role, Token};
 use clap::{Args, ValueEnum};
+use futures_util::future::LocalBoxFuture;
 use pod_network::node::NodeNetwork;
 use rustix::process::Signal;
 use tokio::signal::unix::SignalKind;
@@ -256,32 +257,34 @@ impl From<ServiceProxy> for agent::ServiceProxy {
 }
 
 /// Runs an agent until a signal ends it, or its node is shut down.
-pub async fn run(args: &Agent) -> Result<(), CliError> {
-    start_log(args.log_format, args.config.as_deref());
-    end_on_panic();
-    // The files of pods have the modes of Kubernetes. Those of the agent's own are made private one by one.
-    rustix::process::umask(rustix::fs::Mode::from_raw_mode(UMASK));
-    tracing::info!(target: LOG_TARGET, name = args.name(), cluster = args.cluster_id, "agent begins");
-    let mut shutdown = std::pin::pin!(termination_signal()?);
-    crate::daemon::catch_ignored_signals()?;
-    crate::daemon::follow_imposed_faults()?;
-    let ran = match args.simulated {
-        Some(count) => Box::pin(agent::run_simulated(args.config(), count, shutdown)).await,
-        None => {
-            let mut config = args.with_token(args.config())?;
-            let _monitoring =
-                agent::Monitor::start(&mut config, args.metrics.as_deref()).await.map_err(anyhow::Error::new)?;
-            let joined = tokio::select! {
-                joined = agent::join(config) => joined,
-                () = &mut shutdown => return Ok(()),
-            };
-            match joined {
-                Ok(config) => Box::pin(agent::run(config, shutdown, power_failure_signal()?)).await,
-                Err(error) => Err(error),
+pub fn run(args: &Agent) -> LocalBoxFuture<'_, Result<(), CliError>> {
+    Box::pin(async move {
+        start_log(args.log_format, args.config.as_deref());
+        end_on_panic();
+        // The files of pods have the modes of Kubernetes. Those of the agent's own are made private one by one.
+        rustix::process::umask(rustix::fs::Mode::from_raw_mode(UMASK));
+        tracing::info!(target: LOG_TARGET, name = args.name(), cluster = args.cluster_id, "agent begins");
+        let mut shutdown = std::pin::pin!(termination_signal()?);
+        crate::daemon::catch_ignored_signals()?;
+        crate::daemon::follow_imposed_faults()?;
+        let ran = match args.simulated {
+            Some(count) => agent::run_simulated(args.config(), count, shutdown).await,
+            None => {
+                let mut config = args.with_token(args.config())?;
+                let _monitoring =
+                    agent::Monitor::start(&mut config, args.metrics.as_deref()).await.map_err(anyhow::Error::new)?;
+                let joined = tokio::select! {
+                    joined = agent::join(config) => joined,
+                    () = &mut shutdown => return Ok(()),
+                };
+                match joined {
+                    Ok(config) => agent::run(config, shutdown, power_failure_signal()?).await,
+                    Err(error) => Err(error),
+                }
             }
-        }
-    };
-    ran.map_err(|error| CliError::from(anyhow::Error::new(error)))
+        };
+        ran.map_err(|error| CliError::from(anyhow::Error::new(error)))
+    })
 }
 
 /// Ends the process when any thread panics: otherwise the pod that the thread worked on would never change again. Pods

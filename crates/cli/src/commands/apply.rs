@@ -5,6 +5,7 @@ use clap::{Args, ValueEnum};
 use client::dynamic::{self, WriteOptions};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
+use futures_util::future::BoxFuture;
 
 use crate::any_object::{self, AnyObject};
 use crate::commands::readiness::Waiting;
@@ -113,25 +114,31 @@ fn deployments_among<'a>(client: &'a Client, given: &'a [Entry<'_>]) -> impl Ite
 ///
 /// # Errors
 /// If the cluster does not answer.
-pub async fn wait_for_deployments(client: &Client, given: &[Manifest], within_ms: u64) -> Result<(), CliError> {
-    let is_deployment = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if one.kind() == "Deployment");
-    let served = Served::find(client, given.iter().filter(is_deployment)).await?;
-    for deployment in deployments_among(client, &served.entries) {
-        if deployment.is_paused().await? {
-            print::note(format!(
-                "warning: deployment {:?} is paused, so its rollout is not waited for",
-                deployment.name
-            ));
-            continue;
-        }
-        match deployment.follow(true, Some(within_ms), print::note).await {
-            Err(error) if error.is_refusal() => {
-                print::note(format!("warning: {}; see: {}", error.message, deployment.why_command()));
+pub fn wait_for_deployments<'a>(
+    client: &'a Client,
+    given: &'a [Manifest],
+    within_ms: u64,
+) -> BoxFuture<'a, Result<(), CliError>> {
+    Box::pin(async move {
+        let is_deployment = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if one.kind() == "Deployment");
+        let served = Served::find(client, given.iter().filter(is_deployment)).await?;
+        for deployment in deployments_among(client, &served.entries) {
+            if deployment.is_paused().await? {
+                print::note(format!(
+                    "warning: deployment {:?} is paused, so its rollout is not waited for",
+                    deployment.name
+                ));
+                continue;
             }
-            followed => followed?,
+            match deployment.follow(true, Some(within_ms), print::note).await {
+                Err(error) if error.is_refusal() => {
+                    print::note(format!("warning: {}; see: {}", error.message, deployment.why_command()));
+                }
+                followed => followed?,
+            }
         }
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// The line that is printed for each object.
@@ -162,6 +169,9 @@ pub(crate) async fn send(
             let of_fields = manifest::warnings(&object);
             let (after, mut warnings) = objects::apply(client, object, &options).await?;
             warnings.retain(|warning| !of_fields.contains(warning));
+            if let Some(before) = before {
+                warnings.extend(manifest::objections_to_change(before, &after));
+            }
             Ok((AnyObject::Typed(after), warnings))
         }
         AnyObject::Dynamic(object) => {
@@ -201,16 +211,18 @@ pub(crate) async fn apply_one(
 
 /// Checks all manifests, then applies them. Objects of kinds that the cluster does not serve get a warning. Returns the
 /// namespaces and names of the sets among them.
-pub async fn apply_all(
-    client: &Client,
-    given: &[Manifest],
-    options: &ApplyOptions,
+pub fn apply_all<'a>(
+    client: &'a Client,
+    given: &'a [Manifest],
+    options: &'a ApplyOptions,
     report: Report,
-) -> Result<Vec<(String, String)>, CliError> {
-    let served = Served::find(client, given).await?;
-    served.print_skipped();
-    apply_entries(client, &served.entries, options, report).await?;
-    Ok(sets_among(&served.entries))
+) -> BoxFuture<'a, Result<Vec<(String, String)>, CliError>> {
+    Box::pin(async move {
+        let served = Served::find(client, given).await?;
+        served.print_skipped();
+        apply_entries(client, &served.entries, options, report).await?;
+        Ok(sets_among(&served.entries))
+    })
 }
 
 async fn apply_entries(

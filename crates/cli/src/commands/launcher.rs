@@ -4,9 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
+use futures_util::future::LocalBoxFuture;
 use local_cluster::UpOptions;
 
-use crate::commands::fault;
 use crate::commands::up::{Network, print_progress, wait_until_ready};
 use crate::error::CliError;
 use crate::output::print;
@@ -36,32 +36,34 @@ pub struct Launcher {
 }
 
 /// The launcher of a detached cluster.
-pub async fn run(args: Launcher) -> Result<(), CliError> {
-    let options = UpOptions {
-        data_dir: args.data_dir,
-        servers: args.servers,
-        agents: args.agents,
-        images: args.images,
-        ceph: args.ceph,
-        network: args.network.map(Into::into),
-        executable: None,
-        server_arguments: args.server_arguments,
-        agent_arguments: args.agent_arguments,
-        // The command that started this launcher has done that.
-        new_cluster: false,
-        moved: args.moved,
-        history_bytes: args.history,
-    };
-    let mut running = local_cluster::launch(options, print_progress).await?;
-    if let Err(error) = wait_until_ready(&mut running).await {
-        print::note("stopping the cluster");
-        running.down(false).await?;
-        return Err(error);
-    }
-    // In a client of its own, the launcher does not get the signals of the terminal in which `up` was typed. The call
-    // fails only for the leader of a process group, which is not in the group of `up` any more.
-    let _ = rustix::process::setsid();
-    let _controller = fault::objects::control(running.layout().root());
-    running.supervise(|notice| print::note(notice.to_string())).await?;
-    Ok(())
+pub fn run(args: Launcher) -> LocalBoxFuture<'static, Result<(), CliError>> {
+    Box::pin(async move {
+        let options = UpOptions {
+            data_dir: args.data_dir,
+            servers: args.servers,
+            agents: args.agents,
+            images: args.images,
+            ceph: args.ceph,
+            network: args.network.map(Into::into),
+            executable: None,
+            server_arguments: args.server_arguments,
+            agent_arguments: args.agent_arguments,
+            // The command that started this launcher has done that.
+            new_cluster: false,
+            moved: args.moved,
+            history_bytes: args.history,
+        };
+        let mut running = local_cluster::launch(options, print_progress).await?;
+        if let Err(error) = wait_until_ready(&mut running).await {
+            print::note("stopping the cluster");
+            running.down(false).await?;
+            return Err(error);
+        }
+        // In a client of its own, the launcher does not get the signals of the terminal in which `up` was typed. The call
+        // fails only for the leader of a process group, which is not in the group of `up` any more.
+        let _ = rustix::process::setsid();
+        let _controller = crate::fault_objects::control(running.layout().root());
+        running.supervise(|notice| print::note(notice.to_string())).await?;
+        Ok(())
+    })
 }

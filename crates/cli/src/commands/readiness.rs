@@ -7,6 +7,7 @@ use api::manifest::Object;
 use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use client::{Client, Resource, objects, read};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::why;
@@ -18,8 +19,15 @@ const READ_PAUSE: Duration = Duration::from_millis(100);
 const REPORT_AFTER: Duration = Duration::from_secs(1);
 
 /// Waits until one set is ready.
-pub async fn wait_ready(client: &Client, namespace: &str, name: &str, within_ms: u64) -> Result<(), CliError> {
-    Waiting::new(client, &[(namespace.to_owned(), name.to_owned())]).until_ready(namespace, name, within_ms).await
+pub fn wait_ready<'a>(
+    client: &'a Client,
+    namespace: &'a str,
+    name: &'a str,
+    within_ms: u64,
+) -> BoxFuture<'a, Result<(), CliError>> {
+    Box::pin(async move {
+        Waiting::new(client, &[(namespace.to_owned(), name.to_owned())]).until_ready(namespace, name, within_ms).await
+    })
 }
 
 /// The wait for several sets. The problems of all are printed meanwhile, because one set may need a later one.

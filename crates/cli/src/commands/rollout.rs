@@ -7,6 +7,7 @@ use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Subcommand;
 use client::{Client, change, read, request_id_or_new};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::deployments::Deployment;
@@ -73,64 +74,69 @@ pub enum Rollout {
 }
 
 /// Carries out one of the verbs.
-pub async fn run(
-    client: &Client,
-    verb: &Rollout,
-    namespace: &str,
-    request_id: Option<&String>,
-) -> Result<(), CliError> {
-    match verb {
-        Rollout::Status { target, watch, timeout } => match Targets::resolve(client, target).await?.one()? {
-            (Kind::Typed(resource), name) => {
-                status(client, name_of_set((resource, name))?, namespace, *watch, *timeout).await
-            }
-            (kind, name) => deployment(client, &kind, namespace, &name)?.follow(*watch, *timeout, print::line).await,
-        },
-        Rollout::History { target, revision } => history(client, target, namespace, *revision).await,
-        Rollout::Undo { target, to_revision } => {
-            let name = Targets::parse_set(target)?;
-            let request = v1::RolloutUndoRequest {
-                namespace: namespace.to_owned(),
-                name: name.clone(),
-                to_revision: *to_revision,
-                request_id: request_id_or_new(request_id)?,
-                expected_revision: None,
-            };
-            let reply = change!(client, StatefulSetsClient.rollout_undo(request)).map_err(|error| {
-                let error = CliError::from(error);
-                match error.is_not_found() {
-                    true => error,
-                    false => error.hint(format!("holdfast rollout history statefulset/{name}")),
+pub fn run<'a>(
+    client: &'a Client,
+    verb: &'a Rollout,
+    namespace: &'a str,
+    request_id: Option<&'a String>,
+) -> BoxFuture<'a, Result<(), CliError>> {
+    Box::pin(async move {
+        match verb {
+            Rollout::Status { target, watch, timeout } => match Targets::resolve(client, target).await?.one()? {
+                (Kind::Typed(resource), name) => {
+                    status(client, name_of_set((resource, name))?, namespace, *watch, *timeout).await
                 }
-            })?;
-            let word = if reply.warnings.is_empty() { "rolled back" } else { "skipped rollback: it is there already" };
-            print::line(format!("statefulset.apps/{name} {word}"));
-            Ok(())
-        }
-        Rollout::Restart { target } => {
-            let (kind, name) = Targets::resolve(client, target).await?.one()?;
-            if let Kind::Typed(resource) = kind {
-                let request = request(name_of_set((resource, name.clone()))?, namespace, request_id)?;
-                change!(client, StatefulSetsClient.restart(request))?;
-            } else {
-                deployment(client, &kind, namespace, &name)?.restart(request_id).await?;
+                (kind, name) => {
+                    deployment(client, &kind, namespace, &name)?.follow(*watch, *timeout, print::line).await
+                }
+            },
+            Rollout::History { target, revision } => history(client, target, namespace, *revision).await,
+            Rollout::Undo { target, to_revision } => {
+                let name = Targets::parse_set(target)?;
+                let request = v1::RolloutUndoRequest {
+                    namespace: namespace.to_owned(),
+                    name: name.clone(),
+                    to_revision: *to_revision,
+                    request_id: request_id_or_new(request_id)?,
+                    expected_revision: None,
+                };
+                let reply = change!(client, StatefulSetsClient.rollout_undo(request)).map_err(|error| {
+                    let error = CliError::from(error);
+                    match error.is_not_found() {
+                        true => error,
+                        false => error.hint(format!("holdfast rollout history statefulset/{name}")),
+                    }
+                })?;
+                let word =
+                    if reply.warnings.is_empty() { "rolled back" } else { "skipped rollback: it is there already" };
+                print::line(format!("statefulset.apps/{name} {word}"));
+                Ok(())
             }
-            print::line(format!("{} restarted", kind.output_name(&name)));
-            Ok(())
+            Rollout::Restart { target } => {
+                let (kind, name) = Targets::resolve(client, target).await?.one()?;
+                if let Kind::Typed(resource) = kind {
+                    let request = request(name_of_set((resource, name.clone()))?, namespace, request_id)?;
+                    change!(client, StatefulSetsClient.restart(request))?;
+                } else {
+                    deployment(client, &kind, namespace, &name)?.restart(request_id).await?;
+                }
+                print::line(format!("{} restarted", kind.output_name(&name)));
+                Ok(())
+            }
+            Rollout::Pause { target } => {
+                let name = Targets::parse_set(target)?;
+                change!(client, StatefulSetsClient.pause(request(name.clone(), namespace, request_id)?))?;
+                print::line(format!("statefulset.apps/{name} paused"));
+                Ok(())
+            }
+            Rollout::Resume { target } => {
+                let name = Targets::parse_set(target)?;
+                change!(client, StatefulSetsClient.resume(request(name.clone(), namespace, request_id)?))?;
+                print::line(format!("statefulset.apps/{name} resumed"));
+                Ok(())
+            }
         }
-        Rollout::Pause { target } => {
-            let name = Targets::parse_set(target)?;
-            change!(client, StatefulSetsClient.pause(request(name.clone(), namespace, request_id)?))?;
-            print::line(format!("statefulset.apps/{name} paused"));
-            Ok(())
-        }
-        Rollout::Resume { target } => {
-            let name = Targets::parse_set(target)?;
-            change!(client, StatefulSetsClient.resume(request(name.clone(), namespace, request_id)?))?;
-            print::line(format!("statefulset.apps/{name} resumed"));
-            Ok(())
-        }
-    }
+    })
 }
 
 fn deployment<'a>(

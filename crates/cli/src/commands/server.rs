@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use access::{Role, Token};
 use clap::Args;
+use futures_util::future::LocalBoxFuture;
 
 use self::names::{FirstServers, Listen};
 use crate::daemon::{DnsFlag, LogFormat, start_log, termination_signal};
@@ -193,19 +194,21 @@ impl Server {
 }
 
 /// Runs a server until a signal ends it.
-pub async fn run(args: &Server) -> Result<(), CliError> {
-    start_log(args.log_format, args.config.as_deref());
-    let config = args.config()?;
-    tracing::info!(target: LOG_TARGET, name = args.name, cluster = args.cluster_id, "server begins");
-    let shutdown = termination_signal()?;
-    crate::daemon::follow_imposed_faults()?;
-    let served = Box::pin(server::serve(config, shutdown)).await;
-    served.map_err(|error| {
-        let failure = match error.exit_code() {
-            server::EXIT_DISK => Failure::Disk,
-            2 => Failure::Usage,
-            _ => Failure::Refused,
-        };
-        CliError { failure, ..CliError::refused(format!("{:#}", anyhow::Error::new(error))) }
+pub fn run(args: &Server) -> LocalBoxFuture<'_, Result<(), CliError>> {
+    Box::pin(async move {
+        start_log(args.log_format, args.config.as_deref());
+        let config = args.config()?;
+        tracing::info!(target: LOG_TARGET, name = args.name, cluster = args.cluster_id, "server begins");
+        let shutdown = termination_signal()?;
+        crate::daemon::follow_imposed_faults()?;
+        let served = server::serve(config, shutdown).await;
+        served.map_err(|error| {
+            let failure = match error.exit_code() {
+                server::EXIT_DISK => Failure::Disk,
+                2 => Failure::Usage,
+                _ => Failure::Refused,
+            };
+            CliError { failure, ..CliError::refused(format!("{:#}", anyhow::Error::new(error))) }
+        })
     })
 }

@@ -15,11 +15,12 @@ use clap::{Args, ValueEnum};
 use client::objects::{self, ApplyOptions};
 use client::{Client, ClusterAddress, Resource};
 use domain::driver::{DRIVER_CEPHFS, DRIVER_DIR, DRIVER_LOOP};
+use domain::feature::Feature;
+use futures_util::future::BoxFuture;
 use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Running, Status, UpOptions, shell_word};
 
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all};
-use crate::commands::fault;
 use crate::commands::readiness::Waiting;
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
@@ -190,7 +191,7 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         return Err(error);
     }
     let client = connect_to(running.cluster())?;
-    let _controller = fault::objects::control(data_dir);
+    let _controller = crate::fault_objects::control(data_dir);
     let setting_up = async {
         if let Response::Status(status) = running.ask(Request::Status).await? {
             warn_of_ended_processes(&status);
@@ -252,24 +253,28 @@ async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<
 }
 
 /// Brings the kubeconfig of a local cluster up to date, and returns its path.
-pub async fn write_kubeconfig(data_dir: &Path) -> Result<PathBuf, CliError> {
-    let cluster = LocalCluster::open(data_dir)?;
-    Box::pin(cluster.refresh(IfRevoked::Refuse)).await?;
-    Ok(cluster.layout.kubeconfig())
+pub fn write_kubeconfig(data_dir: &Path) -> BoxFuture<'_, Result<PathBuf, CliError>> {
+    Box::pin(async move {
+        let cluster = LocalCluster::open(data_dir)?;
+        Box::pin(cluster.refresh(IfRevoked::Refuse)).await?;
+        Ok(cluster.layout.kubeconfig())
+    })
 }
 
 /// Creates the built-in storage classes that are missing. Returns the nodes.
-pub async fn create_classes(client: &Client) -> Result<Vec<Object>, CliError> {
-    let (_, nodes) = objects::list(client, Resource::Node, "", "").await?;
-    let mut missing = Vec::new();
-    for class in read_classes(&storage_classes(&nodes)) {
-        // A class that exists may have been changed, and stays as it is.
-        if objects::find(client, Resource::Class, "", class.name()).await?.is_none() {
-            missing.push(class);
+pub fn create_classes(client: &Client) -> BoxFuture<'_, Result<Vec<Object>, CliError>> {
+    Box::pin(async move {
+        let (_, nodes) = objects::list(client, Resource::Node, "", "").await?;
+        let mut missing = Vec::new();
+        for class in read_classes(&storage_classes(&nodes)) {
+            // A class that exists may have been changed, and stays as it is.
+            if objects::find(client, Resource::Class, "", class.name()).await?.is_none() {
+                missing.push(class);
+            }
         }
-    }
-    apply_all(client, &missing, &ApplyOptions::default(), Report::Nothing).await?;
-    Ok(nodes)
+        apply_all(client, &missing, &ApplyOptions::default(), Report::Nothing).await?;
+        Ok(nodes)
+    })
 }
 
 /// The data directory: that of the flag, or that of `--cluster`.
@@ -308,7 +313,7 @@ pub(super) async fn wait_until_ready(running: &mut Running) -> Result<(), CliErr
         let is_ready =
             status.is_ok_and(|status| !status.leader.is_empty() && agents <= status.nodes_connected as usize);
         // The controller of these objects tries again, and reports a refusal.
-        if is_ready && fault::objects::define(&client).await.is_err() {
+        if is_ready && crate::fault_objects::define(&client).await.is_err() {
             print::note("the kind Fault is not defined yet");
         }
         is_ready
@@ -352,7 +357,7 @@ fn storage_classes(nodes: &[Object]) -> String {
     };
     let driver = if all_say(CEPH_FEATURE, |said| said != agent::volume::NO_CEPH) {
         DRIVER_CEPHFS
-    } else if all_say(IMAGES_FEATURE, |said| said.starts_with("on")) {
+    } else if all_say(IMAGES_FEATURE, |said| Feature::parse(said).is_on()) {
         DRIVER_LOOP
     } else {
         DRIVER_DIR

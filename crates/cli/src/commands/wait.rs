@@ -6,6 +6,7 @@ use api::v1;
 use api::v1::history_client::HistoryClient;
 use clap::Args;
 use client::{Client, Resource, read};
+use futures_util::future::BoxFuture;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -93,35 +94,37 @@ impl WaitFor {
 }
 
 /// Waits until every object meets the condition.
-pub async fn run(client: &Client, args: &Wait, namespace: &str) -> Result<(), CliError> {
-    let wanted = WaitFor::parse(&args.wanted)?;
-    let objects = targets::find_objects(client, &args.targets, &args.selection, namespace).await?;
-    if objects.is_empty() && wanted != WaitFor::Deletion {
-        return Err(CliError::refused("no matching objects found").inspect_with("holdfast get KIND --show-labels"));
-    }
-    let deadline = Instant::now() + Duration::from_millis(args.timeout);
-    if wanted == WaitFor::Deletion {
-        let mut pending = Vec::new();
+pub fn run<'a>(client: &'a Client, args: &'a Wait, namespace: &'a str) -> BoxFuture<'a, Result<(), CliError>> {
+    Box::pin(async move {
+        let wanted = WaitFor::parse(&args.wanted)?;
+        let objects = targets::find_objects(client, &args.targets, &args.selection, namespace).await?;
+        if objects.is_empty() && wanted != WaitFor::Deletion {
+            return Err(CliError::refused("no matching objects found").inspect_with("holdfast get KIND --show-labels"));
+        }
+        let deadline = Instant::now() + Duration::from_millis(args.timeout);
+        if wanted == WaitFor::Deletion {
+            let mut pending = Vec::new();
+            for (kind, name) in objects {
+                pending.push(PendingDeletion::find(client, kind, namespace, name).await?);
+            }
+            for pending in pending {
+                pending.wait_gone(client, Some(deadline)).await?;
+                print::line(format!("{} deleted", pending.kind.output_name(&pending.name)));
+            }
+            return Ok(());
+        }
+        let mut is_any_met = false;
         for (kind, name) in objects {
-            pending.push(PendingDeletion::find(client, kind, namespace, name).await?);
+            let target = format!("{}/{name}", kind.word());
+            if wait_until_met(client, args, &wanted, deadline, (&kind, namespace, &name)).await? {
+                print::line(format!("{} condition met", kind.output_name(&name)));
+                is_any_met = true;
+            } else {
+                print::note(format!("{target} was deleted meanwhile"));
+            }
         }
-        for pending in pending {
-            pending.wait_gone(client, Some(deadline)).await?;
-            print::line(format!("{} deleted", pending.kind.output_name(&pending.name)));
-        }
-        return Ok(());
-    }
-    let mut is_any_met = false;
-    for (kind, name) in objects {
-        let target = format!("{}/{name}", kind.word());
-        if wait_until_met(client, args, &wanted, deadline, (&kind, namespace, &name)).await? {
-            print::line(format!("{} condition met", kind.output_name(&name)));
-            is_any_met = true;
-        } else {
-            print::note(format!("{target} was deleted meanwhile"));
-        }
-    }
-    if is_any_met { Ok(()) } else { Err(CliError::refused("all matching objects were deleted meanwhile")) }
+        if is_any_met { Ok(()) } else { Err(CliError::refused("all matching objects were deleted meanwhile")) }
+    })
 }
 
 /// Waits until one object meets the condition. Returns false if the object was selected, not named, and is gone for good:

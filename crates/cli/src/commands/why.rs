@@ -6,6 +6,7 @@ use api::v1::history_client::HistoryClient;
 use clap::Args;
 use client::dynamic::ApiResource;
 use client::{Client, Resource, read};
+use futures_util::future::BoxFuture;
 use tonic::Code;
 
 use crate::error::CliError;
@@ -117,17 +118,24 @@ async fn explain(client: &Client, args: &Why, namespace: &str) -> Result<(), Cli
 }
 
 /// The explanation of an object, or nothing if it does not exist.
-pub async fn ask(client: &Client, kind: &Kind, namespace: &str, name: &str) -> Result<Option<v1::WhyReply>, CliError> {
-    let request = v1::WhyRequest {
-        kind: kind.name().to_owned(),
-        namespace: if kind.is_namespaced() { namespace.to_owned() } else { String::new() },
-        name: name.to_owned(),
-        stale: false,
-    };
-    match read!(client, HistoryClient.why(request)) {
-        Err(error) if error.is_not_found() => Ok(None),
-        reply => Ok(Some(reply?)),
-    }
+pub fn ask<'a>(
+    client: &'a Client,
+    kind: &'a Kind,
+    namespace: &'a str,
+    name: &'a str,
+) -> BoxFuture<'a, Result<Option<v1::WhyReply>, CliError>> {
+    Box::pin(async move {
+        let request = v1::WhyRequest {
+            kind: kind.name().to_owned(),
+            namespace: if kind.is_namespaced() { namespace.to_owned() } else { String::new() },
+            name: name.to_owned(),
+            stale: false,
+        };
+        match read!(client, HistoryClient.why(request)) {
+            Err(error) if error.is_not_found() => Ok(None),
+            reply => Ok(Some(reply?)),
+        }
+    })
 }
 
 /// Prints an explanation.

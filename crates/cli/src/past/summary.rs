@@ -4,8 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::convert::{node_to_wire, pod_to_wire};
+use domain::Maps;
 use domain::config::ConfigKind;
 use domain::id::Key;
+use domain::workload::{Workload, WorkloadKind};
 use domain::{DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
 use serde::Serialize;
 
@@ -63,7 +65,7 @@ pub fn compare(before: &State, after: &State) -> Vec<Compared> {
 fn is_routine(kind: StoredKind, key: &Key) -> bool {
     match kind {
         StoredKind::ServiceAccount => key.name.as_str() == DEFAULT_ACCOUNT,
-        StoredKind::CustomResourceDefinition => key.name.as_str() == crate::commands::fault::objects::PLURAL,
+        StoredKind::CustomResourceDefinition => key.name.as_str() == crate::fault_objects::PLURAL,
         kind => matches!(kind, StoredKind::Event | StoredKind::Lease),
     }
 }
@@ -75,32 +77,51 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
         all.insert(format!("{kind}/{name}"), (meta.modified.0, fields));
     };
     let name = |key: &Key| short(&key.to_string()).to_owned();
+    // A new kind does not compile until it is summarised here, or left out.
+    let Maps {
+        nodes,
+        sets,
+        workloads,
+        stored,
+        pods,
+        claims,
+        volumes,
+        configs,
+        services,
+        budgets,
+        classes,
+        namespaces: _,
+    } = state.maps();
     let or_empty = |value: Option<&dyn ToString>| value.map(ToString::to_string).unwrap_or_default();
-    for (key, node) in &state.nodes {
+    for (key, node) in nodes {
         let status = columns::node_status(&node_to_wire(state, key, node));
         add("node", key.as_str(), &node.meta, vec![("", status), ("incarnation", node.incarnation.to_string())]);
     }
-    for (key, set) in &state.sets {
+    for (key, set) in sets {
         let fields = vec![("replicas", set.spec.replicas.to_string()), ("revision", set.update_revision.to_string())];
         add("sts", &name(key), &set.meta, fields);
     }
-    for (kind, workloads) in [("deploy", &state.deployments), ("rs", &state.replica_sets)] {
-        for (key, workload) in workloads {
-            add(kind, &name(key), &workload.meta, vec![("replicas", workload.spec.replicas.to_string())]);
+    for (kind, workloads) in workloads.iter() {
+        for (key, Workload { meta, spec, run }) in workloads.iter().map(|(key, workload)| (key, &**workload)) {
+            let replicas = || vec![("replicas", spec.replicas.to_string())];
+            let (word, fields) = match kind {
+                WorkloadKind::Deployment => ("deploy", replicas()),
+                WorkloadKind::ReplicaSet => ("rs", replicas()),
+                WorkloadKind::DaemonSet => ("ds", Vec::new()),
+                WorkloadKind::CronJob => ("cronjob", Vec::new()),
+                WorkloadKind::Job => {
+                    ("job", vec![("succeeded", run.succeeded.to_string()), ("failed", run.failed.to_string())])
+                }
+            };
+            add(word, &name(key), meta, fields);
         }
     }
-    state.daemon_sets.iter().for_each(|(key, set)| add("ds", &name(key), &set.meta, Vec::new()));
-    state.cron_jobs.iter().for_each(|(key, cron)| add("cronjob", &name(key), &cron.meta, Vec::new()));
-    for (key, job) in &state.jobs {
-        let counts = vec![("succeeded", job.run.succeeded.to_string()), ("failed", job.run.failed.to_string())];
-        add("job", &name(key), &job.meta, counts);
-    }
-    for ((kind, key), stored) in state.stored.iter().filter(|((kind, key), _)| !is_routine(*kind, key)) {
+    for ((kind, key), stored) in stored.iter().filter(|((kind, key), _)| !is_routine(*kind, key)) {
         let kind = ObjectKind::Stored(*kind);
         let name = if kind.is_namespaced() { name(key) } else { key.name.to_string() };
         add(kind.word(), &name, &stored.meta, Vec::new());
     }
-    for (key, pod) in &state.pods {
+    for (key, pod) in pods {
         let restarts: u32 = pod.status.containers.iter().map(|container| container.restart_count).sum();
         let fields = vec![
             ("", columns::pod_status(&pod_to_wire(state, key, pod))),
@@ -110,7 +131,7 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
         ];
         add("pod", &name(key), &pod.meta, fields);
     }
-    for (key, claim) in &state.claims {
+    for (key, claim) in claims {
         add(
             "pvc",
             &name(key),
@@ -118,24 +139,23 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
             vec![("volume", or_empty(claim.volume.as_ref().map(|volume| volume as _)))],
         );
     }
-    for (key, volume) in &state.volumes {
+    for (key, volume) in volumes {
         let places =
             volume.attachments.iter().map(|(node, attachment)| format!("{node} under fence {}", attachment.fence));
         let fields =
             vec![("", format!("{:?}", volume.phase)), ("attached to", places.collect::<Vec<_>>().join(" and "))];
         add("pv", key.as_str(), &volume.meta, fields);
     }
-    for ((kind, key), config) in state.configs.iter().filter(|((kind, key), _)| !state.is_built_in(kind.kind(), key)) {
+    for ((kind, key), config) in configs.iter().filter(|((kind, key), _)| !state.is_built_in(kind.kind(), key)) {
         let kind = if *kind == ConfigKind::Secret { "secret" } else { "cm" };
         let keys = config.spec.data.len() + config.spec.binary_data.len();
         add(kind, &name(key), &config.meta, vec![("keys", keys.to_string())]);
     }
-    state
-        .services
+    services
         .iter()
         .filter(|(key, _)| !state.is_built_in(ObjectKind::Service, key))
         .for_each(|(key, service)| add("svc", &name(key), &service.meta, Vec::new()));
-    state.budgets.iter().for_each(|(key, budget)| add("pdb", &name(key), &budget.meta, Vec::new()));
-    state.classes.iter().for_each(|(key, class)| add("sc", key.as_str(), &class.meta, Vec::new()));
+    budgets.iter().for_each(|(key, budget)| add("pdb", &name(key), &budget.meta, Vec::new()));
+    classes.iter().for_each(|(key, class)| add("sc", key.as_str(), &class.meta, Vec::new()));
     all
 }

@@ -15,6 +15,7 @@ use container_runtime::privileges::Privileges;
 use container_runtime::processes::{Identity, descendants};
 use container_runtime::runtime::{Adoption, ContainerRuntime, Handle, RunSpec, RuntimeError};
 use rustix::process::Signal;
+use time_limit::CommandInTime as _;
 
 use crate::fixture::{BOUND, Containers, EXE, LONG_GRACE, exec, read_lines, read_on, text, until};
 
@@ -129,7 +130,13 @@ async fn an_attempt_whose_shim_never_started_is_written_off_for_good() {
     fs::copy(first.dir.join("run.json"), dir.join("run.json")).unwrap();
     let shim = |wait: &[&str]| {
         let mut command = std::process::Command::new(EXE);
-        command.args(["shim", "--dir"]).arg(&dir).args(wait).stdin(std::process::Stdio::null()).status().unwrap()
+        command
+            .args(["shim", "--dir"])
+            .arg(&dir)
+            .args(wait)
+            .stdin(std::process::Stdio::null())
+            .status_in_time()
+            .unwrap()
     };
     assert!(shim(&["--wait"]).success());
     assert!(!dir.join("lock").exists(), "its agent died before it said that there is something to run");
@@ -242,7 +249,7 @@ impl Drop for Frozen {
 }
 
 fn run(program: &str, arguments: &[&Path]) -> bool {
-    let output = std::process::Command::new(program).args(arguments).output();
+    let output = std::process::Command::new(program).args(arguments).output_in_time();
     output.is_ok_and(|output| output.status.success())
 }
 

@@ -7,6 +7,7 @@ use crate::id::{ClassName, Key, NodeName, VolumeName};
 use crate::object::Meta;
 use crate::object_kind::ObjectKind;
 use crate::state::State;
+use crate::workload::WorkloadKind;
 use std::sync::Arc;
 
 impl State {
@@ -73,17 +74,17 @@ impl State {
                 &mut Arc::make_mut(self.configs.get_mut(&(ConfigKind::ConfigMap, key.clone()))?).meta
             }
             ObjectKind::Secret => &mut Arc::make_mut(self.configs.get_mut(&(ConfigKind::Secret, key.clone()))?).meta,
-            ObjectKind::Deployment => &mut Arc::make_mut(self.deployments.get_mut(key)?).meta,
-            ObjectKind::CronJob => &mut Arc::make_mut(self.cron_jobs.get_mut(key)?).meta,
-            ObjectKind::DaemonSet => &mut Arc::make_mut(self.daemon_sets.get_mut(key)?).meta,
-            ObjectKind::Job => &mut Arc::make_mut(self.jobs.get_mut(key)?).meta,
+            ObjectKind::CronJob
+            | ObjectKind::DaemonSet
+            | ObjectKind::Deployment
+            | ObjectKind::Job
+            | ObjectKind::ReplicaSet => &mut Arc::make_mut(self.workloads[WorkloadKind::of(kind)?].get_mut(key)?).meta,
             ObjectKind::Namespace => &mut Arc::make_mut(self.namespaces.get_mut(&key.name)?).meta,
             ObjectKind::Node => &mut Arc::make_mut(self.nodes.get_mut(&NodeName::from(name()))?).meta,
             ObjectKind::PersistentVolume => &mut Arc::make_mut(self.volumes.get_mut(&VolumeName::from(name()))?).meta,
             ObjectKind::PersistentVolumeClaim => &mut Arc::make_mut(self.claims.get_mut(key)?).meta,
             ObjectKind::Pod => &mut Arc::make_mut(self.pods.get_mut(key)?).meta,
             ObjectKind::PodDisruptionBudget => &mut Arc::make_mut(self.budgets.get_mut(key)?).meta,
-            ObjectKind::ReplicaSet => &mut Arc::make_mut(self.replica_sets.get_mut(key)?).meta,
             ObjectKind::Service => &mut Arc::make_mut(self.services.get_mut(key)?).meta,
             ObjectKind::StatefulSet => &mut Arc::make_mut(self.sets.get_mut(key)?).meta,
             ObjectKind::StorageClass => &mut Arc::make_mut(self.classes.get_mut(&ClassName::from(name()))?).meta,

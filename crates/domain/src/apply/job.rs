@@ -27,7 +27,7 @@ fn give_index(template: &mut Template, job: &Name, index: u32) {
     for marks in [&mut template.labels, &mut template.annotations] {
         marks.insert(COMPLETION_INDEX.into(), index.to_string().into());
     }
-    template.kept.insert("hostname".into(), format!("\"{job}-{index}\"").into());
+    template.set_hostname(&format!("{job}-{index}"));
     for container in template.init_containers.iter_mut().chain(&mut template.containers) {
         if container.env.iter().all(|variable| variable.name.as_str() != INDEX_VARIABLE) {
             container.env.push(EnvVar { name: INDEX_VARIABLE.into(), value: EnvValue::Text(index.to_string()) });

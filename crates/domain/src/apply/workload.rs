@@ -6,16 +6,15 @@ use crate::id::{Key, Name, NodeName};
 use crate::spec::Template;
 use crate::state::State;
 use crate::workload::{ANNOTATION_DESIRED, ANNOTATION_MAX, Workload, WorkloadKind};
-use imbl::OrdMap;
 use std::sync::Arc;
 
 impl State {
     pub(super) fn apply_workload(&mut self, event: &Event) {
         match event {
             Event::WorkloadApplied { kind, workload, labels, annotations, spec } => {
-                let old = self.workloads(*kind).get(workload).map(|old| (&old.meta, old.spec != *spec));
+                let old = self.workloads[*kind].get(workload).map(|old| (&old.meta, old.spec != *spec));
                 let meta = self.next_meta(old, labels, annotations);
-                let run = self.workloads(*kind).get(workload).map(|old| old.run.clone()).unwrap_or_default();
+                let run = self.workloads[*kind].get(workload).map(|old| old.run.clone()).unwrap_or_default();
                 self.put_workload(*kind, workload, Some(Workload { meta, spec: spec.clone(), run }));
             }
             Event::WorkloadAnnotated { kind, workload, annotations } => {
@@ -53,7 +52,7 @@ impl State {
         owner: &Name,
         adapt: impl FnOnce(&mut Arc<Template>),
     ) {
-        let workload = self.workloads(kind).get(&Key { namespace: key.namespace.clone(), name: owner.clone() });
+        let workload = self.workloads[kind].get(&Key { namespace: key.namespace.clone(), name: owner.clone() });
         let Some(workload) = workload else { return };
         let extra = Extra {
             owners: vec![Owner::controller(kind.kind(), owner, workload.meta.uid)],
@@ -73,18 +72,8 @@ impl State {
         });
     }
 
-    const fn workloads_mut(&mut self, kind: WorkloadKind) -> &mut OrdMap<Key, Arc<Workload>> {
-        match kind {
-            WorkloadKind::Deployment => &mut self.deployments,
-            WorkloadKind::ReplicaSet => &mut self.replica_sets,
-            WorkloadKind::DaemonSet => &mut self.daemon_sets,
-            WorkloadKind::Job => &mut self.jobs,
-            WorkloadKind::CronJob => &mut self.cron_jobs,
-        }
-    }
-
     fn workload_mut(&mut self, kind: WorkloadKind, key: &Key, change: impl FnOnce(&mut Workload)) {
-        let Some(mut workload) = self.workloads(kind).get(key).map(|known| Workload::clone(known)) else { return };
+        let Some(mut workload) = self.workloads[kind].get(key).map(|known| Workload::clone(known)) else { return };
         change(&mut workload);
         workload.meta.modified = self.revision;
         self.put_workload(kind, key, Some(workload));
@@ -95,8 +84,8 @@ impl State {
         let timer = |workload: &Workload| Some((workload.due_at_ms(kind)?, kind, key.clone()));
         let next = workload.as_ref().and_then(timer);
         let former = match workload {
-            Some(workload) => self.workloads_mut(kind).insert(key.clone(), Arc::new(workload)),
-            None => self.workloads_mut(kind).remove(key),
+            Some(workload) => self.workloads[kind].insert(key.clone(), Arc::new(workload)),
+            None => self.workloads[kind].remove(key),
         };
         if let Some(former) = former.as_deref().and_then(timer) {
             self.index.timers.remove(&former);

@@ -30,7 +30,6 @@ pub(crate) use extra::finalizers_changed;
 use mutants::{Mutant, is_on};
 pub(crate) use set::removal as set_removal;
 use std::collections::BTreeSet;
-pub use storage::NEEDS_CLASS;
 pub(crate) use storage::readdress_service;
 
 type Decision = Result<Vec<Event>, Rejection>;

@@ -138,9 +138,6 @@ pub(super) fn apply_volume(
     Ok(events)
 }
 
-/// The beginning of the rule that refuses a new volume whose class does not exist, or has another driver.
-pub const NEEDS_CLASS: &str = "must be empty, or name a class of driver";
-
 /// The parameters of a volume that a person makes. Its class says where a driver with clients finds the storage.
 fn parameters_for(state: &State, name: &VolumeName, spec: &VolumeSpec) -> Result<Labels, Rejection> {
     if !DriverInfo::of(&spec.driver).has_clients {
@@ -155,7 +152,10 @@ fn parameters_for(state: &State, name: &VolumeName, spec: &VolumeSpec) -> Result
         kind: "persistentvolume",
         name: name.to_string(),
         field: "spec.storageClassName",
-        rule: format!("{NEEDS_CLASS} {}: its parameters say where the storage is", spec.driver),
+        rule: format!(
+            "must be empty, or name a class of driver {}: its parameters say where the storage is",
+            spec.driver
+        ),
     })
 }
 

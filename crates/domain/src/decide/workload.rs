@@ -17,7 +17,7 @@ pub(super) fn apply(
     annotations: &Labels,
     spec: &WorkloadSpec,
 ) -> Decision {
-    let (known, word) = (state.workloads(kind).get(key), kind.kind().word());
+    let (known, word) = (state.workloads[kind].get(key), kind.kind().word());
     let invalid =
         |field, rule: &str| Rejection::Invalid { kind: word, name: key.name.to_string(), field, rule: rule.to_owned() };
     if known.is_some_and(|known| (&known.spec.selector, &known.spec.conditions) != (&spec.selector, &spec.conditions)) {

@@ -22,8 +22,9 @@ type Jobs<'a> = [(&'a Key, &'a Arc<Workload>)];
 /// Takes the next step for a cron job. Its events wake it again, and so does time for as long as a start is due.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let state = draft.state();
-    let Some(cron) =
-        state.cron_jobs.get(key).filter(|cron| !cron.meta.is_deleting() && !state.is_ending(&key.namespace))
+    let Some(cron) = state.workloads[WorkloadKind::CronJob]
+        .get(key)
+        .filter(|cron| !cron.meta.is_deleting() && !state.is_ending(&key.namespace))
     else {
         return;
     };
@@ -58,7 +59,7 @@ fn start(state: &State, key: &Key, cron: &Workload, jobs: &Jobs<'_>) -> Vec<Even
     let advance = |step| Event::RunAdvanced { kind: WorkloadKind::CronJob, workload: key.clone(), step };
     let job = Key { namespace: key.namespace.clone(), name: format!("{}-{}", key.name, at_ms / MINUTE_MS).into() };
     let is_late = spec.starting_deadline_ms.is_some_and(|deadline_ms| state.at_ms - at_ms > deadline_ms);
-    if is_late || state.jobs.contains_key(&job) {
+    if is_late || state.workloads[WorkloadKind::Job].contains_key(&job) {
         return if is_on(Mutant::CronFiresTwice) { Vec::new() } else { vec![advance(Step::Skipped { at_ms })] };
     }
     let active: Vec<_> = jobs.iter().filter(|(_, job)| job.run.finished_at_ms.is_none()).collect();

@@ -11,8 +11,9 @@ use crate::workload::{Workload, WorkloadKind};
 /// Takes the next step for a daemon set. Its events wake it again.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let state = draft.state();
-    let Some(set) =
-        state.daemon_sets.get(key).filter(|set| !set.meta.is_deleting() && !state.is_ending(&key.namespace))
+    let Some(set) = state.workloads[WorkloadKind::DaemonSet]
+        .get(key)
+        .filter(|set| !set.meta.is_deleting() && !state.is_ending(&key.namespace))
     else {
         return;
     };

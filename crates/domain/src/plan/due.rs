@@ -18,7 +18,7 @@ pub(crate) fn timed(state: &State) -> impl Iterator<Item = (u64, Event)> + '_ {
         Some((at_ms, Event::PodDiscounted { pod: key.clone(), uid: pod.meta.uid }))
     });
     let deadlines = state.index.updating.iter().filter_map(|key| {
-        let deployment = state.deployments.get(key)?;
+        let deployment = state.workloads[WorkloadKind::Deployment].get(key)?;
         let noted = deployment.noted();
         let at_ms = noted.progress_at_ms.saturating_add(deployment.spec.rollout.progress_deadline_ms);
         let status =

@@ -36,7 +36,9 @@ struct Attempts<'a> {
 /// Takes the next step for a job. Its events wake it again.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let state = draft.state();
-    let Some(job) = state.jobs.get(key).filter(|job| !job.meta.is_deleting() && !state.is_ending(&key.namespace))
+    let Some(job) = state.workloads[WorkloadKind::Job]
+        .get(key)
+        .filter(|job| !job.meta.is_deleting() && !state.is_ending(&key.namespace))
     else {
         return;
     };

@@ -13,6 +13,7 @@ use crate::object::{LeftBehind, Node, Pod};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
 use crate::status::{NOTED_SINCE, SetStatus, Status};
+use crate::workload::WorkloadKind;
 use imbl::OrdMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -112,7 +113,8 @@ impl Unnoted {
     }
 
     fn see_node(&mut self, state: &State, node: &NodeName, event: &Event) {
-        self.objects.extend(state.daemon_sets.keys().map(|key| (ObjectKind::DaemonSet, key.clone())));
+        self.objects
+            .extend(state.workloads[WorkloadKind::DaemonSet].keys().map(|key| (ObjectKind::DaemonSet, key.clone())));
         self.left_behind.get_or_insert_with(|| state.left_behind.clone());
         if let Event::NodeRegistered { registration, .. } | Event::NodeUpdated { registration, .. } = event
             && state.nodes.get(node).and_then(|node| node.address())
@@ -157,14 +159,10 @@ impl Unnoted {
             (ObjectKind::PersistentVolumeClaim, state.claims.keys().collect()),
             (ObjectKind::PodDisruptionBudget, state.budgets.keys().collect()),
             (ObjectKind::Service, state.services.keys().collect()),
-            (ObjectKind::Deployment, state.deployments.keys().collect()),
-            (ObjectKind::ReplicaSet, state.replica_sets.keys().collect()),
-            (ObjectKind::CronJob, state.cron_jobs.keys().collect()),
-            (ObjectKind::DaemonSet, state.daemon_sets.keys().collect()),
-            (ObjectKind::Job, state.jobs.keys().collect()),
             (ObjectKind::ConfigMap, state.configs.keys().map(|(_, key)| key).collect()),
         ];
-        for (kind, keys) in namespaced {
+        let workloads = state.workloads.iter().map(|(kind, all)| (kind.kind(), all.keys().collect()));
+        for (kind, keys) in namespaced.into_iter().chain(workloads) {
             self.namespaces.extend(keys.iter().map(|key| key.namespace.clone()));
             self.objects.extend(keys.into_iter().map(|key| (kind, key.clone())));
         }
@@ -193,10 +191,13 @@ impl Unnoted {
             objects.extend(controllers.filter(|(kind, _)| matches!(kind, ObjectKind::DaemonSet | ObjectKind::Job)));
         }
         let jobs = objects.iter().filter(|(kind, _)| *kind == ObjectKind::Job);
-        let crons: Vec<_> = jobs.filter_map(|(_, key)| state.jobs.get(key)?.meta.controller()?.place(key)).collect();
+        let crons: Vec<_> = jobs
+            .filter_map(|(_, key)| state.workloads[WorkloadKind::Job].get(key)?.meta.controller()?.place(key))
+            .collect();
         objects.extend(crons.into_iter().filter(|(kind, _)| *kind == ObjectKind::CronJob));
         let sets = objects.iter().filter(|(kind, _)| *kind == ObjectKind::ReplicaSet);
-        let deployments = sets.filter_map(|(_, key)| state.deployment_of(key, state.replica_sets.get(key)?));
+        let deployments =
+            sets.filter_map(|(_, key)| state.deployment_of(key, state.workloads[WorkloadKind::ReplicaSet].get(key)?));
         let deployments: Vec<_> = deployments.map(|(key, _)| (ObjectKind::Deployment, key.clone())).collect();
         objects.extend(deployments);
         let budgets = self.resized.iter().flat_map(|namespace| in_namespace(&state.budgets, namespace));

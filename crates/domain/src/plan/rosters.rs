@@ -52,7 +52,7 @@ impl Rosters {
             | Event::RevisionTargeted { set, .. }
             | Event::RolloutCompleted { set, .. } => drop(self.sets.remove(set)),
             Event::WorkloadApplied { workload, spec, .. }
-                if state.replica_sets.get(workload).is_some_and(|known| {
+                if state.workloads[WorkloadKind::ReplicaSet].get(workload).is_some_and(|known| {
                     known.spec.selector == spec.selector && known.spec.conditions == spec.conditions
                 }) => {}
             Event::WorkloadApplied { kind: WorkloadKind::ReplicaSet, workload, .. }
@@ -132,10 +132,9 @@ impl Rosters {
     /// Whether each summary equals one that is built anew. Checks all objects; for tests.
     pub(crate) fn agree_with(&self, state: &State) -> bool {
         self.sets.iter().all(|(key, known)| *known == stateful_set::Roster::of(state, key, &state.sets[key]))
-            && self
-                .replica_sets
-                .iter()
-                .all(|(key, known)| *known == replica_set::Roster::of(state, key, &state.replica_sets[key]))
+            && self.replica_sets.iter().all(|(key, known)| {
+                *known == replica_set::Roster::of(state, key, &state.workloads[WorkloadKind::ReplicaSet][key])
+            })
             && self.budgets.iter().all(|(key, known)| *known == Coverage::of(state, key, &state.budgets[key]))
     }
 }

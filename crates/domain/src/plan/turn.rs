@@ -96,6 +96,7 @@ pub(crate) type Planner = fn(&mut Draft, &Key);
 impl Dirty {
     /// The kinds of objects with their planners, in the order of their turns.
     pub(crate) fn by_turn(&mut self) -> [(&mut BTreeSet<Key>, Planner); TURNS] {
+        let [deployments, replica_sets, daemon_sets, jobs, cron_jobs] = self.workloads.each_mut();
         [
             (&mut self.claims, plan::claim::reconcile),
             (&mut self.never_placed, plan::pod::reconcile),
@@ -103,30 +104,19 @@ impl Dirty {
             (&mut self.sets, plan::stateful_set::reconcile),
             (&mut self.pods, plan::pod::reconcile),
             // These decide by the numbers of their pods, so they come after them.
-            (&mut self.replica_sets, plan::replica_set::reconcile),
-            (&mut self.deployments, plan::deployment::reconcile),
-            (&mut self.daemon_sets, plan::daemon_set::reconcile),
-            (&mut self.jobs, plan::job::reconcile),
-            (&mut self.cron_jobs, plan::cron_job::reconcile),
+            (replica_sets, plan::replica_set::reconcile),
+            (deployments, plan::deployment::reconcile),
+            (daemon_sets, plan::daemon_set::reconcile),
+            (jobs, plan::job::reconcile),
+            (cron_jobs, plan::cron_job::reconcile),
         ]
     }
 
     /// Whether there is nothing to plan.
     pub(crate) fn is_empty(&self) -> bool {
-        [
-            &self.claims,
-            &self.never_placed,
-            &self.collected,
-            &self.sets,
-            &self.pods,
-            &self.replica_sets,
-            &self.deployments,
-            &self.daemon_sets,
-            &self.jobs,
-            &self.cron_jobs,
-        ]
-        .iter()
-        .all(|objects| objects.is_empty())
+        let Self { claims, never_placed, collected, sets, pods, workloads } = self;
+        [claims, never_placed, collected, sets, pods].iter().all(|objects| objects.is_empty())
+            && workloads.iter().all(|(_, objects)| objects.is_empty())
     }
 
     /// Adds everything in `other`, and leaves nothing there.

@@ -12,6 +12,7 @@ use crate::object::{Phase, Pod, VolumePhase};
 use crate::object_kind::ObjectKind;
 use crate::spec::{ClaimTemplate, ClassSpec, Labels, PodManagement, SetSpec};
 use crate::state::State;
+use crate::workload::ByKind;
 use crate::workload::WorkloadKind;
 use mutants::{Mutant, is_on};
 use std::collections::BTreeSet;
@@ -73,11 +74,7 @@ pub(crate) struct Dirty {
     pub(crate) claims: BTreeSet<Key>,
     /// The keys of objects of any kind that the collector has to look at.
     pub(crate) collected: BTreeSet<Key>,
-    pub(crate) replica_sets: BTreeSet<Key>,
-    pub(crate) deployments: BTreeSet<Key>,
-    pub(crate) cron_jobs: BTreeSet<Key>,
-    pub(crate) daemon_sets: BTreeSet<Key>,
-    pub(crate) jobs: BTreeSet<Key>,
+    pub(crate) workloads: ByKind<BTreeSet<Key>>,
 }
 
 /// Adds to `changes` the things that an event is about to change. `state` is the state before the event, because some
@@ -250,17 +247,13 @@ impl Dirty {
         let spared: BTreeSet<Key> = super::namespace::waiting(state).collect();
         let undue = |kind| {
             let due: BTreeSet<&Key> = super::due::workloads(state, kind).collect();
-            state.workloads(kind).keys().filter(|key| !due.contains(key)).cloned().collect()
+            state.workloads[kind].keys().filter(|key| !due.contains(key)).cloned().collect()
         };
         let mut all = Self {
             sets: state.sets.keys().filter(|set| !patient.contains(*set)).cloned().collect(),
             claims: state.claims.keys().cloned().collect(),
             collected: state.owned_or_deleting().filter(|key| !spared.contains(key)).collect(),
-            replica_sets: state.replica_sets.keys().cloned().collect(),
-            deployments: state.deployments.keys().cloned().collect(),
-            daemon_sets: state.daemon_sets.keys().cloned().collect(),
-            jobs: undue(WorkloadKind::Job),
-            cron_jobs: undue(WorkloadKind::CronJob),
+            workloads: ByKind::from_fn(undue),
             ..Self::default()
         };
         let ripening: BTreeSet<&Key> = state.ready_unavailable().collect();
@@ -323,10 +316,16 @@ impl Dirty {
             Awaited::Zones => state.index.zone_bound.iter().for_each(|pod| self.wake_pod(state, pod)),
             Awaited::Drivers => self.claims.extend(state.unbound_claims().cloned()),
             Awaited::Strays(namespace) => {
-                self.replica_sets.extend(in_namespace(&state.replica_sets, &namespace).map(|(key, _)| key.clone()));
-                self.deployments.extend(in_namespace(&state.deployments, &namespace).map(|(key, _)| key.clone()));
+                self.workloads[WorkloadKind::ReplicaSet].extend(
+                    in_namespace(&state.workloads[WorkloadKind::ReplicaSet], &namespace).map(|(key, _)| key.clone()),
+                );
+                self.workloads[WorkloadKind::Deployment].extend(
+                    in_namespace(&state.workloads[WorkloadKind::Deployment], &namespace).map(|(key, _)| key.clone()),
+                );
             }
-            Awaited::NodeFacts => self.daemon_sets.extend(state.daemon_sets.keys().cloned()),
+            Awaited::NodeFacts => {
+                self.workloads[WorkloadKind::DaemonSet].extend(state.workloads[WorkloadKind::DaemonSet].keys().cloned())
+            }
             Awaited::Level => *self = Self::all(state),
             Awaited::Object(kind, key, before) => self.wake_relatives(state, kind, &key, before.as_deref()),
             Awaited::Owner(uid) => self.collected.extend(state.dependents(uid).map(|(_, key)| key.clone())),

@@ -13,11 +13,11 @@ use crate::workload::WorkloadKind;
 
 /// Adds the changes of an event for owners and dependents. `state` is the state before it.
 pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awaited>) {
-    if !state.daemon_sets.is_empty() && event.object().0 == ObjectKind::Node {
+    if !state.workloads[WorkloadKind::DaemonSet].is_empty() && event.object().0 == ObjectKind::Node {
         changes.push(Awaited::NodeFacts);
     }
     if let Event::WorkloadApplied { kind, workload, spec, .. } = event
-        && state.workloads(*kind).get(workload).is_some_and(|known| known.spec.min_ready_ms != spec.min_ready_ms)
+        && state.workloads[*kind].get(workload).is_some_and(|known| known.spec.min_ready_ms != spec.min_ready_ms)
     {
         changes.push(Awaited::WorkloadReadyTime(*kind, workload.clone()));
     }
@@ -48,9 +48,13 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
         | Event::PodDiscounted { .. }
         | Event::PodResumed { .. }
         | Event::PodReleased { .. }
-        | Event::PodMarked { .. } => {
-            [&state.replica_sets, &state.daemon_sets, &state.jobs].iter().any(|all| !all.is_empty())
-        }
+        | Event::PodMarked { .. } => [
+            &state.workloads[WorkloadKind::ReplicaSet],
+            &state.workloads[WorkloadKind::DaemonSet],
+            &state.workloads[WorkloadKind::Job],
+        ]
+        .iter()
+        .any(|all| !all.is_empty()),
         _ => false,
     };
     if !concerns_deletion
@@ -100,17 +104,18 @@ impl Dirty {
             }
             ObjectKind::Pod => self.wake_for_pod(state, key, owners != former),
             ObjectKind::ReplicaSet => self.wake_for_replica_set(state, key),
-            ObjectKind::DaemonSet => drop(self.daemon_sets.insert(key.clone())),
-            ObjectKind::Job => drop(self.jobs.insert(key.clone())),
-            ObjectKind::CronJob => drop(self.cron_jobs.insert(key.clone())),
             ObjectKind::Deployment => {
-                self.deployments.insert(key.clone());
+                self.workloads[WorkloadKind::Deployment].insert(key.clone());
                 // Its strategy decides about their held pods.
                 let sets = meta.into_iter().flat_map(|meta| state.dependents(meta.uid));
-                self.replica_sets
+                self.workloads[WorkloadKind::ReplicaSet]
                     .extend(sets.filter(|(kind, _)| *kind == ObjectKind::ReplicaSet).map(|(_, key)| key.clone()));
             }
-            _ => {}
+            _ => {
+                if let Some(kind) = WorkloadKind::of(kind) {
+                    self.workloads[kind].insert(key.clone());
+                }
+            }
         }
     }
 
@@ -118,18 +123,13 @@ impl Dirty {
         if state.is_deleting(kind, &key) {
             self.collected.insert(key.clone());
         }
-        match kind {
-            ObjectKind::ReplicaSet => {
-                let deployment = state.replica_sets.get(&key).and_then(|set| state.deployment_of(&key, set));
-                self.deployments.extend(deployment.map(|(key, _)| key.clone()));
-                self.replica_sets.insert(key);
-            }
-            ObjectKind::Deployment => drop(self.deployments.insert(key)),
-            ObjectKind::CronJob => drop(self.cron_jobs.insert(key)),
-            ObjectKind::DaemonSet => drop(self.daemon_sets.insert(key)),
-            ObjectKind::Job => drop(self.jobs.insert(key)),
-            _ => {}
+        let Some(kind) = WorkloadKind::of(kind) else { return };
+        if kind == WorkloadKind::ReplicaSet {
+            let deployment =
+                state.workloads[WorkloadKind::ReplicaSet].get(&key).and_then(|set| state.deployment_of(&key, set));
+            self.workloads[WorkloadKind::Deployment].extend(deployment.map(|(key, _)| key.clone()));
         }
+        self.workloads[kind].insert(key);
     }
 
     fn wake_for_pod(&mut self, state: &State, key: &Key, has_other_owners: bool) {
@@ -148,18 +148,17 @@ impl Dirty {
             self.pods.insert(key.clone());
         }
         if state.index.unmanaged.contains(key) {
-            for (sets, waiting) in
-                [(&state.replica_sets, &mut self.replica_sets), (&state.daemon_sets, &mut self.daemon_sets)]
-            {
-                let adopting = in_namespace(sets, &key.namespace).filter(|(_, set)| set.spec.selects(&pod.meta.labels));
-                waiting.extend(adopting.map(|(key, _)| key.clone()));
+            for kind in [WorkloadKind::ReplicaSet, WorkloadKind::DaemonSet] {
+                let sets = in_namespace(&state.workloads[kind], &key.namespace);
+                let adopting = sets.filter(|(_, set)| set.spec.selects(&pod.meta.labels));
+                self.workloads[kind].extend(adopting.map(|(key, _)| key.clone()));
             }
         }
     }
 
     /// Wakes the pods whose availability another time of readiness changes.
     pub(super) fn wake_for_ready_time(&mut self, state: &State, kind: WorkloadKind, key: &Key) {
-        let Some(set) = state.workloads(kind).get(key) else { return };
+        let Some(set) = state.workloads[kind].get(key) else { return };
         let is_long_enough = |since_ms: u64| since_ms.saturating_add(set.spec.min_ready_ms) <= state.at_ms;
         let changed = state
             .pods_managed_by(kind, key, set)
@@ -168,12 +167,12 @@ impl Dirty {
     }
 
     fn wake_for_replica_set(&mut self, state: &State, key: &Key) {
-        let Some(set) = state.replica_sets.get(key) else { return };
-        self.replica_sets.insert(key.clone());
+        let Some(set) = state.workloads[WorkloadKind::ReplicaSet].get(key) else { return };
+        self.workloads[WorkloadKind::ReplicaSet].insert(key.clone());
         if set.meta.controller().is_none() {
-            let adopting =
-                in_namespace(&state.deployments, &key.namespace).filter(|(_, one)| one.spec.selects(&set.meta.labels));
-            self.deployments.extend(adopting.map(|(key, _)| key.clone()));
+            let adopting = in_namespace(&state.workloads[WorkloadKind::Deployment], &key.namespace)
+                .filter(|(_, one)| one.spec.selects(&set.meta.labels));
+            self.workloads[WorkloadKind::Deployment].extend(adopting.map(|(key, _)| key.clone()));
         }
     }
 }

@@ -90,12 +90,9 @@ fn pending(name: &str, claim: &Claim, reason: Reason, why: &str) -> Explanation 
 #[must_use]
 pub fn storage_refusal<'a>(state: &'a State, key: &'a Key) -> Option<&'a Name> {
     let volume = state.volumes.get(state.claims.get(key)?.volume.as_ref()?)?;
-    let about_it = || driver::not_made(volume.spec.handle_for_nodes().as_str(), "");
     let mut statuses = state.users(key).map(|(_, pod)| &pod.status);
-    let is_refusal = |reason: &Name, message: &Name| {
-        reason.as_str() == driver::REASON_NOT_MADE && message.as_str().starts_with(&about_it())
-    };
-    statuses.find(|status| is_refusal(&status.reason, &status.message)).map(|status| &status.message)
+    let is_own = |handle: &str| handle == volume.spec.handle_for_nodes().as_str();
+    statuses.find(|status| driver::handle_not_made(status).is_some_and(is_own)).map(|status| &status.message)
 }
 
 /// Why a claim does not get the volume that it names.

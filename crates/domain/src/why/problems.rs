@@ -8,6 +8,7 @@ use crate::job::Verdict;
 use crate::object::{Claim, LeftBehind};
 use crate::object_kind::ObjectKind;
 use crate::state::State;
+use crate::workload::WorkloadKind;
 
 /// Objects of one kind that are not as they should be, all for the same cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,8 +39,9 @@ pub fn problems(state: &State, namespace: Option<&str>) -> Vec<Problem> {
     problems.extend(former_copies(state.former_pods().filter(|(key, _)| is_there(key))));
     problems.extend(join(state, ObjectKind::Pod, pods.filter(is_there).cloned()));
     problems.extend(join(state, ObjectKind::StatefulSet, state.sets.keys().filter(is_there).cloned()));
-    let failed =
-        state.jobs.iter().filter(|(_, job)| job.run.verdict.is_some_and(|one| one != Verdict::CompletionsReached));
+    let failed = state.workloads[WorkloadKind::Job]
+        .iter()
+        .filter(|(_, job)| job.run.verdict.is_some_and(|one| one != Verdict::CompletionsReached));
     problems.extend(join(state, ObjectKind::Job, failed.map(|(key, _)| key).filter(is_there).cloned()));
     problems.extend(join(state, ObjectKind::PersistentVolumeClaim, claims.filter(is_there).cloned()));
     let ending =

@@ -31,7 +31,7 @@ fn ticking(change: impl FnOnce(&mut CronSpec)) -> Story {
 }
 
 fn jobs(story: &Story) -> Vec<&str> {
-    story.draft.state().jobs.keys().map(|key| key.name.as_str()).collect()
+    story.draft.state().workloads[WorkloadKind::Job].keys().map(|key| key.name.as_str()).collect()
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn jobs_are_named_after_their_minutes_and_the_oldest_are_deleted() {
         story.pass(MINUTE_MS);
     }
     assert_eq!((jobs(&story), story.names().len()), (vec!["tick-2", "tick-3", "tick-4"], 3));
-    let cron = &story.draft.state().cron_jobs[&key("tick")];
+    let cron = &story.draft.state().workloads[WorkloadKind::CronJob][&key("tick")];
     assert_eq!((cron.noted_jobs().len(), cron.run.scheduled_at_ms), (1, 4 * MINUTE_MS));
 }
 
@@ -52,7 +52,10 @@ fn a_new_leader_does_not_repeat_a_minute_whose_job_is_gone() {
     story.finish(Phase::Succeeded);
     story.draft = Draft::resumed(story.draft.state().clone());
     story.pass(1_000);
-    assert!(jobs(&story).is_empty() && story.draft.state().cron_jobs[&key("tick")].run.succeeded_at_ms > 0);
+    assert!(
+        jobs(&story).is_empty()
+            && story.draft.state().workloads[WorkloadKind::CronJob][&key("tick")].run.succeeded_at_ms > 0
+    );
 }
 
 #[test]

@@ -19,7 +19,7 @@ fn started(rolling: Option<Rolling>) -> Story {
 }
 
 fn status(story: &Story) -> DaemonSetStatus {
-    story.draft.state().daemon_sets[&key("logs")].noted_of_daemon_set()
+    story.draft.state().workloads[WorkloadKind::DaemonSet][&key("logs")].noted_of_daemon_set()
 }
 
 /// The nodes of the pods, once the agents have done their work.

@@ -38,7 +38,7 @@ fn paused(mut spec: WorkloadSpec) -> WorkloadSpec {
 }
 
 fn revision(story: &Story) -> Option<u64> {
-    story.draft.state().deployments[&key("web")].number(ANNOTATION_REVISION)
+    story.draft.state().workloads[WorkloadKind::Deployment][&key("web")].number(ANNOTATION_REVISION)
 }
 
 fn reason(story: &Story) -> Reason {
@@ -203,7 +203,11 @@ fn the_same_manifest_changes_nothing_and_another_spelling_replaces_no_pod() {
     story.deploy(spec.clone());
     story.rest();
     assert_eq!((story.names(), revision(&story)), (pods, Some(1)));
-    assert!(story.draft.state().replica_sets.values().all(|set| set.spec.template.spelling == spec.template.spelling));
+    assert!(
+        story.draft.state().workloads[WorkloadKind::ReplicaSet]
+            .values()
+            .all(|set| set.spec.template.spelling == spec.template.spelling)
+    );
 }
 
 #[test]

@@ -204,7 +204,7 @@ fn relabel_pod(story: &mut Story, pod: &str) {
 
 fn relabel_set(story: &mut Story) {
     let (_, workload) = replica_set(story);
-    let set = Arc::clone(&story.draft.state().replica_sets[&workload]);
+    let set = Arc::clone(&story.draft.state().workloads[WorkloadKind::ReplicaSet][&workload]);
     story.change(Command::ApplyWorkload {
         kind: WorkloadKind::ReplicaSet,
         workload,
@@ -263,7 +263,7 @@ fn no_change_of_labels_or_owners_takes_its_place_from_a_held_pod() {
             lose(&mut story, &pod, spec);
             story.rest();
             assert_eq!(story.names(), [pod.as_str()], "{name}");
-            let deployments = &story.draft.state().deployments;
+            let deployments = &story.draft.state().workloads[WorkloadKind::Deployment];
             let (waiting, _) = deployments.iter().find(|(_, one)| !one.meta.is_deleting()).unwrap();
             let waiting = (ObjectKind::Deployment, waiting.clone());
             let why = story.why(&waiting);
@@ -271,7 +271,11 @@ fn no_change_of_labels_or_owners_takes_its_place_from_a_held_pod() {
 
             story.change(Command::RemoveNode { node: node.into() });
             story.rest();
-            assert_eq!(story.draft.state().deployments[&waiting.1].noted().available, 1, "{name}");
+            assert_eq!(
+                story.draft.state().workloads[WorkloadKind::Deployment][&waiting.1].noted().available,
+                1,
+                "{name}"
+            );
         }
     }
 }

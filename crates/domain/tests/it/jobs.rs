@@ -159,7 +159,7 @@ fn a_job_is_deleted_with_its_pods_after_its_time_to_live() {
     story.pass(4_900);
     assert_eq!(story.names().len(), 1);
     story.pass(100);
-    assert!(story.names().is_empty() && story.draft.state().jobs.is_empty());
+    assert!(story.names().is_empty() && story.draft.state().workloads[WorkloadKind::Job].is_empty());
 }
 
 #[test]

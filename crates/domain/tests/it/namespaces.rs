@@ -49,7 +49,10 @@ fn the_pods_of_a_deleted_namespace_end_before_its_other_objects_go() {
     story.apply("web", set(1));
     story.delete(&shop, Propagation::Background);
     story.pass(NAMESPACE_GRACE_MS);
-    assert!(story.draft.state().deployments.is_empty() && story.has(&in_shop(StoredKind::Role, "reader")));
+    assert!(
+        story.draft.state().workloads[WorkloadKind::Deployment].is_empty()
+            && story.has(&in_shop(StoredKind::Role, "reader"))
+    );
     story.rest();
     assert!(!story.has(&shop) && story.draft.state().kinds_in(&"shop".into()).next().is_none());
     assert_eq!((story.names(), story.draft.state().volumes.len()), (vec!["web-0".to_owned()], 1));

@@ -50,7 +50,7 @@ pub(super) fn tell(trace: &Trace, steps: &[Step]) -> Vec<Line> {
         };
         say(fault.since_ms, format!("Fault: {text}{effect}."), false);
         if let Some(until_ms) = fault.until_ms.filter(|_| !fault.kind.is_momentary()) {
-            say(until_ms, format!("The fault ends: {}.", text.replacen(" is ", " is no longer ", 1)), false);
+            say(until_ms, format!("The fault ends: {}.", fault.kind.ended()), false);
         }
     }
     for lead in &trace.facts.leads {

@@ -256,11 +256,7 @@ impl Experiment<'_> {
         for fault in &status.faults {
             print::note(format!("fault {} was there before, and is left alone: {}", fault.id, fault.kind));
         }
-        let is_of_links = |injection: &Injection| {
-            use Injection::{Bandwidth, Delay, Loss, Partition, Split};
-            matches!(injection, Partition(_) | Split { .. } | Delay { .. } | Loss { .. } | Bandwidth { .. })
-        };
-        let cuts = plan.steps.iter().filter_map(|step| step.command.injection()).any(is_of_links);
+        let cuts = plan.steps.iter().filter_map(|step| step.command.injection()).any(Injection::is_of_links);
         if cuts && !containers.have_networks() && plan.loads.iter().any(|load| load.model.is_some()) {
             print::note(
                 "warning: pods have no networks of their own here, so faults of links leave their traffic alone",

@@ -159,11 +159,11 @@ fn objects(file: &Scenario, manifests: &[Manifest]) -> Result<Vec<Operation>, St
         operations.push(match object {
             Object::StatefulSet(set) => Operation::ApplyLike {
                 set: name,
-                spec: Arc::new(set_from_wire(set).map_err(|error| refusal(&error))?.3),
+                spec: Arc::new(set_from_wire(set).map_err(|error| refusal(&error))?.spec),
             },
             Object::PodDisruptionBudget(budget) => Operation::ApplyNamedBudget {
                 budget: name,
-                spec: budget_from_wire(budget).map_err(|error| refusal(&error))?.3,
+                spec: budget_from_wire(budget).map_err(|error| refusal(&error))?.spec,
             },
             Object::Service(_) | Object::ConfigMap(_) | Object::Secret(_) => continue,
             _ => return Err(refusal(&"the simulator takes only sets and disruption budgets")),

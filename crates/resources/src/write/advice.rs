@@ -1,4 +1,4 @@
-//! Warnings about what a write does here, and would not do in Kubernetes.
+//! Warnings about the effects of a write that differ from those in Kubernetes.
 
 use super::Deletion;
 use crate::json::elements;
@@ -19,32 +19,7 @@ const PODS_MAX: usize = 1_000;
 /// The warning for a new object of a kind without an effect.
 pub(super) fn of_new(kind: ObjectKind) -> Option<String> {
     let ObjectKind::Stored(stored) = kind else { return None };
-    let why = match stored {
-        StoredKind::ClusterRole
-        | StoredKind::ClusterRoleBinding
-        | StoredKind::Custom(_)
-        | StoredKind::CustomResourceDefinition
-        | StoredKind::EndpointSlice
-        | StoredKind::Endpoints
-        | StoredKind::Event
-        | StoredKind::Lease
-        | StoredKind::MutatingWebhookConfiguration
-        | StoredKind::Role
-        | StoredKind::RoleBinding
-        | StoredKind::ServiceAccount
-        | StoredKind::ValidatingWebhookConfiguration => return None,
-        StoredKind::CSIDriver => "the volume drivers are those of the agents",
-        StoredKind::HorizontalPodAutoscaler => "nothing is scaled by its load",
-        StoredKind::Ingress | StoredKind::IngressClass => "no controller routes requests by it",
-        StoredKind::LimitRange | StoredKind::ResourceQuota => "no limit of a namespace is enforced",
-        StoredKind::NetworkPolicy => "every pod reaches every other",
-        StoredKind::PodTemplate | StoredKind::ReplicationController => "no pod is made of it",
-        StoredKind::PriorityClass => "no pod drives another one out",
-        StoredKind::RuntimeClass => "a node runs all pods in the same way",
-        StoredKind::ValidatingAdmissionPolicy | StoredKind::ValidatingAdmissionPolicyBinding => {
-            "its rules are not evaluated"
-        }
-    };
+    let why = crate::stored_kinds::row(stored).why_without_effect?;
     Some(format!("this {kind} is stored, and has no effect: {why}"))
 }
 
@@ -107,7 +82,7 @@ fn repeated_variables(pod: &Value) -> Vec<String> {
     containers.filter_map(warn).collect()
 }
 
-/// What an exit means for the volumes of a pod, or why a deletion will wait. The first warning of an exit is about the
+/// The warnings about the volumes of a pod in an exit, or about a deletion that will wait. The first warning of an exit is about the
 /// assertion itself, and any others are about storage.
 pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec<String> {
     let key = &record.key;
@@ -121,7 +96,7 @@ pub(super) fn of_deletion(state: &State, record: &Record, how: &Deletion) -> Vec
                 pods.len()
             );
             let mut writers: Vec<_> = pods.iter().filter(|(_, pod)| !pod.claims.is_empty()).collect();
-            // An answer has room for only some warnings, so the dangerous pods come first.
+            // A response has room for only some warnings, so the dangerous pods come first.
             writers.sort_by_cached_key(|(_, pod)| {
                 state.volumes_of(pod).all(|(_, volume)| state.old_writer(volume, &name).is_refused)
             });

@@ -10,7 +10,7 @@ use domain::{Command, ObjectKind, State, uid_text};
 /// How an object is deleted.
 #[derive(Clone, Debug, Default)]
 pub struct Deletion {
-    /// What becomes of its dependents.
+    /// Whether its dependents are deleted, too.
     pub propagation: Propagation,
     /// How long a pod may take to stop.
     pub grace_ms: Option<u64>,
@@ -22,29 +22,31 @@ pub struct Deletion {
     pub version: Option<String>,
 }
 
-/// The command, and the warnings.
+/// The command that deletes or evicts an object, and the warnings.
 pub(super) fn plan(
     write: &Write,
-    how: &Deletion,
+    deletion: &Deletion,
     state: &State,
     kind: ObjectKind,
     record: &Record,
 ) -> Result<(Command, Vec<String>), Refusal> {
-    let (resource, key, uid) = (&write.resource, &record.key, uid_text(&state.cluster, record.meta().uid));
-    if let Some(expected) = how.uid.as_ref().filter(|expected| **expected != uid) {
+    let resource = &write.resource;
+    let key = &record.key;
+    let uid = uid_text(&state.cluster, record.meta().uid);
+    if let Some(expected) = deletion.uid.as_ref().filter(|expected| **expected != uid) {
         return Err(Refusal::conflict(
             resource,
             key,
             &format!("its uid is {uid:?}, not {expected:?}: another object has its name"),
         ));
     }
-    if how.version.as_ref().is_some_and(|version| !is_current(version, record)) {
+    if deletion.version.as_ref().is_some_and(|version| !is_current(version, record)) {
         return Err(Refusal::modified(resource, key));
     }
     if kind == ObjectKind::Namespace && domain::FIRST_NAMESPACES.contains(&key.name.as_str()) {
         return Err(Refusal::forbidden(resource, key, "this namespace may not be deleted"));
     }
-    let Deletion { propagation, grace_ms, force, .. } = *how;
+    let Deletion { propagation, grace_ms, force, .. } = *deletion;
     let has_policy = state.finalizers(kind, key).iter().any(|name| name.as_str() == FOREGROUND);
     if kind == ObjectKind::Job && propagation == Propagation::Unsaid && !has_policy {
         let command = Command::Delete { kind, object: key.clone(), propagation: Propagation::Orphan, grace_ms, force };
@@ -61,7 +63,7 @@ pub(super) fn plan(
         (Content::Evict(_), _) => Err(Refusal::new(Class::NotAllowed, "only a pod can be evicted")),
         _ => Ok((
             Command::Delete { kind, object: key.clone(), propagation, grace_ms, force },
-            advice::of_deletion(state, record, how),
+            advice::of_deletion(state, record, deletion),
         )),
     }
 }

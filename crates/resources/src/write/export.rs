@@ -23,10 +23,11 @@ impl Planning<'_> {
         if given["status"].is_object() {
             take(given, "status");
         }
-        if let Some(live) = self.live.as_ref().filter(|live| self.is_export_of(live))
+        if let Some(live) = &self.live
+            && self.is_export_of(live)
             && let Some(spec @ Value::Object(_)) = given.get_mut("spec")
         {
-            let exported = objects::to_json(&record_to_wire(&self.bare, &live.record));
+            let exported = objects::to_json(&record_to_wire(&self.empty, &live.record));
             self.keep_unedited(spec, &exported["spec"], &live.normal["spec"]);
         }
     }

@@ -4,7 +4,7 @@ use super::refusal::cause;
 use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownFields, Write, copy};
 use crate::custom::DEFINITION;
 use crate::json::{elements, put, take, text};
-use crate::{metadata, objects};
+use crate::{metadata, objects, stored_kinds};
 use api::patch::{PatchError, PatchKind, patched};
 use api::time::format_ms;
 use domain::id::Key;
@@ -16,7 +16,7 @@ use schema::{Message, ObjectType, defaults};
 use serde_json::{Value, json};
 
 /// The metadata that only the server sets.
-const OF_THE_SERVER: [&str; 7] = [
+const SERVER_FIELDS: [&str; 7] = [
     "uid",
     "resourceVersion",
     "generation",
@@ -33,7 +33,8 @@ pub(super) fn key(write: &Write, state: &State) -> Key {
     const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let Content::Create(object, seed) = &write.content else { return write.key.clone() };
     let named = |name: &str| Key { namespace: write.key.namespace.clone(), name: name.into() };
-    let (name, prefix) = (text(&object["metadata"]["name"]), text(&object["metadata"]["generateName"]));
+    let name = text(&object["metadata"]["name"]);
+    let prefix = text(&object["metadata"]["generateName"]);
     if !name.is_empty() || prefix.is_empty() {
         return named(name);
     }
@@ -53,7 +54,7 @@ pub(super) fn key(write: &Write, state: &State) -> Key {
         .expect("invariant: there are more names than objects")
 }
 
-/// Whether a client's `resourceVersion` is that of an object. The answer to a write has the version before the status that Holdfast
+/// Whether a client's `resourceVersion` is that of an object. The response to a write has the version before the status that Holdfast
 /// has noted with it, so that one counts, too.
 pub(super) fn is_current(version: &str, record: &Record) -> bool {
     [record.version(), record.meta().modified].iter().any(|own| own.to_string() == version)
@@ -65,55 +66,72 @@ fn bad_request(message: impl Into<String>) -> Refusal {
 
 impl Planning<'_> {
     /// The object after the write.
-    pub(super) fn wanted(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
-        let (write, time) = (self.write, format_ms(now_ms - now_ms % 1_000));
-        let subresource = match write.part {
-            Part::Object => "",
-            Part::Status => "status",
-            Part::Scale => "scale",
-        };
-        let manager = write.manager.as_deref().map(|name| Manager {
-            name,
-            api_version: &write.resource.row.api_version,
-            subresource,
-            time: &time,
-        });
+    pub(super) fn desired(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
+        let resource = &self.write.resource;
         if self.live.is_none() && !self.may_create() {
-            return Err(Refusal::not_found(&write.resource, &self.key.name));
+            return Err(Refusal::not_found(resource, &self.key.name));
         }
+        let time = format_ms(now_ms - now_ms % 1_000);
+        let manager = self.manager(&time);
         let mut object = self.given(manager.as_ref(), warnings)?;
         self.check_values(&object)?;
-        write.resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
+        resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
         self.check_values(&object)?;
-        if self.live.is_none() && !self.is_status_a_field() {
-            take(&mut object, "status");
-            // Some built-in kinds have defaults in their status.
-            if !write.resource.is_custom() {
-                defaults::fill(&mut object);
-            }
-        }
         match &self.live {
             Some(live) => self.carry_over(&mut object, live, warnings),
-            None => OF_THE_SERVER.into_iter().for_each(|field| drop(take(&mut object["metadata"], field))),
+            None => self.clear_for_creation(&mut object),
         }
-        metadata::protect(&mut object["metadata"], write.resource.row.store);
-        match (&manager, &write.content) {
-            // As in Kubernetes, nobody owns the fields that a webhook sets.
-            _ if self.mutated.is_some() && write.part != Part::Scale => {}
-            (_, Content::Apply { .. }) if self.mutated.is_none() => {}
-            (Some(manager), _) => managed::update(self.former(), &mut object, write.resource.object_type(), manager)
-                .map_err(bad_request)?,
-            (None, _) => copy(
-                self.former().map_or(&Value::Null, |former| &former["metadata"]),
-                &mut object["metadata"],
-                "managedFields",
-            ),
-        }
-        self.former().into_iter().for_each(|former| managed::keep_times(former, &mut object));
+        metadata::protect(&mut object["metadata"], resource.row.store);
+        self.record_manager(&mut object, manager.as_ref())?;
         if self.kind == ObjectKind::Stored(DEFINITION) {
             object["status"] = super::definition::status(self.state, &self.key, &object, &time);
         }
         Ok(object)
+    }
+
+    /// The manager of the written fields, at this time.
+    fn manager<'a>(&'a self, time: &'a str) -> Option<Manager<'a>> {
+        let subresource = match self.write.part {
+            Part::Object => "",
+            Part::Status => "status",
+            Part::Scale => "scale",
+        };
+        let name = self.write.manager.as_deref()?;
+        Some(Manager { name, api_version: &self.write.resource.row.api_version, subresource, time })
+    }
+
+    /// Removes the parts of a new object that only the server sets.
+    fn clear_for_creation(&self, object: &mut Value) {
+        if !self.is_status_a_field() {
+            take(object, "status");
+            // Some built-in kinds have defaults in their status.
+            if !self.write.resource.is_custom() {
+                defaults::fill(object);
+            }
+        }
+        for field in SERVER_FIELDS {
+            take(&mut object["metadata"], field);
+        }
+    }
+
+    /// Brings `metadata.managedFields` up to date.
+    fn record_manager(&self, object: &mut Value, manager: Option<&Manager<'_>>) -> Result<(), Refusal> {
+        match (manager, &self.write.content) {
+            // As in Kubernetes, nobody owns the fields that a webhook sets.
+            _ if self.mutated.is_some() && self.write.part != Part::Scale => {}
+            // Server-side apply has recorded its manager already.
+            (_, Content::Apply { .. }) if self.mutated.is_none() => {}
+            (Some(manager), _) => managed::update(self.former(), object, self.write.resource.object_type(), manager)
+                .map_err(bad_request)?,
+            (None, _) => {
+                let former = self.former().map_or(&Value::Null, |former| &former["metadata"]);
+                copy(former, &mut object["metadata"], "managedFields");
+            }
+        }
+        if let Some(former) = self.former() {
+            managed::keep_times(former, object);
+        }
+        Ok(())
     }
 
     /// Whether `status` is written with the rest of the object, as in a custom resource without that subresource.
@@ -121,32 +139,18 @@ impl Planning<'_> {
         self.write.resource.custom().is_some_and(|custom| !custom.version().has_status)
     }
 
+    /// Whether the write creates an object that does not exist.
     fn may_create(&self) -> bool {
-        use StoredKind::{ClusterRole, ClusterRoleBinding, Endpoints, Event, Lease, LimitRange, Role, RoleBinding};
-        match self.write.content {
+        match (&self.write.content, self.kind) {
             _ if self.write.part != Part::Object => false,
-            Content::Create(..) | Content::Upsert(_) | Content::Apply { .. } => true,
-            Content::Replace(_) => {
-                matches!(
-                    self.kind,
-                    ObjectKind::Service
-                        | ObjectKind::Stored(
-                            ClusterRole
-                                | ClusterRoleBinding
-                                | Endpoints
-                                | Event
-                                | Lease
-                                | LimitRange
-                                | Role
-                                | RoleBinding
-                        )
-                )
-            }
-            Content::Patch(..) | Content::Delete(_) | Content::Evict(_) => false,
+            (Content::Create(..) | Content::Upsert(_) | Content::Apply { .. }, _) => true,
+            (Content::Replace(_), ObjectKind::Stored(kind)) => stored_kinds::row(kind).is_created_by_replace,
+            (Content::Replace(_), kind) => kind == ObjectKind::Service,
+            (Content::Patch(..) | Content::Delete(_) | Content::Evict(_), _) => false,
         }
     }
 
-    /// The whole object as the client means it, normalized.
+    /// The whole object that the client has sent, or that its patch leads to, normalized.
     fn given(&self, manager: Option<&Manager<'_>>, warnings: &mut Vec<String>) -> Result<Value, Refusal> {
         let resource = &self.write.resource;
         let is_scale = self.write.part == Part::Scale;
@@ -163,16 +167,13 @@ impl Planning<'_> {
                 return Err(Refusal::new(Class::UnsupportedType, why));
             }
             (_, Content::Patch(kind, changes)) => {
-                let object = self.shown().map(|shown| if is_scale { objects::scale(resource, &shown) } else { shown });
+                let object =
+                    self.rendered().map(|whole| if is_scale { objects::scale(resource, &whole) } else { whole });
                 patched(object.unwrap_or_default(), changes, *kind).map_err(|error| patch_refusal(&error, *kind))?
             }
             (_, Content::Apply { object, force }) => {
-                return self.applied(
-                    object,
-                    message,
-                    manager.ok_or_else(|| bad_request("server-side apply needs a manager"))?,
-                    *force,
-                );
+                let manager = manager.ok_or_else(|| bad_request("server-side apply needs a manager"))?;
+                return self.applied(object, message, manager, *force);
             }
             (_, Content::Delete(_) | Content::Evict(_)) => unreachable!("invariant: a deletion asks for no object"),
         };
@@ -217,6 +218,7 @@ impl Planning<'_> {
         }
     }
 
+    /// The object after a server-side apply of `given`.
     fn applied(
         &self,
         given: &Value,
@@ -261,6 +263,7 @@ impl Planning<'_> {
         Ok(object)
     }
 
+    /// Normalizes an object, and treats its unknown fields as the write asks.
     fn normalize(
         &self,
         object: &mut Value,
@@ -312,8 +315,9 @@ impl Planning<'_> {
 
     /// The uid and the version in a body are preconditions.
     fn check_version(&self, given: &Value) -> Result<(), Refusal> {
-        let (resource, uid, version) =
-            (&self.write.resource, text(&given["metadata"]["uid"]), text(&given["metadata"]["resourceVersion"]));
+        let resource = &self.write.resource;
+        let uid = text(&given["metadata"]["uid"]);
+        let version = text(&given["metadata"]["resourceVersion"]);
         let needs_version = match self.kind {
             ObjectKind::PodDisruptionBudget | ObjectKind::Stored(StoredKind::Lease | DEFINITION) => true,
             _ => resource.is_custom() && self.write.part != Part::Scale,
@@ -352,14 +356,11 @@ impl Planning<'_> {
         }
         if self.write.part == Part::Status {
             let mut given = std::mem::replace(object, former.clone());
-            ["labels", "annotations", "managedFields"]
-                .into_iter()
-                .for_each(|field| copy(&given["metadata"], &mut object["metadata"], field));
-            put(
-                object,
-                "status",
-                super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings),
-            );
+            for field in ["labels", "annotations", "managedFields"] {
+                copy(&given["metadata"], &mut object["metadata"], field);
+            }
+            let status = super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings);
+            put(object, "status", status);
             return;
         }
         if !self.write.resource.is_custom() {
@@ -369,8 +370,11 @@ impl Planning<'_> {
             copy(former, object, "status");
         }
         self.keep_spelling_of_claims(object, live);
-        let (given, known) = (&mut object["metadata"], &former["metadata"]);
-        OF_THE_SERVER.into_iter().for_each(|field| copy(known, given, field));
+        let given = &mut object["metadata"];
+        let known = &former["metadata"];
+        for field in SERVER_FIELDS {
+            copy(known, given, field);
+        }
         if let Some(own) = metadata::protection(live.record.store())
             && known["deletionTimestamp"].is_string()
             && !elements(&given["finalizers"]).contains(&own.into())

@@ -1,10 +1,11 @@
 //! The typed fields of jobs and cron jobs. A field whose effect Holdfast lacks is refused.
 
 use super::Planning;
-use super::refusal::{cause, cause_of};
-use super::typed::{Causes, forbidden, wire_template};
+use super::commands::Marks;
+use super::refusal::{Causes, cause, cause_of};
+use super::typed::{forbidden, wire_template};
 use crate::json::{take, text};
-use api::convert::{self, marks_of};
+use api::convert;
 use domain::cron::{Concurrency, CronSpec};
 use domain::job::JobSpec;
 use domain::record::Value as Typed;
@@ -12,7 +13,6 @@ use domain::spec::{RestartPolicy, Template};
 use domain::workload::WorkloadSpec;
 use schema::validation::Cause;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most completions of an Indexed job, whose record lists the indexes that have succeeded.
@@ -34,7 +34,7 @@ impl Planning<'_> {
     pub(super) fn job(&self, object: &Value, warnings: &mut Vec<String>) -> Result<WorkloadSpec, Causes> {
         let given = &object["spec"];
         // The selector and the template of a job cannot change, and have labels that it did not ask for.
-        if let Some(Typed::Workload(_, known)) = self.live.as_ref().map(|live| &live.record.value) {
+        if let Some(Typed::Workload(_, known)) = self.stored_value() {
             return with_settings(known.spec.clone(), given);
         }
         let mut spec = WorkloadSpec { template: pod_template(given, warnings)?, ..WorkloadSpec::default() };
@@ -116,16 +116,12 @@ fn cron_settings(given: &Value, warnings: &mut Vec<String>) -> Result<CronSpec, 
     }
     let written = text(&given["schedule"]);
     let schedule = api::schedule::parse(written).map_err(|why| vec![cause("spec.schedule", why.to_string())])?;
-    let texts = |field: &str| -> BTreeMap<String, String> {
-        let entries = given["jobTemplate"]["metadata"][field].as_object().into_iter().flatten();
-        entries.map(|(name, value)| (name.clone(), text(value).to_owned())).collect()
-    };
-    let (job_labels, job_annotations) = marks_of(&texts("labels"), &texts("annotations"))
-        .map_err(|error| vec![cause(format!("spec.jobTemplate.metadata.{}", error.path), error.rule)])?;
+    let marks = Marks::read(&given["jobTemplate"]["metadata"], "spec.jobTemplate.metadata")?;
     let [completed_max, failed_max] = ["successfulJobsHistoryLimit", "failedJobsHistoryLimit"].map(|field| {
         let wanted = count(&given[field]).unwrap_or(0);
-        warnings
-            .extend((wanted > HISTORY_MAX).then(|| format!("spec.{field}: at most {HISTORY_MAX} such jobs are kept")));
+        if wanted > HISTORY_MAX {
+            warnings.push(format!("spec.{field}: at most {HISTORY_MAX} such jobs are kept"));
+        }
         wanted.min(HISTORY_MAX)
     });
     Ok(CronSpec {
@@ -140,7 +136,7 @@ fn cron_settings(given: &Value, warnings: &mut Vec<String>) -> Result<CronSpec, 
         is_suspended: given["suspend"] == true,
         completed_max,
         failed_max,
-        job_labels,
-        job_annotations,
+        job_labels: marks.labels,
+        job_annotations: marks.annotations,
     })
 }

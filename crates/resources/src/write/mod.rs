@@ -1,5 +1,15 @@
-//! Turns a write into one command for the version of the object that it was made of. If the object has changed meanwhile, the
-//! command is refused, and the write is planned again.
+//! Turns a write into one command. The command names the version of the object that it was planned on. If the object has changed
+//! meanwhile, the leader refuses the command, and the server plans the write again.
+//!
+//! [`Write::plan`] takes these steps:
+//!
+//! 1. `Write::find` finds the stored object.
+//! 2. `incoming.rs` makes the desired object: it applies the patch, fills in defaults and records the managers.
+//! 3. `Planning::command` validates that object, and `size.rs` measures it.
+//! 4. `typed.rs` converts its spec, with the conversions that gRPC uses.
+//! 5. `commands.rs` makes the commands for its spec and its metadata, and `advice.rs` the warnings.
+
+#![warn(clippy::match_bool, clippy::needless_for_each)]
 
 mod advice;
 mod commands;
@@ -25,7 +35,7 @@ use crate::resource::{Item, Resource};
 use api::patch::PatchKind;
 pub use deletion::Deletion;
 use domain::id::{Key, Name, Revision};
-use domain::record::Record;
+use domain::record::{Record, Value as Typed};
 use domain::{Command, DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
 pub use refusal::{Class, Refusal, Subject};
 pub use schema::validation::Cause;
@@ -48,7 +58,7 @@ pub struct Write {
     pub content: Content,
     /// The manager of the written fields. A write over gRPC has none, and needs neither a namespace nor an account.
     pub manager: Option<String>,
-    /// What an unknown field leads to.
+    /// How unknown fields are treated.
     pub unknown_fields: UnknownFields,
     /// The write is refused if the object was changed after this revision.
     pub expected: Option<Revision>,
@@ -57,7 +67,7 @@ pub struct Write {
 /// The object, or a subresource of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// All but its status.
+    /// The object without its status.
     Object,
     /// Its status.
     Status,
@@ -110,7 +120,7 @@ pub enum UnknownFields {
     Strict,
 }
 
-/// What a write comes to in one state.
+/// The command and the warnings of a write in one state.
 #[derive(Debug)]
 pub struct Plan {
     /// The kind of the object.
@@ -166,14 +176,23 @@ struct Live {
     normal: Value,
 }
 
-/// A write under way.
+/// The object that a write is for.
+struct Target {
+    kind: ObjectKind,
+    key: Key,
+    /// `None` if it does not exist.
+    stored: Option<Record>,
+}
+
+/// The inputs of all steps that plan one write.
 struct Planning<'a> {
     write: &'a Write,
     state: &'a State,
-    /// A state without objects.
-    bare: State,
+    /// A state with the name of the cluster and no objects. Objects are rendered on it, so that only their own record counts.
+    empty: State,
     kind: ObjectKind,
     key: Key,
+    /// `None` if the write creates the object.
     live: Option<Live>,
     /// The proposed object after webhooks have changed it.
     mutated: Option<&'a Value>,
@@ -183,28 +202,37 @@ impl Write {
     /// Plans the write on a state, at this time.
     ///
     /// # Errors
-    /// Why it cannot be carried out there.
+    /// If the write cannot be executed in that state.
     pub fn plan(&self, state: &State, now_ms: u64) -> Result<Plan, Refusal> {
         self.plan_mutated(state, now_ms, None)
     }
 
-    /// The same, with the object that webhooks have made of its [proposal](Self::propose).
+    /// Plans the write with the object that webhooks have made of its [proposal](Self::propose).
     ///
     /// # Errors
-    /// As [`Self::plan`].
+    /// If the write cannot be executed in that state.
     pub fn plan_mutated(&self, state: &State, now_ms: u64, mutated: Option<&Value>) -> Result<Plan, Refusal> {
-        let (kind, key, before) = self.find(state)?;
-        if let Content::Delete(how) | Content::Evict(how) = &self.content {
-            let record = before.ok_or_else(|| Refusal::not_found(&self.resource, &key.name))?;
-            let (command, warnings) = deletion::plan(self, how, state, kind, &record)?;
-            return Ok(Plan { kind, key, before: Some(record), command: Some(command), json_bytes: None, warnings });
+        let target = self.find(state)?;
+        let mut plan = Plan {
+            kind: target.kind,
+            key: target.key.clone(),
+            before: target.stored.clone(),
+            command: None,
+            json_bytes: None,
+            warnings: Vec::new(),
+        };
+        if let Content::Delete(deletion) | Content::Evict(deletion) = &self.content {
+            let record = target.stored.ok_or_else(|| Refusal::not_found(&self.resource, &plan.key.name))?;
+            let (command, warnings) = deletion::plan(self, deletion, state, plan.kind, &record)?;
+            return Ok(Plan { command: Some(command), warnings, ..plan });
         }
-        let (planning, mut warnings) = (self.planning(state, (kind, key, before.clone()), mutated), Vec::new());
-        let (command, json_bytes) = planning.command(now_ms, &mut warnings)?.unzip();
-        if planning.live.is_none() && before.is_some() {
-            return Err(Refusal::exists(&self.resource, &planning.key, state.is_deleting(kind, &planning.key)));
+        let planning = self.planning(state, target, mutated);
+        (plan.command, plan.json_bytes) = planning.command(now_ms, &mut plan.warnings)?.unzip();
+        // As in Kubernetes, an invalid object is refused before a name that is taken.
+        if planning.live.is_none() && plan.before.is_some() {
+            return Err(Refusal::exists(&self.resource, &plan.key, state.is_deleting(plan.kind, &plan.key)));
         }
-        Ok(Plan { kind, key: planning.key, before, command, json_bytes, warnings })
+        Ok(plan)
     }
 
     /// The object before and after the write, which is not validated yet.
@@ -212,23 +240,28 @@ impl Write {
     /// # Errors
     /// If there is no such object, or the request cannot be read.
     pub fn propose(&self, state: &State, now_ms: u64, mutated: Option<&Value>) -> Result<Proposal, Refusal> {
-        let (planning, mut warnings) = (self.planning(state, self.find(state)?, mutated), Vec::new());
-        let object = match (&self.content, &planning.live) {
+        let planning = self.planning(state, self.find(state)?, mutated);
+        let mut warnings = Vec::new();
+        let mut object = match (&self.content, &planning.live) {
             (Content::Delete(_) | Content::Evict(_), Some(_)) => None,
-            _ => Some(planning.wanted(now_ms, &mut warnings)?),
+            _ => Some(planning.desired(now_ms, &mut warnings)?),
         };
-        let part = |whole: Value| if self.part == Part::Scale { objects::scale(&self.resource, &whole) } else { whole };
-        let counted = object.as_ref().filter(|_| self.resource.has_generation() && self.part != Part::Scale);
-        let generation = counted.map(|object| {
-            let former = planning.live.as_ref().map_or(0, |live| live.record.meta().generation.0);
-            former + u64::from(planning.is_new_generation(object))
-        });
-        let former = planning.shown().map(part);
-        Ok(Proposal { key: planning.key, former, object: object.map(part), warnings, generation })
+        let mut former = planning.rendered();
+        let mut generation = None;
+        if self.part == Part::Scale {
+            object = object.map(|whole| objects::scale(&self.resource, &whole));
+            former = former.map(|whole| objects::scale(&self.resource, &whole));
+        } else if let Some(object) = &object
+            && self.resource.has_generation()
+        {
+            let present = planning.live.as_ref().map_or(0, |live| live.record.meta().generation.0);
+            generation = Some(present + u64::from(planning.is_new_generation(object)));
+        }
+        Ok(Proposal { key: planning.key, former, object, warnings, generation })
     }
 
-    /// The kind, the key and the record of the object.
-    fn find(&self, state: &State) -> Result<Found, Refusal> {
+    /// Finds the object, and checks the revision that the write expects.
+    fn find(&self, state: &State) -> Result<Target, Refusal> {
         let resource = &self.resource;
         let kind = resource.kind.ok_or_else(|| Refusal::derived(resource))?;
         let key = incoming::key(self, state);
@@ -245,56 +278,56 @@ impl Write {
                 ),
             });
         }
-        let before = resource.row.store.find(state, &key);
-        match (self.expected, &before) {
-            (Some(expected), Some(record)) if expected < record.meta().modified => {
+        let stored = resource.row.store.find(state, &key);
+        match (self.expected, &stored) {
+            (Some(expected), Some(record)) if record.meta().modified > expected => {
                 Err(Refusal::modified(resource, &key))
             }
             (Some(expected), None) if expected != Revision(0) => Err(Refusal::not_found(resource, &key.name)),
-            _ => Ok((kind, key, before)),
+            _ => Ok(Target { kind, key, stored }),
         }
     }
 
-    fn planning<'a>(
-        &'a self,
-        state: &'a State,
-        (kind, key, before): Found,
-        mutated: Option<&'a Value>,
-    ) -> Planning<'a> {
-        let mut bare = State::default();
-        bare.cluster = state.cluster.clone();
-        let existing = before.filter(|_| !matches!(self.content, Content::Create(..)));
-        let live = existing.map(|record| Live::of(&self.resource, &bare, record));
-        Planning { write: self, state, bare, kind, key, live, mutated }
+    fn planning<'a>(&'a self, state: &'a State, target: Target, mutated: Option<&'a Value>) -> Planning<'a> {
+        let mut empty = State::default();
+        empty.cluster = state.cluster.clone();
+        let live = match (&self.content, target.stored) {
+            (Content::Create(..), _) | (_, None) => None,
+            (_, Some(record)) => Some(Live::of(&self.resource, &empty, record)),
+        };
+        Planning { write: self, state, empty, kind: target.kind, key: target.key, live, mutated }
     }
 }
 
-type Found = (ObjectKind, Key, Option<Record>);
-
 impl Live {
-    fn of(resource: &Resource, bare: &State, record: Record) -> Self {
-        let shown = || objects::object(resource, bare, &Item::Record(record.clone()));
-        let mut normal = shown();
-        // A field that gRPC has kept may have any type. A write of the object is then refused until it mends that field.
-        let of = resource.object_type();
-        if schema::normalize(&mut normal, of).is_err() {
-            normal = shown();
+    fn of(resource: &Resource, empty: &State, record: Record) -> Self {
+        let render = || objects::object(resource, empty, &Item::Record(record.clone()));
+        let mut normal = render();
+        // A custom object may not fit the present version of its definition. A write of it is then refused, unless it mends that.
+        if schema::normalize(&mut normal, resource.object_type()).is_err() {
+            normal = render();
         }
         // The write itself is refused for defaults that are too large.
-        drop(of.fill_defaults(&mut normal));
+        drop(resource.object_type().fill_defaults(&mut normal));
         Self { record, normal }
     }
 }
 
 impl Planning<'_> {
+    /// The stored object, normalized and with its defaults.
     fn former(&self) -> Option<&Value> {
         self.live.as_ref().map(|live| &live.normal)
     }
 
+    /// The typed fields of the stored object.
+    fn stored_value(&self) -> Option<&Typed> {
+        self.live.as_ref().map(|live| &live.record.value)
+    }
+
     /// The object as clients read it, if it exists. It is rendered anew, because few writes need it and it may be large.
-    fn shown(&self) -> Option<Value> {
+    fn rendered(&self) -> Option<Value> {
         let live = self.live.as_ref()?;
-        Some(objects::object(&self.write.resource, &self.bare, &Item::Record(live.record.clone())))
+        Some(objects::object(&self.write.resource, &self.empty, &Item::Record(live.record.clone())))
     }
 
     /// Whether the object is new, or differs in more than its metadata and the subresource `status`.
@@ -311,20 +344,22 @@ impl Planning<'_> {
 
     /// The command, and the size of the JSON of its object.
     fn command(&self, now_ms: u64, warnings: &mut Vec<String>) -> Result<Option<(Command, usize)>, Refusal> {
-        let object = self.wanted(now_ms, warnings)?;
+        let object = self.desired(now_ms, warnings)?;
         if self.former() == Some(&object) {
             return Ok(None);
         }
         if self.live.is_none() {
-            self.check_place(&object)?;
+            self.check_creation(&object)?;
         }
         let causes = self.write.resource.object_type().validate(&object, self.former());
         if !causes.is_empty() && !self.is_respelled(&object) {
             return Err(self.invalid(causes));
         }
         let json_bytes = self.check_size(&object)?;
-        let commands = self.commands(&object, warnings)?;
-        warnings.extend(advice::of_new(self.kind).filter(|_| self.live.is_none()));
+        let commands = self.commands(&object, warnings).map_err(|causes| self.invalid(causes))?;
+        if self.live.is_none() {
+            warnings.extend(advice::of_new(self.kind));
+        }
         if self.former().is_none_or(|former| !has_same_body(former, &object)) {
             warnings.extend(advice::of_content(self.kind, &object));
             warnings.extend(advice::of_rollout(self.state, &self.key, &commands));
@@ -335,9 +370,10 @@ impl Planning<'_> {
         Ok(Some((Command::Put { kind: self.kind, object: self.key.clone(), commands }, json_bytes)))
     }
 
-    /// Refuses a new object whose namespace or account is missing.
-    fn check_place(&self, object: &Value) -> Result<(), Refusal> {
-        let (resource, namespace) = (&self.write.resource, &self.key.namespace);
+    /// Refuses a new object that cannot exist now, for example because its namespace or its account is missing.
+    fn check_creation(&self, object: &Value) -> Result<(), Refusal> {
+        let resource = &self.write.resource;
+        let namespace = &self.key.namespace;
         if self.kind == ObjectKind::Node {
             return Err(Refusal::new(Class::NotAllowed, "a node cannot be created: its agent registers it"));
         }

@@ -1,19 +1,20 @@
 //! The changes of a node that people may make: labels, annotations, taints, and the cordon.
 
 use super::Planning;
+use super::commands::Marks;
 use super::refusal::cause;
 use crate::json::{elements, text};
 use domain::Command;
 use domain::id::NodeName;
 use domain::object::Node;
-use domain::spec::{Labels, Taint};
+use domain::spec::Taint;
 use schema::validation::Cause;
 use serde_json::Value;
 
 /// The most taints that people may give a node: each is compared with the tolerations of every pod that is placed.
 const TAINTS_MAX: usize = 100;
 /// The taints, all with `NoSchedule`, that only show the state of a node.
-const OF_THE_STATE: [&str; 3] =
+const STATE_TAINTS: [&str; 3] =
     ["node.kubernetes.io/unschedulable", "node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"];
 /// In Kubernetes, this taint force-deletes the pods of a node.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
@@ -23,10 +24,11 @@ impl Planning<'_> {
         &self,
         known: &Node,
         object: &Value,
-        (labels, annotations): (Labels, Labels),
+        Marks { labels, annotations }: Marks,
         warnings: &mut Vec<String>,
     ) -> Result<Vec<Command>, Vec<Cause>> {
-        let (spec, former) = (&object["spec"], self.former().map_or(&Value::Null, |former| &former["spec"]));
+        let spec = &object["spec"];
+        let former = self.former().map_or(&Value::Null, |former| &former["spec"]);
         let read = |taint: &Value| Taint {
             key: text(&taint["key"]).into(),
             value: text(&taint["value"]).into(),
@@ -55,11 +57,11 @@ impl Planning<'_> {
         }));
         taints.retain(|taint| {
             !(known.taints.contains(taint)
-                || OF_THE_STATE.contains(&taint.key.as_str()) && taint.effect.as_str() == "NoSchedule")
+                || STATE_TAINTS.contains(&taint.key.as_str()) && taint.effect.as_str() == "NoSchedule")
         });
-        causes.extend(
-            (TAINTS_MAX < taints.len()).then(|| cause("spec.taints", format!("may have {TAINTS_MAX} entries"))),
-        );
+        if taints.len() > TAINTS_MAX {
+            causes.push(cause("spec.taints", format!("may have {TAINTS_MAX} entries")));
+        }
         if !causes.is_empty() {
             return Err(causes);
         }

@@ -1,4 +1,4 @@
-//! Why a write is not carried out, in the terms of Kubernetes.
+//! Why a write is not executed, in the terms of Kubernetes.
 
 use crate::resource::Resource;
 use api::convert::FieldError;
@@ -8,6 +8,9 @@ use schema::validation::Cause;
 
 /// The most characters of a name or a message that a refusal repeats.
 const QUOTED_CHARS_MAX: usize = 4_096;
+
+/// The fields that make an object invalid.
+pub(super) type Causes = Vec<Cause>;
 
 /// The sort of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,13 +49,13 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Refusals of values name the kind.
+    /// An object with its kind, as refusals of values name it.
     #[must_use]
     pub fn kind(resource: &Resource, name: &Name) -> Self {
         Self { kind: resource.row.kind.to_string(), ..Self::plural(resource, name) }
     }
 
-    /// All others name the resource.
+    /// An object with its resource, as all other refusals name it.
     #[must_use]
     pub fn plural(resource: &Resource, name: &Name) -> Self {
         Self {
@@ -68,7 +71,7 @@ impl Subject {
     }
 }
 
-/// Why a write is not carried out.
+/// Why a write is not executed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// Its sort.
@@ -95,7 +98,7 @@ pub(super) fn cause_of(error: FieldError) -> Vec<Cause> {
 }
 
 impl Refusal {
-    /// One that is about no object.
+    /// A refusal that is about no object.
     #[must_use]
     pub fn new(class: Class, message: impl Into<String>) -> Self {
         Self { class, message: shortened(&message.into()), subject: None, causes: Vec::new() }
@@ -147,7 +150,7 @@ impl Refusal {
         Self::forbidden_for(Subject::plural(resource, &key.name), why)
     }
 
-    /// The same for any request.
+    /// A request about this subject is not allowed, for this reason.
     #[must_use]
     pub fn forbidden_for(subject: Subject, why: &str) -> Self {
         Self::about(Class::Forbidden, subject, |title| {
@@ -170,7 +173,7 @@ impl Refusal {
         )
     }
 
-    /// The refusal of a command by the leader. `None` if the error is none.
+    /// The refusal of a command by the leader. `None` if the error is no refusal.
     #[must_use]
     pub fn of(error: &ApiError, resource: &Resource, key: &Key) -> Option<Self> {
         let message = error.message();

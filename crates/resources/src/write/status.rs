@@ -20,12 +20,20 @@ const fn own_conditions(kind: ObjectKind) -> &'static [&'static str] {
     }
 }
 
-/// The conditions of a status: those of Holdfast, and those of others.
-pub(super) fn split_conditions(kind: ObjectKind, status: &Value) -> (Vec<Value>, Vec<Value>) {
-    elements(&status["conditions"])
-        .iter()
-        .cloned()
-        .partition(|condition| own_conditions(kind).contains(&text(&condition["type"])))
+/// The conditions of a status.
+pub(super) struct Conditions {
+    /// Those that Holdfast derives.
+    own: Vec<Value>,
+    /// Those that other programs have added.
+    pub(super) added: Vec<Value>,
+}
+
+impl Conditions {
+    pub(super) fn of(kind: ObjectKind, status: &Value) -> Self {
+        let all = elements(&status["conditions"]).iter().cloned();
+        let (own, added) = all.partition(|condition| own_conditions(kind).contains(&text(&condition["type"])));
+        Self { own, added }
+    }
 }
 
 /// The status after a write of `given`.
@@ -33,11 +41,12 @@ pub(super) fn merged(kind: ObjectKind, mut given: Value, former: &Value, warning
     if matches!(kind, ObjectKind::Stored(_)) {
         return given;
     }
-    let ((own, _), (given_own, added)) = (split_conditions(kind, former), split_conditions(kind, &given));
+    let own = Conditions::of(kind, former).own;
+    let written = Conditions::of(kind, &given);
     put(&mut given, "conditions", Value::Null);
     let differs = |(field, value): (&String, &Value)| former[field] != *value;
     if given.as_object().into_iter().flatten().any(differs)
-        || given_own.iter().any(|condition| !own.contains(condition))
+        || written.own.iter().any(|condition| !own.contains(condition))
     {
         warnings.push(format!(
             "Holdfast derives the status of a {}: only conditions of other types are stored",
@@ -45,6 +54,6 @@ pub(super) fn merged(kind: ObjectKind, mut given: Value, former: &Value, warning
         ));
     }
     let mut status = former.clone();
-    put(&mut status, "conditions", [own, added].concat().into());
+    put(&mut status, "conditions", [own, written.added].concat().into());
     status
 }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::json::elements;
 use crate::{Form, View};
+use api::convert::Desired;
 use api::manifest::{self, Object};
 use domain::event::Registration;
 use domain::spec::Resources;
@@ -11,6 +12,8 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::RngSeed;
 use serde_json::json;
+
+mod both_apis;
 
 /// Its typed fields give nearly every part of it back in another form.
 const SET: &str = "
@@ -140,7 +143,7 @@ impl Cluster {
     /// Applies a set as gRPC does.
     fn apply_typed(&mut self, set: &Value) {
         let Object::StatefulSet(wire) = manifest::parse_json(set).unwrap() else { panic!("a set") };
-        let (set, labels, annotations, spec) = api::convert::set_from_wire(&wire).unwrap();
+        let Desired { key: set, labels, annotations, spec } = api::convert::set_from_wire(&wire).unwrap();
         self.submit(Command::ApplySet { set, labels, annotations, spec });
     }
 
@@ -190,7 +193,7 @@ fn an_object_cannot_grow_beyond_the_limit_of_values_and_one_beyond_it_can_be_mar
     assert!(merge(&mut cluster, map(50_000..85_000)).unwrap_err().contains("more than 160000 values"));
 
     let Object::ConfigMap(wire) = manifest::parse_json(&map(0..85_000)).unwrap() else { panic!("a config map") };
-    let (config, labels, annotations, spec) = api::convert::config_map_from_wire(&wire).unwrap();
+    let Desired { key: config, labels, annotations, spec } = api::convert::config_map_from_wire(&wire).unwrap();
     let kind = domain::config::ConfigKind::ConfigMap;
     cluster.submit(Command::ApplyConfig { kind, config, labels, annotations, spec: Arc::new(spec) });
     assert_eq!(merge(&mut cluster, json!({"metadata": {"labels": {"a": "b"}}})), Ok(true));

@@ -1,16 +1,14 @@
 //! The typed fields of an object, by the conversions that gRPC uses: one set of checks for both APIs.
 
-use super::refusal::{cause, cause_of};
+use super::refusal::{Causes, cause, cause_of};
 use super::{Content, Live, Planning, copy};
 use crate::json::{put, take, text};
 use crate::{metadata, objects, spelling};
-use api::convert::{self, WantedService};
-use api::manifest::{self, Object, Typed as _};
+use api::convert;
+use api::manifest::{self, ManifestError, Object};
 use api::v1;
 use domain::ObjectKind;
-use domain::config::{Config, ConfigKind};
 use domain::extra::{TEMPLATE_META_SINCE, TemplateMeta};
-use domain::object::{Budget, Claim, Class, Pod, Service, Set, Volume};
 use domain::record::{Record, Value as Typed};
 use domain::spec::{Amount, SetSpec, Template};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
@@ -21,7 +19,7 @@ use std::sync::Arc;
 /// The most replica sets without pods that a deployment keeps. Kubernetes' word for "all" is the highest number.
 const REVISION_HISTORY_MAX: u32 = 1_000;
 
-pub(super) type Causes = Vec<Cause>;
+const CLAIMS: &str = "volumeClaimTemplates";
 
 /// An object that has a spec and nothing else.
 pub(super) struct Converted {
@@ -31,58 +29,65 @@ pub(super) struct Converted {
 }
 
 impl Planning<'_> {
+    /// The typed spec of an object, completed from the stored one.
     pub(super) fn convert(&self, object: &Value, warnings: &mut Vec<String>) -> Result<Converted, Causes> {
-        let (known, mut drops_claim) = (self.live.as_ref().map(|live| &live.record.value), false);
-        let value = match (self.kind, known) {
-            (ObjectKind::CronJob, _) => typed(WorkloadKind::CronJob, self.cron_job(object, warnings)?),
-            (ObjectKind::DaemonSet, _) => self.workload(WorkloadKind::DaemonSet, object, warnings)?,
-            (ObjectKind::Job, _) => typed(WorkloadKind::Job, self.job(object, warnings)?),
-            (ObjectKind::Deployment, _) => self.workload(WorkloadKind::Deployment, object, warnings)?,
-            (ObjectKind::ReplicaSet, _) => self.workload(WorkloadKind::ReplicaSet, object, warnings)?,
-            _ => match (read(object.clone(), warnings)?, known) {
-                (Object::StatefulSet(wire), _) => {
-                    let mut spec = convert::set_from_wire(&wire).map_err(cause_of)?.3;
-                    spec = self.with_usable_metadata(spec, object, warnings);
-                    // Kubernetes has no such field.
-                    spec.is_paused = matches!(known, Some(Typed::Set(known)) if known.spec.is_paused);
-                    let meaning = |former: &Value| {
-                        Some(
-                            convert::set_from_wire(&v1::StatefulSet::of(read(former.clone(), &mut Vec::new()).ok()?)?)
-                                .ok()?
-                                .3
-                                .template,
-                        )
-                    };
-                    spec.template = self.template(spec.template, object, meaning);
-                    Typed::Set(Arc::new(Set { spec, ..Set::default() }))
+        if let Some(kind) = WorkloadKind::of(self.kind) {
+            let spec = match kind {
+                WorkloadKind::CronJob => self.cron_job(object, warnings)?,
+                WorkloadKind::Job => self.job(object, warnings)?,
+                WorkloadKind::DaemonSet | WorkloadKind::Deployment | WorkloadKind::ReplicaSet => {
+                    self.workload(kind, object, warnings)?
                 }
-                (Object::Pod(wire), _) => {
-                    let mut template = convert::pod_from_wire(&wire).map_err(cause_of)?.1;
-                    let meant = json!({"spec": objects::meant_template(&template)["spec"]});
-                    template.spelling = spelling::of(meant, json!({"spec": object["spec"]}));
-                    Typed::Pod(Arc::new(Pod { template: Arc::new(template), ..Pod::default() }))
-                }
-                (Object::PersistentVolumeClaim(wire), known) => {
-                    let spec = convert::claim_from_wire(&wire).map_err(cause_of)?.3;
-                    let spec =
-                        if let Some(Typed::Claim(known)) = known { convert::claim_onto(known, spec) } else { spec };
-                    Typed::Claim(Arc::new(Claim { spec, ..Claim::default() }))
-                }
-                (Object::PersistentVolume(wire), known) => {
-                    let mut spec = convert::volume_from_wire(&wire).map_err(cause_of)?.3;
-                    if let Some(Typed::Volume(known)) = known {
-                        let has_read =
-                            !matches!(self.write.content, Content::Upsert(_)) || self.write.expected.is_some();
-                        let claim = wire.spec.as_ref().and_then(|spec| spec.claim_ref.as_ref());
-                        drops_claim = convert::drops_claim(self.state, known, claim, has_read);
-                        spec = convert::volume_onto(known, spec, drops_claim);
-                    }
-                    Typed::Volume(Arc::new(Volume { spec, ..Volume::default() }))
-                }
-                (wire, _) => plain(&wire).map_err(cause_of)?,
-            },
-        };
+            };
+            let value = Typed::Workload(kind, Arc::new(Workload { spec, ..Workload::default() }));
+            return Ok(Converted { value, drops_claim: false });
+        }
+        let wire = read(object.clone(), warnings)?;
+        let mut value = typed_value(&wire)?;
+        let mut drops_claim = false;
+        match (&mut value, self.stored_value()) {
+            (Typed::Set(set), _) => {
+                let set = Arc::make_mut(set);
+                set.spec = self.complete_set(std::mem::take(&mut set.spec), object, warnings);
+            }
+            (Typed::Pod(pod), _) => {
+                let template = Arc::make_mut(&mut Arc::make_mut(pod).template);
+                let rendered = json!({"spec": objects::meant_template(template)["spec"]});
+                template.spelling = spelling::of(rendered, json!({"spec": object["spec"]}));
+            }
+            (Typed::Claim(claim), Some(Typed::Claim(stored))) => {
+                let claim = Arc::make_mut(claim);
+                claim.spec = convert::claim_onto(stored, claim.spec.clone());
+            }
+            (Typed::Volume(volume), Some(Typed::Volume(stored))) => {
+                let has_read = !matches!(self.write.content, Content::Upsert(_)) || self.write.expected.is_some();
+                drops_claim = convert::drops_claim(self.state, stored, claim_reference(&wire), has_read);
+                let volume = Arc::make_mut(volume);
+                volume.spec = convert::volume_onto(stored, volume.spec.clone(), drops_claim);
+            }
+            _ => {}
+        }
         Ok(Converted { value, drops_claim })
+    }
+
+    fn complete_set(&self, spec: SetSpec, object: &Value, warnings: &mut Vec<String>) -> SetSpec {
+        let mut spec = self.with_usable_metadata(spec, object, warnings);
+        if let Some(Live { record: Record { value: Typed::Set(stored), .. }, normal }) = &self.live {
+            // Kubernetes has no such field.
+            spec.is_paused = stored.spec.is_paused;
+            // Kept fields of a wrong type are not rendered. The write must not drop them, because claim templates cannot change.
+            if object["spec"][CLAIMS] == normal["spec"][CLAIMS] {
+                for (claim, stored) in spec.claim_templates.iter_mut().zip(&stored.spec.claim_templates) {
+                    claim.spec.kept.clone_from(&stored.spec.kept);
+                }
+            }
+        }
+        let template_of = |set: &Value| match typed_value(&read(set.clone(), &mut Vec::new()).ok()?) {
+            Ok(Typed::Set(set)) => Some(Arc::clone(&set.spec.template)),
+            _ => None,
+        };
+        spec.template = self.template(spec.template, object, template_of);
+        spec
     }
 
     /// While an older server runs, the further metadata of a set's templates is kept in its spelling, and [moved](crate::migration())
@@ -118,44 +123,46 @@ impl Planning<'_> {
         if let (Typed::Set(new), Typed::Set(known)) = (&mut value, &live.record.value) {
             // An older server has dropped the further metadata of the same manifest.
             let pairs = Arc::make_mut(new).spec.claim_templates.iter_mut().zip(&known.spec.claim_templates);
-            let dropped = pairs.filter(|(_, known)| known.metadata == TemplateMeta::default());
-            dropped.for_each(|(new, _)| new.metadata = TemplateMeta::default());
+            for (new, known) in pairs {
+                if known.metadata == TemplateMeta::default() {
+                    new.metadata = TemplateMeta::default();
+                }
+            }
         }
-        let mut meant = object.clone();
-        meant["spec"] = match &value {
+        let mut rendered = object.clone();
+        rendered["spec"] = match &value {
             Typed::Pod(pod) => objects::meant_template(&pod.template)["spec"].take(),
-            _ => objects::meant(&self.write.resource, &self.bare, &Record { key: self.key.clone(), value })["spec"]
+            _ => objects::meant(&self.write.resource, &self.empty, &Record { key: self.key.clone(), value })["spec"]
                 .take(),
         };
-        ["template", "volumeName", "claimRef"]
-            .into_iter()
-            .for_each(|field| copy(&object["spec"], &mut meant["spec"], field));
-        let is_read = schema::normalize(&mut meant, self.write.resource.object_type()).is_ok();
-        schema::defaults::fill(&mut meant);
-        is_read && validation::check(&meant, Some(&live.normal)).is_empty()
+        for field in ["template", "volumeName", "claimRef"] {
+            copy(&object["spec"], &mut rendered["spec"], field);
+        }
+        let is_read = schema::normalize(&mut rendered, self.write.resource.object_type()).is_ok();
+        schema::defaults::fill(&mut rendered);
+        is_read && validation::check(&rendered, Some(&live.normal)).is_empty()
     }
 
     /// The claim templates of a set cannot change. As gRPC shows them, they mean those that the set has.
     pub(super) fn keep_spelling_of_claims(&self, object: &mut Value, live: &Live) {
-        const CLAIMS: &str = "volumeClaimTemplates";
         if self.kind != ObjectKind::StatefulSet || object["spec"][CLAIMS] == live.normal["spec"][CLAIMS] {
             return;
         }
-        let mut meant = objects::meant(&self.write.resource, &self.bare, &live.record);
-        let is_read = schema::normalize(&mut meant, self.write.resource.object_type()).is_ok();
-        schema::defaults::fill(&mut meant);
-        if is_read && object["spec"][CLAIMS] == meant["spec"][CLAIMS] {
+        let mut rendered = objects::meant(&self.write.resource, &self.empty, &live.record);
+        let is_read = schema::normalize(&mut rendered, self.write.resource.object_type()).is_ok();
+        schema::defaults::fill(&mut rendered);
+        if is_read && object["spec"][CLAIMS] == rendered["spec"][CLAIMS] {
             copy(&live.normal["spec"], &mut object["spec"], CLAIMS);
         }
     }
 
-    /// A template with its spelling. If the stored one is shown as a template of the same meaning, its typed fields stay, so that no
-    /// pod is replaced for a default that only Kubernetes has.
+    /// A template with its spelling. If the stored one is rendered as a template of the same meaning, its typed fields stay, so that no
+    /// pod is replaced for a default that only Kubernetes has. `template_of` converts the template of a rendered object.
     pub(super) fn template(
         &self,
         new: Arc<Template>,
         object: &Value,
-        meaning: impl Fn(&Value) -> Option<Arc<Template>>,
+        template_of: impl Fn(&Value) -> Option<Arc<Template>>,
     ) -> Arc<Template> {
         let pointer = format!("{}/template", objects::template_place(self.kind));
         let written = object.pointer(&pointer).unwrap_or(&Value::Null);
@@ -167,18 +174,22 @@ impl Planning<'_> {
         let mut template = match known {
             Some((known, former)) if former.pointer(&pointer) == Some(written) => return Arc::clone(known),
             Some((known, former))
-                if !known.means_same(&new) && meaning(former).is_some_and(|old| old.means_same(&new)) =>
+                if !known.means_same(&new) && template_of(former).is_some_and(|old| old.means_same(&new)) =>
             {
                 known.written_like(&new)
             }
             _ => Arc::unwrap_or_clone(new),
         };
-        let of_set = known.filter(|_| self.kind == ObjectKind::StatefulSet).map(|(known, _)| &**known);
+        let of_set = match self.stored_value() {
+            Some(Typed::Set(set)) => Some(&*set.spec.template),
+            _ => None,
+        };
         template.spelling = objects::spelling_of_template(&template, written.clone(), of_set);
         Arc::new(template)
     }
 
-    fn workload(&self, kind: WorkloadKind, object: &Value, warnings: &mut Vec<String>) -> Result<Typed, Causes> {
+    /// The spec of a deployment, a replica set or a daemon set.
+    fn workload(&self, kind: WorkloadKind, object: &Value, warnings: &mut Vec<String>) -> Result<WorkloadSpec, Causes> {
         if self.key.name.as_str().contains('.') {
             return Err(vec![cause(
                 "metadata.name",
@@ -199,7 +210,7 @@ impl Planning<'_> {
                 Ok::<_, Causes>(Rolling { max_surge: bound("maxSurge")?, max_unavailable: bound("maxUnavailable")? })
             };
             let history = u32::try_from(number("revisionHistoryLimit")).unwrap_or(u32::MAX);
-            if REVISION_HISTORY_MAX < history {
+            if history > REVISION_HISTORY_MAX {
                 warnings.push(format!(
                     "spec.revisionHistoryLimit: at most {REVISION_HISTORY_MAX} old replica sets are kept"
                 ));
@@ -214,12 +225,19 @@ impl Planning<'_> {
         if kind == WorkloadKind::DaemonSet {
             spec.rollout.rolling = daemon_set_bounds(given, warnings)?;
         }
-        Ok(typed(kind, spec))
+        Ok(spec)
     }
 }
 
-fn typed(kind: WorkloadKind, spec: WorkloadSpec) -> Typed {
-    Typed::Workload(kind, Arc::new(Workload { spec, ..Workload::default() }))
+/// The spec of a message, by the conversions of gRPC.
+fn typed_value(wire: &Object) -> Result<Typed, Causes> {
+    let desired = convert::object_from_wire(wire).map_err(cause_of)?;
+    Ok(desired.expect("invariant: the other kinds have commands of their own, or cannot be written").spec)
+}
+
+fn claim_reference(volume: &Object) -> Option<&v1::ObjectReference> {
+    let Object::PersistentVolume(volume) = volume else { return None };
+    volume.spec.as_ref()?.claim_ref.as_ref()
 }
 
 /// The refusal of a field whose effect Holdfast lacks.
@@ -244,35 +262,18 @@ fn daemon_set_bounds(spec: &Value, warnings: &mut Vec<String>) -> Result<Option<
     Ok(Some(Rolling { max_surge, max_unavailable: amount(spec, "updateStrategy", "maxUnavailable")? }))
 }
 
-/// An object of a kind that needs nothing of the stored one.
-fn plain(wire: &Object) -> Result<Typed, convert::FieldError> {
-    let config =
-        |kind, (_, _, _, spec)| Typed::Config(kind, Arc::new(Config { spec: Arc::new(spec), ..Config::default() }));
-    Ok(match wire {
-        Object::StorageClass(wire) => {
-            Typed::Class(Arc::new(Class { spec: convert::class_from_wire(wire)?.3, ..Class::default() }))
-        }
-        Object::Service(wire) => {
-            let WantedService { spec, address, .. } = convert::service_from_wire(wire)?;
-            Typed::Service(Arc::new(Service { spec, address: address.unwrap_or(0), ..Service::default() }))
-        }
-        Object::ConfigMap(wire) => config(ConfigKind::ConfigMap, convert::config_map_from_wire(wire)?),
-        Object::Secret(wire) => config(ConfigKind::Secret, convert::secret_from_wire(wire)?),
-        Object::PodDisruptionBudget(wire) => {
-            Typed::Budget(Arc::new(Budget { spec: convert::budget_from_wire(wire)?.3, ..Budget::default() }))
-        }
-        _ => unreachable!("invariant: the other kinds have conversions of their own, or cannot be written"),
-    })
-}
-
-/// The template of a workload as a message. The reader of manifests knows a template only as a part of a set.
+/// The template of a workload as a message.
 pub(super) fn wire_template(given: &Value, warnings: &mut Vec<String>) -> Result<Option<v1::PodTemplateSpec>, Causes> {
-    let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "workload"}, "spec": {"template": given}});
-    let mut notes = Vec::new();
-    let template = v1::StatefulSet::of(read(set, &mut notes)?).and_then(|set| set.spec?.template);
-    // The pods of a workload do get these two.
-    warnings.extend(notes.into_iter().filter(|note| !note.contains("`hostname`") && !note.contains("`subdomain`")));
-    Ok(template)
+    if given.is_null() {
+        return Ok(None);
+    }
+    let mut given = given.clone();
+    if let Some(spec) = given.get_mut("spec") {
+        remove_defaults(spec);
+    }
+    let (template, notes) = manifest::read_template(&given).map_err(causes_of_manifest)?;
+    warnings.extend(notes);
+    Ok(Some(template))
 }
 
 /// The selector and the template of a workload.
@@ -294,31 +295,39 @@ fn amount(spec: &Value, strategy: &str, field: &str) -> Result<Amount, Causes> {
     })
 }
 
-/// Reads an object as a manifest, without the parts that have other commands, and without the defaults that would be warned of.
+/// Reads an object as a manifest, without the parts that have other commands.
 fn read(mut object: Value, warnings: &mut Vec<String>) -> Result<Object, Causes> {
     take(&mut object, "status");
     let mut metadata = take(&mut object, "metadata");
-    ["name", "namespace", "labels", "annotations"]
-        .into_iter()
-        .for_each(|field| put(&mut object["metadata"], field, take(&mut metadata, field)));
+    for field in ["name", "namespace", "labels", "annotations"] {
+        put(&mut object["metadata"], field, take(&mut metadata, field));
+    }
     let place = if object["kind"] == "StatefulSet" { "/spec/template/spec" } else { "/spec" };
     if let Some(spec) = object.pointer_mut(place) {
-        take(spec, "serviceAccount");
-        for field in ["enableServiceLinks", "allocateLoadBalancerNodePorts"] {
-            if spec[field] == true {
-                take(spec, field);
-            }
-        }
-        if spec["clusterIP"] == "None" && spec["selector"].is_null() {
-            ["ipFamilies", "ipFamilyPolicy"].into_iter().for_each(|field| drop(take(spec, field)));
-        }
+        remove_defaults(spec);
     }
-    let (wire, notes) = manifest::read_json(&object).map_err(|errors| {
-        errors
-            .into_iter()
-            .map(|error| Cause { reason: "FieldValueForbidden", ..cause(error.path, error.message) })
-            .collect::<Causes>()
-    })?;
+    let (wire, notes) = manifest::read_json(&object).map_err(causes_of_manifest)?;
     warnings.extend(notes.into_iter().map(|note| note.message));
     Ok(wire)
+}
+
+/// Removes the defaults from the spec of a pod or a service that the reader of manifests would keep, or warn of.
+fn remove_defaults(spec: &mut Value) {
+    take(spec, "serviceAccount");
+    for field in ["enableServiceLinks", "allocateLoadBalancerNodePorts"] {
+        if spec[field] == true {
+            take(spec, field);
+        }
+    }
+    if spec["clusterIP"] == "None" && spec["selector"].is_null() {
+        take(spec, "ipFamilies");
+        take(spec, "ipFamilyPolicy");
+    }
+}
+
+fn causes_of_manifest(errors: Vec<ManifestError>) -> Causes {
+    errors
+        .into_iter()
+        .map(|error| Cause { reason: "FieldValueForbidden", ..cause(error.path, error.message) })
+        .collect()
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-pub(super) trait Edit {
+pub(crate) trait Edit {
     fn has(&self, name: &str) -> bool;
     fn set(&mut self, name: &str, value: impl Into<Value>);
     fn unset(&mut self, name: &str) -> Option<Value>;
@@ -72,7 +72,7 @@ impl Edit for Value {
     }
 }
 
-pub(super) trait EditOption {
+pub(crate) trait EditOption {
     /// Edits the value if it is present.
     fn then(self, edit: impl FnOnce(&mut Value));
 }

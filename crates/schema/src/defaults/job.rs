@@ -8,7 +8,7 @@ use serde_json::Value;
 const GENERATED_LABELS: [&str; 4] =
     ["batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name", "controller-uid", "job-name"];
 
-pub(super) fn of_job(spec: &mut Value) {
+pub(crate) fn of_job(spec: &mut Value) {
     if !spec.has("parallelism") {
         spec.or("completions", 1);
     }
@@ -22,7 +22,7 @@ pub(super) fn of_job(spec: &mut Value) {
 }
 
 /// The template of its jobs gets only the defaults of a pod.
-pub(super) fn of_cron_job(spec: &mut Value) {
+pub(crate) fn of_cron_job(spec: &mut Value) {
     spec.or("concurrencyPolicy", "Allow");
     spec.or("suspend", false);
     spec.or("successfulJobsHistoryLimit", 3);

@@ -8,7 +8,7 @@ const CONTAINER_LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralCo
 const FILE_MODE: u32 = 0o644;
 const TOKEN_LIFETIME_SECONDS: u32 = 3600;
 
-pub(super) fn of_pod(pod: &mut Value) {
+pub(crate) fn of_pod(pod: &mut Value) {
     let Some(spec) = pod.child("spec") else { return };
     if !spec.has("serviceAccount") {
         spec.or("serviceAccountName", "default");
@@ -28,7 +28,7 @@ pub(super) fn of_pod(pod: &mut Value) {
     }
 }
 
-pub(super) fn of_template(template: &mut Value) {
+pub(crate) fn of_template(template: &mut Value) {
     template.ensure("metadata");
     template.child("spec").then(of_pod_spec);
 }

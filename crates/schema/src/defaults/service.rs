@@ -42,7 +42,7 @@ fn has_health_check(spec: &Value) -> bool {
     is_load_balancer(spec) && spec["externalTrafficPolicy"] == "Local"
 }
 
-pub(super) fn of_spec(spec: &mut Value) {
+pub(crate) fn of_spec(spec: &mut Value) {
     spec.or("type", "ClusterIP");
     spec.or("sessionAffinity", "None");
     if spec["sessionAffinity"] == "None" {

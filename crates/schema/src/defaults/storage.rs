@@ -8,7 +8,7 @@ pub(super) fn of_claim_template(spec: &mut Value) {
     spec.ensure("resources");
 }
 
-pub(super) fn of_claim(spec: &mut Value) {
+pub(crate) fn of_claim(spec: &mut Value) {
     of_claim_template(spec);
     if spec.has("dataSource") {
         spec.or("dataSourceRef", spec["dataSource"].clone());
@@ -17,7 +17,7 @@ pub(super) fn of_claim(spec: &mut Value) {
     }
 }
 
-pub(super) fn of_volume(spec: &mut Value) {
+pub(crate) fn of_volume(spec: &mut Value) {
     spec.or("persistentVolumeReclaimPolicy", "Retain");
     spec.or("volumeMode", "Filesystem");
     of_source(spec);
@@ -34,12 +34,12 @@ pub(super) fn of_source(volume: &mut Value) {
     }
 }
 
-pub(super) fn of_class(class: &mut Value) {
+pub(crate) fn of_class(class: &mut Value) {
     class.or("reclaimPolicy", "Delete");
     class.or("volumeBindingMode", "Immediate");
 }
 
-pub(super) fn of_driver(spec: &mut Value) {
+pub(crate) fn of_driver(spec: &mut Value) {
     spec.or("attachRequired", true);
     spec.or("fsGroupPolicy", "ReadWriteOnceWithFSType");
     spec.or("volumeLifecycleModes", ["Persistent"]);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 
-pub(super) fn of_binding(binding: &mut Value) {
+pub(crate) fn of_binding(binding: &mut Value) {
     // Programs in Go send this field even if it is empty.
     let lacks_group = |role: &&mut Value| role["apiGroup"].is_null() || role["apiGroup"] == "";
     binding.child("roleRef").filter(lacks_group).then(|role| role.set("apiGroup", RBAC_GROUP));
@@ -14,7 +14,7 @@ pub(super) fn of_binding(binding: &mut Value) {
     }
 }
 
-pub(super) fn of_network_policy(spec: &mut Value) {
+pub(crate) fn of_network_policy(spec: &mut Value) {
     spec.ensure("podSelector");
     for direction in ["ingress", "egress"] {
         spec.each(direction).flat_map(|rule| rule.each("ports")).for_each(|port| port.or("protocol", "TCP"));
@@ -25,16 +25,16 @@ pub(super) fn of_network_policy(spec: &mut Value) {
     spec.or("policyTypes", ["Ingress"]);
 }
 
-pub(super) fn of_ingress(ingress: &mut Value) {
+pub(crate) fn of_ingress(ingress: &mut Value) {
     ingress.ensure("spec");
     ingress.child("status").then(|status| status.ensure("loadBalancer"));
 }
 
-pub(super) fn of_ingress_class(spec: &mut Value) {
+pub(crate) fn of_ingress_class(spec: &mut Value) {
     spec.get_mut("parameters").then(|parameters| parameters.or("scope", "Cluster"));
 }
 
-pub(super) fn of_autoscaler(autoscaler: &mut Value) {
+pub(crate) fn of_autoscaler(autoscaler: &mut Value) {
     autoscaler.child("status").then(|status| status.or("desiredReplicas", 0));
     let Some(spec) = autoscaler.child("spec") else { return };
     spec.or("minReplicas", 1);
@@ -58,12 +58,12 @@ fn of_scaling_rules(rules: &mut Value, policies: &[(&str, u32)]) {
     }
 }
 
-pub(super) fn of_quota(quota: &mut Value) {
+pub(crate) fn of_quota(quota: &mut Value) {
     quota.ensure("spec");
     quota.ensure("status");
 }
 
-pub(super) fn of_limit_range(spec: &mut Value) {
+pub(crate) fn of_limit_range(spec: &mut Value) {
     for limit in spec.each("limits").filter(|limit| limit["type"] == "Container") {
         limit.complete("default", "max");
         limit.complete("defaultRequest", "default");
@@ -71,23 +71,23 @@ pub(super) fn of_limit_range(spec: &mut Value) {
     }
 }
 
-pub(super) fn of_priority_class(class: &mut Value) {
+pub(crate) fn of_priority_class(class: &mut Value) {
     class.or("value", 0);
     class.or("preemptionPolicy", "PreemptLowerPriority");
 }
 
-pub(super) fn of_admission_policy(policy: &mut Value) {
+pub(crate) fn of_admission_policy(policy: &mut Value) {
     policy.ensure("status");
     let Some(spec) = policy.child("spec") else { return };
     spec.or("failurePolicy", "Fail");
     spec.get_mut("matchConstraints").then(of_match);
 }
 
-pub(super) fn of_admission_binding(binding: &mut Value) {
+pub(crate) fn of_admission_binding(binding: &mut Value) {
     binding.child("spec").and_then(|spec| spec.get_mut("matchResources")).then(of_match);
 }
 
-pub(super) fn of_webhooks(configuration: &mut Value) {
+pub(crate) fn of_webhooks(configuration: &mut Value) {
     let is_mutating = configuration["kind"] == "MutatingWebhookConfiguration";
     for hook in configuration.each("webhooks") {
         hook.or("failurePolicy", "Fail");
@@ -106,7 +106,7 @@ pub(super) fn of_port(port: &mut Value) {
     port.or("protocol", "TCP");
 }
 
-pub(super) fn of_slice(slice: &mut Value) {
+pub(crate) fn of_slice(slice: &mut Value) {
     for port in slice.each("ports") {
         port.or("name", "");
         of_port(port);
@@ -120,4 +120,8 @@ fn of_match(resources: &mut Value) {
     for list in ["resourceRules", "excludeResourceRules", "rules"] {
         resources.each(list).for_each(|rule| rule.or("scope", "*"));
     }
+}
+
+pub(crate) fn of_endpoints(endpoints: &mut Value) {
+    endpoints.each("subsets").flat_map(|subset| subset.each("ports")).for_each(of_port);
 }

@@ -6,12 +6,12 @@ use serde_json::Value;
 
 const REVISIONS_KEPT: u32 = 10;
 
-pub(super) fn of_replica_set(spec: &mut Value) {
+pub(crate) fn of_replica_set(spec: &mut Value) {
     spec.or("replicas", 1);
     spec.child("template").then(pod::of_template);
 }
 
-pub(super) fn of_stateful_set(spec: &mut Value) {
+pub(crate) fn of_stateful_set(spec: &mut Value) {
     of_replica_set(spec);
     spec.or("serviceName", "");
     spec.or("podManagementPolicy", "OrderedReady");
@@ -39,7 +39,7 @@ pub(super) fn of_stateful_set(spec: &mut Value) {
     }
 }
 
-pub(super) fn of_deployment(spec: &mut Value) {
+pub(crate) fn of_deployment(spec: &mut Value) {
     of_replica_set(spec);
     spec.or("revisionHistoryLimit", REVISIONS_KEPT);
     spec.or("progressDeadlineSeconds", 600);
@@ -53,7 +53,7 @@ pub(super) fn of_deployment(spec: &mut Value) {
     }
 }
 
-pub(super) fn of_daemon_set(spec: &mut Value) {
+pub(crate) fn of_daemon_set(spec: &mut Value) {
     spec.child("template").then(pod::of_template);
     spec.or("revisionHistoryLimit", REVISIONS_KEPT);
     let Some(strategy) = spec.child("updateStrategy") else { return };
@@ -66,7 +66,7 @@ pub(super) fn of_daemon_set(spec: &mut Value) {
     }
 }
 
-pub(super) fn of_replication_controller(controller: &mut Value) {
+pub(crate) fn of_replication_controller(controller: &mut Value) {
     controller.child("status").then(|status| status.or("replicas", 0));
     let Some(spec) = controller.child("spec") else { return };
     spec.or("replicas", 1);

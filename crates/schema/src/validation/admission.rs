@@ -4,7 +4,7 @@ use super::field::Field;
 use super::selector;
 use super::syntax::{KIND, PORTS, QUALIFIED, SUBDOMAIN};
 
-pub(super) fn check_policy(spec: &Field<'_>) {
+pub(crate) fn check_policy(spec: &Field<'_>) {
     spec.at("failurePolicy").one_of(&["Fail", "Ignore"]);
     if spec.has("paramKind") {
         spec.at("paramKind").at("apiVersion").require();
@@ -33,7 +33,7 @@ pub(super) fn check_policy(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_binding(spec: &Field<'_>) {
+pub(crate) fn check_binding(spec: &Field<'_>) {
     spec.at("policyName").require_as(SUBDOMAIN);
     let actions = spec.at("validationActions");
     actions.require();
@@ -50,7 +50,7 @@ pub(super) fn check_binding(spec: &Field<'_>) {
     check_match(&spec.at("matchResources"));
 }
 
-pub(super) fn check_webhooks(hooks: &Field<'_>) {
+pub(crate) fn check_webhooks(hooks: &Field<'_>) {
     hooks.unique_by("name");
     for hook in hooks.items() {
         let name = hook.at("name");

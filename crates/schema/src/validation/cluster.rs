@@ -10,7 +10,7 @@ const USER_PRIORITY_MAX: i64 = 1_000_000_000;
 const SYSTEM_PRIORITIES: [(&str, i64); 2] =
     [("system-cluster-critical", 2_000_000_000), ("system-node-critical", 2_000_001_000)];
 
-pub(super) fn check_namespace(spec: &Field<'_>) {
+pub(crate) fn check_namespace(spec: &Field<'_>) {
     let finalizers = spec.at("finalizers");
     for finalizer in finalizers.elements().map(|finalizer| finalizers.with(finalizer)) {
         finalizer.is(QUALIFIED);
@@ -18,7 +18,7 @@ pub(super) fn check_namespace(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_node(node: &Field<'_>) {
+pub(crate) fn check_node(node: &Field<'_>) {
     let spec = node.at("spec");
     spec.at("podCIDRs").items().for_each(|network| network.is(CIDR));
     let mut seen = BTreeSet::new();
@@ -33,12 +33,12 @@ pub(super) fn check_node(node: &Field<'_>) {
     }
 }
 
-pub(super) fn check_lease(spec: &Field<'_>) {
+pub(crate) fn check_lease(spec: &Field<'_>) {
     spec.at("leaseDurationSeconds").at_least(1);
     spec.at("leaseTransitions").at_least(0);
 }
 
-pub(super) fn check_priority_class(class: &Field<'_>) {
+pub(crate) fn check_priority_class(class: &Field<'_>) {
     let name = class.at("metadata").at("name");
     let value = class.at("value");
     if name.text().starts_with("system-") {
@@ -51,7 +51,7 @@ pub(super) fn check_priority_class(class: &Field<'_>) {
     class.at("preemptionPolicy").one_of(&["PreemptLowerPriority", "Never"]);
 }
 
-pub(super) fn check_runtime_class(class: &Field<'_>) {
+pub(crate) fn check_runtime_class(class: &Field<'_>) {
     class.at("handler").is_even_if_absent(LABEL);
     check_labels(&class.at("scheduling").at("nodeSelector"));
     check_tolerations(&class.at("scheduling").at("tolerations"));

@@ -24,7 +24,7 @@ fn check_size(data: &Field<'_>, bytes: usize) {
     }
 }
 
-pub(super) fn check_config_map(map: &Field<'_>) {
+pub(crate) fn check_config_map(map: &Field<'_>) {
     let texts = map.at("data");
     let binaries = map.at("binaryData");
     check_keys(&texts);
@@ -38,7 +38,7 @@ pub(super) fn check_config_map(map: &Field<'_>) {
     check_size(&map.key("").with(&bytes.into()), bytes);
 }
 
-pub(super) fn check_secret(secret: &Field<'_>) {
+pub(crate) fn check_secret(secret: &Field<'_>) {
     let data = secret.at("data");
     check_keys(&data);
     check_size(&data, decoded_bytes(&data));

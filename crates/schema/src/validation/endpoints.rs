@@ -15,7 +15,7 @@ fn check_pairs(field: &Field<'_>, pairs: usize) {
     }
 }
 
-pub(super) fn check_subsets(subsets: &Field<'_>) {
+pub(crate) fn check_subsets(subsets: &Field<'_>) {
     let pairs =
         |of: Field<'_>| (of.at("addresses").count() + of.at("notReadyAddresses").count()) * of.at("ports").count();
     check_pairs(subsets, subsets.items().map(pairs).sum());
@@ -38,7 +38,7 @@ pub(super) fn check_subsets(subsets: &Field<'_>) {
     }
 }
 
-pub(super) fn check_slice(slice: &Field<'_>) {
+pub(crate) fn check_slice(slice: &Field<'_>) {
     let (family, endpoints) = (slice.at("addressType"), slice.at("endpoints"));
     family.require_one_of(&["FQDN", "IPv4", "IPv6"]);
     if ENDPOINTS_MAX < endpoints.count() {

@@ -5,7 +5,7 @@ use super::syntax::QUALIFIED;
 
 const NOTE_BYTES_MAX: usize = 1_024;
 
-pub(super) fn check(event: &Field<'_>) {
+pub(crate) fn check(event: &Field<'_>) {
     let is_core = event.value["apiVersion"] == "v1";
     let (own, of_object) = (event.at("metadata").at("namespace").text(), event.at("involvedObject").at("namespace"));
     if is_core && !event.has("eventTime") {

@@ -90,7 +90,7 @@ impl fmt::Display for Path {
 
 /// A field of an object. The value of an absent field is null, and passes every check but [`Field::require`].
 #[derive(Clone)]
-pub(super) struct Field<'a> {
+pub(crate) struct Field<'a> {
     pub(super) value: &'a Value,
     path: Path,
     pub(super) report: &'a Report,
@@ -102,7 +102,7 @@ impl<'a> Field<'a> {
         Self { value, path: Path::default(), report }
     }
 
-    pub(super) fn at(&self, name: &str) -> Self {
+    pub(crate) fn at(&self, name: &str) -> Self {
         let dot = if self.is_root() { "" } else { "." };
         let path = self.path.join(format!("{dot}{}", cut(name, NAME_SHOWN_MAX)));
         Self { value: &self.value[name], path, report: self.report }

@@ -10,7 +10,7 @@ const NAME_BYTES_MAX: usize = 63;
 /// The names of its jobs have up to eleven more.
 const CRON_NAME_BYTES_MAX: usize = 52;
 
-pub(super) fn check_job(job: &Field<'_>) {
+pub(crate) fn check_job(job: &Field<'_>) {
     let (name, spec) = (job.at("metadata").at("name"), job.at("spec"));
     check_name(&name, NAME_BYTES_MAX);
     check_spec(&spec);
@@ -25,7 +25,7 @@ pub(super) fn check_job(job: &Field<'_>) {
     }
 }
 
-pub(super) fn check_cron_job(cron: &Field<'_>) {
+pub(crate) fn check_cron_job(cron: &Field<'_>) {
     check_name(&cron.at("metadata").at("name"), CRON_NAME_BYTES_MAX);
     let spec = cron.at("spec");
     spec.at("schedule").require();

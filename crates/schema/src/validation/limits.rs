@@ -44,7 +44,7 @@ const QUOTA_RESOURCES: [&str; 19] = [
     "services.nodeports",
 ];
 
-pub(super) fn check_autoscaler(spec: &Field<'_>) {
+pub(crate) fn check_autoscaler(spec: &Field<'_>) {
     let target = spec.at("scaleTargetRef");
     check_target_object(&target);
     if target.at("kind").text() != "ReplicationController" && !target.at("apiVersion").text().contains('/') {
@@ -110,7 +110,7 @@ fn check_metric(metric: &Field<'_>) {
     }
 }
 
-pub(super) fn check_quota(spec: &Field<'_>) {
+pub(crate) fn check_quota(spec: &Field<'_>) {
     let hard = spec.at("hard");
     check_amounts(&hard);
     for (name, _) in hard.entries() {
@@ -131,7 +131,7 @@ pub(super) fn check_quota(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_range(spec: &Field<'_>) {
+pub(crate) fn check_range(spec: &Field<'_>) {
     let mut seen = BTreeSet::new();
     for limit in spec.at("limits").items() {
         let kind = limit.at("type");

@@ -1,27 +1,27 @@
 //! The rules of Kubernetes for the values of an object, with Kubernetes' reasons and field paths.
 
-mod admission;
-mod cluster;
-mod config;
+pub(crate) mod admission;
+pub(crate) mod cluster;
+pub(crate) mod config;
 mod container;
 mod custom;
-mod endpoints;
-mod event;
-mod field;
-mod job;
-mod limits;
+pub(crate) mod endpoints;
+pub(crate) mod event;
+pub(crate) mod field;
+pub(crate) mod job;
+pub(crate) mod limits;
 mod metadata;
-mod network;
-mod pod;
-mod rbac;
+pub(crate) mod network;
+pub(crate) mod pod;
+pub(crate) mod rbac;
 mod selector;
-mod service;
-mod storage;
+pub(crate) mod service;
+pub(crate) mod storage;
 mod syntax;
 #[cfg(test)]
 mod tests;
-mod update;
-mod workload;
+pub(crate) mod update;
+pub(crate) mod workload;
 
 use field::{Field, Report};
 use serde_json::Value;
@@ -48,7 +48,10 @@ pub fn check(object: &Value, former: Option<&Value>) -> Vec<Cause> {
     let report = Report::default();
     let root = Field::root(object, &report);
     if let Some(former) = former {
-        update::check(&root, former);
+        update::check_metadata(&root, former);
+        if let Some(rules) = crate::kinds::rules(object["kind"].as_str().unwrap_or_default()) {
+            (rules.update)(&root, former);
+        }
         report.excuse(|| check_values(&Field::root(former, &report)));
     }
     check_values(&root);
@@ -59,47 +62,8 @@ fn check_values(object: &Field<'_>) {
     let kind = object.value["kind"].as_str().unwrap_or_default();
     metadata::check(&object.at("metadata"), kind);
     check_conditions(&object.at("status").at("conditions"));
-    let spec = object.at("spec");
-    match kind {
-        "Pod" => pod::check_spec(&spec, &[]),
-        "PodTemplate" => pod::check_template(&object.at("template"), &[]),
-        "StatefulSet" => workload::check_stateful_set(&spec),
-        "Deployment" => workload::check_deployment(&spec),
-        "ReplicaSet" => workload::check_replica_set(&spec, &[]),
-        "DaemonSet" => workload::check_daemon_set(&spec),
-        "Job" => job::check_job(object),
-        "CronJob" => job::check_cron_job(object),
-        "ReplicationController" => workload::check_replication_controller(&spec),
-        "PodDisruptionBudget" => workload::check_budget(&spec),
-        "Service" => service::check(&spec),
-        "PersistentVolumeClaim" => storage::check_claim(&spec),
-        "PersistentVolume" => storage::check_volume(&spec),
-        "StorageClass" => storage::check_class(object),
-        "CSIDriver" => storage::check_driver(&spec),
-        "ConfigMap" => config::check_config_map(object),
-        "Secret" => config::check_secret(object),
-        "Namespace" => cluster::check_namespace(&spec),
-        "Node" => cluster::check_node(object),
-        "Lease" => cluster::check_lease(&spec),
-        "PriorityClass" => cluster::check_priority_class(object),
-        "RuntimeClass" => cluster::check_runtime_class(object),
-        "Role" | "ClusterRole" => rbac::check_role(object, kind == "Role"),
-        "RoleBinding" | "ClusterRoleBinding" => rbac::check_binding(object, kind == "RoleBinding"),
-        "NetworkPolicy" => network::check_policy(&spec),
-        "Ingress" => network::check_ingress(&spec),
-        "IngressClass" => network::check_ingress_class(&spec),
-        "HorizontalPodAutoscaler" => limits::check_autoscaler(&spec),
-        "ResourceQuota" => limits::check_quota(&spec),
-        "LimitRange" => limits::check_range(&spec),
-        "ValidatingAdmissionPolicy" => admission::check_policy(&spec),
-        "ValidatingAdmissionPolicyBinding" => admission::check_binding(&spec),
-        "MutatingWebhookConfiguration" | "ValidatingWebhookConfiguration" => {
-            admission::check_webhooks(&object.at("webhooks"))
-        }
-        "Endpoints" => endpoints::check_subsets(&object.at("subsets")),
-        "EndpointSlice" => endpoints::check_slice(object),
-        "Event" => event::check(object),
-        _ => {}
+    if let Some(rules) = crate::kinds::rules(kind) {
+        (rules.values)(object);
     }
 }
 

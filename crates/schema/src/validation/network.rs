@@ -6,7 +6,7 @@ use super::syntax::{
     CIDR, HOST, IP, LABEL, PATH_SEGMENT, PORT_NAME, PORTS, PROTOCOLS, SERVICE_NAME, SUBDOMAIN, check_port, network,
 };
 
-pub(super) fn check_policy(spec: &Field<'_>) {
+pub(crate) fn check_policy(spec: &Field<'_>) {
     selector::check(&spec.at("podSelector"));
     for (direction, peers) in [("ingress", "from"), ("egress", "to")] {
         for rule in spec.at(direction).items() {
@@ -55,7 +55,7 @@ fn check_peer(peer: &Field<'_>) {
     }
 }
 
-pub(super) fn check_ingress(spec: &Field<'_>) {
+pub(crate) fn check_ingress(spec: &Field<'_>) {
     if spec.has("defaultBackend") {
         check_backend(&spec.at("defaultBackend"));
     } else if !spec.has("rules") {
@@ -119,7 +119,7 @@ fn check_reference(reference: &Field<'_>) {
     reference.at("name").require_as(PATH_SEGMENT);
 }
 
-pub(super) fn check_ingress_class(spec: &Field<'_>) {
+pub(crate) fn check_ingress_class(spec: &Field<'_>) {
     let controller = spec.at("controller");
     let parts = controller.text().split_once('/');
     if controller.require().is_some()

@@ -10,7 +10,7 @@ pub(super) const EFFECTS: &[&str] = &["NoSchedule", "PreferNoSchedule", "NoExecu
 const NAMESERVERS_MAX: usize = 3;
 
 /// `claims` are the names of claim templates, which containers can mount like volumes.
-pub(super) fn check_template(template: &Field<'_>, claims: &[&str]) {
+pub(crate) fn check_template(template: &Field<'_>, claims: &[&str]) {
     // Kubernetes' paths leave out `metadata` here.
     let metadata = template.with(&template.value["metadata"]);
     check_labels(&metadata.at("labels"));
@@ -18,7 +18,7 @@ pub(super) fn check_template(template: &Field<'_>, claims: &[&str]) {
     check_spec(&template.at("spec"), claims);
 }
 
-pub(super) fn check_spec(spec: &Field<'_>, claims: &[&str]) {
+pub(crate) fn check_spec(spec: &Field<'_>, claims: &[&str]) {
     let volumes = spec.at("volumes");
     volumes.items().for_each(|volume| check_volume(&volume));
     volumes.unique_by("name");

@@ -6,7 +6,7 @@ use super::syntax::{PATH_SEGMENT, SUBDOMAIN};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
 
-pub(super) fn check_role(role: &Field<'_>, is_namespaced: bool) {
+pub(crate) fn check_role(role: &Field<'_>, is_namespaced: bool) {
     for rule in role.at("rules").items() {
         rule.at("verbs").require();
         let urls = rule.at("nonResourceURLs");
@@ -26,7 +26,7 @@ pub(super) fn check_role(role: &Field<'_>, is_namespaced: bool) {
     }
 }
 
-pub(super) fn check_binding(binding: &Field<'_>, is_namespaced: bool) {
+pub(crate) fn check_binding(binding: &Field<'_>, is_namespaced: bool) {
     let role = binding.at("roleRef");
     role.at("apiGroup").one_of(&[GROUP]);
     let kinds: &[&str] = if is_namespaced { &["Role", "ClusterRole"] } else { &["ClusterRole"] };

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 const TRAFFIC_POLICIES: &[&str] = &["Cluster", "Local"];
 const ONLY_BALANCERS: &str = "is allowed only with the type \"LoadBalancer\"";
 
-pub(super) fn check(spec: &Field<'_>) {
+pub(crate) fn check(spec: &Field<'_>) {
     let kind = spec.at("type");
     kind.one_of(&["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"]);
     if kind.text() == "ExternalName" {

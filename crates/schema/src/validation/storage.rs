@@ -22,7 +22,7 @@ pub(super) fn is_source(field: &str) -> bool {
     !VOLUME_SETTINGS.contains(&field)
 }
 
-pub(super) fn check_claim(spec: &Field<'_>) {
+pub(crate) fn check_claim(spec: &Field<'_>) {
     check_shared(spec);
     selector::check(&spec.at("selector"));
     let resources = spec.at("resources");
@@ -53,7 +53,7 @@ fn check_shared(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_volume(spec: &Field<'_>) {
+pub(crate) fn check_volume(spec: &Field<'_>) {
     check_shared(spec);
     let capacity = spec.at("capacity");
     capacity.require();
@@ -81,7 +81,7 @@ pub(super) fn check_volume(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_class(class: &Field<'_>) {
+pub(crate) fn check_class(class: &Field<'_>) {
     class.at("provisioner").require_as(QUALIFIED_ANY_CASE);
     class.at("reclaimPolicy").one_of(&["Delete", "Retain"]);
     class.at("volumeBindingMode").one_of(&["Immediate", "WaitForFirstConsumer"]);
@@ -90,7 +90,7 @@ pub(super) fn check_class(class: &Field<'_>) {
     }
 }
 
-pub(super) fn check_driver(spec: &Field<'_>) {
+pub(crate) fn check_driver(spec: &Field<'_>) {
     spec.at("fsGroupPolicy").one_of(&["File", "None", "ReadWriteOnceWithFSType"]);
     spec.at("tokenRequests").unique_by("audience");
     let modes = spec.at("volumeLifecycleModes");

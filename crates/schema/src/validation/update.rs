@@ -11,52 +11,54 @@ const IMMUTABLE: &str = "field is immutable";
 const SET_FIXED: [&str; 3] = ["selector", "serviceName", "podManagementPolicy"];
 const JOB_FIXED: [&str; 6] = ["selector", "manualSelector", "template", "completions", "completionMode", "managedBy"];
 
-pub(super) fn check(object: &Field<'_>, former: &Value) {
+/// Checks the parts that every kind has.
+pub(super) fn check_metadata(object: &Field<'_>, former: &Value) {
     check_finalizers(&object.at("metadata").at("finalizers"), &former["metadata"]);
-    let spec = object.at("spec");
-    let former_spec = &former["spec"];
-    match object.at("kind").text() {
-        "Pod" if spec.value != former_spec => spec.forbidden("the spec of a pod cannot change: replace the pod"),
-        "StatefulSet" => check_stateful_set(&spec, former_spec),
-        "DaemonSet" | "Deployment" | "ReplicaSet" => fixed(&spec, former_spec, "selector"),
-        "Job" => JOB_FIXED.into_iter().for_each(|name| fixed(&spec, former_spec, name)),
-        "Service" => check_service(&spec, former_spec),
-        "PersistentVolumeClaim" => check_claim(&spec, former),
-        "PersistentVolume" => check_volume(&spec, former_spec),
-        "StorageClass" => {
-            forbid_changes(object, former, &["parameters", "provisioner", "reclaimPolicy"]);
-            fixed(object, former, "volumeBindingMode");
-        }
-        "CSIDriver" => {
-            if spec.value["attachRequired"] != former_spec["attachRequired"] {
-                spec.renamed("attachRequired", "attachedRequired").invalid(IMMUTABLE);
-            }
-            fixed(&spec, former_spec, "volumeLifecycleModes");
-        }
-        "ConfigMap" => check_immutable_data(object, former),
-        "Secret" => {
-            fixed(object, former, "type");
-            check_immutable_data(object, former);
-        }
-        "Node" => {
-            for name in ["podCIDRs", "providerID"].into_iter().filter(|name| !former_spec[name].is_null()) {
-                forbid_changes(&spec, former_spec, &[name]);
-            }
-        }
-        "RoleBinding" | "ClusterRoleBinding" => fixed(object, former, "roleRef"),
-        "IngressClass" => fixed(&spec, former_spec, "controller"),
-        "ResourceQuota" => fixed(&spec, former_spec, "scopes"),
-        "RuntimeClass" => fixed(object, former, "handler"),
-        "PriorityClass" => {
-            forbid_changes(object, former, &["value"]);
-            fixed(object, former, "preemptionPolicy");
-        }
-        _ => {}
+}
+
+pub(crate) fn check_pod(spec: &Field<'_>, former: &Value) {
+    if spec.value != former {
+        spec.forbidden("the spec of a pod cannot change: replace the pod");
     }
 }
 
+pub(crate) fn check_job(job: &Field<'_>, former: &Value) {
+    for name in JOB_FIXED {
+        fixed(&job.at("spec"), &former["spec"], name);
+    }
+}
+
+pub(crate) fn check_class(class: &Field<'_>, former: &Value) {
+    forbid_changes(class, former, &["parameters", "provisioner", "reclaimPolicy"]);
+    fixed(class, former, "volumeBindingMode");
+}
+
+pub(crate) fn check_driver(driver: &Field<'_>, former: &Value) {
+    let spec = driver.at("spec");
+    if spec.value["attachRequired"] != former["spec"]["attachRequired"] {
+        spec.renamed("attachRequired", "attachedRequired").invalid(IMMUTABLE);
+    }
+    fixed(&spec, &former["spec"], "volumeLifecycleModes");
+}
+
+pub(crate) fn check_secret(secret: &Field<'_>, former: &Value) {
+    fixed(secret, former, "type");
+    check_immutable_data(secret, former);
+}
+
+pub(crate) fn check_node(spec: &Field<'_>, former: &Value) {
+    for name in ["podCIDRs", "providerID"].into_iter().filter(|name| !former[name].is_null()) {
+        forbid_changes(spec, former, &[name]);
+    }
+}
+
+pub(crate) fn check_priority_class(class: &Field<'_>, former: &Value) {
+    forbid_changes(class, former, &["value"]);
+    fixed(class, former, "preemptionPolicy");
+}
+
 /// Reports a change as an invalid value.
-fn fixed(parent: &Field<'_>, former: &Value, name: &str) {
+pub(crate) fn fixed(parent: &Field<'_>, former: &Value, name: &str) {
     if parent.value[name] != former[name] {
         parent.at(name).invalid(IMMUTABLE);
     }
@@ -85,7 +87,7 @@ fn check_finalizers(finalizers: &Field<'_>, former: &Value) {
     }
 }
 
-fn check_immutable_data(object: &Field<'_>, former: &Value) {
+pub(crate) fn check_immutable_data(object: &Field<'_>, former: &Value) {
     if former["immutable"] == true {
         forbid_changes(object, former, &["immutable", "data", "binaryData"]);
     }
@@ -98,7 +100,7 @@ fn same_but_size(spec: &Value, former: &Value) -> bool {
         && equal_in(&resources["requests"], &former["resources"]["requests"], |name| name != "storage")
 }
 
-fn check_stateful_set(spec: &Field<'_>, former: &Value) {
+pub(crate) fn check_stateful_set(spec: &Field<'_>, former: &Value) {
     let claims = spec.at("volumeClaimTemplates");
     let former_claims = claims.with(&former["volumeClaimTemplates"]);
     let is_same_claim = |(claim, former): (&Value, &Value)| {
@@ -117,7 +119,7 @@ fn check_stateful_set(spec: &Field<'_>, former: &Value) {
     }
 }
 
-fn check_service(spec: &Field<'_>, former: &Value) {
+pub(crate) fn check_service(spec: &Field<'_>, former: &Value) {
     if spec.value["type"] != "ExternalName"
         && let Some(first) = spec.at("clusterIPs").items().next()
         && former["clusterIP"].is_string()
@@ -133,7 +135,7 @@ fn check_service(spec: &Field<'_>, former: &Value) {
     }
 }
 
-fn check_claim(spec: &Field<'_>, former_claim: &Value) {
+pub(crate) fn check_claim(spec: &Field<'_>, former_claim: &Value) {
     let former = &former_claim["spec"];
     let is_pending = former_claim["status"]["phase"] == "Pending";
     let is_fixed = |name: &str| match name {
@@ -154,7 +156,7 @@ fn check_claim(spec: &Field<'_>, former_claim: &Value) {
     }
 }
 
-fn check_volume(spec: &Field<'_>, former: &Value) {
+pub(crate) fn check_volume(spec: &Field<'_>, former: &Value) {
     if !equal_in(spec.value, former, is_source) {
         spec.at("persistentvolumesource").forbidden(IMMUTABLE);
     }

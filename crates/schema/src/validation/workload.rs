@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 const MISMATCH: &str = "the selector does not match the labels of the template";
 
-pub(super) fn check_replica_set(spec: &Field<'_>, claims: &[&str]) {
+pub(crate) fn check_replica_set(spec: &Field<'_>, claims: &[&str]) {
     check_pods(spec, claims);
     check_selector(spec);
 }
@@ -40,7 +40,7 @@ fn check_pods(spec: &Field<'_>, claims: &[&str]) {
     template.at("spec").at("activeDeadlineSeconds").forbid("the pods of a controller cannot have a deadline");
 }
 
-pub(super) fn check_replication_controller(spec: &Field<'_>) {
+pub(crate) fn check_replication_controller(spec: &Field<'_>) {
     check_pods(spec, &[]);
     let selector = spec.at("selector");
     selector.require();
@@ -50,7 +50,7 @@ pub(super) fn check_replication_controller(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_stateful_set(spec: &Field<'_>) {
+pub(crate) fn check_stateful_set(spec: &Field<'_>) {
     let claims = spec.at("volumeClaimTemplates");
     let names: Vec<_> = claims.elements().filter_map(|claim| claim["metadata"]["name"].as_str()).collect();
     check_replica_set(spec, &names);
@@ -91,7 +91,7 @@ pub(super) fn check_stateful_set(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_deployment(spec: &Field<'_>) {
+pub(crate) fn check_deployment(spec: &Field<'_>) {
     check_replica_set(spec, &[]);
     spec.at("revisionHistoryLimit").at_least(0);
     let deadline = spec.at("progressDeadlineSeconds");
@@ -114,7 +114,7 @@ pub(super) fn check_deployment(spec: &Field<'_>) {
     }
 }
 
-pub(super) fn check_daemon_set(spec: &Field<'_>) {
+pub(crate) fn check_daemon_set(spec: &Field<'_>) {
     check_replica_set(spec, &[]);
     spec.at("revisionHistoryLimit").at_least(0);
     let strategy = spec.at("updateStrategy");
@@ -138,7 +138,7 @@ fn is_zero(count: &Value) -> bool {
     *count == 0 || percentage(count) == Some(0)
 }
 
-pub(super) fn check_budget(spec: &Field<'_>) {
+pub(crate) fn check_budget(spec: &Field<'_>) {
     let bounds = ["minAvailable", "maxUnavailable"].map(|name| spec.at(name));
     if bounds.iter().all(Field::is_set) {
         let both = json!({"minAvailable": bounds[0].value, "maxUnavailable": bounds[1].value});

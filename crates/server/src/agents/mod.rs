@@ -17,8 +17,9 @@ use api::internal::{
     AgentFrame, NamesFrame, NamesRequest, RenewTokenReply, RenewTokenRequest, ServerFrame, ServersFrame,
     ServersRequest, TunnelFrame,
 };
-use api::name::{INVALID_NODE_NAME, check_subdomain};
+use api::name::check_subdomain;
 use control_core::{AgentCaller, Input};
+use domain::agent::INVALID_NODE_NAME;
 use domain::agent::{FromAgent, ToAgent};
 use domain::id::NodeName;
 use domain::{Names, State};
@@ -28,6 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
+use tracing::Instrument as _;
 
 /// How many messages may wait for one agent.
 const FRAMES_MAX: usize = 256;
@@ -89,7 +91,7 @@ impl Agents for AgentService {
         let (arrival, incoming) = (self.guard.connected().arrival(&request), request.into_inner());
         let agent =
             Agent { core: self.core.clone(), tunnels: self.tunnels.clone(), session, caller, arrival, refusals };
-        tokio::spawn(agent.receive_frames(incoming));
+        tokio::spawn(agent.receive_frames(incoming).instrument(tracing::debug_span!("agent", ?session)));
         let tunnels = self.tunnels.clone();
         let encode = move |frame: ToAgent| {
             if matches!(frame, ToAgent::Registered { .. }) {

@@ -122,10 +122,21 @@ impl Forward {
                 attempt = Box::pin(self.propose_at(leader, request, until)).await;
             }
             let why = match attempt {
-                Attempt::Done(reply) => return Ok(reply),
-                Attempt::Refused(error) => return Err(error),
+                Attempt::Done(reply) => {
+                    tracing::debug!(
+                        revision = reply.revision.0,
+                        changed = reply.changed,
+                        "the leader has executed a command"
+                    );
+                    return Ok(reply);
+                }
+                Attempt::Refused(error) => {
+                    tracing::debug!(reason = error.reason(), "the leader has refused a command");
+                    return Err(error);
+                }
                 Attempt::Retry { why, .. } => why,
             };
+            tracing::debug!(reason = why.reason(), "a command has no result yet");
             if ![reason::NOT_LEADER, reason::NO_LEADER].contains(&why.reason()) {
                 may_be_done = Some(why.clone());
             }

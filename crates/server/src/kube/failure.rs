@@ -171,6 +171,7 @@ impl From<Refusal> for Failure {
 
 impl From<Failure> for Response {
     fn from(failure: Failure) -> Self {
+        tracing::debug!(code = failure.code.as_u16(), reason = &*failure.reason, "the request is refused");
         let mut response = output::whole(failure.code, media::JSON, failure.to_json().to_string());
         if let Some(seconds) = failure.details["retryAfterSeconds"].as_u64() {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));

@@ -34,6 +34,7 @@ use crate::agents::containers::Container;
 use crate::agents::tunnels::Tunnels;
 use crate::engine::long_work::make_room;
 use crate::net::connections::Origin;
+use crate::net::http::request_span;
 use crate::registry::{At, Context, Registry, check_role};
 use access::{Caller, Right, Role};
 use api::kinds::Verb;
@@ -61,6 +62,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tonic::body::Body;
 use tower::{Service, ServiceExt as _};
+use tracing::Instrument as _;
 
 type Request = hyper::Request<Body>;
 type Response = hyper::Response<Body>;
@@ -165,13 +167,18 @@ impl Kube {
         S: Service<Request, Response = Response, Error = Infallible, Future: Send> + Clone + Send,
     {
         tower::service_fn(move |request: Request| {
-            if route::is_ours(request.uri().path()) {
-                Either::Left(
-                    self.clone().answer(request).map(|answer| Ok(answer.unwrap_or_else(Response::from))).boxed(),
-                )
-            } else {
-                Either::Right(others.clone().oneshot(request))
-            }
+            let span = request_span(&request);
+            let response = span.in_scope(|| {
+                tracing::debug!("a request has arrived");
+                if route::is_ours(request.uri().path()) {
+                    Either::Left(
+                        self.clone().answer(request).map(|answer| Ok(answer.unwrap_or_else(Response::from))).boxed(),
+                    )
+                } else {
+                    Either::Right(others.clone().oneshot(request))
+                }
+            });
+            response.instrument(span)
         })
     }
 

@@ -15,6 +15,7 @@ use domain::access::Freshness;
 use monitoring::Format;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::http::header::{CONTENT_TYPE, VARY};
@@ -171,6 +172,13 @@ where
             }
         }
     }
+}
+
+/// The span of a request of either API. Its number tells it from the others of this process. The query is left out, because
+/// that of `exec` has a command line.
+pub(crate) fn request_span<B>(request: &Request<B>) -> tracing::Span {
+    static NUMBERS: AtomicU64 = AtomicU64::new(1);
+    tracing::debug_span!("request", number = NUMBERS.fetch_add(1, Ordering::Relaxed), method = %request.method(), path = request.uri().path())
 }
 
 /// Whether a request is for monitoring, which is open to everybody.

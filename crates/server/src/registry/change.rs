@@ -2,7 +2,7 @@
 
 use super::authorize::authorize;
 use super::defaulting::Defaulting;
-use super::patch::Edit;
+use super::patch::{Edit, Edited};
 use super::relatives::Relatives;
 use super::{Context, Registry, find};
 use crate::engine::forward::Forward;
@@ -166,14 +166,15 @@ impl Change {
         mutation: Mutation,
         options: WriteOptions<'_>,
     ) -> Result<Self, ApiError> {
-        Self::with_relatives(verb, kind, key, (mutation, Relatives::default()), options)
+        Self::with_relatives(verb, kind, key, mutation, Relatives::default(), options)
     }
 
     pub(super) fn with_relatives(
         verb: Verb,
         kind: &ApiResource,
         key: Key,
-        (mutation, relatives): (Mutation, Relatives),
+        mutation: Mutation,
+        relatives: Relatives,
         options: WriteOptions<'_>,
     ) -> Result<Self, ApiError> {
         let id = request_id_of(options.request_id, |checksum| match &mutation {
@@ -208,7 +209,8 @@ impl Change {
 
 impl Inner {
     async fn execute(&self, registry: &Registry, caller: Name, deadline: Instant) -> Result<Committed, ApiError> {
-        let (forward, has_queue) = (&registry.forward, self.needs_state() && !self.is_dry_run);
+        let forward = &registry.forward;
+        let has_queue = self.needs_state() && !self.is_dry_run;
         // Boxed, because most changes need no turn, and thousands of them wait at the same time.
         let _turn = if has_queue {
             Some(Box::new(Box::pin(registry.turns.take(self.kind.store, &self.key, deadline)).await?))
@@ -228,7 +230,7 @@ impl Inner {
                     }
                     if self.is_dry_run {
                         let change = self.clone();
-                        // Planning may take long, and this thread answers other calls meanwhile.
+                        // Planning may take long, and this thread serves other calls meanwhile.
                         let decided = spawn_blocking(move || change.dry_run(&state, caller)).await;
                         return decided.map_err(|error| ApiError::internal(format!("a dry run failed: {error}")))?;
                     }
@@ -238,7 +240,7 @@ impl Inner {
             let has_own_precondition = self.expected.is_none() && request.expected.is_some();
             match commit(forward, request, deadline).await {
                 Err(error) if has_own_precondition && is_lost_race(&error) => {
-                    if deadline <= Instant::now() {
+                    if Instant::now() >= deadline {
                         return Err(super::turns::contended(&self.key));
                     }
                 }
@@ -280,19 +282,21 @@ impl Inner {
 
     /// Completes the command from `state`. The request is refused if the object has changed when it is executed.
     fn complete(&self, state: &State, caller: Name) -> Result<Request, ApiError> {
-        let (mut command, defaulting, relatives, expected) = match &self.mutation {
+        let mut expected = self.expected;
+        let Edited { mut command, defaulting, relatives } = match &self.mutation {
             Mutation::Command(command, defaulting) => {
-                (command.clone(), defaulting.clone(), self.relatives.clone(), self.expected)
+                Edited { command: command.clone(), defaulting: defaulting.clone(), relatives: self.relatives.clone() }
             }
             Mutation::Edit(edit) => {
                 let record = find(state, &self.kind, &self.key)?;
-                let (command, defaulting, relatives) = edit.command(api::convert::record_to_wire(state, &record))?;
-                (command, defaulting, relatives, self.expected.or(Some(record.meta().modified)))
+                expected.get_or_insert(record.meta().modified);
+                edit.apply_to(api::convert::record_to_wire(state, &record))?
             }
         };
         let read_at = defaulting.complete(&mut command, state, expected.is_some())?;
-        let Some(kind) = self.kind.store.kind().filter(|_| !relatives.is_empty()) else {
-            return Ok(self.request(caller, command, expected.or(read_at)));
+        let kind = match self.kind.store.kind() {
+            Some(kind) if !relatives.is_empty() => kind,
+            _ => return Ok(self.request(caller, command, expected.or(read_at))),
         };
         let (command, related_at) = relatives.onto(command, state, kind, &self.key)?;
         Ok(self.request(caller, command, expected.or(read_at).or(related_at)))

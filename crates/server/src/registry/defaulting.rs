@@ -18,9 +18,10 @@ pub(super) enum Defaulting {
     Replicas,
     /// Fields that the server has filled in, and that a client may send back unchanged.
     Known,
-    /// The same of a volume, and whether it still belongs to its former claim: the client sent this reference.
+    /// The fields that the server has filled in of a volume, and whether it still belongs to its former claim. The client sent this
+    /// reference to a claim.
     KnownVolume(Option<api::v1::ObjectReference>),
-    /// The same as `Known`, and the finalizers of the object, because the client gave none.
+    /// The fields that the server has filled in, and the finalizers of the object, because the client gave none.
     Finalizers,
     /// The whole set, whose template gets an annotation with this time.
     RestartedAt(String),
@@ -73,7 +74,7 @@ impl Defaulting {
             }
             (Defaulting::KnownVolume(claim), Command::ApplyVolume { volume, spec, drops_claim: drops, .. }) => {
                 if let Some(known) = state.volumes.get(volume) {
-                    // The answer depends on the phase of the volume.
+                    // The result depends on the phase of the volume.
                     read_at = Some(known.meta.modified);
                     *drops = drops_claim(state, known, claim.as_ref(), has_precondition);
                     *spec = volume_onto(known, spec.clone(), *drops);

@@ -76,7 +76,7 @@ impl Registry {
         let records = if options.label_selector.len() > LONG_SELECTOR { make_room(select) } else { select() };
         let fill = || fill_page(&records, options.limit, |record| encode(&state, record), size);
         let items = if records.len() > MANY { make_room(fill) } else { fill() };
-        let last = records[..items.len()].last().filter(|_| items.len() < records.len());
+        let last = if items.len() < records.len() { records[..items.len()].last() } else { None };
         let continue_token = last.map(|last| token_of(last.position())).unwrap_or_default();
         Ok(Page { revision: state.revision, items, continue_token })
     }

@@ -3,6 +3,8 @@
 //! The registry takes objects and commands, and returns records of the state. It uses no gRPC library: an adapter such as
 //! [`crate::grpc`] decodes the requests and encodes the responses.
 
+#![warn(clippy::match_bool, clippy::needless_for_each)]
+
 mod apply;
 mod authorize;
 mod change;

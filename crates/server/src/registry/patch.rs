@@ -75,9 +75,16 @@ pub(super) enum Edit {
     Images { images: BTreeMap<String, String>, cause: String },
 }
 
+/// The parts of an edited object.
+pub(super) struct Edited {
+    pub(super) command: Command,
+    pub(super) defaulting: Defaulting,
+    pub(super) relatives: Relatives,
+}
+
 impl Edit {
-    /// The command that applies the edited object, and the rest of that object.
-    pub(super) fn command(&self, stored: Object) -> Result<(Command, Defaulting, Relatives), ApiError> {
+    /// Edits the stored object.
+    pub(super) fn apply_to(&self, stored: Object) -> Result<Edited, ApiError> {
         let edited = match self {
             Self::Fields { given, mask } => mask.merge(&stored, given).map_err(|why| ApiError::invalid(MASK, &why))?,
             Self::Images { images, cause } => {
@@ -87,11 +94,8 @@ impl Edit {
         };
         let (command, defaulting) = command_of(&edited)?;
         // The object has all finalizers that it shall have, even if there are none.
-        Ok((
-            command,
-            if defaulting == Defaulting::Finalizers { Defaulting::Known } else { defaulting },
-            Relatives::of(&edited, true)?,
-        ))
+        let defaulting = if defaulting == Defaulting::Finalizers { Defaulting::Known } else { defaulting };
+        Ok(Edited { command, defaulting, relatives: Relatives::of(&edited, true)? })
     }
 
     /// Adds the content of the edit to a checksum.
@@ -122,8 +126,8 @@ fn with_images(
         return Err(ApiError::invalid("images", &rule));
     }
     for (index, container) in pod.containers.iter_mut().chain(&mut pod.init_containers).enumerate() {
-        let image = images.get(&container.name).or(images.get("").filter(|_| index == 0)).or(images.get(ALL));
-        if let Some(image) = image {
+        let of_first = if index == 0 { images.get("") } else { None };
+        if let Some(image) = images.get(&container.name).or(of_first).or(images.get(ALL)) {
             container.image.clone_from(image);
         }
     }

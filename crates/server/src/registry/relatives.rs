@@ -21,17 +21,18 @@ pub(super) struct Relatives {
 }
 
 impl Relatives {
-    /// Those of an object. With `is_whole`, an empty list is meant.
+    /// The relatives of an object. With `is_whole`, an empty list replaces the stored one, too.
     pub(super) fn of(object: &Object, is_whole: bool) -> Result<Self, ApiError> {
         let Some(metadata) = object.metadata() else { return Ok(Self::default()) };
         // The commands of pods and claims have their finalizers.
         let has_own = matches!(object, Object::Pod(_) | Object::PersistentVolumeClaim(_));
         let finalizers: Vec<String> =
             metadata.finalizers.iter().filter(|name| !OF_KUBERNETES.contains(&name.as_str())).cloned().collect();
+        let finalizers = finalizers_of(&finalizers)?;
+        let owners = &metadata.owner_references;
         Ok(Self {
-            owners: Some(metadata.owner_references.clone()).filter(|owners| is_whole || !owners.is_empty()),
-            finalizers: Some(finalizers_of(&finalizers)?)
-                .filter(|finalizers| !has_own && (is_whole || !finalizers.is_empty())),
+            owners: (is_whole || !owners.is_empty()).then(|| owners.clone()),
+            finalizers: (!has_own && (is_whole || !finalizers.is_empty())).then_some(finalizers),
             generate_name: (is_whole || !metadata.generate_name.is_empty()).then(|| Name::new(&metadata.generate_name)),
         })
     }
@@ -41,10 +42,12 @@ impl Relatives {
     }
 
     pub(super) fn add_to(&self, checksum: &mut crc32fast::Hasher) {
-        self.finalizers.iter().flatten().for_each(|name| checksum.update(name.as_str().as_bytes()));
+        for name in self.finalizers.iter().flatten() {
+            checksum.update(name.as_str().as_bytes());
+        }
     }
 
-    /// The command that also sets these, and the revision of the object that it is for if that is another command.
+    /// Adds the commands that set the relatives. If it adds any, it also returns the revision of the object that they are for.
     pub(super) fn onto(
         &self,
         command: Command,
@@ -57,8 +60,8 @@ impl Relatives {
         let known = meta.map_or(&[][..], |meta| meta.owners());
         let mut more = Vec::new();
         // Older servers ignore owners and prefixes.
-        let are_stored = NOTED_SINCE <= state.event_level;
-        if let Some(generate_name) = self.generate_name.clone().filter(|_| are_stored) {
+        let are_stored = state.event_level >= NOTED_SINCE;
+        if are_stored && let Some(generate_name) = self.generate_name.clone() {
             let known = meta.map(|meta| meta.extra().details.clone()).unwrap_or_default();
             if generate_name != known.generate_name {
                 more.push(Command::SetDetails {
@@ -68,10 +71,12 @@ impl Relatives {
                 });
             }
         }
-        if let Some(given) = self.owners.as_ref().filter(|_| are_stored) {
-            let set = state.pods.get(&key).filter(|_| kind == ObjectKind::Pod).and_then(|pod| pod.owner);
-            let owners = meant_owners(state, given, known, set)?;
-            more.extend((owners != known).then(|| Command::SetOwners { kind, object: key.clone(), owners }));
+        if are_stored && let Some(given) = &self.owners {
+            let set = if kind == ObjectKind::Pod { state.pods.get(&key).and_then(|pod| pod.owner) } else { None };
+            let owners = desired_owners(state, given, known, set)?;
+            if owners != known {
+                more.push(Command::SetOwners { kind, object: key.clone(), owners });
+            }
         }
         if let Some(finalizers) = self.finalizers.clone().filter(|given| given != state.finalizers(kind, &key)) {
             more.push(Command::SetFinalizers { kind, object: key.clone(), finalizers });
@@ -86,7 +91,7 @@ impl Relatives {
 
 /// A manifest that was exported may name owners that this cluster has never had. The collector would delete the object
 /// at once, so such a new reference is left out, as is an incomplete one.
-fn meant_owners(
+fn desired_owners(
     state: &State,
     given: &[v1::OwnerReference],
     known: &[Owner],
@@ -96,12 +101,12 @@ fn meant_owners(
         [&owner.api_version, &owner.kind, &owner.name, &owner.uid].iter().all(|text| !text.is_empty())
     };
     let given: Vec<_> = given.iter().filter(is_complete).cloned().collect();
-    let meant = |(owner, wire): (Owner, &v1::OwnerReference)| match known
+    let desired = |(owner, wire): (Owner, &v1::OwnerReference)| match known
         .iter()
         .find(|own| reference_to_wire(&state.cluster, own) == *wire)
     {
         Some(same) => Some(same.clone()),
         None => (Some(owner.uid) != set && (owner.known.is_none() || owner.uid != Uid(0))).then_some(owner),
     };
-    Ok(owners_from_wire(&state.cluster, &given)?.into_iter().zip(&given).filter_map(meant).collect())
+    Ok(owners_from_wire(&state.cluster, &given)?.into_iter().zip(&given).filter_map(desired).collect())
 }

@@ -14,9 +14,9 @@ use tokio::time::Instant;
 const WAITING_MAX: usize = 4_096;
 /// A busy queue rests after so many changes. The leader's would otherwise win every race against those of the other servers.
 const CHANGES_BETWEEN_RESTS: u32 = 16;
-/// A rest takes as long as so many changes,
+/// A rest takes as long as so many changes.
 const REST_CHANGES: u32 = 3;
-/// and no longer than this.
+/// The longest rest.
 const REST_MAX: Duration = Duration::from_millis(100);
 
 /// The queues of the objects that are being changed: a shared handle.
@@ -57,7 +57,7 @@ impl Turns {
             Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(object.clone()).or_default());
         let place = Place { turns: self.clone(), object, queue: Some(Arc::clone(&queue)) };
         // Each change has two references.
-        if 2 * WAITING_MAX < Arc::strong_count(&queue) {
+        if Arc::strong_count(&queue) > 2 * WAITING_MAX {
             drop(queue);
             let text = format!("too many changes of {} wait: this one was not made", key.name);
             return Err(ApiError::new(reason::OVERLOADED, text));

@@ -123,7 +123,8 @@ impl Registry {
         resource: &Resource,
         at: At,
     ) -> Result<Snapshot, ApiError> {
-        let (core, state) = (self.forward.core(), self.state_for(context, verb, resource, at).await?);
+        let core = self.forward.core();
+        let state = self.state_for(context, verb, resource, at).await?;
         let revision = if let At::Exactly(revision) = at { revision } else { state.revision };
         let source = |store| match store {
             Store::Log => {

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 /// How many replies may wait for a watcher. A watcher that reads too slowly falls behind, and finally gets an error.
 const REPLIES_MAX: usize = 16;
-/// The same for replies with objects, which are larger.
+/// How many replies with objects may wait for a watcher. They are larger.
 const OBJECT_REPLIES_MAX: usize = 2;
 /// How long a watcher without news waits for a bookmark, which tells it the current revision, and that this server is alive.
 const BOOKMARK_AFTER: Duration = Duration::from_millis(2_500);
@@ -64,7 +64,7 @@ impl Registry {
             authorize(&context.caller, Verb::Watch, row)?;
         }
         let core = self.forward.core().clone();
-        let since = since.filter(|_| !from_oldest);
+        let since = if from_oldest { None } else { since };
         let applied = core.ring().revision();
         // This server may be behind the one from which the client has its revision, or its objects.
         let may_be_behind = filter.with_objects || since.is_some_and(|since| since > applied);
@@ -200,7 +200,7 @@ impl Watcher {
                     self.cursor = self.cursor.max(place.caught_up_to().unwrap_or_default());
                     self.bookmark().await?;
                     leaderless_looks = if self.core.status().leader.is_some() { 0 } else { leaderless_looks + 1 };
-                    if LEADERLESS_LOOKS_MAX <= leaderless_looks {
+                    if leaderless_looks >= LEADERLESS_LOOKS_MAX {
                         return self.fail(ApiError::no_leader()).await;
                     }
                 }
@@ -262,7 +262,8 @@ impl Watcher {
         }
         let had_former_copies = self.had_former_copies.replace(with_former_copies(&state));
         let changes = Changes { since, had_former_copies: had_former_copies.as_ref(), events: all, state: &state };
-        let (mut objects, mut bytes) = (Vec::new(), 0);
+        let mut objects = Vec::new();
+        let mut bytes = 0;
         for kind in self.filter.kinds.clone() {
             for key in changes.of_kind(kind) {
                 if !self.filter.selects(kind, &key) {
@@ -270,7 +271,7 @@ impl Watcher {
                 }
                 let object = WatchedObject::of(&state, kind, &key);
                 let size = object.encoded_len();
-                if OBJECT_BYTES_PER_REPLY_MAX < bytes + size && !objects.is_empty() {
+                if bytes + size > OBJECT_BYTES_PER_REPLY_MAX && !objects.is_empty() {
                     let (revision, at_ms, objects) = (self.cursor.0, state.at_ms, std::mem::take(&mut objects));
                     self.send(WatchReply { revision, at_ms, objects, has_more: true, ..WatchReply::default() }).await?;
                     bytes = 0;

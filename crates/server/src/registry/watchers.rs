@@ -171,7 +171,8 @@ impl Watchers {
         let (queue, batches) = mpsc::channel(BATCHES_MAX);
         let mut table = self.table();
         table.last_number += 1;
-        let (number, since) = (table.last_number, table.cursor);
+        let number = table.last_number;
+        let since = table.cursor;
         if filter.goes_by_name() {
             table.by_name.entry(filter.name.clone()).or_default().push(number);
         } else {

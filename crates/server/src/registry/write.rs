@@ -17,7 +17,6 @@ use resources::write::{Content, Plan, Refusal, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::Code;
 
 /// The result of a write.
 #[derive(Debug)]
@@ -43,11 +42,11 @@ pub(crate) struct Written {
 pub(crate) enum WriteError {
     /// It was refused before it became a command.
     Refused(Refusal),
-    /// A webhook has refused it, or has not answered.
+    /// A webhook has refused it, or has not responded.
     Denied(Box<Denial>),
-    /// It was certainly not carried out. The key is that of its object, as far as it is known.
+    /// It was certainly not executed. The key is that of its object, as far as it is known.
     Failed(ApiError, Key),
-    /// It may have been carried out.
+    /// It may have been executed.
     Unknown(ApiError),
 }
 
@@ -61,9 +60,9 @@ impl From<WriteError> for ApiError {
     }
 }
 
-/// Those who have a say in a write, besides its caller's role.
+/// The admission webhooks of a write.
 pub(crate) trait Admission: Sync {
-    /// Plans a write as they change and allow it. It may take as long as a request may.
+    /// Plans a write as the webhooks change and allow it. It may take as long as a request may.
     fn plan<'a>(&'a self, write: &'a Arc<Write>, state: &'a Arc<State>) -> BoxFuture<'a, Result<Plan, WriteError>>;
 }
 
@@ -79,13 +78,12 @@ struct Attempt {
     id: Option<RequestId>,
 }
 
-/// Fails if there is no time to plan a write again.
-fn check_time(key: &Key, deadline: Instant) -> Result<(), WriteError> {
-    if Instant::now() < deadline { Ok(()) } else { Err(WriteError::Failed(contended(key), key.clone())) }
+const fn is_deletion(write: &Write) -> bool {
+    matches!(write.content, Content::Delete(_) | Content::Evict(_))
 }
 
 impl Registry {
-    /// Carries a write out. With a request id, a repetition of it is carried out once.
+    /// Executes a write. With a request id, a repetition of it is executed once.
     pub(crate) async fn write(
         &self,
         context: &Context,
@@ -93,52 +91,56 @@ impl Registry {
         request_id: &str,
         is_dry_run: bool,
     ) -> Result<Written, WriteError> {
-        let (key, store, deadline) = (write.key.clone(), write.resource.row.store, context.deadline);
+        let key = write.key.clone();
+        let deadline = context.deadline;
         let failed = |error| WriteError::Failed(error, key.clone());
-        let verb =
-            if matches!(write.content, Content::Delete(_) | Content::Evict(_)) { Verb::Delete } else { Verb::Apply };
+        let verb = if is_deletion(&write) { Verb::Delete } else { Verb::Apply };
         check_role(&context.caller, verb, &write.resource.row).map_err(failed)?;
         let id = request_id_of(request_id, |checksum| add_write(checksum, &write)).map_err(failed)?;
-        let has_queue = !is_dry_run && !matches!(write.content, Content::Create(..));
-        let _turn = if has_queue { Some(self.turns.take(store, &key, deadline).await.map_err(failed)?) } else { None };
-        // The leader checks a command anyway. Any other answer needs a state that the leader has confirmed.
-        let mut attempt = Attempt {
-            write: Arc::new(write),
-            state: self.forward.core().state(),
-            caller: context.caller.to_string().into(),
-            id,
+        let _turn = if is_dry_run || matches!(write.content, Content::Create(..)) {
+            None
+        } else {
+            Some(self.turns.take(write.resource.row.store, &key, deadline).await.map_err(failed)?)
         };
-        let mut is_confirmed = false;
-        // A result that waits for the confirmation of its state. It may take long to find, so it is kept if that state is the present one.
+        let caller = context.caller.to_string().into();
+        let mut attempt = Attempt { write: Arc::new(write), state: self.forward.core().state(), caller, id };
+
+        // First plan on the state of this server, which may be stale. That saves a read, because the leader checks a command anyway.
         let mut unconfirmed = None;
-        loop {
-            if is_confirmed || !is_dry_run && attempt.id.is_none() && attempt.state.check_level(NOTED_SINCE).is_ok() {
-                attempt.state.check_level(NOTED_SINCE).map_err(|outdated| failed(outdated.into()))?;
-                if let Some(repeated) = attempt.repeated() {
-                    return Ok(repeated);
-                }
-                let planned = match unconfirmed.take() {
-                    Some((revision, planned)) if revision == attempt.state.revision => planned,
-                    _ => attempt.run(|attempt| attempt.write.plan(&attempt.state, now_ms())).await?,
-                };
-                match planned {
-                    Err(refusal) if is_confirmed => return Err(WriteError::Refused(refusal)),
-                    Ok(plan) if is_confirmed && (is_dry_run || plan.command.is_none()) => {
-                        return attempt.run(|attempt| attempt.dry_run(plan)).await?;
+        if !is_dry_run && attempt.id.is_none() && attempt.state.check_level(NOTED_SINCE).is_ok() {
+            match attempt.plan().await? {
+                Ok(plan) if plan.command.is_some() => {
+                    if let Some(written) = self.commit_unless_changed(&attempt, plan, deadline, deadline).await? {
+                        return Ok(written);
                     }
-                    Ok(plan) if plan.command.is_some() => match self.commit_plan(&attempt, plan, deadline).await {
-                        Err(WriteError::Failed(error, _)) if is_lost_race(&error) => check_time(&key, deadline)?,
-                        result => return result,
-                    },
-                    planned => unconfirmed = Some((attempt.state.revision, planned)),
                 }
+                planned => unconfirmed = Some((attempt.state.revision, planned)),
             }
+        }
+
+        // Every other result needs a state that the leader has confirmed.
+        loop {
             attempt.state = self.forward.read(false, deadline).await.map_err(failed)?;
-            is_confirmed = true;
+            attempt.state.check_level(NOTED_SINCE).map_err(|outdated| failed(outdated.into()))?;
+            if let Some(repeated) = attempt.repeated() {
+                return Ok(repeated);
+            }
+            // Planning may take long, so the first result is used if its state was not stale.
+            let planned = match unconfirmed.take() {
+                Some((revision, planned)) if revision == attempt.state.revision => planned,
+                _ => attempt.plan().await?,
+            };
+            let plan = planned.map_err(WriteError::Refused)?;
+            if is_dry_run || plan.command.is_none() {
+                return attempt.run(|attempt| attempt.dry_run(plan)).await?;
+            }
+            if let Some(written) = self.commit_unless_changed(&attempt, plan, deadline, deadline).await? {
+                return Ok(written);
+            }
         }
     }
 
-    /// Carries a write out if it is admitted. It takes no turn, so that no other write of the object waits for a webhook.
+    /// Executes a write if the webhooks admit it. It takes no turn, so that no other write of the object waits for a webhook.
     pub(crate) async fn write_admitted(
         &self,
         context: &Context,
@@ -146,7 +148,8 @@ impl Registry {
         is_dry_run: bool,
         admission: &dyn Admission,
     ) -> Result<Written, WriteError> {
-        let (write, caller, deadline) = (Arc::new(write), Name::from(context.caller.to_string()), context.deadline);
+        let write = Arc::new(write);
+        let caller = Name::from(context.caller.to_string());
         loop {
             let state = self.state_for(context, Verb::Apply, &write.resource, At::Present).await;
             let state = state.map_err(|error| WriteError::Failed(error, write.key.clone()))?;
@@ -155,26 +158,47 @@ impl Registry {
             if is_dry_run || plan.command.is_none() {
                 return attempt.run(|attempt| attempt.dry_run(plan)).await?;
             }
-            match self.commit_plan(&attempt, plan, deadline.max(Instant::now() + AFTER_ADMISSION)).await {
-                Err(WriteError::Failed(error, _)) if is_lost_race(&error) => check_time(&write.key, deadline)?,
-                result => return result,
+            let commit_until = context.deadline.max(Instant::now() + AFTER_ADMISSION);
+            if let Some(written) = self.commit_unless_changed(&attempt, plan, commit_until, context.deadline).await? {
+                return Ok(written);
             }
         }
     }
 
-    async fn commit_plan(&self, attempt: &Attempt, mut plan: Plan, deadline: Instant) -> Result<Written, WriteError> {
-        let request = plan.command.take().map(|command| Box::new(attempt.request(&plan, command)));
-        let committed =
-            self.forward.change(request.expect("invariant: only a plan with a command is committed"), deadline).await;
-        let (reply, state) = committed.map_err(|error| match (error.code(), error.reason()) {
-            (_, reason::NOT_LEADER | reason::NO_LEADER) => WriteError::Failed(error, plan.key.clone()),
-            (Code::Unavailable | Code::DeadlineExceeded | Code::Internal | Code::Unknown | Code::Cancelled, _) => {
-                WriteError::Unknown(error)
+    /// Commits a plan. Returns `None` if another change of the object came first, and there is time to plan again.
+    async fn commit_unless_changed(
+        &self,
+        attempt: &Attempt,
+        plan: Plan,
+        commit_until: Instant,
+        plan_until: Instant,
+    ) -> Result<Option<Written>, WriteError> {
+        let key = &attempt.write.key;
+        match self.commit_plan(attempt, plan, commit_until).await {
+            Err(WriteError::Failed(error, _)) if is_lost_race(&error) => {
+                if Instant::now() < plan_until {
+                    Ok(None)
+                } else {
+                    Err(WriteError::Failed(contended(key), key.clone()))
+                }
             }
-            _ => WriteError::Failed(error, plan.key.clone()),
+            result => result.map(Some),
+        }
+    }
+
+    async fn commit_plan(&self, attempt: &Attempt, mut plan: Plan, deadline: Instant) -> Result<Written, WriteError> {
+        let command = plan.command.take().expect("invariant: only a plan with a command is committed");
+        let committed = self.forward.change(Box::new(attempt.request(&plan, command)), deadline).await;
+        let (reply, state) = committed.map_err(|error| {
+            if error.leaves_outcome_unknown() {
+                WriteError::Unknown(error)
+            } else {
+                WriteError::Failed(error, plan.key.clone())
+            }
         })?;
         let before = Revision(reply.revision.0.saturating_sub(1));
-        let applied = self.forward.core().ring().between(before, reply.revision).pop().filter(|_| reply.changed);
+        let applied =
+            if reply.changed { self.forward.core().ring().between(before, reply.revision).pop() } else { None };
         // The batch is applied again only if the state does not have the object as the write has left it.
         let is_as_written = plan.json_bytes.is_some()
             && applied.as_ref().is_some_and(|applied| applied.batch.planned == 0)
@@ -194,13 +218,19 @@ impl Registry {
 }
 
 impl Attempt {
-    /// Does work that grows with the object, while this thread answers other calls.
+    /// Does work that grows with the object, while this thread serves other calls.
     async fn run<T: Send + 'static>(&self, work: impl FnOnce(&Self) -> T + Send + 'static) -> Result<T, WriteError> {
         let attempt = self.clone();
-        let done = tokio::task::spawn_blocking(move || work(&attempt)).await;
+        let span = tracing::Span::current();
+        let done = tokio::task::spawn_blocking(move || span.in_scope(|| work(&attempt))).await;
         done.map_err(|error| {
             WriteError::Failed(ApiError::internal(format!("a write failed: {error}")), self.write.key.clone())
         })
+    }
+
+    /// Plans the write on the state of this attempt.
+    async fn plan(&self) -> Result<Result<Plan, Refusal>, WriteError> {
+        self.run(|attempt| attempt.write.plan(&attempt.state, now_ms())).await
     }
 
     fn request(&self, plan: &Plan, command: Command) -> Request {
@@ -213,7 +243,7 @@ impl Attempt {
         }
     }
 
-    /// The result of this very write, if it was carried out before.
+    /// The result of this very write, if it was executed before.
     fn repeated(&self) -> Option<Written> {
         let id = self.id.as_ref()?;
         let (revision, _) = self.state.requests.of_name(id).filter(|(_, earlier)| earlier.is_same_change(id))?;
@@ -247,29 +277,19 @@ impl Attempt {
         Ok(self.written(plan, batch, draft.state()))
     }
 
-    /// The result of a write that has led to this batch, and to `after`. Without the batch, that state has the answer.
+    /// The result of a write that has led to this batch, and to `after`. Without the batch, the object is taken from that state.
     fn written(&self, plan: Plan, batch: Option<&Batch>, after: &State) -> Written {
-        let is_deletion = matches!(self.write.content, Content::Delete(_) | Content::Evict(_));
         let now = self.write.resource.row.store.find(after, &plan.key);
         let now = now.filter(|now| plan.before.as_ref().is_none_or(|before| before.identity() == now.identity()));
         let is_gone = now.is_none();
-        let own = batch.and_then(|batch| {
-            // The answer to a deletion shows the object before the planners end it.
-            let count = batch.events.len() - if is_deletion { batch.planned as usize } else { 0 };
-            let is_removed = batch.events[..count]
-                .iter()
-                .any(|event| event.is_removal() && event.object() == (plan.kind, plan.key.clone()));
-            let asked =
-                is_deletion.then(|| Batch { events: batch.events[..count].to_vec(), planned: 0, ..batch.clone() });
-            Some((
-                written_by(asked.as_ref().unwrap_or(batch), &self.state, plan.kind, &plan.key)?,
-                is_deletion && is_removed,
-            ))
-        });
-        let is_removed = own.as_ref().map_or(is_gone, |(_, is_removed)| *is_removed);
+        let former_version = plan.before.as_ref().map(Record::version);
+        let (record, is_removed) = match batch.and_then(|batch| self.replay(&plan, batch)) {
+            Some(Replayed { record, is_removed }) => (Some(record), is_removed),
+            None => (now.or(plan.before), is_gone),
+        };
         Written {
-            former_version: plan.before.as_ref().map(Record::version),
-            record: own.map(|(record, _)| record).or(now).or(plan.before),
+            former_version,
+            record,
             revision: self.state.revision,
             is_changed: batch.is_some(),
             is_removed,
@@ -278,6 +298,25 @@ impl Attempt {
             warnings: plan.warnings,
         }
     }
+
+    /// Applies the batch of a write again, to find the object as that write has left it.
+    fn replay(&self, plan: &Plan, batch: &Batch) -> Option<Replayed> {
+        if !is_deletion(&self.write) {
+            return Some(Replayed { record: written_by(batch, &self.state, plan.kind, &plan.key)?, is_removed: false });
+        }
+        // The response to a deletion shows the object before the planners end it.
+        let requested = &batch.events[..batch.events.len() - batch.planned as usize];
+        let is_removed =
+            requested.iter().any(|event| event.is_removal() && event.object() == (plan.kind, plan.key.clone()));
+        let batch = Batch { events: requested.to_vec(), planned: 0, ..batch.clone() };
+        Some(Replayed { record: written_by(&batch, &self.state, plan.kind, &plan.key)?, is_removed })
+    }
+}
+
+/// An object after the events of one write.
+struct Replayed {
+    record: Record,
+    is_removed: bool,
 }
 
 /// Adds a write to a checksum, which is stored.

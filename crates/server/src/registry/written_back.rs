@@ -46,7 +46,9 @@ fn note_fields(message: &MessageDescriptor, value: &Value, all: &mut BTreeSet<St
         given.insert(field.full_name().to_owned());
         if let Some(inner) = field.kind().as_message().filter(|_| !field.is_map()) {
             let items = found.as_array().map_or(std::slice::from_ref(found), Vec::as_slice);
-            items.iter().for_each(|item| note_fields(inner, item, all, given));
+            for item in items {
+                note_fields(inner, item, all, given);
+            }
         }
     }
 }

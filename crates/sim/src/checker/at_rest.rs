@@ -10,6 +10,7 @@ use crate::scene::Scene;
 use domain::id::{Key, NodeName, Ordinal};
 use domain::object::{Node, Phase, Pod, Set, VolumePhase};
 use domain::spec::{PodManagement, UpdateStrategy};
+use domain::workload::WorkloadKind;
 use domain::{ObjectKind, Reason, State};
 
 /// Pods that are there, and neither ready nor in the way of anything that is known.
@@ -346,7 +347,7 @@ impl Checker for Explained {
                 self.judge(state, ObjectKind::Pod, &key.pod(ordinal))?;
             }
         }
-        for (key, deployment) in &state.deployments {
+        for (key, deployment) in &state.workloads[WorkloadKind::Deployment] {
             let sets = state.replica_sets_of(key, deployment);
             if sets.iter().map(|(key, set)| count(state, key, set, is_available)).sum::<u32>()
                 < deployment.spec.replicas

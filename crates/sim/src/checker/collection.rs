@@ -11,6 +11,7 @@ use domain::event::RemovalCause;
 use domain::extra::{ORPHAN, Owner};
 use domain::id::Key;
 use domain::object::Meta;
+use domain::workload::WorkloadKind;
 use domain::{Event, NAMESPACE_GRACE_MS, ObjectKind, State};
 use std::collections::BTreeMap;
 
@@ -119,9 +120,13 @@ fn has_other_planner(state: &State, kind: ObjectKind, key: &Key, meta: &Meta) ->
                 || [ObjectKind::DaemonSet, ObjectKind::Job, ObjectKind::ReplicaSet].into_iter().any(is_managed_by)
         }
         // A job may have a time to live.
-        ObjectKind::Job => is_managed_by(ObjectKind::CronJob) || state.jobs[key].run.finished_at_ms.is_some(),
+        ObjectKind::Job => {
+            is_managed_by(ObjectKind::CronJob) || state.workloads[WorkloadKind::Job][key].run.finished_at_ms.is_some()
+        }
         // The history of a deployment has a limit.
-        ObjectKind::ReplicaSet => is_managed_by(ObjectKind::Deployment) && state.replica_sets[key].spec.replicas == 0,
+        ObjectKind::ReplicaSet => {
+            is_managed_by(ObjectKind::Deployment) && state.workloads[WorkloadKind::ReplicaSet][key].spec.replicas == 0
+        }
         _ => false,
     }
 }
@@ -189,7 +194,6 @@ mod tests {
     use super::super::story::{Story, key};
     use super::*;
     use domain::extra::Propagation;
-    use domain::workload::WorkloadKind;
     use domain::{Command, StoredKind};
 
     fn deployed() -> Story {
@@ -211,7 +215,7 @@ mod tests {
     #[test]
     fn an_object_that_is_collected_under_its_owner_is_caught() {
         let mut story = deployed();
-        let workload = story.state().replica_sets.keys().next().unwrap().clone();
+        let workload = story.state().workloads[WorkloadKind::ReplicaSet].keys().next().unwrap().clone();
         story.plans(vec![Event::WorkloadRemoved { kind: WorkloadKind::ReplicaSet, workload }]);
         story.is_broken("its owners keep it");
     }

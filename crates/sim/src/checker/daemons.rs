@@ -28,7 +28,8 @@ impl Checker for Daemons {
     fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
         let What::Rest = &fact.what else { return Ok(()) };
         let state = scene.log.state();
-        let mut sets = state.daemon_sets.iter().filter(|(key, set)| !is_leaving(state, key, &set.meta));
+        let mut sets =
+            state.workloads[WorkloadKind::DaemonSet].iter().filter(|(key, set)| !is_leaving(state, key, &set.meta));
         sets.try_for_each(|(key, set)| judge_rest(state, key, set))
     }
 
@@ -37,7 +38,10 @@ impl Checker for Daemons {
             let Event::DaemonPodCreated { pod, owner, node, .. } = step.event else { continue };
             self.judged_count += 1;
             let key = Key::new(pod.namespace.as_str(), owner.as_str());
-            if step.before.daemon_sets.get(&key).is_none_or(|set| pod_for(step.before, &key, set, node).is_some()) {
+            if step.before.workloads[WorkloadKind::DaemonSet]
+                .get(&key)
+                .is_none_or(|set| pod_for(step.before, &key, set, node).is_some())
+            {
                 return Err(format!("pod {pod} was made for daemonset {key}, which is gone or has a pod on {node}"));
             }
         }

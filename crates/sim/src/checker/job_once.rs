@@ -56,7 +56,7 @@ impl Checker for JobOnce {
                     self.judge_step(step.before, workload, own)
                 }
                 Event::PodReported { pod, .. } | Event::PodRemoved { pod, .. } | Event::PodEnded { pod, .. }
-                    if !step.before.jobs.is_empty() =>
+                    if !step.before.workloads[WorkloadKind::Job].is_empty() =>
                 {
                     self.judge_end(step, pod)
                 }
@@ -104,7 +104,7 @@ impl JobOnce {
         let is_at_work = |job: &Workload| {
             !is_leaving(state, key, &job.meta) && job.run.verdict.is_none() && !job.spec.job.is_suspended
         };
-        let Some(job) = state.jobs.get(key).filter(|job| is_at_work(job)) else {
+        let Some(job) = state.workloads[WorkloadKind::Job].get(key).filter(|job| is_at_work(job)) else {
             return Err(format!("pod {pod} was made for job {key}, which is gone, over or suspended"));
         };
         let left = job.spec.job.completions.map_or(u32::MAX, |all| all.saturating_sub(job.run.succeeded));
@@ -156,7 +156,9 @@ impl JobOnce {
                 }
             }
             JobStep::Finished { .. } => {
-                match open_pods(state, key).find(|(.., owner)| *owner == state.jobs[key].meta.uid) {
+                match open_pods(state, key)
+                    .find(|(.., owner)| *owner == state.workloads[WorkloadKind::Job][key].meta.uid)
+                {
                     Some((pod, ..)) => Err(format!("job {key} has finished while pod {pod} may run")),
                     None => Ok(()),
                 }
@@ -184,8 +186,8 @@ impl JobOnce {
 
     /// A cron job makes a job, and then becomes its owner.
     fn judge_start(&mut self, step: Step<'_>, key: &Key) -> Result<(), String> {
-        let is_new = step.before.jobs.get(key).is_some_and(|job| job.meta.owners().is_empty());
-        let job = step.after.jobs.get(key).filter(|_| is_new);
+        let is_new = step.before.workloads[WorkloadKind::Job].get(key).is_some_and(|job| job.meta.owners().is_empty());
+        let job = step.after.workloads[WorkloadKind::Job].get(key).filter(|_| is_new);
         let Some((cron_key, cron)) =
             job.and_then(|job| step.after.controller_of(WorkloadKind::CronJob, key, &job.meta))
         else {
@@ -205,7 +207,8 @@ impl JobOnce {
 
 fn judge_rest(scene: &Scene) -> Result<(), String> {
     let state = scene.log.state();
-    for (key, job) in state.jobs.iter().filter(|(key, job)| !is_leaving(state, key, &job.meta)) {
+    for (key, job) in state.workloads[WorkloadKind::Job].iter().filter(|(key, job)| !is_leaving(state, key, &job.meta))
+    {
         let may_rest =
             job.run.finished_at_ms.is_some() || job.spec.job.is_suspended || job.run.backs_off_since_ms.is_some();
         if !may_rest && open_pods(state, key).next().is_none() {

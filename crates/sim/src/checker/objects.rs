@@ -13,6 +13,7 @@ use domain::object::{Pod, Set};
 use domain::record::{Record, Value};
 use domain::status::{NOTED_SINCE, SetStatus};
 use domain::workload::Workload;
+use domain::workload::WorkloadKind;
 use domain::{State, budget_state};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -154,17 +155,17 @@ impl Checker for StatusNoted {
         for (key, set) in &state.sets {
             equal("set", key, &set.noted(), &counted(state, key, set))?;
         }
-        for (key, set) in &state.replica_sets {
+        for (key, set) in &state.workloads[WorkloadKind::ReplicaSet] {
             equal("replicaset", key, &numbers(set), &replicas(state, &[(key, set)]))?;
         }
-        for (key, deployment) in &state.deployments {
+        for (key, deployment) in &state.workloads[WorkloadKind::Deployment] {
             equal("deployment", key, &numbers(deployment), &replicas(state, &state.replica_sets_of(key, deployment)))?;
         }
-        for (key, job) in &state.jobs {
+        for (key, job) in &state.workloads[WorkloadKind::Job] {
             let (noted, open) = (job.noted_of_job(), state.pods_of_job(key, job).filter(|(_, pod)| pod.may_run()));
             equal("job", key, &((noted.active + noted.terminating) as usize), &open.count())?;
         }
-        for (key, cron) in &state.cron_jobs {
+        for (key, cron) in &state.workloads[WorkloadKind::CronJob] {
             let active = state.jobs_of(key, cron).into_iter().filter(|(_, job)| job.run.finished_at_ms.is_none());
             equal("cronjob", key, &cron.noted_jobs().len(), &active.count())?;
         }

@@ -12,6 +12,7 @@ use crate::scene::Scene;
 use domain::id::Key;
 use domain::object::Pod;
 use domain::spec::{Amount, Taint};
+use domain::workload::WorkloadKind;
 use domain::workload::{ANNOTATION_DESIRED, Workload, WorkloadSpec};
 use domain::{Event, EventLevel, ObjectKind, State};
 use std::sync::Arc;
@@ -38,8 +39,10 @@ impl Checker for Replicas {
     fn on_fact(&mut self, scene: &Scene, fact: &Fact) -> Result<(), String> {
         let What::Rest = &fact.what else { return Ok(()) };
         let state = scene.log.state();
-        state.replica_sets.iter().try_for_each(|(key, set)| judge_number(state, key, set))?;
-        state.deployments.iter().try_for_each(|(key, deployment)| judge_completion(state, key, deployment))
+        state.workloads[WorkloadKind::ReplicaSet].iter().try_for_each(|(key, set)| judge_number(state, key, set))?;
+        state.workloads[WorkloadKind::Deployment]
+            .iter()
+            .try_for_each(|(key, deployment)| judge_completion(state, key, deployment))
     }
 
     fn on_committed(&mut self, _: &Scene, committed: &Committed<'_>) -> Result<(), String> {
@@ -53,7 +56,9 @@ impl Checker for Replicas {
                     judge_creation(state, &Key::new(pod.namespace.as_str(), owner.as_str()), pod)
                 }
                 Event::PodDiscounted { pod, .. } => judge_discount(state, pod),
-                Event::PodDeletionRequested { pod, .. } if step.is_planned && !state.replica_sets.is_empty() => {
+                Event::PodDeletionRequested { pod, .. }
+                    if step.is_planned && !state.workloads[WorkloadKind::ReplicaSet].is_empty() =>
+                {
                     judge_deletion(state, pod)
                 }
                 Event::ReplicaSetScaled { set, .. } => judge_scaling(step, set, &mut is_resizing),
@@ -64,7 +69,8 @@ impl Checker for Replicas {
         }
         let state = committed.after;
         let wrong = |(key, set): (&Key, &Arc<Workload>)| Some((key.clone(), judge_number(state, key, set).err()?));
-        self.outstanding.judge(state.at_ms, state.replica_sets.iter().filter_map(wrong).collect())
+        self.outstanding
+            .judge(state.at_ms, state.workloads[WorkloadKind::ReplicaSet].iter().filter_map(wrong).collect())
     }
 }
 
@@ -85,7 +91,7 @@ fn recreates(state: &State, key: &Key, set: &Workload) -> bool {
 /// Whether the deployment of a replica set has the strategy `Recreate`, or the one that had its pod when the hold began.
 fn is_recreated(state: &State, key: &Key, set: &Workload, pod: &Pod) -> bool {
     let former = pod.hold.as_ref().map(|hold| Key::new(key.namespace.as_str(), hold.deployment.as_str()));
-    let former = former.and_then(|former| state.deployments.get(&former));
+    let former = former.and_then(|former| state.workloads[WorkloadKind::Deployment].get(&former));
     recreates(state, key, set) || former.is_some_and(|deployment| deployment.spec.rollout.rolling.is_none())
 }
 
@@ -155,7 +161,8 @@ fn is_left_to(state: &State, spec: &WorkloadSpec, key: &Key, pod: &Pod) -> bool 
 }
 
 fn judge_creation(state: &State, key: &Key, pod: &Key) -> Result<(), String> {
-    let Some(set) = state.replica_sets.get(key).filter(|set| !is_leaving(state, key, &set.meta)) else {
+    let Some(set) = state.workloads[WorkloadKind::ReplicaSet].get(key).filter(|set| !is_leaving(state, key, &set.meta))
+    else {
         return Err(format!("pod {pod} was made for replicaset {key}, which is gone or going"));
     };
     let strays = if state.event_level >= ALL_PLACES_SINCE { strays(state, key, set) } else { 0 };
@@ -221,7 +228,9 @@ fn bounds(spec: &WorkloadSpec) -> Option<(u32, u32)> {
 
 fn judge_scaling(step: Step<'_>, key: &Key, is_resizing: &mut bool) -> Result<(), String> {
     let (before, after) = (step.before, step.after);
-    let found = before.replica_sets.get(key).and_then(|set| Some((set, before.deployment_of(key, set)?)));
+    let found = before.workloads[WorkloadKind::ReplicaSet]
+        .get(key)
+        .and_then(|set| Some((set, before.deployment_of(key, set)?)));
     let Some((set, (owner, deployment))) = found else { return Err(format!("no deployment manages replicaset {key}")) };
     let sum = |state: &State, of_set: &dyn Fn(&State, &Key, &Workload) -> u32| -> u32 {
         state.replica_sets_of(owner, deployment).into_iter().map(|(key, set)| of_set(state, key, set)).sum()
@@ -229,7 +238,7 @@ fn judge_scaling(step: Step<'_>, key: &Key, is_resizing: &mut bool) -> Result<()
     let wanted = deployment.spec.replicas;
     let is_outdated = |set: &Workload| 0 < set.spec.replicas && set.number(ANNOTATION_DESIRED) != Some(wanted.into());
     *is_resizing |= 0 < sum(before, &|_, _, set| is_outdated(set).into());
-    let grows = set.spec.replicas < after.replica_sets[key].spec.replicas;
+    let grows = set.spec.replicas < after.workloads[WorkloadKind::ReplicaSet][key].spec.replicas;
     let Some((total_max, available_min)) = bounds(&deployment.spec) else {
         let running = |state: &State, other: &Key, set: &Workload| {
             count(state, other, set, |pod| other != key && pod.end.is_none())
@@ -244,14 +253,14 @@ fn judge_scaling(step: Step<'_>, key: &Key, is_resizing: &mut bool) -> Result<()
     let others = sum(after, &|state, other, set| {
         if other == key { 0 } else { promised_places(state, other, set).max(set.spec.replicas) }
     });
-    let total = others + after.replica_sets[key].spec.replicas;
+    let total = others + after.workloads[WorkloadKind::ReplicaSet][key].spec.replicas;
     if grows && total_max < total {
         return Err(format!("deployment {owner} may have {total_max} pods, and scaled up {key} to {total} in all"));
     }
     let held = sum(after, &|state, other, set| {
         count(state, other, set, |pod| other != key && pod.hold.is_some() && !pod.claims.is_empty())
     });
-    if grows && 0 < held && wanted < held + after.replica_sets[key].spec.replicas {
+    if grows && 0 < held && wanted < held + after.workloads[WorkloadKind::ReplicaSet][key].spec.replicas {
         return Err(format!("deployment {owner} scaled up {key} into the place of a held pod that has a claim"));
     }
     let staying = |state: &State, key: &Key, set: &Workload| {
@@ -319,7 +328,7 @@ mod tests {
     }
 
     fn replica_set(story: &Story) -> Key {
-        story.state().replica_sets.keys().next().unwrap().clone()
+        story.state().workloads[WorkloadKind::ReplicaSet].keys().next().unwrap().clone()
     }
 
     #[test]

@@ -7,6 +7,7 @@
 use super::Checker;
 use crate::history::{Fact, What};
 use crate::scene::Scene;
+use domain::Maps;
 use domain::State;
 use domain::id::Revision;
 use std::collections::BTreeMap;
@@ -102,19 +103,21 @@ pub(super) fn judge_state(scene: &Scene, state: &State, as_a_whole: bool) -> Res
 
 /// The outline of a state, which is quick to compare: its clock, and the number of objects of each kind.
 fn outline(state: &State) -> (u64, [usize; 14]) {
+    let Maps { sets, pods, claims, volumes, classes, services, budgets, configs, namespaces, workloads, stored, nodes } =
+        state.maps();
     let counts = [
-        state.sets.len(),
-        state.pods.len(),
-        state.claims.len(),
-        state.volumes.len(),
-        state.classes.len(),
-        state.services.len(),
-        state.budgets.len(),
-        state.namespaces.len(),
-        state.deployments.len(),
-        state.replica_sets.len(),
-        state.stored.len(),
-        state.nodes.len(),
+        sets.len(),
+        pods.len(),
+        claims.len(),
+        volumes.len(),
+        classes.len(),
+        services.len(),
+        budgets.len(),
+        configs.len(),
+        namespaces.len(),
+        workloads.iter().map(|(_, all)| all.len()).sum(),
+        stored.len(),
+        nodes.len(),
         state.node_incarnations.len(),
         state.requests.len(),
     ];

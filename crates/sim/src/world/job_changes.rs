@@ -36,7 +36,7 @@ const EVERY_MINUTE: Schedule = Schedule {
 pub(super) fn apply(state: &State, kind: WorkloadKind, workload: Key, flavor: u32) -> Option<Command> {
     let name = workload.name.as_str();
     let spec = match kind {
-        WorkloadKind::Job if state.jobs.contains_key(&workload) => return None,
+        WorkloadKind::Job if state.workloads[WorkloadKind::Job].contains_key(&workload) => return None,
         WorkloadKind::DaemonSet => daemon_set(name, flavor),
         WorkloadKind::CronJob => WorkloadSpec { cron: Arc::new(cron(name)), ..job(name) },
         _ => job(name),
@@ -46,8 +46,8 @@ pub(super) fn apply(state: &State, kind: WorkloadKind, workload: Key, flavor: u3
 
 /// Suspends or resumes a job.
 pub(super) fn suspend_job(state: &State, pick: u64, is_suspended: bool) -> Option<Command> {
-    let workload = workload::nth(state.jobs.keys(), pick)?;
-    let Workload { meta, mut spec, .. } = Workload::clone(state.jobs.get(&workload)?);
+    let workload = workload::nth(state.workloads[WorkloadKind::Job].keys(), pick)?;
+    let Workload { meta, mut spec, .. } = Workload::clone(state.workloads[WorkloadKind::Job].get(&workload)?);
     spec.job.is_suspended = is_suspended;
     let (kind, labels, annotations) = (WorkloadKind::Job, meta.labels, meta.annotations);
     Some(Command::ApplyWorkload { kind, workload, labels, annotations, spec })
@@ -55,7 +55,8 @@ pub(super) fn suspend_job(state: &State, pick: u64, is_suspended: bool) -> Optio
 
 /// Suspends one more cron job.
 pub(super) fn suspend_cron_job(state: &State) -> Option<Command> {
-    let (workload, cron) = state.cron_jobs.iter().find(|(_, cron)| !cron.spec.cron.is_suspended)?;
+    let (workload, cron) =
+        state.workloads[WorkloadKind::CronJob].iter().find(|(_, cron)| !cron.spec.cron.is_suspended)?;
     let Workload { meta, mut spec, .. } = Workload::clone(cron);
     Arc::make_mut(&mut spec.cron).is_suspended = true;
     let (kind, labels, annotations) = (WorkloadKind::CronJob, meta.labels, meta.annotations);

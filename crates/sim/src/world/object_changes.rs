@@ -88,8 +88,10 @@ pub(super) fn clean_up(state: &State, nodes: u64) -> Vec<ObjectChange> {
     let is_tainted = |node: &u64| state.nodes.get(&node_name(*node)).is_some_and(|node| !node.own_taints.is_empty());
     let taints = (1..=nodes).filter(is_tainted).map(|node| ObjectChange::Taint { node, effect: None });
     let kept = objects(state).filter(|object| is_kept(state, object));
-    let schedules =
-        state.cron_jobs.values().filter(|cron| !cron.spec.cron.is_suspended).map(|_| ObjectChange::SuspendCronJob);
+    let schedules = state.workloads[WorkloadKind::CronJob]
+        .values()
+        .filter(|cron| !cron.spec.cron.is_suspended)
+        .map(|_| ObjectChange::SuspendCronJob);
     kept.map(|_| ObjectChange::Release { pick: 0 }).chain(taints).chain(schedules).collect()
 }
 
@@ -150,8 +152,8 @@ fn changed_workload(
     pick: u64,
     change: impl FnOnce(&Key, &mut WorkloadSpec),
 ) -> Option<Command> {
-    let workload = workload::nth(state.workloads(kind).keys(), pick)?;
-    let Workload { meta, mut spec, .. } = (**state.workloads(kind).get(&workload)?).clone();
+    let workload = workload::nth(state.workloads[kind].keys(), pick)?;
+    let Workload { meta, mut spec, .. } = (**state.workloads[kind].get(&workload)?).clone();
     change(&workload, &mut spec);
     Some(Command::ApplyWorkload { kind, workload, labels: meta.labels, annotations: meta.annotations, spec })
 }

@@ -77,7 +77,8 @@ pub(super) fn command(change: &WriterChange, state: &State) -> Option<Command> {
         }
         WriterChange::Job { name, claim, only_reads } => {
             // A job that exists cannot change.
-            let name = one_of(&JOBS, name).filter(|name| !state.jobs.contains_key(&Key::new(NAMESPACE, name)))?;
+            let name = one_of(&JOBS, name)
+                .filter(|name| !state.workloads[WorkloadKind::Job].contains_key(&Key::new(NAMESPACE, name)))?;
             let template = template(name, 0, claim, only_reads, RestartPolicy::Never)?;
             let job = JobSpec { completions: Some(2), backoff_limit: 2, ttl_ms: Some(1_000), ..JobSpec::default() };
             apply(WorkloadKind::Job, name, WorkloadSpec { replicas: 1, template, job, ..WorkloadSpec::default() })

@@ -36,7 +36,8 @@ impl Clusters {
             found.searched_at = Some(Instant::now());
             found.data_dirs.retain(|dir| dir.join(api::cluster_file::NAME).exists());
             // A process may end while the others are listed.
-            let processes = entries.flatten().filter(|entry| entry.file_name().as_bytes().iter().all(u8::is_ascii_digit));
+            let processes =
+                entries.flatten().filter(|entry| entry.file_name().as_bytes().iter().all(u8::is_ascii_digit));
             found.data_dirs.extend(processes.filter_map(|process| cluster_of(&process.path())));
         }
         Ok(found.data_dirs.iter().cloned().collect())

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::ClusterAddress;
+use futures_util::future::BoxFuture;
 use local_cluster::{ClusterFile, Layout, Stopped};
 
 use crate::commands::kubeconfig::unmerge;
@@ -46,13 +47,15 @@ pub(crate) async fn run(args: &Down, address: &ClusterAddress) -> Result<(), Cli
 }
 
 /// Stops a local cluster, and removes its data, also that in Ceph.
-pub async fn purge(data_dir: &Path) -> Result<Stopped, CliError> {
-    let found = Layout::open(data_dir).ok().and_then(|layout| Some((ClusterFile::read(&layout).ok()??, layout)));
-    let on_ceph = found.as_ref().and_then(|(file, layout)| Some((layout, file, file.ceph.as_ref()?)));
-    let Some((layout, file, ceph)) = on_ceph else { return Ok(local_cluster::down(data_dir, true).await?) };
-    let stopped = local_cluster::down(data_dir, false).await?;
-    let removed = tokio::task::block_in_place(|| subvolumes::remove(layout, file, ceph));
-    // The bridge goes again in any case.
-    local_cluster::down(data_dir, removed.is_ok()).await?;
-    removed.map(|()| stopped)
+pub fn purge(data_dir: &Path) -> BoxFuture<'_, Result<Stopped, CliError>> {
+    Box::pin(async move {
+        let found = Layout::open(data_dir).ok().and_then(|layout| Some((ClusterFile::read(&layout).ok()??, layout)));
+        let on_ceph = found.as_ref().and_then(|(file, layout)| Some((layout, file, file.ceph.as_ref()?)));
+        let Some((layout, file, ceph)) = on_ceph else { return Ok(local_cluster::down(data_dir, true).await?) };
+        let stopped = local_cluster::down(data_dir, false).await?;
+        let removed = tokio::task::block_in_place(|| subvolumes::remove(layout, file, ceph));
+        // The bridge goes again in any case.
+        local_cluster::down(data_dir, removed.is_ok()).await?;
+        removed.map(|()| stopped)
+    })
 }

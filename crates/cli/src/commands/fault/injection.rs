@@ -277,6 +277,13 @@ pub enum DamageKind {
     End,
 }
 
+/// The options for time that a command has.
+enum Schedule {
+    Lasting(Timing),
+    Momentary(Repetition),
+    Once,
+}
+
 /// Finds what a selector stands for.
 pub type Resolve<'a> = dyn FnMut(&Selector) -> Result<Vec<Endpoint>, CliError> + 'a;
 
@@ -357,7 +364,27 @@ impl Names<'_, '_> {
 }
 
 impl Injection {
-    fn for_and_repetition(&self) -> (Option<u64>, Repetition) {
+    /// The names of the verbs that begin a fault.
+    pub(crate) fn verbs_that_inject() -> Vec<String> {
+        let all = Self::augment_subcommands(clap::Command::new("fault"));
+        let names = all.get_subcommands().map(|verb| verb.get_name().to_owned());
+        names.filter(|name| !["heal", "resume", "clear"].contains(&name.as_str())).collect()
+    }
+
+    /// Whether it is a fault of links.
+    pub const fn is_of_links(&self) -> bool {
+        matches!(
+            self,
+            Self::Partition(_) | Self::Split { .. } | Self::Delay { .. } | Self::Loss { .. } | Self::Bandwidth { .. }
+        )
+    }
+
+    /// Whether it takes `--for`. The other commands are over at once.
+    pub(crate) const fn may_last(&self) -> bool {
+        matches!(self.schedule(), Schedule::Lasting(_))
+    }
+
+    const fn schedule(&self) -> Schedule {
         match self {
             Self::Partition(Links { timing, .. })
             | Self::Delay { links: Links { timing, .. }, .. }
@@ -372,18 +399,29 @@ impl Injection {
             | Self::Clock { process: ProcessOrPod { timing, .. }, .. }
             | Self::Kill(Process { timing, .. })
             | Self::Shutdown(Process { timing, .. })
-            | Self::Pause(ProcessOrPod { timing, .. }) => (timing.for_ms, timing.repetition),
+            | Self::Pause(ProcessOrPod { timing, .. }) => Schedule::Lasting(*timing),
             Self::Damage { repetition, .. }
             | Self::Reset { repetition, .. }
             | Self::Crash { repetition, .. }
-            | Self::Restart { repetition, .. } => (None, *repetition),
-            Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } => (None, Repetition::default()),
+            | Self::Restart { repetition, .. } => Schedule::Momentary(*repetition),
+            Self::Heal { .. } | Self::Resume { .. } | Self::Clear { .. } => Schedule::Once,
         }
     }
 
     /// How often the command is carried out.
     pub fn timing(&self) -> Repetition {
-        self.for_and_repetition().1
+        match self.schedule() {
+            Schedule::Lasting(Timing { repetition, .. }) | Schedule::Momentary(repetition) => repetition,
+            Schedule::Once => Repetition::default(),
+        }
+    }
+
+    /// The time after which the fault ends by itself.
+    const fn for_ms(&self) -> Option<u64> {
+        match self.schedule() {
+            Schedule::Lasting(timing) => timing.for_ms,
+            Schedule::Momentary(_) | Schedule::Once => None,
+        }
     }
 
     /// Whether the command ends all kills and shutdowns before its requests.
@@ -428,11 +466,7 @@ impl Injection {
             Self::PowerLoss { targets, timing } => {
                 vec![Request::PowerLoss { targets: names.processes(&targets.join(","))?, for_ms: timing.for_ms }]
             }
-            _ => self
-                .faults(&mut names)?
-                .into_iter()
-                .map(|kind| Request::begin(kind, self.for_and_repetition().0))
-                .collect(),
+            _ => self.faults(&mut names)?.into_iter().map(|kind| Request::begin(kind, self.for_ms())).collect(),
         })
     }
 

@@ -2,7 +2,6 @@
 
 pub mod injection;
 mod list;
-pub(crate) mod objects;
 mod restart;
 pub mod sight;
 
@@ -13,6 +12,7 @@ use api::v1;
 use api::v1::pods_client::PodsClient;
 use clap::Subcommand;
 use client::{Client, ClusterAddress, Error, read};
+use futures_util::future::BoxFuture;
 use local_cluster::{Control, Endpoint, FaultKind, ProcessName, Request, Response};
 use tokio::time::Instant;
 
@@ -34,20 +34,26 @@ pub enum Fault {
 }
 
 /// Executes one of these verbs.
-pub async fn run(address: &ClusterAddress, fault: &Fault, namespace: &str) -> Result<(), CliError> {
-    match fault {
-        Fault::Inject(injection) => {
-            let injector = Injector { dir: local_dir(address)?, namespace, by: "" };
-            let (timing, began) = (injection.timing(), Instant::now());
-            let times = timing.times.unwrap_or(if timing.every.is_some() { u32::MAX } else { 1 });
-            for round in 0..times {
-                tokio::time::sleep_until(began + Duration::from_millis(timing.every.unwrap_or(0)) * round).await;
-                injector.inject(injection, draw_seed()?).await?.print();
+pub fn run<'a>(
+    address: &'a ClusterAddress,
+    fault: &'a Fault,
+    namespace: &'a str,
+) -> BoxFuture<'a, Result<(), CliError>> {
+    Box::pin(async move {
+        match fault {
+            Fault::Inject(injection) => {
+                let injector = Injector { dir: local_dir(address)?, namespace, by: "" };
+                let (timing, began) = (injection.timing(), Instant::now());
+                let times = timing.times.unwrap_or(if timing.every.is_some() { u32::MAX } else { 1 });
+                for round in 0..times {
+                    tokio::time::sleep_until(began + Duration::from_millis(timing.every.unwrap_or(0)) * round).await;
+                    injector.inject(injection, draw_seed()?).await?.print();
+                }
+                Ok(())
             }
-            Ok(())
+            Fault::List(args) => list::run(local_dir(address)?, args).await,
         }
-        Fault::List(args) => list::run(local_dir(address)?, args).await,
-    }
+    })
 }
 
 /// A seed that is short enough to be typed again.
@@ -110,7 +116,7 @@ impl Injector<'_> {
     }
 }
 
-async fn send(client: &Client, control: &mut Control, mut request: Request) -> Result<String, CliError> {
+pub(crate) async fn send(client: &Client, control: &mut Control, mut request: Request) -> Result<String, CliError> {
     check_pods(client, &request).await?;
     if let Request::End { id } = request
         && let Some(fault) = control.status().await?.faults.iter().find(|fault| fault.id == id)

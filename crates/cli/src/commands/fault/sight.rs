@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use api::manifest::Object;
 use client::{Client, Resource, objects};
+use futures_util::future::BoxFuture;
 use local_cluster::{Endpoint, ProcessName, ProcessState, Status};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -18,43 +19,52 @@ const LEADER_PAUSE: Duration = Duration::from_millis(50);
 const ANSWER_MS_MAX: u64 = 500;
 
 /// The servers are asked only if a selector needs it: a fault may be injected without a leader.
-pub async fn look(client: &Client, status: &Status, selectors: &[Selector], seed: u64) -> Result<Sight, CliError> {
-    let stopped = status.processes.iter().filter(|process| process.process.is_none());
-    let mut sight = Sight {
-        processes: status.processes.iter().map(|process| process.name).collect(),
-        stopped: stopped.map(|process| process.name).collect(),
-        seed,
-        ..Sight::default()
-    };
-    let until = Instant::now() + LEADER_WITHIN;
-    while selectors.iter().any(Selector::needs_leader) && Instant::now() < until {
-        sight.leader = leader(status).await.map(|(name, _)| name);
-        if sight.leader.is_some() {
-            break;
+pub fn look<'a>(
+    client: &'a Client,
+    status: &'a Status,
+    selectors: &'a [Selector],
+    seed: u64,
+) -> BoxFuture<'a, Result<Sight, CliError>> {
+    Box::pin(async move {
+        let stopped = status.processes.iter().filter(|process| process.process.is_none());
+        let mut sight = Sight {
+            processes: status.processes.iter().map(|process| process.name).collect(),
+            stopped: stopped.map(|process| process.name).collect(),
+            seed,
+            ..Sight::default()
+        };
+        let until = Instant::now() + LEADER_WITHIN;
+        while selectors.iter().any(Selector::needs_leader) && Instant::now() < until {
+            sight.leader = leader(status).await.map(|(name, _)| name);
+            if sight.leader.is_some() {
+                break;
+            }
+            tokio::time::sleep(LEADER_PAUSE).await;
         }
-        tokio::time::sleep(LEADER_PAUSE).await;
-    }
-    for selector in selectors {
-        if let Selector::NodeOf(pod @ Endpoint::Pod { namespace, name }) = selector
-            && let (_, Object::Pod(found)) = objects::get(client, Resource::Pod, namespace, name).await?
-            && let Ok(node) = found.spec.unwrap_or_default().node_name.parse()
-        {
-            sight.homes.insert(pod.clone(), node);
+        for selector in selectors {
+            if let Selector::NodeOf(pod @ Endpoint::Pod { namespace, name }) = selector
+                && let (_, Object::Pod(found)) = objects::get(client, Resource::Pod, namespace, name).await?
+                && let Ok(node) = found.spec.unwrap_or_default().node_name.parse()
+            {
+                sight.homes.insert(pod.clone(), node);
+            }
         }
-    }
-    Ok(sight)
+        Ok(sight)
+    })
 }
 
 /// The leader and its term. Every server is asked, because one that is cut off may still believe that it leads.
-pub async fn leader(status: &Status) -> Option<(ProcessName, u64)> {
-    let mut asked = JoinSet::new();
-    for process in status.processes.iter().filter(|process| process.state == ProcessState::Running) {
-        let (name, Some(address)) = (process.name, process.address) else { continue };
-        asked.spawn(async move {
-            let client = Client::of_servers(vec![address.to_string()]).ok()?;
-            let status = objects::status(&client, true, ANSWER_MS_MAX).await.ok()?;
-            (status.leader == status.answered_by).then_some((name, status.term))
-        });
-    }
-    asked.join_all().await.into_iter().flatten().max_by_key(|(_, term)| *term)
+pub fn leader(status: &Status) -> BoxFuture<'_, Option<(ProcessName, u64)>> {
+    Box::pin(async move {
+        let mut asked = JoinSet::new();
+        for process in status.processes.iter().filter(|process| process.state == ProcessState::Running) {
+            let (name, Some(address)) = (process.name, process.address) else { continue };
+            asked.spawn(async move {
+                let client = Client::of_servers(vec![address.to_string()]).ok()?;
+                let status = objects::status(&client, true, ANSWER_MS_MAX).await.ok()?;
+                (status.leader == status.answered_by).then_some((name, status.term))
+            });
+        }
+        asked.join_all().await.into_iter().flatten().max_by_key(|(_, term)| *term)
+    })
 }

@@ -3,22 +3,21 @@
 use std::collections::BTreeMap;
 
 use container_runtime::sandbox::{ENTERING_NAMESPACES, RootKind, SandboxKind};
+use domain::feature::Feature;
 
 /// The feature of nodes that run containers in sandboxes.
 const SANDBOX: &str = "sandbox";
 /// The feature that tells which network the pods of a node have.
 const NETWORK: &str = "network";
-/// The state of a feature that an option has left off, such as [`SANDBOX`] after `--runtime=process`.
-const NOT_WANTED: &str = "off: not wanted";
 
 /// Describes how pods run on a node with these features.
 pub(super) fn sentences(node: &str, features: &BTreeMap<String, String>) -> Vec<String> {
     let mut lines = vec![sandboxes(node, features.get(SANDBOX).map_or("", String::as_str))];
-    if features.get(NETWORK).is_some_and(|state| state.starts_with("the machine's")) {
+    if features.get(NETWORK).is_some_and(|state| state == agent::SHARED_NETWORK) {
         lines.push("pods have their own addresses but share the ports of this machine (see --network)".to_owned());
     }
     let is_off =
-        |(feature, state): &(&String, &String)| *feature != SANDBOX && state.starts_with("off") && *state != NOT_WANTED;
+        |(feature, state): &(&String, &String)| *feature != SANDBOX && matches!(Feature::parse(state), Feature::Off(_));
     let off: Vec<&str> = features.iter().filter(is_off).map(|(feature, _)| feature.as_str()).collect();
     if !off.is_empty() {
         lines.push(format!(
@@ -29,37 +28,60 @@ pub(super) fn sentences(node: &str, features: &BTreeMap<String, String>) -> Vec<
     lines
 }
 
-/// The sentence about sandboxes. The state is `on: KIND…` with the best kind that works, or `off: ` with the reason against
-/// each kind, the simplest kind last.
+/// The sandboxes of a node.
+enum Sandboxes {
+    On(RootKind),
+    NotWanted,
+    NoUserNamespaces,
+    Impossible,
+}
+
+impl Sandboxes {
+    /// The feature names the best kind that works, or has the reason against each kind, the simplest kind last.
+    fn parse(state: &str) -> Self {
+        match Feature::parse(state) {
+            Feature::On(kind) => {
+                let is_named = |root: &RootKind| {
+                    kind.starts_with(SandboxKind { has_user_namespace: false, root: *root }.describe())
+                };
+                Self::On(
+                    [RootKind::Bind, RootKind::OverlayInMemory].into_iter().find(is_named).unwrap_or(RootKind::Overlay),
+                )
+            }
+            Feature::NotWanted => Self::NotWanted,
+            Feature::Off(reasons)
+                if reasons.rsplit("user namespace: ").next().is_some_and(|last| last.contains(ENTERING_NAMESPACES)) =>
+            {
+                Self::NoUserNamespaces
+            }
+            Feature::Off(_) | Feature::Described(_) => Self::Impossible,
+        }
+    }
+}
+
+/// The sentence about sandboxes.
 fn sandboxes(node: &str, state: &str) -> String {
-    let has_root = |root| {
-        let kind = SandboxKind { has_user_namespace: false, root }.describe();
-        state.strip_prefix("on: ").is_some_and(|state| state.starts_with(kind))
-    };
-    if has_root(RootKind::Bind) {
-        return "pods run in sandboxes with mostly read-only directories, because this machine allows no overlay file systems"
-            .to_owned();
+    let without = |reason: &str| format!("pods run without sandboxes, {reason}: they can change your files");
+    match Sandboxes::parse(state) {
+        Sandboxes::On(RootKind::Overlay) => "pods run in sandboxes".to_owned(),
+        Sandboxes::On(RootKind::OverlayInMemory) => {
+            "pods run in sandboxes, and files that they write outside their volumes take up memory".to_owned()
+        }
+        Sandboxes::On(RootKind::Bind) => {
+            "pods run in sandboxes with mostly read-only directories, because this machine allows no overlay file systems; \
+             they see credentials that you make after their start"
+                .to_owned()
+        }
+        Sandboxes::NotWanted => without("as --runtime=process says"),
+        Sandboxes::NoUserNamespaces => without("because this machine forbids user namespaces"),
+        Sandboxes::Impossible => without(&format!("because this machine allows none (holdfast describe node {node} shows the reasons)")),
     }
-    if has_root(RootKind::OverlayInMemory) {
-        return "pods run in sandboxes, and files that they write outside their volumes take up memory".to_owned();
-    }
-    if state.starts_with("on") {
-        return "pods run in sandboxes".to_owned();
-    }
-    let simplest = state.rsplit("user namespace: ").next().unwrap_or_default();
-    let reason = if state == NOT_WANTED {
-        "as --runtime=process says".to_owned()
-    } else if simplest.contains(ENTERING_NAMESPACES) {
-        "because this machine forbids user namespaces".to_owned()
-    } else {
-        format!("because this machine allows none (holdfast describe node {node} shows the reasons)")
-    };
-    format!("pods run without sandboxes, {reason}: they can change your files")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use domain::feature::NOT_WANTED;
 
     #[test]
     fn the_consequence_of_a_missing_part_is_named() {
@@ -89,7 +111,7 @@ mod tests {
     fn features_that_are_off_are_listed() {
         let features = [
             ("sandbox", "on: overlay"),
-            ("network", "the machine's: x"),
+            ("network", agent::SHARED_NETWORK),
             ("cpu-limits", "off: no cgroups"),
             ("stand-in", NOT_WANTED),
         ];

@@ -22,7 +22,8 @@ impl Family<'_> {
                 Name::from(hash),
             )
         };
-        let free = (0..).map(candidate).find(|(key, _)| !self.state.replica_sets.contains_key(key));
+        let free =
+            (0..).map(candidate).find(|(key, _)| !self.state.workloads[WorkloadKind::ReplicaSet].contains_key(key));
         let (key, hash) = free.expect("invariant: there are more names than replica sets");
         let mut spec = WorkloadSpec { replicas: 0, rollout: Rollout::default(), ..wanted.clone() };
         // A selector that mentions the label would not match the replica set with another value, nor with any.

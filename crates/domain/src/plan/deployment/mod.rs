@@ -13,6 +13,7 @@ use crate::id::Key;
 use crate::names::in_namespace;
 use crate::object_kind::ObjectKind;
 use crate::state::State;
+use crate::workload::WorkloadKind;
 use crate::workload::{Census, Workload};
 
 /// A deployment with its replica sets.
@@ -36,7 +37,9 @@ struct Member<'a> {
 /// Takes the next step for a deployment. Its events wake it again.
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let (state, rosters) = draft.with_rosters();
-    let Some(deployment) = state.deployments.get(key).filter(|deployment| !deployment.meta.is_deleting()) else {
+    let Some(deployment) =
+        state.workloads[WorkloadKind::Deployment].get(key).filter(|deployment| !deployment.meta.is_deleting())
+    else {
         return;
     };
     if state.is_ending(&key.namespace) {
@@ -80,7 +83,7 @@ impl<'a> Family<'a> {
     fn ownership(&self) -> Vec<Event> {
         let is_selected = |set: &Workload| self.deployment.spec.selects(&set.meta.labels);
         let strays = self.members.iter().filter(|member| !is_selected(member.set) && !member.set.meta.is_deleting());
-        let found = in_namespace(&self.state.replica_sets, &self.key.namespace)
+        let found = in_namespace(&self.state.workloads[WorkloadKind::ReplicaSet], &self.key.namespace)
             .filter(|(_, set)| set.meta.controller().is_none() && !set.meta.is_deleting() && is_selected(set));
         let released = strays.map(|member| with_controller(ObjectKind::ReplicaSet, member.key, &member.set.meta, None));
         released

@@ -24,7 +24,10 @@ const PREFIX_BYTES_MAX: usize = 58;
 pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     let pods_max = STEP_PODS_MAX / draft.share.divisor();
     let (state, rosters) = draft.with_rosters();
-    let Some(set) = state.replica_sets.get(key).filter(|set| !set.meta.is_deleting()).cloned() else { return };
+    let Some(set) = state.workloads[WorkloadKind::ReplicaSet].get(key).filter(|set| !set.meta.is_deleting()).cloned()
+    else {
+        return;
+    };
     let roster = rosters.of_replica_set(state, key, &set);
     let census = roster.census(state, key, &set);
     let mut events = adoptions_and_releases(state, key, &set, roster);

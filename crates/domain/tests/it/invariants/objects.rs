@@ -172,7 +172,7 @@ fn command(state: &State, change: Change) -> Option<Command> {
 /// Checks a new pod of a replica set: neither a counted pod nor a held one with a claim has its place.
 pub(super) fn check_creation(state: &State, owner: &Name) {
     let key = key(owner.as_str());
-    let set = &state.replica_sets[&key];
+    let set = &state.workloads[WorkloadKind::ReplicaSet][&key];
     let has_place = |pod: &Pod| pod.is_replica() || pod.hold.is_some() && !pod.claims.is_empty();
     let taken = state.pods_of(&key, set).filter(|(_, pod)| has_place(pod)).count();
     assert!(taken < set.spec.replicas as usize, "{key} has all its pods");
@@ -207,7 +207,9 @@ impl World {
     /// At rest, each deployment whose pods can run is complete. Then the namespace is deleted, and nothing of it is left.
     pub(super) fn check_objects_at_rest(&mut self) {
         let state = self.state();
-        for (key, deployment) in state.deployments.iter().filter(|(_, one)| !one.spec.rollout.is_paused) {
+        for (key, deployment) in
+            state.workloads[WorkloadKind::Deployment].iter().filter(|(_, one)| !one.spec.rollout.is_paused)
+        {
             let (status, wanted) = (deployment.noted(), deployment.spec.replicas);
             let is_complete = [status.replicas, status.updated] == [wanted; 2];
             assert!(

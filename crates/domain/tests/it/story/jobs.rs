@@ -28,12 +28,12 @@ impl Story {
     }
 
     pub(crate) fn run(&self) -> &Run {
-        &self.draft.state().jobs[&key("work")].run
+        &self.draft.state().workloads[WorkloadKind::Job][&key("work")].run
     }
 
     #[track_caller]
     pub(crate) fn edit(&mut self, kind: WorkloadKind, name: &str, change: impl FnOnce(&mut WorkloadSpec)) {
-        let mut spec = self.draft.state().workloads(kind)[&key(name)].spec.clone();
+        let mut spec = self.draft.state().workloads[kind][&key(name)].spec.clone();
         change(&mut spec);
         self.change(apply_workload(kind, key(name), spec));
     }

@@ -117,12 +117,12 @@ impl Story {
     }
 
     pub(crate) fn status(&self) -> WorkloadStatus {
-        self.draft.state().deployments[&key("web")].noted()
+        self.draft.state().workloads[WorkloadKind::Deployment][&key("web")].noted()
     }
 
     /// The image and the replicas of each replica set, the oldest first.
     pub(crate) fn sizes(&self) -> Vec<(&str, u32)> {
-        let mut sets: Vec<_> = self.draft.state().replica_sets.values().collect();
+        let mut sets: Vec<_> = self.draft.state().workloads[WorkloadKind::ReplicaSet].values().collect();
         sets.sort_by_key(|set| set.meta.uid);
         sets.into_iter().map(|set| (set.spec.template.containers[0].image.as_str(), set.spec.replicas)).collect()
     }

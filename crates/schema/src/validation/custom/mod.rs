@@ -9,7 +9,7 @@ mod values;
 use crate::custom::{Definition, KIND, Scale, Version, value_at};
 use crate::validation::field::{Field, Report};
 use crate::validation::{Cause, metadata, update};
-use serde_json::{Value, json};
+use serde_json::Value;
 use values::Checker;
 
 impl Definition {
@@ -45,8 +45,7 @@ impl Version {
 fn check_metadata(object: &Field<'_>, former: Option<&Value>, kind: &str) {
     metadata::check(&object.at("metadata"), kind);
     if let Some(former) = former {
-        // Without a kind, only the rules for all kinds apply.
-        update::check(&object.with(&json!({"metadata": object.value["metadata"]})), former);
+        update::check_metadata(object, former);
     }
 }
 

@@ -161,6 +161,7 @@ mod tests {
     use domain::event::RemovalCause;
     use domain::extra::Propagation;
     use domain::spec::Labels;
+    use domain::workload::WorkloadKind;
     use domain::{Command, Event, ObjectKind};
 
     fn story() -> Story {
@@ -236,7 +237,8 @@ mod tests {
 
     /// The replica set that was made last makes the pod `second`, which starts on a node.
     fn starts_second(story: &mut Story, node: &str) {
-        let (set, _) = story.state().replica_sets.iter().max_by_key(|(_, set)| set.meta.uid).unwrap();
+        let (set, _) =
+            story.state().workloads[WorkloadKind::ReplicaSet].iter().max_by_key(|(_, set)| set.meta.uid).unwrap();
         story.plans(vec![Event::OwnedPodCreated { pod: key("second"), owner: set.name.clone() }]);
         story.binds("second", node);
         story.runs("second");
@@ -257,7 +259,7 @@ mod tests {
     fn a_pod_that_got_its_node_beside_an_ending_writer_may_write_only_to_a_shared_claim() {
         for (modes, is_allowed) in [("RWO", false), ("RWX", true), ("ROX", true)] {
             let (mut story, pod) = deployed(modes);
-            let set = story.state().replica_sets.keys().next().unwrap().name.clone();
+            let set = story.state().workloads[WorkloadKind::ReplicaSet].keys().next().unwrap().name.clone();
             story.plans(vec![Event::OwnedPodCreated { pod: key("second"), owner: set }, story.deletion(&pod)]);
             story.binds("second", "n1");
             story.runs("second");
@@ -281,7 +283,7 @@ mod tests {
         story.is_silent("n1");
         let (labels, annotations) = (Labels::new(), Labels::new());
         story.submits("user", Command::MarkPod { pod: key(&pod), labels, annotations, finalizers: Vec::new() });
-        let object = story.state().replica_sets.keys().next().unwrap().clone();
+        let object = story.state().workloads[WorkloadKind::ReplicaSet].keys().next().unwrap().clone();
         let (kind, propagation) = (ObjectKind::ReplicaSet, Propagation::Orphan);
         story.submits("user", Command::Delete { kind, object, propagation, grace_ms: None, force: false });
         starts_second(&mut story, "n2");

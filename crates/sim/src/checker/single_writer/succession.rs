@@ -7,6 +7,7 @@ use domain::event::RemovalCause;
 use domain::id::{Key, Name, NodeName, Uid, VolumeName};
 use domain::object::Pod;
 use domain::workload::Workload;
+use domain::workload::WorkloadKind;
 use domain::{Event, EventLevel, ObjectKind, State};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -63,7 +64,8 @@ impl Succession {
                 }
             }
             Event::OwnedPodCreated { pod: key, owner } => {
-                let set = state.replica_sets.get_key_value(&Key::new(key.namespace.as_str(), owner.as_str()));
+                let set = state.workloads[WorkloadKind::ReplicaSet]
+                    .get_key_value(&Key::new(key.namespace.as_str(), owner.as_str()));
                 if let Some((pod, (set_key, set))) = step.after.pods.get(key).zip(set) {
                     self.note_creation(state, pod.meta.uid, set_key, set);
                 }

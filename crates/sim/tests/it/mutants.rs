@@ -9,7 +9,8 @@ use sim::proof;
 const SEEDS_MAX: u64 = 64;
 
 fn corpus() -> Vec<(&'static str, u64)> {
-    let lines = include_str!("../corpus/mutants.txt").lines().filter(|line| !line.starts_with('#') && !line.is_empty());
+    let lines =
+        include_str!("../../corpus/mutants.txt").lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     lines
         .map(|line| {
             let mut words = line.split_whitespace();

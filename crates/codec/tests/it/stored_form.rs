@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 #[allow(dead_code, reason = "the tests of `api` use the rest")]
+#[path = "../samples/mod.rs"]
 mod samples;
 
 use codec::{
@@ -12,6 +13,7 @@ use domain::event::{Batch, Event, Registration};
 use domain::id::{Fence, Key, Ordinal, RequestId, Revision, Uid};
 use domain::object::{LeftBehind, Node, Pod, WrittenVolume};
 use domain::spec::Template;
+use domain::workload::WorkloadKind;
 use domain::{AppliedBatch, Command, EventLevel, ObjectKind, Request, State};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -229,8 +231,16 @@ fn a_snapshot_has_notes_and_the_other_fields_of_level_2() {
     assert_eq!(encode_with_level(&state).1, EventLevel(2));
     samples::notes().iter().chain(&samples::owners::additions()).for_each(|event| state.apply(event));
     samples::jobs::events().iter().for_each(|event| state.apply(event));
-    assert!(!state.daemon_sets.is_empty() && !state.jobs.is_empty() && !state.cron_jobs.is_empty());
-    assert!(!state.deployments.is_empty() && !state.replica_sets.is_empty() && !state.stored.is_empty());
+    assert!(
+        !state.workloads[WorkloadKind::DaemonSet].is_empty()
+            && !state.workloads[WorkloadKind::Job].is_empty()
+            && !state.workloads[WorkloadKind::CronJob].is_empty()
+    );
+    assert!(
+        !state.workloads[WorkloadKind::Deployment].is_empty()
+            && !state.workloads[WorkloadKind::ReplicaSet].is_empty()
+            && !state.stored.is_empty()
+    );
     let back: State = decode_state(&encode(&state), EventLevel(2)).unwrap();
     assert_eq!(format!("{state:#?}"), format!("{back:#?}"));
 }

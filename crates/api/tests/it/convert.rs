@@ -2,9 +2,10 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
 #[allow(dead_code, reason = "the codec's tests use the rest")]
-#[path = "../../codec/tests/samples/mod.rs"]
+#[path = "../../../codec/tests/samples/mod.rs"]
 mod samples;
 
+use api::convert::Desired;
 use api::convert::{
     FieldError, LAST_APPLIED, claim_from_wire, claim_onto, claim_to_wire, class_from_wire, class_to_wire,
     config_map_from_wire, config_map_to_wire, drops_claim, endpoints_to_wire, events_to_wire, marks_of, node_to_wire,
@@ -97,7 +98,7 @@ fn refused<T: std::fmt::Debug>(result: Result<T, FieldError>, path: &str) {
 
 #[test]
 fn a_set_is_read_with_kubernetes_defaults() {
-    let (key, labels, _, spec) = set_from_wire(&read(&set_json())).unwrap();
+    let Desired { key, labels, spec, .. } = set_from_wire(&read(&set_json())).unwrap();
     assert_eq!(key, Key::new("default", "web"));
     assert_eq!(labels.len(), 1);
     assert_eq!((spec.replicas, spec.start, spec.revision_history_max), (3, Ordinal(2), 10));
@@ -260,7 +261,7 @@ fn security_contexts_are_shown_as_they_were_written() {
     let mut json = set_json();
     json["spec"]["template"]["spec"]["securityContext"] = pod.clone();
     json["spec"]["template"]["spec"]["containers"][0]["securityContext"] = container.clone();
-    let (key, _, _, spec) = set_from_wire(&read(&json)).unwrap();
+    let Desired { key, spec, .. } = set_from_wire(&read(&json)).unwrap();
     let security = &spec.template.containers[0].security;
     assert_eq!((security.run_as_user, security.run_as_group, security.allows_escalation), (Some(0), None, Some(false)));
     let set = Set { spec, ..Set::default() };
@@ -273,7 +274,7 @@ fn security_contexts_are_shown_as_they_were_written() {
 fn max_unavailable_is_a_positive_number_or_a_percentage() {
     let read = |text: &str| {
         let set = set_with("/spec/updateStrategy/rollingUpdate/maxUnavailable", &json!(text));
-        match set_from_wire(&set)?.3.update {
+        match set_from_wire(&set)?.spec.update {
             UpdateStrategy::RollingUpdate { max_unavailable, .. } => Ok(max_unavailable),
             UpdateStrategy::OnDelete => panic!("not what was written"),
         }
@@ -286,7 +287,7 @@ fn max_unavailable_is_a_positive_number_or_a_percentage() {
 }
 
 fn applied(wire: &v1::StatefulSet) -> (State, Key) {
-    let (set, labels, annotations, spec) = set_from_wire(wire).unwrap();
+    let Desired { key: set, labels, annotations, spec } = set_from_wire(wire).unwrap();
     let mut state = State::default();
     state.apply(&Event::SetCreated { set: set.clone(), labels, annotations, spec });
     (state, set)
@@ -296,7 +297,7 @@ fn applied(wire: &v1::StatefulSet) -> (State, Key) {
 fn a_set_that_was_read_can_be_applied_again() {
     let (state, key) = applied(&read(&set_json()));
     let shown = set_to_wire(&state, &key, &state.sets[&key]);
-    let (key_again, labels, annotations, spec) = set_from_wire(&shown).unwrap();
+    let Desired { key: key_again, labels, annotations, spec } = set_from_wire(&shown).unwrap();
     let known: &Set = &state.sets[&key];
     assert_eq!(
         (key_again, &labels, &annotations, &spec),
@@ -311,11 +312,11 @@ fn replicas_that_are_not_written_stay_as_they_are() {
     let (mut state, key) = applied(&read(&set_json()));
     state.apply(&Event::SetScaled { set: key.clone(), replicas: 7 });
     let silent = set_with("/spec/replicas", &Value::Null);
-    let spec = set_from_wire(&silent).unwrap().3;
+    let spec = set_from_wire(&silent).unwrap().spec;
     assert_eq!(spec.replicas, 1);
     assert_eq!(set_onto(&state.sets[&key], &silent, spec).replicas, 7);
     let loud: v1::StatefulSet = read(&set_json());
-    assert_eq!(set_onto(&state.sets[&key], &loud, set_from_wire(&loud).unwrap().3).replicas, 3);
+    assert_eq!(set_onto(&state.sets[&key], &loud, set_from_wire(&loud).unwrap().spec).replicas, 3);
 }
 
 #[test]
@@ -421,7 +422,7 @@ fn claims_volumes_and_classes_that_were_read_can_be_applied_again() {
     let shown = claim_to_wire(&state, &key, claim);
     let status = shown.status.as_ref().unwrap();
     assert_eq!((status.phase.as_str(), status.capacity["storage"].as_str()), ("Bound", "10Gi"));
-    let (again, labels, _, spec, _) = claim_from_wire(&shown).unwrap();
+    let (Desired { key: again, labels, spec, .. }, _) = claim_from_wire(&shown).unwrap();
     assert_eq!((again, &labels), (key, &claim.meta.labels));
     assert_eq!(claim_onto(claim, spec), claim.spec);
 
@@ -429,21 +430,21 @@ fn claims_volumes_and_classes_that_were_read_can_be_applied_again() {
     let volume = &state.volumes[&name];
     let shown = volume_to_wire(&state, &name, volume);
     assert_eq!(shown.status.as_ref().unwrap().phase, "Bound");
-    let (again, labels, _, spec) = volume_from_wire(&shown).unwrap();
-    assert_eq!((again, &labels), (name, &volume.meta.labels));
+    let Desired { key: again, labels, spec, .. } = volume_from_wire(&shown).unwrap();
+    assert_eq!((again, &labels), (Key::cluster_wide("pv-1"), &volume.meta.labels));
     assert_eq!(volume_onto(volume, spec, false), volume.spec);
 
     let name = ClassName::new("fast");
     let class = &state.classes[&name];
-    let marks = (class.meta.labels.clone(), class.meta.annotations.clone());
+    let (labels, annotations) = (class.meta.labels.clone(), class.meta.annotations.clone());
     let read = class_from_wire(&class_to_wire(&state, &name, class)).unwrap();
-    assert_eq!(read, (name, marks.0, marks.1, class.spec.clone()));
+    assert_eq!(read, Desired { key: Key::cluster_wide("fast"), labels, annotations, spec: class.spec.clone() });
 
     let (key, service) = state.services.iter().next().unwrap();
-    let again = service_from_wire(&service_to_wire(&state, key, service)).unwrap();
+    let (again, address) = service_from_wire(&service_to_wire(&state, key, service)).unwrap();
     let marks = (&again.key, &again.labels, &again.annotations);
     assert_eq!(marks, (key, &service.meta.labels, &service.meta.annotations));
-    assert_eq!((again.spec, again.address), (service.spec.clone(), None));
+    assert_eq!((again.spec, address), (service.spec.clone(), None));
 }
 
 #[test]
@@ -480,14 +481,14 @@ fn a_claim_does_not_take_its_volume_for_a_wish() {
         "metadata": {"name": "data"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
     }));
-    let (_, labels, annotations, spec, _) = claim_from_wire(&wire).unwrap();
+    let (Desired { labels, annotations, spec, .. }, _) = claim_from_wire(&wire).unwrap();
     state.apply(&Event::ClaimCreated { claim: key.clone(), labels, spec: spec.clone(), annotations });
     let (labels, annotations, volume_spec) = Default::default();
     state.apply(&Event::VolumeCreated { volume: "pv-9".into(), labels, spec: volume_spec, annotations });
     state.apply(&Event::ClaimBound { claim: key.clone(), volume: "pv-9".into() });
     let shown = claim_to_wire(&state, &key, &state.claims[&key]);
     assert_eq!(shown.spec.as_ref().unwrap().volume_name, "pv-9");
-    assert_eq!(claim_onto(&state.claims[&key], claim_from_wire(&shown).unwrap().3), spec);
+    assert_eq!(claim_onto(&state.claims[&key], claim_from_wire(&shown).unwrap().0.spec), spec);
 }
 
 #[test]
@@ -538,7 +539,7 @@ fn a_volume_made_by_hand_has_defaults_of_its_own() {
         "metadata": {"name": "pv-1"},
         "spec": {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "claimRef": {"name": "c"}},
     });
-    let (_, _, _, spec) = volume_from_wire(&read(&wire)).unwrap();
+    let Desired { spec, .. } = volume_from_wire(&read(&wire)).unwrap();
     assert_eq!((spec.driver.as_str(), spec.handle.as_str()), (domain::driver::DRIVER_DIR, "pv-1"));
     assert_eq!((spec.reclaim, spec.claim), (Reclaim::Retain, Some(Key::new("default", "c"))));
     assert_eq!(spec.access, AccessModes { read_write_once: true, ..AccessModes::default() });
@@ -552,26 +553,27 @@ fn a_volume_made_by_hand_has_defaults_of_its_own() {
 #[test]
 fn a_service_is_headless_or_has_an_address() {
     let wire = json!({"metadata": {"name": "web"}, "spec": {"clusterIP": "None", "ports": [{"port": 80}]}});
-    let headless = service_from_wire(&read(&wire)).unwrap();
+    let (headless, address) = service_from_wire(&read(&wire)).unwrap();
     assert_eq!(headless.spec.ports[0].protocol.as_str(), "TCP");
-    assert_eq!((headless.spec.has_address, headless.address), (false, None));
+    assert_eq!((headless.spec.has_address, address), (false, None));
     let changed = |pointer: &str, value: Value| {
         let mut json = wire.clone();
         let (parent, last) = pointer.rsplit_once('/').unwrap();
         json.pointer_mut(parent).unwrap()[last] = value;
         service_from_wire(&read(&json))
     };
-    let any = changed("/spec/clusterIP", json!("")).unwrap();
-    assert_eq!((any.spec.has_address, any.address), (true, None));
-    let one = changed("/spec/clusterIP", json!("127.112.0.9")).unwrap();
-    assert_eq!((one.spec.has_address, one.address), (true, Some(0x7f70_0009)));
+    let (any, address) = changed("/spec/clusterIP", json!("")).unwrap();
+    assert_eq!((any.spec.has_address, address), (true, None));
+    let (one, address) = changed("/spec/clusterIP", json!("127.112.0.9")).unwrap();
+    assert_eq!((one.spec.has_address, address), (true, Some(0x7f70_0009)));
     refused(changed("/spec", json!({})), "spec.ports");
     refused(changed("/spec/clusterIP", json!("any")), "spec.clusterIP");
+    refused(changed("/spec/clusterIP", json!("0.0.0.0")), "spec.clusterIP");
     refused(changed("/spec/type", json!("NodePort")), "spec.clusterIP");
     refused(changed("/spec/type", json!("ExternalName")), "spec.type");
     refused(changed("/spec/ports/0/port", json!(70_000)), "spec.ports[0].port");
     refused(changed("/spec/ports/0/targetPort", json!(70_000)), "spec.ports[0].targetPort");
-    let target = |value: Value| changed("/spec/ports/0/targetPort", value).unwrap().spec.ports[0].target.clone();
+    let target = |value: Value| changed("/spec/ports/0/targetPort", value).unwrap().0.spec.ports[0].target.clone();
     assert_eq!(target(json!(8080)), Some(TargetPort::Number(8080)));
     assert_eq!((target(json!(80)), target(json!("http"))), (None, Some(TargetPort::Named("http".into()))));
 }
@@ -707,7 +709,7 @@ fn config_maps_and_secrets_come_back_as_they_were_written() {
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"},
         "data": {"colour": "blue"}, "binaryData": {"logo": "AP8="}, "immutable": true,
     }));
-    let (key, _, _, spec) = config_map_from_wire(&map).unwrap();
+    let Desired { key, spec, .. } = config_map_from_wire(&map).unwrap();
     assert_eq!(spec.content(&"logo".into()).unwrap().0[..], [0, 255]);
     let config = Config { spec: Arc::new(spec), ..Config::default() };
     let shown = config_map_to_wire(&State::default(), &key, &config);
@@ -717,7 +719,7 @@ fn config_maps_and_secrets_come_back_as_they_were_written() {
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "keys"},
         "data": {"a": "YQ==", "b": "b2xk"}, "stringData": {"b": "new"},
     }));
-    let (key, _, _, spec) = secret_from_wire(&secret).unwrap();
+    let Desired { key, spec, .. } = secret_from_wire(&secret).unwrap();
     let shown = secret_to_wire(&State::default(), &key, &Config { spec: Arc::new(spec), ..Config::default() });
     assert_eq!(shown.data, [("a".to_owned(), "YQ==".to_owned()), ("b".to_owned(), "bmV3".to_owned())].into());
     assert!(shown.string_data.is_empty(), "never given back");
@@ -764,10 +766,10 @@ fn references_to_objects_and_fields_come_back() {
     spec.containers[0].env_from =
         read(&json!([{"prefix": "A_", "configMapRef": {"name": "settings"}}, {"secretRef": {"name": "keys"}}]));
     spec.containers[0].volume_mounts.push(read(&json!({"name": "c", "mountPath": "/c", "subPath": "a/k"})));
-    let (key, _, _, domain_spec) = set_from_wire(&set).unwrap();
+    let Desired { key, spec: domain_spec, .. } = set_from_wire(&set).unwrap();
     assert_eq!(domain_spec.template.configs(&key.namespace).len(), 2);
     let back = set_to_wire(&State::default(), &key, &Set { spec: domain_spec.clone(), ..Set::default() });
-    let (_, _, _, again) = set_from_wire(&back).unwrap();
+    let Desired { spec: again, .. } = set_from_wire(&back).unwrap();
     assert!(domain_spec.template.means_same(&again.template), "{back:#?}");
 }
 
@@ -809,12 +811,12 @@ fn an_unlimited_time_comes_back_as_it_was_written() {
     };
     // An earlier version showed the first of these for the last.
     for (written, shown) in [(18_446_744_073_709_551, i64::MAX), (i64::MAX, i64::MAX), (86_400, 86_400)] {
-        let (key, _, _, spec) = spec_of(written);
+        let Desired { key, spec, .. } = spec_of(written);
         let back = set_to_wire(&State::default(), &key, &Set { spec: spec.clone(), ..Set::default() });
         let pod = back.spec.as_ref().unwrap().template.as_ref().unwrap().spec.as_ref().unwrap();
         assert_eq!(pod.termination_grace_period_seconds, Some(shown));
-        assert_eq!(set_from_wire(&back).unwrap().3, spec);
-        assert_eq!(spec.template.hash, spec_of(shown).3.template.hash, "it makes no new revision");
+        assert_eq!(set_from_wire(&back).unwrap().spec, spec);
+        assert_eq!(spec.template.hash, spec_of(shown).spec.template.hash, "it makes no new revision");
     }
 }
 
@@ -860,13 +862,13 @@ fn the_turns_of_a_containers_life_come_back() {
         json!({"postStart": {"exec": {"command": ["true"]}}, "preStop": {"sleep": {"seconds": 5}}});
     spec["containers"][0]["startupProbe"] =
         json!({"httpGet": {"port": "http"}, "terminationGracePeriodSeconds": 0, "failureThreshold": 30});
-    let (key, _, _, spec) = set_from_wire(&read(&json)).unwrap();
+    let Desired { key, spec, .. } = set_from_wire(&read(&json)).unwrap();
     let template = &spec.template;
     assert_eq!(template.requests().cpu_milli, 4_000, "a sidecar and the init container after it");
     assert_eq!(template.containers[0].pre_stop, Some(Hook::Sleep { ms: 5_000 }));
     assert_eq!(template.containers[0].startup.as_ref().unwrap().grace_ms, Some(0));
     let back = set_to_wire(&State::default(), &key, &Set { spec: spec.clone(), ..Set::default() });
-    let (_, _, _, again) = set_from_wire(&back).unwrap();
+    let Desired { spec: again, .. } = set_from_wire(&back).unwrap();
     assert!(template.means_same(&again.template), "{back:#?}");
 }
 
@@ -876,9 +878,9 @@ fn a_request_of_zero_below_a_limit_comes_back() {
     let of_all = |amount| json!({"cpu": amount, "memory": amount, "ephemeral-storage": amount});
     json["spec"]["template"]["spec"]["containers"][0]["resources"] =
         json!({"requests": of_all("0"), "limits": of_all("2")});
-    let (key, _, _, spec) = set_from_wire(&read(&json)).unwrap();
+    let Desired { key, spec, .. } = set_from_wire(&read(&json)).unwrap();
     let back = set_to_wire(&State::default(), &key, &Set { spec: spec.clone(), ..Set::default() });
-    assert!(spec.template.means_same(&set_from_wire(&back).unwrap().3.template), "{back:#?}");
+    assert!(spec.template.means_same(&set_from_wire(&back).unwrap().spec.template), "{back:#?}");
 }
 
 #[test]
@@ -920,7 +922,7 @@ fn a_port_keeps_its_name_and_gets_the_number_of_the_container() {
     json.pointer_mut(container).unwrap()["lifecycle"] = json!({"preStop": {"httpGet": {"port": "http"}}});
     json.pointer_mut(container).unwrap()["livenessProbe"] = json!({"tcpSocket": {"port": 8080}});
     let shown = |set: &v1::StatefulSet| {
-        let (key, _, _, spec) = set_from_wire(set).unwrap();
+        let Desired { key, spec, .. } = set_from_wire(set).unwrap();
         set_to_wire(&State::default(), &key, &Set { spec, ..Set::default() })
     };
     let back = shown(&read(&json));
@@ -928,7 +930,7 @@ fn a_port_keeps_its_name_and_gets_the_number_of_the_container() {
     let mut changed = serde_json::to_value(&back).unwrap();
     changed.pointer_mut(container).unwrap()["ports"][0]["containerPort"] = json!(9090);
     let changed: v1::StatefulSet = read(&changed);
-    let (_, _, _, spec) = set_from_wire(&changed).unwrap();
+    let Desired { spec, .. } = set_from_wire(&changed).unwrap();
     let wanted = &spec.template.containers[0];
     let asked = &wanted.readiness.as_ref().unwrap().action;
     assert!(matches!(asked, ProbeAction::HttpGet { port: 9090, .. }), "{asked:?}");
@@ -949,7 +951,7 @@ fn the_longest_times_come_back_as_they_were_written() {
         read::<v1::StatefulSet>(&json)
     };
     for seconds in [0, 30, i64::MAX / 1_000, i64::MAX] {
-        let (key, _, _, spec) = set_from_wire(&set(seconds)).unwrap();
+        let Desired { key, spec, .. } = set_from_wire(&set(seconds)).unwrap();
         let back = set_to_wire(&State::default(), &key, &Set { spec, ..Set::default() });
         let pod = back.spec.unwrap().template.unwrap().spec.unwrap();
         let hook = pod.containers[0].lifecycle.clone().unwrap().pre_stop.unwrap();

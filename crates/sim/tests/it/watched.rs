@@ -6,7 +6,7 @@ use api::manifest::Object;
 use api::watched::{Changes, find, kinds, sources, with_former_copies};
 use domain::config::ConfigKind;
 use domain::id::Key;
-use domain::{Batch, ObjectKind, State};
+use domain::{Batch, Maps, ObjectKind, State};
 use sim::history::{Fact, What};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,11 +27,26 @@ fn log(seed: u64) -> Vec<(Arc<Batch>, State)> {
 }
 
 fn objects(state: &State) -> BTreeMap<(ObjectKind, Key), Object> {
-    let names = state.nodes.keys().map(ToString::to_string).chain(state.volumes.keys().map(ToString::to_string));
-    let names = names.chain(state.classes.keys().map(ToString::to_string)).map(|name| Key::cluster_wide(&name));
-    let keys = state.pods.keys().chain(state.sets.keys()).chain(state.claims.keys()).chain(state.budgets.keys());
-    let configs = state.configs.keys().map(|(_, key): &(ConfigKind, Key)| key);
-    let keys = keys.chain(state.services.keys()).chain(configs).cloned().chain(names);
+    // The kinds that are left out have no messages, so these watches do not carry them.
+    let Maps {
+        sets,
+        pods,
+        claims,
+        volumes,
+        classes,
+        services,
+        budgets,
+        configs,
+        nodes,
+        namespaces: _,
+        workloads: _,
+        stored: _,
+    } = state.maps();
+    let names = nodes.keys().map(ToString::to_string).chain(volumes.keys().map(ToString::to_string));
+    let names = names.chain(classes.keys().map(ToString::to_string)).map(|name| Key::cluster_wide(&name));
+    let keys = pods.keys().chain(sets.keys()).chain(claims.keys()).chain(budgets.keys());
+    let configs = configs.keys().map(|(_, key): &(ConfigKind, Key)| key);
+    let keys = keys.chain(services.keys()).chain(configs).cloned().chain(names);
     let kinds = kinds(Kinds::built_in());
     let found = keys.flat_map(|key| {
         kinds.iter().filter_map(move |kind| {

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use journal::testing::MemDisk;
 use journal::{Damage, DirDisk, DirLock, Disk, FileError, Journal, Ledger, Options, Seq, SnapshotId, SnapshotStore};
 use rustix::fs::{FlockOperation, fcntl_lock};
+use time_limit::ChildInTime as _;
 
 #[test]
 fn two_newest_snapshots_are_kept() {
@@ -142,7 +143,7 @@ fn directory_is_refused_while_another_machine_has_it() {
     }
     let dir = tempfile::tempdir().unwrap();
     let mut other = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "directory_is_refused_while_another_machine_has_it"])
+        .args(["--exact", "files::directory_is_refused_while_another_machine_has_it"])
         .env(LOCK_FILE_VARIABLE, dir.path().join(journal::LOCK_FILE))
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
@@ -153,7 +154,7 @@ fn directory_is_refused_while_another_machine_has_it() {
     BufReader::new(other.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
     let refused = DirDisk::open(dir.path());
     // `wait` closes the child's input first.
-    assert!(other.wait().unwrap().success());
+    assert!(other.wait_in_time().unwrap().success());
     assert_eq!(line, "locked\n");
     let error = refused.expect_err("it is locked");
     assert!(error.to_string().contains("another machine"), "{error}");

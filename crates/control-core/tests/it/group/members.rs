@@ -1,6 +1,6 @@
 //! Servers that join the control plane and leave it, asked for as anything else is.
 
-use crate::world::{Answer, World, apply_set, request};
+use super::world::{Answer, World, apply_set, request};
 use control_core::{CallError, Reply};
 use domain::command::{Command, Rejection};
 use domain::id::ServerId;

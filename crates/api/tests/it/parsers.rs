@@ -156,7 +156,7 @@ proptest! {
 }
 
 /// A good manifest, to be damaged.
-const GOOD: &str = include_str!("../../../cluster-config/examples/zookeeper.yaml");
+const GOOD: &str = include_str!("../../../../cluster-config/examples/zookeeper.yaml");
 
 proptest! {
     #![proptest_config(config(60))]

@@ -1,6 +1,6 @@
 //! Members that come and go: one step at a time, learners first, with crashes between the steps.
 
-use crate::network::Network;
+use super::network::Network;
 use bytes::Bytes;
 use consensus::{ChangeRefused, Input, MemberChange, Members};
 

@@ -1,5 +1,6 @@
 //! Conversations with the core: inputs, and everything that comes out, in order.
 
+use agent_core::CloseCause;
 use agent_core::{
     ATTACH_RETRY_MS, AgentCore, Config, FORMER_BOOTS_MAX, Failure, Input, Ledger, LiveContainer, LiveContainerState,
     LivePod, Output, ProbeKind, ProbeResult, SHUTDOWN_REPORT_MS_MAX,
@@ -534,7 +535,7 @@ fn only_boots_that_an_agent_remembers_are_said_to_have_ended() {
             [Output::Send(FromAgent::Register { registration, .. })] if is_remembered => {
                 assert_eq!((registration.former_boot.as_str(), registration.directory_id.as_str()), (known, "d1"));
             }
-            [Output::CloseSession { reason, is_refused: true, .. }] if !is_remembered => {
+            [Output::CloseSession { reason, cause: CloseCause::Refused, .. }] if !is_remembered => {
                 assert!(reason.contains("does not remember") && reason.contains("holdfast delete node n1"), "{reason}");
             }
             _ => panic!("{known}: {out:?}"),
@@ -739,7 +740,7 @@ fn a_silent_server_is_left() {
     let mut agent = Agent::registered();
     let out = agent.after(HEARTBEAT_MS * 5);
     let reason = "nothing heard for 5000 ms".to_owned();
-    let close = Output::CloseSession { leader: None, reason, is_refused: false };
+    let close = Output::CloseSession { leader: None, reason, cause: CloseCause::Ordinary };
     assert_eq!(out, [heartbeat(6_000), close]);
     assert_eq!(agent.after(10_000), []);
 }
@@ -749,7 +750,7 @@ fn a_redirect_closes_the_session() {
     let mut agent = Agent::registered();
     let out = agent.hear(ToAgent::Redirect { leader: Some(2) });
     let reason = "redirected".to_owned();
-    assert_eq!(out, [Output::CloseSession { leader: Some(2), reason, is_refused: false }]);
+    assert_eq!(out, [Output::CloseSession { leader: Some(2), reason, cause: CloseCause::Ordinary }]);
 }
 
 #[test]

@@ -86,8 +86,8 @@ fn pinned(line: &str) -> (&str, Number) {
 
 #[test]
 fn numbers_are_those_of_the_closed_levels_or_need_a_later_one() {
-    let present = numbers(include_str!("../src/records.rs"));
-    let closed: BTreeMap<&str, Number> = include_str!("golden/numbers.txt").lines().map(pinned).collect();
+    let present = numbers(include_str!("../../src/records.rs"));
+    let closed: BTreeMap<&str, Number> = include_str!("../golden/numbers.txt").lines().map(pinned).collect();
     for (name, number) in &closed {
         assert_eq!(present.get(*name), Some(number), "stored data has {name} under this number");
     }

@@ -28,10 +28,9 @@ spec:
               required: [action, target]
               properties:
                 action:
+                  # `define` adds the verbs as `enum`.
                   description: A verb of `holdfast fault`.
                   type: string
-                  enum: [partition, split, delay, loss, bandwidth, reset, disk, clock, cpu, memory, crash, kill, shutdown, restart, pause, power-loss,
-                         volume, damage]
                 target:
                   description: Names and selectors with commas between them, such as n1, pod/web-0, node of pod/web-0 or leader.
                   type: string

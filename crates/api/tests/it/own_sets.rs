@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
+use api::convert::Desired;
 use api::convert::{findings, set_from_wire, set_to_wire};
 use api::manifest::{self, Object};
 use domain::object::Set;
@@ -17,7 +18,7 @@ fn set_with(pod: &str) -> String {
 /// The specification of the pods after its way through the domain, and the digest of the template.
 fn stored(text: &str) -> (Value, u64) {
     let Object::StatefulSet(set) = manifest::parse("f", text).unwrap().remove(0).object else { panic!("a set") };
-    let (key, .., spec) = set_from_wire(&set).unwrap();
+    let Desired { key, spec, .. } = set_from_wire(&set).unwrap();
     let hash = spec.template.hash;
     let written = set_to_wire(&domain::State::default(), &key, &Set { spec, ..Set::default() });
     (serde_json::to_value(written).unwrap()["spec"]["template"]["spec"].take(), hash)

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 const FRESH: std::ops::RangeInclusive<u64> = 100..=112;
 
 fn corpus() -> Vec<(u64, &'static str)> {
-    let lines = include_str!("../corpus/seeds.txt").lines().filter(|line| !line.starts_with('#') && !line.is_empty());
+    let lines =
+        include_str!("../../corpus/seeds.txt").lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     lines
         .map(|line| {
             let (seed, what) = line.split_once(' ').expect("a seed and what it showed");

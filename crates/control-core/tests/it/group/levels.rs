@@ -1,7 +1,7 @@
 //! Servers of different versions: the event level is raised once all know it, and one that does not know it ends.
 
-use crate::members::{add, ask, done, grow, remove};
-use crate::world::{Answer, World, apply_set, request};
+use super::members::{add, ask, done, grow, remove};
+use super::world::{Answer, World, apply_set, request};
 use codec::CodecError;
 use control_core::CallError;
 use domain::EventLevel;

@@ -2,22 +2,23 @@
 //!
 //! It writes `Starting` before it imposes a fault, so that no fault is imposed twice, not even by the next launcher.
 
+mod spec;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Parser;
 use client::dynamic::{self, ApiResource, DynamicObject, ListOptions, Patch, Watch, WriteOptions};
 use client::{Client, ClusterAddress};
-use local_cluster::{Control, Endpoint, ProcessName};
+use local_cluster::Control;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::injection::Injection;
-use super::{Injector, draw_seed, end_request, send};
+use self::spec::FaultSpec;
+use crate::commands::fault::injection::Injection;
+use crate::commands::fault::{Injector, draw_seed, end_request, send};
 use crate::error::CliError;
 use crate::output::print;
-use crate::selectors::{Selector, Sort};
 
 const DEFINITION: &str = include_str!("definition.yaml");
 /// The name of the definition.
@@ -33,7 +34,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Gives a cluster the definition of the kind.
 pub(crate) async fn define(client: &Client) -> Result<(), CliError> {
-    let definition = api::manifest::parse_value("definition.yaml", DEFINITION).expect("invariant: it is YAML");
+    let mut definition = api::manifest::parse_value("definition.yaml", DEFINITION).expect("invariant: it is YAML");
+    let schema = &mut definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+    schema["properties"]["spec"]["properties"]["action"]["enum"] = Injection::verbs_that_inject().into();
     dynamic::apply(client, &definition.into(), &WriteOptions::default()).await?;
     Ok(())
 }
@@ -135,8 +138,10 @@ impl Controller {
 
     /// Imposes a fault, and returns its status.
     async fn impose(&self, name: &str, spec: &Value) -> Result<Value, CliError> {
-        let (injection, by) = (parse(spec)?, format!("{BY}{name}"));
-        let injector = Injector { dir: &self.dir, namespace: text(&spec["namespace"]), by: &by };
+        let spec: FaultSpec = serde_json::from_value(spec.clone())?;
+        let injection = spec.injection()?;
+        let by = format!("{BY}{name}");
+        let injector = Injector { dir: &self.dir, namespace: &spec.namespace, by: &by };
         let injected = match injector.inject(&injection, draw_seed()?).await {
             Ok(injected) => injected,
             // It may have hit some of its targets.
@@ -181,88 +186,4 @@ fn text(value: &Value) -> &str {
 fn status(phase: &str, message: &str) -> Value {
     let is_imposed = if matches!(phase, "Active" | "Ended") { "True" } else { "False" };
     json!({"phase": phase, "message": message, "conditions": [{"type": "Imposed", "status": is_imposed}]})
-}
-
-/// The words after `holdfast fault` that a spec stands for.
-fn words(spec: &Value) -> Vec<String> {
-    let from: Vec<&str> = spec["from"].as_array().into_iter().flatten().map(text).collect();
-    let flags = [
-        ("for", "duration"),
-        ("one-way", "oneWay"),
-        ("jitter", "jitter"),
-        ("container", "container"),
-        ("volume", "volume"),
-    ];
-    let flags =
-        flags.map(|(flag, field)| (flag, text(&spec[field]).to_owned())).into_iter().chain([("from", from.join(","))]);
-    let flags = flags.filter(|(_, value)| !value.is_empty()).map(|(flag, value)| format!("--{flag}={value}"));
-    let arguments = ["--", text(&spec["target"])].into_iter().chain(text(&spec["value"]).split_whitespace());
-    std::iter::once(text(&spec["action"]).to_owned())
-        .chain(flags)
-        .chain((spec["newBoot"] == true).then(|| "--new-boot".to_owned()))
-        .chain(arguments.map(str::to_owned))
-        .collect()
-}
-
-fn parse(spec: &Value) -> Result<Injection, CliError> {
-    #[derive(Parser)]
-    #[command(no_binary_name = true)]
-    struct Line {
-        #[command(subcommand)]
-        injection: Injection,
-    }
-    let first_lines = |error: clap::Error| {
-        let all = error.to_string();
-        let words: Vec<&str> = all.split("\n\n").next().unwrap_or_default().split_whitespace().skip(1).collect();
-        CliError::usage(words.join(" "))
-    };
-    let Line { injection } = Line::try_parse_from(words(spec)).map_err(first_lines)?;
-    let is_momentary =
-        matches!(injection, Injection::Reset { .. } | Injection::Crash { .. } | Injection::Restart { .. });
-    for part in text(&spec["target"]).split(',') {
-        let spares_servers = match Selector::parse(part, text(&spec["namespace"]))? {
-            Selector::Named(Endpoint::Process(ProcessName::Server(_))) => false,
-            Selector::Named(_)
-            | Selector::NodeOf(_)
-            | Selector::Every(Some(Sort::Node))
-            | Selector::Any { sort: Sort::Node, .. } => true,
-            _ => false,
-        };
-        if !spares_servers && !is_momentary && text(&spec["duration"]).is_empty() {
-            return Err(CliError::usage(
-                "a fault of a server needs a duration: without a majority, nobody can delete it",
-            ));
-        }
-    }
-    Ok(injection)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_spec_is_a_command_or_is_refused_with_the_reason() {
-        let table = [
-            ("{action: partition, target: n1, from: [s1, n2], oneWay: out}", "Partition"),
-            ("{action: disk, target: leader, value: slow 50ms, duration: 5s}", "Disk"),
-            ("{action: clock, target: n1, value: -30s}", "Clock"),
-            ("{action: restart, target: s1}", "Restart"),
-            ("{action: power-loss, target: nodes}", "PowerLoss"),
-            ("{action: volume, target: pod/db-0, value: full, volume: wal}", "volume: Some(\"wal\")"),
-            ("{action: damage, target: pod/db-0, value: wal/1.log bit}", "Damage"),
-            ("{action: restart, target: node of pod/web-0, newBoot: true}", "new_boot: true"),
-            ("{action: kill, target: 'n1,leader'}", "needs a duration"),
-            ("{action: pause, target: s2}", "needs a duration"),
-            ("{action: delay, target: n1}", "<TIME>"),
-            ("{action: kill, target: n1, jitter: 1s}", "--jitter"),
-            ("{action: kill, target: --every=1s}", "--every=1s"),
-        ];
-        for (spec, expected) in table {
-            let mut spec = api::manifest::parse_value("spec", spec).expect("it is YAML");
-            spec["namespace"] = "default".into();
-            let result = parse(&spec).map_or_else(|error| error.message, |injection| format!("{injection:?}"));
-            assert!(result.contains(expected), "{spec}: {result}");
-        }
-    }
 }

@@ -1,0 +1,132 @@
+//! The spec of a `Fault` object. It has the parts of a `holdfast fault` command, and the parser of that command reads them. So a
+//! new fault needs nothing here, unless it has a new option.
+
+use clap::Parser;
+use local_cluster::{Endpoint, ProcessName};
+use serde::Deserialize;
+
+use crate::commands::fault::injection::Injection;
+use crate::error::CliError;
+use crate::selectors::{Selector, Sort};
+
+/// `definition.yaml` describes the fields.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct FaultSpec {
+    action: String,
+    target: String,
+    value: String,
+    pub(super) namespace: String,
+    from: Vec<String>,
+    one_way: String,
+    jitter: String,
+    container: String,
+    volume: String,
+    new_boot: bool,
+    duration: String,
+}
+
+#[derive(Parser)]
+#[command(no_binary_name = true)]
+struct Line {
+    #[command(subcommand)]
+    injection: Injection,
+}
+
+impl FaultSpec {
+    /// The command that the spec stands for.
+    pub(super) fn injection(&self) -> Result<Injection, CliError> {
+        let Line { injection } = Line::try_parse_from(self.words()).map_err(|error| usage(&error))?;
+        if self.duration.is_empty() && injection.may_last() && self.may_hit_a_server()? {
+            return Err(CliError::usage(
+                "a fault of a server needs a duration: without a majority, nobody can delete it",
+            ));
+        }
+        Ok(injection)
+    }
+
+    /// The words after `holdfast fault`.
+    fn words(&self) -> Vec<String> {
+        let mut words = vec![self.action.clone()];
+        let options = [
+            ("for", &self.duration),
+            ("one-way", &self.one_way),
+            ("jitter", &self.jitter),
+            ("container", &self.container),
+            ("volume", &self.volume),
+            ("from", &self.from.join(",")),
+        ];
+        for (flag, value) in options {
+            if !value.is_empty() {
+                words.push(format!("--{flag}={value}"));
+            }
+        }
+        if self.new_boot {
+            words.push("--new-boot".to_owned());
+        }
+        words.extend(["--", &self.target].into_iter().chain(self.value.split_whitespace()).map(str::to_owned));
+        words
+    }
+
+    fn may_hit_a_server(&self) -> Result<bool, CliError> {
+        for part in self.target.split(',') {
+            match Selector::parse(part, &self.namespace)? {
+                Selector::Named(Endpoint::Process(ProcessName::Server(_))) => return Ok(true),
+                Selector::Named(_)
+                | Selector::NodeOf(_)
+                | Selector::Every(Some(Sort::Node))
+                | Selector::Any { sort: Sort::Node, .. } => {}
+                _ => return Ok(true),
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The first paragraph of an error of the parser as one line, without its "error:".
+fn usage(error: &clap::Error) -> CliError {
+    let all = error.to_string();
+    let words: Vec<&str> = all.split("\n\n").next().unwrap_or_default().split_whitespace().skip(1).collect();
+    CliError::usage(words.join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_verb_that_injects_is_an_action() {
+        let released = "partition split delay loss bandwidth reset disk clock cpu memory crash kill shutdown restart pause power-loss volume damage";
+        let actions = Injection::verbs_that_inject();
+        assert!(released.split(' ').all(|verb| actions.iter().any(|action| action == verb)), "{actions:?}");
+        assert!(!actions.iter().any(|action| ["heal", "resume", "clear", "help"].contains(&action.as_str())));
+    }
+
+    #[test]
+    fn a_spec_is_a_command_or_is_refused_with_the_reason() {
+        let table = [
+            ("{action: partition, target: n1, from: [s1, n2], oneWay: out}", "Partition"),
+            ("{action: disk, target: leader, value: slow 50ms, duration: 5s}", "Disk"),
+            ("{action: clock, target: n1, value: -30s}", "Clock"),
+            ("{action: restart, target: s1}", "Restart"),
+            ("{action: power-loss, target: nodes}", "PowerLoss"),
+            ("{action: volume, target: pod/db-0, value: full, volume: wal}", "volume: Some(\"wal\")"),
+            ("{action: damage, target: pod/db-0, value: wal/1.log bit}", "Damage"),
+            ("{action: restart, target: node of pod/web-0, newBoot: true}", "new_boot: true"),
+            ("{action: kill, target: 'n1,leader'}", "needs a duration"),
+            ("{action: pause, target: s2}", "needs a duration"),
+            ("{action: delay, target: n1}", "<TIME>"),
+            ("{action: kill, target: n1, jitter: 1s}", "--jitter"),
+            ("{action: kill, target: --every=1s}", "--every=1s"),
+        ];
+        for (spec, expected) in table {
+            let mut spec = api::manifest::parse_value("spec", spec).expect("it is YAML");
+            spec["namespace"] = "default".into();
+            let result = FaultSpec::deserialize(&spec)
+                .expect("it has the types of the definition")
+                .injection()
+                .map_or_else(|error| error.message, |injection| format!("{injection:?}"));
+            assert!(result.contains(expected), "{spec}: {result}");
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! The kept fields of a template that have an effect. This module alone knows their paths and their JSON.
+//!
+//! They got their effect after a release had stored them as kept fields, and they stay there so that the digests of templates stay.
+//! A new field with an effect gets a field of its own instead. gRPC stores any JSON here, so a value of another type counts as none.
+
+use crate::id::Name;
+use crate::spec::Template;
+use std::borrow::Cow;
+
+const ACCOUNT: &str = "serviceAccountName";
+/// The deprecated name of [`ACCOUNT`].
+const ACCOUNT_ALIAS: &str = "serviceAccount";
+const HOSTNAME: &str = "hostname";
+/// The flag of a pod that asks for the token of its account.
+pub const MOUNTS_TOKEN: &str = "automountServiceAccountToken";
+/// The flag of a pod that asks for the variables of services.
+pub const LINKS_SERVICES: &str = "enableServiceLinks";
+/// The end of the path of a token in a projected volume.
+const TOKEN_SOURCE: &str = "/serviceAccountToken";
+
+impl Template {
+    fn kept_json(&self, path: &str) -> Option<&str> {
+        self.kept.iter().find(|(known, _)| known.as_str() == path).map(|(_, json)| json.as_str())
+    }
+
+    /// A kept field that is a DNS label.
+    fn kept_label(&self, path: &str) -> Option<&str> {
+        let text = self.kept_json(path)?.strip_prefix('"')?.strip_suffix('"')?;
+        let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        ((1..=63).contains(&text.len()) && text.bytes().all(is_plain)).then_some(text)
+    }
+
+    fn kept_json_of_container(&self, container: &Name, field: &str) -> Option<&str> {
+        ["containers", "initContainers"]
+            .into_iter()
+            .find_map(|list| self.kept_json(&format!("{list}/{container}/{field}")))
+    }
+
+    /// The kept fields, without those that Kubernetes fills in or has two names for.
+    pub(crate) fn meant_kept(&self) -> impl Iterator<Item = (&Name, Cow<'_, str>)> {
+        let own =
+            self.kept.iter().filter(|(path, _)| ![ACCOUNT, ACCOUNT_ALIAS, LINKS_SERVICES].contains(&path.as_str()));
+        own.map(|(path, json)| {
+            if path.as_str().ends_with(TOKEN_SOURCE) {
+                (path, json.as_str().replace(r#""expirationSeconds":3600,"#, "").into())
+            } else {
+                (path, json.as_str().into())
+            }
+        })
+    }
+
+    /// The name of its service account.
+    #[must_use]
+    pub fn account(&self) -> &str {
+        let json = self.kept_json(ACCOUNT).or_else(|| self.kept_json(ACCOUNT_ALIAS));
+        json.map_or(crate::DEFAULT_ACCOUNT, |json| json.trim_matches('"'))
+    }
+
+    /// The host name that it asks for.
+    pub(crate) fn hostname(&self) -> Option<&str> {
+        self.kept_label(HOSTNAME)
+    }
+
+    /// Sets the host name, which must be a DNS label.
+    pub(crate) fn set_hostname(&mut self, hostname: &str) {
+        self.kept.insert(HOSTNAME.into(), format!("\"{hostname}\"").into());
+    }
+
+    /// The service below whose name its host name stands.
+    pub(crate) fn subdomain(&self) -> Option<&str> {
+        self.kept_label("subdomain")
+    }
+
+    /// Whether it has `automountServiceAccountToken: true`.
+    pub(crate) fn asks_for_token(&self) -> bool {
+        self.kept_json(MOUNTS_TOKEN) == Some("true")
+    }
+
+    /// Whether it has `enableServiceLinks: true`.
+    pub(crate) fn asks_for_service_links(&self) -> bool {
+        self.kept_json(LINKS_SERVICES) == Some("true")
+    }
+
+    /// The `tolerationSeconds` of the toleration at this index.
+    pub(crate) fn toleration_seconds(&self, index: usize) -> Option<i64> {
+        self.kept_json(&format!("tolerations/{index}/tolerationSeconds"))?.parse().ok()
+    }
+
+    /// Whether the end of the log is the message of a container that has failed without writing one.
+    #[must_use]
+    pub fn falls_back_to_log(&self, container: &Name) -> bool {
+        self.kept_json_of_container(container, "terminationMessagePolicy") == Some(r#""FallbackToLogsOnError""#)
+    }
+
+    /// The JSON of the `terminationMessagePath` of a container. This crate has no parser of JSON.
+    #[must_use]
+    pub fn termination_message_path_json(&self, container: &Name) -> Option<&str> {
+        self.kept_json_of_container(container, "terminationMessagePath")
+    }
+
+    /// The JSON of `dnsConfig`.
+    #[must_use]
+    pub fn dns_config_json(&self) -> Option<&str> {
+        self.kept_json("dnsConfig")
+    }
+
+    /// The JSON of `schedulerName`.
+    #[must_use]
+    pub fn scheduler_name_json(&self) -> Option<&str> {
+        self.kept_json("schedulerName")
+    }
+
+    /// The JSON of each source `serviceAccountToken` of a projected volume.
+    pub fn token_sources_json<'a>(&'a self, volume: &Name) -> impl Iterator<Item = &'a str> + use<'a> {
+        let prefix = format!("volumes/{volume}/projected/sources/");
+        let is_token = move |path: &str| path.starts_with(&prefix) && path.ends_with(TOKEN_SOURCE);
+        self.kept.iter().filter(move |(path, _)| is_token(path.as_str())).map(|(_, json)| json.as_str())
+    }
+
+    /// Makes the first source of a projected volume a token in the file `token`.
+    pub(crate) fn set_token_source(&mut self, volume: &Name, expiration_seconds: u64) {
+        self.kept.insert(
+            format!("volumes/{volume}/projected/sources/0{TOKEN_SOURCE}").into(),
+            format!(r#"{{"expirationSeconds":{expiration_seconds},"path":"token"}}"#).into(),
+        );
+    }
+
+    /// Removes the kept fields of the volumes whose names begin with `prefix`.
+    pub(crate) fn forget_kept_of_volumes(&mut self, prefix: &str) {
+        let prefix = format!("volumes/{prefix}");
+        self.kept.retain(|path, _| !path.as_str().starts_with(&prefix));
+    }
+}

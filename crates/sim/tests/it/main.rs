@@ -1,0 +1,8 @@
+//! The integration tests of the simulator. They are one program, so that the crate is linked once.
+
+mod directories;
+mod hunt;
+mod mutants;
+mod restart;
+mod seeds;
+mod watched;
