@@ -138,7 +138,24 @@ fn the_purge_of_an_original_spares_the_subvolumes_of_its_moved_copy() {
     apply(&copy, &idle_set("unused", "csi-fs-sc"));
     copy.wait_ready(&["unused-0"]);
     ok(&copy, "down");
-    let purged = copy.run(&["down", "--purge", "--data-dir", aside.to_str().unwrap()]);
+    let purge = ["down", "--purge", "--data-dir", aside.to_str().unwrap()];
+
+    // A manager that restarts says nothing about a subvolume, and may be back in time for its deletion.
+    let before = ceph.subvolumes("");
+    let script = "mkdir wrapper && cat >wrapper/ceph <<END && chmod +x wrapper/ceph
+#!/bin/sh
+case \"\\$*\" in *'subvolume info'* | *'metadata ls'*) echo 'Error EAGAIN: try again' >&2; exit 11 ;; esac
+exec $(command -v ceph) \"\\$@\"
+END";
+    assert!(
+        Command::new("sh").args(["-c", script]).current_dir(copy.working_dir()).status_in_time().unwrap().success()
+    );
+    let path = format!("{}/wrapper:{}", copy.working_dir().display(), std::env::var("PATH").unwrap());
+    let refused = Said::from(copy.command(&purge).env("PATH", path).output_in_time().unwrap());
+    assert!(refused.code == Some(1) && refused.stderr.contains("reading the owner"), "{refused:#?}");
+    assert_eq!(ceph.subvolumes(""), before);
+
+    let purged = copy.run(&purge);
     assert!(purged.code == Some(0) && purged.stderr.matches("has taken it over").count() == 2, "{purged:#?}");
     assert_eq!(ceph.subvolumes(""), taken);
     ok(&copy, "down --purge");

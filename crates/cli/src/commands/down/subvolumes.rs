@@ -87,21 +87,14 @@ fn refusal(errors: &[VolumeError], ceph: &Path) -> CliError {
 
 /// Deletes a subvolume, unless another directory than `owner` has taken it over. Returns the words for the result.
 fn delete(driver: &CephDriver, handle: &VolumeHandle, owner: &str) -> Result<String, VolumeError> {
-    let found = patiently(driver, handle, || driver.look_for(handle));
-    let is_described = found.is_ok();
-    let result = match found {
+    let result = match patiently(driver, handle, || driver.look_for(handle)) {
         Ok((_, true)) => "is deleted".to_owned(),
         Ok((file_system, false)) => not_in(&file_system),
         Err(error) if is_silence(&error) => return Err(error),
         // Ceph may refuse to describe a subvolume that was made only in part, and still deletes it.
         Err(_) => "is gone".to_owned(),
     };
-    let marked = match patiently(driver, handle, || driver.owner(handle)) {
-        // No copy can take over a subvolume that was made only in part.
-        Err(error) if !is_described && !is_silence(&error) => None,
-        marked => marked?,
-    };
-    if marked.is_some_and(|other| other != owner) {
+    if patiently(driver, handle, || driver.owner(handle))?.is_some_and(|other| other != owner) {
         return Ok("stays in Ceph: a moved copy has taken it over".to_owned());
     }
     patiently(driver, handle, || driver.delete(handle)).map(|()| result)
