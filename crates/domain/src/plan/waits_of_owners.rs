@@ -66,13 +66,20 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
     let (kind, key) = event.object();
     let before = state.meta(kind, &key);
     let concerns_strays = match kind {
+        // The end of a hold follows the return or the removal of the node, after which the state no longer lists the pod as held.
         ObjectKind::Pod => state.pods.get(&key).is_some_and(|pod| pod.is_bare() && Keeping::ALL.keeps(pod)),
-        ObjectKind::ReplicaSet => matches!(event, Event::OwnersChanged { .. } | Event::WorkloadRemoved { .. }),
+        ObjectKind::ReplicaSet => {
+            matches!(event, Event::OwnersChanged { .. } | Event::WorkloadRemoved { .. })
+                && state.has_held_or_ending_pods()
+        }
         // Its strategy decides about the held pods that it had.
-        ObjectKind::Deployment => matches!(event, Event::WorkloadApplied { .. } | Event::WorkloadRemoved { .. }),
+        ObjectKind::Deployment => {
+            matches!(event, Event::WorkloadApplied { .. } | Event::WorkloadRemoved { .. })
+                && state.has_held_or_ending_pods()
+        }
         _ => false,
     };
-    if concerns_strays && state.has_held_or_ending_pods() {
+    if concerns_strays {
         changes.push(Awaited::Strays(key.namespace.clone()));
     }
     changes.extend(before.filter(|_| concerns_deletion).map(|meta| Awaited::Owner(meta.uid)));

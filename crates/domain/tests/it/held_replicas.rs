@@ -294,6 +294,27 @@ fn a_deployment_that_is_made_again_leaves_the_place_of_a_held_pod_whose_set_has_
 }
 
 #[test]
+fn the_place_of_a_stray_without_a_claim_is_filled_when_its_hold_ends() {
+    let ends: [fn(&mut Story, &str, &str); 3] = [
+        |story, pod, node| story.heal(node, &[story.uid(pod)]),
+        |story, _, node| story.change(Command::RemoveNode { node: node.into() }),
+        |story, _, node| {
+            story.cut.clear();
+            story.register(node, "boot-2", &[]).unwrap();
+        },
+    ];
+    for (number, end) in ends.into_iter().enumerate() {
+        let (mut story, pod, node) = held(workload(1, "a", None));
+        relabel_set(&mut story);
+        story.rest();
+        assert_eq!(story.status().replicas, 0, "{number}");
+        end(&mut story, &pod, &node);
+        story.rest();
+        assert_eq!(story.status().available, 1, "{number}");
+    }
+}
+
+#[test]
 fn a_deleted_pod_with_a_claim_keeps_its_place_until_it_has_stopped() {
     for rolling in [None, bounds(1, 0)] {
         let mut story = sharing(with_claim(workload(1, "a", rolling)));
