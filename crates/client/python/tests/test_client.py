@@ -208,7 +208,9 @@ cluster = LocalCluster("--servers=1", "--agents=1")
 print(cluster.data_dir.parent, flush=True)
 os.kill(os.getpid(), 9)
 """
-    directory = subprocess.run([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True, timeout=120).stdout.strip()
+    directory = subprocess.run(
+        [sys.executable, "-c", program], stdout=subprocess.PIPE, text=True, timeout=120
+    ).stdout.strip()
     assert directory
     deadline = time.monotonic() + 60
     while os.path.exists(directory):
