@@ -4,7 +4,8 @@
 //! A path has the names of fields with dots between them. It may continue into a map with a key, and into a list with the name of
 //! an element: `` metadata.labels.`app.kubernetes.io/name` ``, `spec.template.spec.containers.main.image`.
 
-use crate::manifest::Object;
+use crate::kinds;
+use crate::manifest::{Kind, Object};
 use crate::text::quoted;
 use prost::Message as _;
 use prost_reflect::{
@@ -45,7 +46,8 @@ impl Mask {
         if PATHS_MAX < paths.len() {
             return Err(format!("may have {PATHS_MAX} paths, and has {}", paths.len()));
         }
-        let read = |path: &String| steps(descriptor(object), path).map_err(|why| format!("{}: {why}", quoted(path)));
+        let read =
+            |path: &String| steps(descriptor(object.kind()), path).map_err(|why| format!("{}: {why}", quoted(path)));
         let mut distinct = Vec::new();
         for path in paths {
             let path = read(path)?;
@@ -96,13 +98,15 @@ pub fn paths_between(before: &Object, after: &Object) -> Vec<String> {
     differences(&dynamic(before), &dynamic(after))
 }
 
-fn descriptor(object: &Object) -> MessageDescriptor {
-    let name = if matches!(object, Object::Event(_)) { "ObjectEvent" } else { object.kind().kind };
+/// The message of a kind.
+pub(crate) fn descriptor(kind: Kind) -> MessageDescriptor {
+    let name = if kind.kind == kinds::EVENT.kind { "ObjectEvent" } else { kind.kind };
     MESSAGES.get_message_by_name(&format!("holdfast.v1.{name}")).expect("invariant: each kind has a message")
 }
 
 fn dynamic(object: &Object) -> DynamicMessage {
-    DynamicMessage::decode(descriptor(object), &object.encoded()[..]).expect("invariant: both have the same descriptor")
+    DynamicMessage::decode(descriptor(object.kind()), &object.encoded()[..])
+        .expect("invariant: both have the same descriptor")
 }
 
 fn steps(mut message: MessageDescriptor, mut path: &str) -> Result<Vec<Step>, String> {

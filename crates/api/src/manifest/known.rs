@@ -8,6 +8,7 @@ use schema::Message;
 
 use super::object::KINDS;
 use crate::kinds::{self, ENDPOINT_SLICE, ENDPOINTS};
+use crate::mask::descriptor;
 use crate::text::quoted;
 
 /// Kinds of Kubernetes that no cluster serves, but that manifests often have.
@@ -21,17 +22,11 @@ type FieldsByMessage = BTreeMap<String, BTreeSet<&'static str>>;
 pub(super) static FIELDS_ELSEWHERE: LazyLock<FieldsByMessage> = LazyLock::new(|| {
     let mut missing = FieldsByMessage::new();
     for kind in KINDS {
-        let name = if kind.kind == kinds::EVENT.kind { "ObjectEvent" } else { kind.kind };
         let of_kubernetes = Message::find(kind.api_version, kind.kind).expect("invariant: the table has every kind");
-        note_missing_fields(&descriptor(name), of_kubernetes, &mut missing);
+        note_missing_fields(&descriptor(*kind), of_kubernetes, &mut missing);
     }
     missing
 });
-
-fn descriptor(name: &str) -> MessageDescriptor {
-    let found = crate::mask::MESSAGES.get_message_by_name(&format!("holdfast.v1.{name}"));
-    found.expect("invariant: each kind has a message")
-}
 
 /// Compares a message with its type in Kubernetes, and so on with the messages in it.
 fn note_missing_fields(own: &MessageDescriptor, of_kubernetes: &Message, missing: &mut FieldsByMessage) {
