@@ -139,12 +139,6 @@ impl Message {
         self.fields.iter().map(|field| field.name)
     }
 
-    /// Whether a field exists, and is true or false.
-    #[must_use]
-    pub fn is_flag(&self, field: &str) -> bool {
-        self.field(field).is_some_and(|field| field.shape == Shape::One && field.kind == Type::Flag)
-    }
-
     pub(crate) fn field(&self, name: &str) -> Option<&Field> {
         self.fields.iter().find(|field| field.name == name)
     }

@@ -5,8 +5,9 @@ use schema::validation::{self, Cause};
 use schema::{Message, defaults};
 use serde_json::Value;
 
-use super::node::{self, Node, Place};
+use super::node::Node;
 use super::object::Object;
+use super::untyped::UntypedDocument;
 use crate::kinds::Verb;
 use crate::text::{quoted, shown};
 
@@ -28,16 +29,10 @@ impl Objection {
     }
 }
 
-/// The objections to a manifest in `source`, of which Holdfast has read `object`. There are none if Holdfast refuses it, too.
-pub(super) fn objections(manifest: &Node, source: &str, object: &Object) -> Vec<Objection> {
+/// The objections to a manifest as kubectl reads it, of which Holdfast has read `object`. There are none if Holdfast refuses it, too.
+pub(super) fn objections(manifest: &Node, object: &Object) -> Vec<Objection> {
     let Some(message) = type_of(object) else { return Vec::new() };
-    let mut manifest = manifest.clone();
-    read_words_as_flags(&mut manifest, message, source);
-    let mut written = super::value::to_json(&manifest, &mut Vec::new());
-    if let Value::Object(fields) = &mut written {
-        // An apply ignores the status, and that of an exported object has fields that Kubernetes lacks.
-        fields.remove("status");
-    }
+    let mut written = without_status(manifest);
     let objections: Vec<_> = match schema::normalize(&mut written, message) {
         // As in Kubernetes, the first value of a wrong type ends the check.
         Err(mismatch) => vec![Objection::new(mismatch.path, &mismatch.message)],
@@ -50,10 +45,26 @@ pub(super) fn objections(manifest: &Node, source: &str, object: &Object) -> Vec<
     if objections.is_empty() || !crate::convert::findings(object).is_empty() { Vec::new() } else { objections }
 }
 
+/// The objection to a value of a wrong type that only kubectl would send. A server makes all other checks of such a document.
+pub(super) fn objection_to_untyped(manifest: &Node, document: &UntypedDocument) -> Option<Objection> {
+    let message = Message::find(document.api_version(), document.kind())?;
+    let mismatch = schema::check(&without_status(manifest), message).err()?;
+    schema::check(&document.json, message).is_ok().then(|| Objection::new(mismatch.path, &mismatch.message))
+}
+
+/// An apply ignores the status, and that of an exported object has fields that Kubernetes lacks.
+fn without_status(manifest: &Node) -> Value {
+    let mut written = super::value::to_json(manifest, &mut Vec::new());
+    if let Value::Object(fields) = &mut written {
+        fields.remove("status");
+    }
+    written
+}
+
 /// The warnings for a change from `before` to `after` that Kubernetes does not allow. Both objects come from a server.
 #[must_use]
 pub fn objections_to_change(before: &Object, after: &Object) -> Vec<String> {
-    let Some(message) = type_of(after) else { return Vec::new() };
+    let Some(message) = type_of(after).filter(|_| before != after) else { return Vec::new() };
     let kind = after.kind().kind;
     let object_name = after.name();
     let normalized = |object: &Object| {
@@ -74,36 +85,4 @@ pub fn objections_to_change(before: &Object, after: &Object) -> Vec<String> {
 fn type_of(object: &Object) -> Option<&'static Message> {
     let row = object.resource();
     if row.supports(Verb::Apply) { Message::find(&row.api_version, &row.kind) } else { None }
-}
-
-/// kubectl reads YAML 1.1, in which `yes` and `off` without quotes are flags.
-fn read_words_as_flags(node: &mut Node, message: &Message, source: &str) {
-    match &mut node.value {
-        node::Value::List(items) => {
-            for item in items {
-                read_words_as_flags(item, message, source);
-            }
-        }
-        node::Value::Map(entries) => {
-            for (key, field) in entries {
-                let name = key.as_key();
-                if let Some(child) = message.child(&name) {
-                    read_words_as_flags(field, child, source);
-                } else if let node::Value::Text(word) = &field.value
-                    && message.is_flag(&name)
-                    && let Some(flag) = super::reader::flag_of_word(word)
-                    && !is_quoted(source, field.place)
-                {
-                    field.value = node::Value::Bool(flag);
-                }
-            }
-        }
-        _ => {}
-    }
-}
-
-fn is_quoted(source: &str, place: Place) -> bool {
-    let index = |number: u64| usize::try_from(number.saturating_sub(1)).unwrap_or(usize::MAX);
-    let first = source.lines().nth(index(place.line)).and_then(|line| line.chars().nth(index(place.column)));
-    matches!(first, Some('"' | '\''))
 }

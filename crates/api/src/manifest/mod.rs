@@ -125,9 +125,12 @@ pub fn read(file_name: &str, text: &str) -> Content {
     let mut all = Found::default();
     let mut objections = Vec::new();
     for chunk in syntax::split(text) {
-        let mut found = Found { source: Some(&chunk.text), ..Found::default() };
+        let mut found = Found::default();
         let (nodes, mended) = syntax::read(&chunk.text);
-        nodes.iter().filter(|node| !node.is_null()).for_each(|node| found.read(node));
+        for node in nodes.iter().filter(|node| !node.is_null()) {
+            let for_kubectl = if nodes.len() == 1 { node.parse_as_kubectl(&chunk.text) } else { None };
+            found.read(node, Some(for_kubectl.as_ref().unwrap_or(node)));
+        }
         found.findings.extend(mended);
         found.shift(chunk.lines_before);
         all.documents.extend(found.documents);
@@ -179,7 +182,7 @@ pub fn parse_json(value: &serde_json::Value) -> Result<Object, Vec<ManifestError
 pub fn read_json(value: &serde_json::Value) -> Result<(Object, Vec<ManifestError>), Vec<ManifestError>> {
     let mut found = Found::default();
     let node = Node::of_json(value);
-    found.read(&node);
+    found.read(&node, None);
     found.findings.extend(found.untyped.iter().map(UntypedDocument::refusal));
     if found.findings.is_empty() && found.documents.len() != 1 {
         found.note(&node, "", format!("expected one object, not {}", found.documents.len()));
@@ -226,7 +229,7 @@ pub fn warnings(object: &Object) -> Vec<String> {
     // Only the reader knows the message that a kept field belongs to, and so the reason why it has no effect.
     let json = serde_json::to_value(object).expect("invariant: every message can be written as JSON");
     let mut found = Found::default();
-    found.read(&Node::of_json(&json));
+    found.read(&Node::of_json(&json), None);
     each_once("", found.warnings).into_iter().map(|warning| warning.message).collect()
 }
 
@@ -251,23 +254,22 @@ fn located(file_name: &str, finding: Finding) -> ManifestError {
 
 /// The content of a document.
 #[derive(Default)]
-struct Found<'a> {
+struct Found {
     documents: Vec<Document>,
     findings: Vec<Finding>,
     untyped: Vec<UntypedDocument>,
     warnings: Vec<Finding>,
-    /// The text of the document. Without one, objections are not looked for.
-    source: Option<&'a str>,
     objections: Vec<Finding>,
 }
 
-impl Found<'_> {
+impl Found {
     fn note(&mut self, node: &Node, path: &str, message: String) {
         self.findings.push(Finding { place: node.place, path: path.to_owned(), message, hint: None });
     }
 
-    /// Reads an object, or a list of objects.
-    fn read(&mut self, node: &Node) {
+    /// Reads an object, or a list of objects. `for_kubectl` is the same text as kubectl reads it; without that, objections are not
+    /// looked for.
+    fn read(&mut self, node: &Node, for_kubectl: Option<&Node>) {
         let Value::Map(entries) = &node.value else {
             let message = format!("an object must be a map with apiVersion and kind, not {}", node.describe());
             return self.note(node, "", message);
@@ -282,10 +284,14 @@ impl Found<'_> {
         if let Some(item_kind) = kind.strip_suffix("List")
             && (item_kind.is_empty() || known::all_kinds().any(|known| known == item_kind))
         {
-            return self.read_list(node, entries, item_kind);
+            return self.read_list(node, for_kubectl, entries, item_kind);
         }
         if known::is_foreign(node.text("apiVersion").unwrap_or_default(), kind) {
-            return self.untyped.push(UntypedDocument::of(node));
+            let document = UntypedDocument::of(node);
+            if let Some(objection) = for_kubectl.and_then(|node| kubernetes::objection_to_untyped(node, &document)) {
+                self.objections.push(Finding::at(document.place(&objection.path), objection.sentence));
+            }
+            return self.untyped.push(document);
         }
         let kind = match KINDS.iter().find(|known| known.kind == *kind) {
             Some(known) => *known,
@@ -306,7 +312,7 @@ impl Found<'_> {
             && self.findings.len() == known_mistakes
         {
             // A former version has had its warning.
-            if !is_former {
+            if let Some(node) = for_kubectl.filter(|_| !is_former) {
                 self.note_objections(node, &document);
             }
             self.documents.push(document);
@@ -314,8 +320,7 @@ impl Found<'_> {
     }
 
     fn note_objections(&mut self, node: &Node, document: &Document) {
-        let Some(source) = self.source else { return };
-        for objection in kubernetes::objections(node, source, &document.object) {
+        for objection in kubernetes::objections(node, &document.object) {
             self.objections.push(Finding::at(document.place(&objection.path), objection.sentence));
         }
     }
@@ -351,7 +356,7 @@ impl Found<'_> {
     }
 
     /// `item_kind` is empty for a list of any objects.
-    fn read_list(&mut self, node: &Node, entries: &[(Node, Node)], item_kind: &str) {
+    fn read_list(&mut self, node: &Node, for_kubectl: Option<&Node>, entries: &[(Node, Node)], item_kind: &str) {
         for (key, _) in entries {
             let name = key.as_key();
             if !["apiVersion", "kind", "metadata", "items"].contains(&name.as_str()) {
@@ -360,12 +365,15 @@ impl Found<'_> {
         }
         match node.entry("items") {
             Some((_, Node { value: Value::List(items), .. })) if item_kind.is_empty() => {
-                items.iter().for_each(|item| self.read(item));
+                for (index, item) in items.iter().enumerate() {
+                    self.read(item, for_kubectl.and_then(|list| list.item(index)));
+                }
             }
             Some((_, Node { value: Value::List(items), .. })) => {
                 let version = node.text("apiVersion").unwrap_or_default();
-                for item in items {
-                    self.read(&item.clone().or_text("kind", item_kind).or_text("apiVersion", version));
+                let complete = |item: &Node| item.clone().or_text("kind", item_kind).or_text("apiVersion", version);
+                for (index, item) in items.iter().enumerate() {
+                    self.read(&complete(item), for_kubectl.and_then(|list| list.item(index)).map(complete).as_ref());
                 }
             }
             Some((_, items)) if !items.is_null() => {

@@ -51,6 +51,34 @@ impl Node {
         with_enough_stack(|depth_max| serde_saphyr::from_str_with_options(text, options(text.len(), depth_max)))
     }
 
+    /// Reads the text of this document again as kubectl does, if that can give other values: in YAML 1.1, `no` without quotes is a
+    /// boolean, and `1_000` is a number.
+    pub(super) fn parse_as_kubectl(&self, text: &str) -> Option<Self> {
+        if !self.may_differ_for_kubectl() {
+            return None;
+        }
+        let parsed = with_enough_stack(|depth_max| {
+            let mut options = options(text.len(), depth_max);
+            options.strict_booleans = false;
+            options.underscored_numbers_as_strings = false;
+            serde_saphyr::from_str_with_options(text, options)
+        });
+        // Only JSON fails here, and it has no text without quotes.
+        parsed.ok()
+    }
+
+    fn may_differ_for_kubectl(&self) -> bool {
+        match &self.value {
+            Value::Text(text) => {
+                ["y", "yes", "on", "n", "no", "off"].iter().any(|word| text.eq_ignore_ascii_case(word))
+                    || (text.contains('_') && text.starts_with(|first| matches!(first, '0'..='9' | '+' | '-')))
+            }
+            Value::List(items) => items.iter().any(Self::may_differ_for_kubectl),
+            Value::Map(entries) => entries.iter().any(|(_, value)| value.may_differ_for_kubectl()),
+            Value::Null | Value::Bool(_) | Value::Integer(_) | Value::Float(_) => false,
+        }
+    }
+
     /// The same value, without places.
     pub(super) fn of_json(value: &serde_json::Value) -> Self {
         let value = match value {
@@ -91,6 +119,12 @@ impl Node {
     pub(super) fn entry(&self, key: &str) -> Option<(&Self, &Self)> {
         let Value::Map(entries) = &self.value else { return None };
         entries.iter().find(|(name, _)| name.as_key() == key).map(|(name, value)| (name, value))
+    }
+
+    /// An element of the list `items` of a map.
+    pub(super) fn item(&self, index: usize) -> Option<&Self> {
+        let Value::List(items) = &self.entry("items")?.1.value else { return None };
+        items.get(index)
     }
 
     /// The same map, with this entry if it has none of that name.

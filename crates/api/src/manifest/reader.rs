@@ -213,7 +213,7 @@ pub(super) fn child_path(path: &str, name: &str) -> String {
 }
 
 /// The value of a word that is a flag in YAML 1.1, which Kubernetes reads.
-pub(super) fn flag_of_word(word: &str) -> Option<bool> {
+fn flag_of_word(word: &str) -> Option<bool> {
     match word.to_lowercase().as_str() {
         "yes" | "on" => Some(true),
         "no" | "off" => Some(false),

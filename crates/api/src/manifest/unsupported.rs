@@ -116,7 +116,8 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
     let (.., treatment) =
         TREATMENTS.iter().find(|(messages, fields, _)| lists(messages, message) && lists(fields, field))?;
     Some(match field {
-        MOUNTS_TOKEN | LINKS_SERVICES if !matches!(value.value, Value::Bool(_)) => Keep("it is neither true nor false"),
+        MOUNTS_TOKEN if !matches!(value.value, Value::Bool(_)) => Keep("write false, or the pod may get its token"),
+        LINKS_SERVICES if !matches!(value.value, Value::Bool(_)) => Keep("it is neither true nor false"),
         "dnsPolicy" if is(&["None"]) => Refuse("every pod asks the DNS server of its node"),
         "dnsConfig" if has("nameservers") || has("searches") => {
             Refuse("every pod asks the DNS server of its node, with the search list of its namespace")
