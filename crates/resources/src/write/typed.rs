@@ -10,7 +10,7 @@ use api::v1;
 use domain::ObjectKind;
 use domain::extra::{TEMPLATE_META_SINCE, TemplateMeta};
 use domain::record::{Record, Value as Typed};
-use domain::spec::{Amount, SetSpec, Template};
+use domain::spec::{Amount, KeptFields, SetSpec, Template};
 use domain::workload::{Rolling, Rollout, Workload, WorkloadKind, WorkloadSpec};
 use schema::validation::{self, Cause};
 use serde_json::{Value, json};
@@ -58,6 +58,10 @@ impl Planning<'_> {
             (Typed::Claim(claim), Some(Typed::Claim(stored))) => {
                 let claim = Arc::make_mut(claim);
                 claim.spec = convert::claim_onto(stored, claim.spec.clone());
+                // Kept fields of a wrong type are not rendered. The write must not drop them, because they cannot change.
+                if claim.spec.kept != stored.spec.kept && self.has_rendered_kept_fields(&claim.spec.kept) {
+                    claim.spec.kept.clone_from(&stored.spec.kept);
+                }
             }
             (Typed::Volume(volume), Some(Typed::Volume(stored))) => {
                 let has_read = !matches!(self.write.content, Content::Upsert(_)) || self.write.expected.is_some();
@@ -68,6 +72,12 @@ impl Planning<'_> {
             _ => {}
         }
         Ok(Converted { value, drops_claim })
+    }
+
+    /// Whether these are the kept fields of the stored claim, as clients see it.
+    fn has_rendered_kept_fields(&self, kept: &KeptFields) -> bool {
+        let rendered = self.live.as_ref().and_then(|live| read(live.normal.clone(), &mut Vec::new()).ok());
+        matches!(rendered.as_ref().map(typed_value), Some(Ok(Typed::Claim(claim))) if claim.spec.kept == *kept)
     }
 
     fn complete_set(&self, spec: SetSpec, object: &Value, warnings: &mut Vec<String>) -> SetSpec {

@@ -157,6 +157,21 @@ fn a_set_with_kept_fields_of_a_wrong_type_is_scaled_without_a_new_revision() {
     assert_eq!((&cluster.get(set)["spec"]["replicas"], cluster.revisions()), (&json!(2), 1));
 }
 
+#[test]
+fn a_claim_with_a_kept_field_of_a_wrong_type_grows() {
+    let [.., mut claim, mut volume, mut class] = <[Value; 6]>::try_from(objects()).unwrap();
+    class["allowVolumeExpansion"] = true.into();
+    volume["spec"]["storageClassName"] = "s".into();
+    claim["spec"]["storageClassName"] = "s".into();
+    claim["spec"]["volumeAttributesClassName"] = 5.into();
+    let mut cluster = Cluster::new();
+    for object in [&class, &volume, &claim] {
+        cluster.submit(command_from_wire(&manifest::parse_json(object).unwrap()).unwrap().unwrap());
+    }
+    let patch = json!({"spec": {"resources": {"requests": {"storage": "2Gi"}}}});
+    assert_eq!(cluster.write(&claim, Content::Patch(PatchKind::Merge, patch)), Ok(true));
+}
+
 /// Each patch makes the set faulty for Kubernetes.
 const FAULTS: &str = "
 - {template: {spec: {automountServiceAccountToken: 'false'}}}
