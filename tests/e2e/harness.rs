@@ -97,6 +97,8 @@ pub(crate) struct Cluster {
     user: Option<u32>,
     /// The binary: the present one, unless a test of upgrades says otherwise.
     program: PathBuf,
+    /// How long [`Self::wait`] waits.
+    patience: Duration,
     _turn: Turn,
 }
 
@@ -144,7 +146,13 @@ impl Cluster {
         let turn = Turn::take();
         let dir = tempfile::Builder::new().prefix("holdfast-test-").tempdir().expect("a temporary directory");
         let arguments = flags.iter().map(|&flag| flag.to_owned()).collect();
-        Self { dir, arguments, user: None, program: PRESENT.into(), _turn: turn }
+        Self { dir, arguments, user: None, program: PRESENT.into(), patience: PATIENCE, _turn: turn }
+    }
+
+    /// For a cluster whose work takes much longer than that of others.
+    pub(crate) const fn with_patience(mut self, patience: Duration) -> Self {
+        self.patience = patience;
+        self
     }
 
     /// From now on, another binary is run for this cluster.
@@ -424,10 +432,10 @@ impl Cluster {
     /// Waits for a condition, within the bound.
     #[track_caller]
     pub(crate) fn wait(&self, what: &str, condition: impl FnMut() -> bool) {
-        if !eventually(PATIENCE, condition) {
+        if !eventually(self.patience, condition) {
             let status = self.run(&["status"]);
             let all = self.run(&["get", "all,pvc,pv", "-o", "wide"]);
-            panic!("not within {PATIENCE:?}: {what}\n{}{}\n{}", status.stdout, status.stderr, all.stdout);
+            panic!("not within {:?}: {what}\n{}{}\n{}", self.patience, status.stdout, status.stderr, all.stdout);
         }
     }
 }

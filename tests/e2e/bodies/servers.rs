@@ -1,12 +1,13 @@
 //! Three servers under a cap on their memory, and the cost of each request to them.
 
-use crate::harness::{Cluster, PATIENCE, SERVERS};
+use crate::harness::{Cluster, SERVERS, Turn, Turns};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::Value;
 use std::fs;
 use std::io::ErrorKind;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
@@ -17,6 +18,11 @@ const GROWTH_KIB_MAX: u64 = 100 << 10;
 /// The promised two seconds, in the unit of `/proc`. Without optimisation, the libraries for YAML and for patterns need up to eight
 /// on a busy machine.
 const TICKS_MAX: u64 = if cfg!(debug_assertions) { 2_000 } else { 200 };
+/// How long that much processor time may take, for a server that shares the processors with the other tests.
+const PATIENCE: Duration = Duration::from_secs(300);
+
+/// Each of these tests keeps a processor busy. With more of them, a server runs out of time for a write that it has forwarded.
+static BUSY_SERVERS: Turns = Turns::new(1);
 
 /// The method, the path and the media type of a request.
 pub(super) type Route<'a> = (&'a str, &'a str, &'a str);
@@ -32,10 +38,12 @@ pub(super) struct Servers {
     ticks_max: u64,
     /// A line for each request that has cost too much, or has got the wrong response.
     faults: Vec<String>,
+    _turn: Turn,
 }
 
 impl Servers {
     pub(super) fn start() -> Self {
+        let turn = BUSY_SERVERS.take();
         let cluster = Cluster::up_with(&["--agents=1"]);
         let text = fs::read_to_string(cluster.path("kubeconfig")).expect("up has written it");
         let config = api::manifest::parse_value("kubeconfig", &text).expect("a kubeconfig is YAML");
@@ -56,6 +64,7 @@ impl Servers {
             ticks_max: TICKS_MAX,
             faults: Vec::new(),
             cluster,
+            _turn: turn,
         }
     }
 

@@ -29,8 +29,10 @@ struct Ceph {
     _turn: Turn,
 }
 
-/// Each call of `ceph` starts Python. With more Cephs side by side, a first mount takes longer than the tests wait.
+/// Each call of `ceph` starts Python, so more Cephs side by side would only make each of them slower.
 static CEPHS: Turns = Turns::new(1);
+/// A mount takes more than ten such calls, one after the other.
+const PATIENCE: Duration = Duration::from_secs(240);
 
 impl Ceph {
     /// A directory that agents accept, without a Ceph.
@@ -72,6 +74,7 @@ impl Ceph {
 
     fn cluster(&self, flags: &[&str]) -> Cluster {
         Cluster::up_with(&[&["--servers=1", "--ceph", &self.dir.path().display().to_string()], flags].concat())
+            .with_patience(PATIENCE)
     }
 
     fn program(&self, name: &str) -> Command {

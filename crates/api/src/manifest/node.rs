@@ -63,7 +63,7 @@ impl Node {
             options.underscored_numbers_as_strings = false;
             serde_saphyr::from_str_with_options(text, options)
         });
-        // Only JSON fails here, and it has no text without quotes.
+        // This fails for JSON, which has no text without quotes, and for a text that had to be mended, which kubectl refuses.
         parsed.ok()
     }
 
