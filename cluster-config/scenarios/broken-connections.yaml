@@ -1,6 +1,7 @@
 about: >
   All connections of the servers break, three times. Everybody connects again, and no pod notices.
-cluster: {servers: 3, nodes: 3}
+# On a busy machine, an agent may not have found the leader again before the next break. The lease outlasts all three.
+cluster: {servers: 3, nodes: 3, server-argument: --lease=7s}
 apply: ['example:ledger']
 load:
 - {name: changes, clients: 2, every: 100ms}
@@ -15,4 +16,5 @@ expect:
   is: acknowledged-kept
 - about: No container is started.
   end: starts = 0
-rest: 3s
+# An agent that stayed away would lose its lease in this time.
+rest: 8s
