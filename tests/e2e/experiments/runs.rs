@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::console::Console;
-use crate::harness::{SHORT_LEASE, SMALL};
+use crate::harness::{PATIENCE, SHORT_LEASE, SMALL, eventually};
 use crate::needs::{self, PYTHON};
 use crate::pod_networks::of_user;
 use time_limit::ChildInTime as _;
@@ -153,8 +153,24 @@ expect: [{{about: {about}, end: holds = 0}}]"
     for line in ["simulate long.yaml", "simulate long.yaml --seeds 2", "judge --run long"] {
         let words: Vec<&str> = ["experiment"].into_iter().chain(line.split(' ')).collect();
         let (code, seen) = Console::start(&place, &words, [24, 80]).said();
-        assert!(code == Some(0) && seen.lines().all(|line| line.chars().count() <= 80), "{seen}");
+        assert!(code == Some(0) && fits(&seen, 80), "{seen}");
     }
+}
+
+#[test]
+fn the_progress_of_the_simulator_stays_on_one_line_of_a_terminal() {
+    let place = Cluster::prepared(&[]);
+    let console = Console::start(&place, &["sim", "--minutes", "10", "--jobs", "1"], [24, 60]);
+    let progress = || console.text().split(NEW_STATUS_LINE).nth(2).is_some();
+    assert!(eventually(PATIENCE, progress), "{}", console.text());
+    assert!(fits(&console.text(), 60), "{}", console.text());
+}
+
+/// Clears the last line of a terminal, and goes back to its beginning.
+const NEW_STATUS_LINE: &str = "\r\x1b[K";
+
+fn fits(seen: &str, columns: usize) -> bool {
+    seen.split(NEW_STATUS_LINE).flat_map(str::lines).all(|line| line.chars().count() <= columns)
 }
 
 #[test]

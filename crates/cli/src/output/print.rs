@@ -188,6 +188,12 @@ pub fn note(text: impl AsRef<str>) {
     error_data((text + "\n").as_bytes());
 }
 
+/// Replaces the last line of the terminal on stderr. The text is cut at its edge, because only one line can be replaced.
+pub fn status_line(text: &str) {
+    let text: String = visible(text).chars().take(columns(io::stderr()) - 1).collect();
+    error_data(format!("\r\x1b[K{text}").as_bytes());
+}
+
 /// Writes each text to stderr as a warning.
 pub(crate) fn warnings(texts: &[String]) {
     texts.iter().for_each(|text| note(format!("warning: {text}")));

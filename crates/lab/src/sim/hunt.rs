@@ -110,7 +110,7 @@ pub(super) fn hunt(source: &Source<'_>, first: u64, limit: Limit, jobs: usize, k
             }
         }
         if is_terminal {
-            print::error_data(b"\r\x1b[K");
+            print::status_line("");
         }
     });
     let mut hunt = shared.hunt.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -151,7 +151,7 @@ fn show(shared: &Shared, took: Duration, is_terminal: bool) {
         hunt.jobs,
     );
     if is_terminal {
-        print::error_data(format!("\r\x1b[K{text}").as_bytes());
+        print::status_line(&text);
     } else {
         print::note(text);
     }
