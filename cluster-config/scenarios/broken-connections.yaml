@@ -16,5 +16,5 @@ expect:
   is: acknowledged-kept
 - about: No container is started.
   end: starts = 0
-# An agent that stayed away would lose its lease in this time.
-rest: 8s
+# An agent that stayed away would lose its lease in this time, also if a new leader has begun it again.
+rest: 16s
