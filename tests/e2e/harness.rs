@@ -240,6 +240,7 @@ impl Cluster {
         let mut command = Command::new(&self.program);
         command.args(arguments).env("HOLDFAST_CLUSTER", self.data_dir()).env("NO_COLOR", "1");
         command.env("HOLDFAST_IMAGE_STORE", self.dir.path().join("images"));
+        command.env("HOLDFAST_REGISTRIES", "127.0.0.1,localhost");
         command.current_dir(self.dir.path()).stdin(Stdio::null());
         if let Some(user) = self.user {
             command.uid(user).gid(user);

@@ -23,21 +23,23 @@ pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
     name: &str,
     pem: &[u8],
 ) -> Result<TlsStream<S>, String> {
-    let config = client_config(pem).map_err(|why| format!("its bundle of certificates cannot be used: {why}"))?;
+    let connector = connector(pem).map_err(|why| format!("its bundle of certificates cannot be used: {why}"))?;
     let name = ServerName::try_from(name.to_owned()).map_err(|why| format!("{name:?}: {why}"))?;
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(|why| format!("TLS: {why}"))
+    connector.connect(name, stream).await.map_err(|why| format!("TLS: {why}"))
 }
 
-fn client_config(pem: &[u8]) -> Result<rustls::ClientConfig, Box<dyn std::error::Error>> {
+/// The same for many connections.
+///
+/// # Errors
+/// If the bundle is malformed, or has no certificate.
+pub fn connector(pem: &[u8]) -> Result<TlsConnector, Box<dyn std::error::Error>> {
     let trusted = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
     let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto()).build()?;
     let config = rustls::ClientConfig::builder_with_provider(crypto()).with_safe_default_protocol_versions()?;
-    Ok(config
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(OfBundle { trusted, chains }))
-        .with_no_client_auth())
+    let verifier = Arc::new(OfBundle { trusted, chains });
+    Ok(Arc::new(config.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()).into())
 }
 
 /// Like Go, it also accepts a certificate that is itself in the bundle. `openssl req -x509` makes such ones, and marks them as

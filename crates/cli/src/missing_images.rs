@@ -32,7 +32,8 @@ pub fn warn<'a>(address: &'a ClusterAddress, given: &'a [Manifest]) -> BoxFuture
             print::note(format!("image {image} is not loaded: {effect}"));
         }
         print::note(
-            "load an image with `docker save IMAGE | holdfast image load -`, or run stand-ins with `holdfast up --stand-in`",
+            "get an image with `holdfast image pull IMAGE` or `docker save IMAGE | holdfast image load -`, or run stand-ins with \
+             `holdfast up --stand-in`",
         );
     })
 }

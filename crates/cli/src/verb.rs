@@ -78,7 +78,7 @@ pub enum Verb {
     Kustomize(Kustomize),
     /// Run a bare pod, which belongs to no set and is never made anew.
     Run(Run),
-    /// Load, list and remove the container images of this machine.
+    /// Pull, load, list and remove the container images of this machine.
     #[command(subcommand)]
     Image(Image),
     /// List objects.

@@ -1,6 +1,7 @@
 //! The owner, the mode, the time and the extended attributes of a file in a layer.
 
 use std::ffi::{OsStr, OsString};
+use std::fmt;
 use std::fs::{self, Metadata, Permissions};
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt as _;
@@ -33,6 +34,17 @@ pub enum Owners {
     Subordinate(SubordinateIds),
     /// All files belong to this user, who is root in a sandbox.
     OneUser,
+}
+
+/// The names of layers depend on this text.
+impl fmt::Display for Owners {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unchanged => f.write_str("unchanged"),
+            Self::Subordinate(ids) => ids.fmt(f),
+            Self::OneUser => f.write_str("one user"),
+        }
+    }
 }
 
 /// The attributes that a file gets on this machine. `None` leaves one as it is.

@@ -11,6 +11,12 @@ pub struct Image {
     pub layers: Vec<String>,
     /// The size of its layers as archives without compression.
     pub size_bytes: u64,
+    /// The same for each layer. Records of earlier releases lack it.
+    #[serde(default)]
+    pub layer_sizes_bytes: Vec<u64>,
+    /// The [`Owners`](crate::Owners) of its files, as text. Records of earlier releases lack it.
+    #[serde(default)]
+    pub owners: String,
     pub entrypoint: Vec<String>,
     pub command: Vec<String>,
     /// Names and values.

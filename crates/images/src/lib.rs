@@ -1,4 +1,4 @@
-//! The container images of a machine. They are loaded from archives, and never pulled.
+//! The container images of a machine. They are loaded from archives and directories; the crate `registry` downloads them.
 //!
 //! * [`Store`] has the images, and each of their layers once, as a directory for overlays.
 //! * `source` reads the formats of archives, and `layer` unpacks a layer as a change to the `stack` below it.
@@ -10,6 +10,7 @@ mod image;
 mod layer;
 mod left_out;
 mod name;
+pub mod oci;
 mod signal;
 mod source;
 mod stack;
@@ -18,7 +19,7 @@ mod store;
 pub use attributes::Owners;
 pub use image::{Account, Image};
 pub use name::canonical_name;
-pub use store::{Loaded, STORE_VARIABLE, Store};
+pub use store::{LAYERS_MAX, Loaded, PresentLayers, STORE_VARIABLE, Store};
 
 use std::fmt::Display;
 use std::io;

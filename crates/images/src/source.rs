@@ -7,17 +7,14 @@ use std::path::{Component, Path, PathBuf};
 
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use tar::{Archive, EntryType};
 
 use crate::compression::decompressed;
 use crate::layer::hex;
+use crate::oci::{Config, DEPTH_MAX, Descriptor, JSON_BYTES_MAX, Manifest};
 use crate::{doing, invalid};
 
-/// The maximum size of an index, a manifest or a configuration.
-const JSON_BYTES_MAX: u64 = 4 << 20;
-/// How deeply indexes may name indexes.
-const DEPTH_MAX: usize = 4;
 /// The most files in an archive, and so the most images.
 const FILES_MAX: usize = 10_000;
 
@@ -41,69 +38,12 @@ pub(crate) struct Found {
     pub(crate) layers: Vec<String>,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Config {
-    pub(crate) architecture: String,
-    pub(crate) os: String,
-    pub(crate) config: Option<Settings>,
-    pub(crate) rootfs: RootFs,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-pub(crate) struct Settings {
-    pub(crate) user: Option<String>,
-    pub(crate) env: Option<Vec<String>>,
-    pub(crate) entrypoint: Option<Vec<String>>,
-    pub(crate) cmd: Option<Vec<String>>,
-    pub(crate) working_dir: Option<String>,
-    pub(crate) stop_signal: Option<String>,
-    pub(crate) volumes: Option<BTreeMap<String, IgnoredAny>>,
-    pub(crate) healthcheck: Option<IgnoredAny>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct RootFs {
-    pub(crate) diff_ids: Vec<String>,
-}
-
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct DockerImage {
     config: String,
     repo_tags: Option<Vec<String>>,
     layers: Vec<String>,
-}
-
-/// An index, or the manifest of one image.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Manifest {
-    manifests: Vec<Descriptor>,
-    config: Option<Descriptor>,
-    layers: Vec<Descriptor>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Descriptor {
-    digest: String,
-    annotations: BTreeMap<String, String>,
-    platform: Option<Config>,
-}
-
-impl Config {
-    /// Whether its programs run on this machine.
-    pub(crate) fn is_native(&self) -> bool {
-        let own = match std::env::consts::ARCH {
-            "x86_64" => "amd64",
-            "aarch64" => "arm64",
-            other => other,
-        };
-        self.os == "linux" && self.architecture == own
-    }
 }
 
 /// A name without `.` and `..`.
@@ -198,7 +138,7 @@ impl Source {
 
     fn of_index(&self) -> io::Result<Vec<Found>> {
         let (index, _) = self.json::<Manifest>("index.json")?;
-        let is_wanted = |entry: &&Descriptor| entry.platform.as_ref().is_none_or(Config::is_native);
+        let is_wanted = |entry: &&Descriptor| entry.may_run_here();
         let found = |entry: &Descriptor| {
             let annotation = |key: &str| entry.annotations.get(key).cloned();
             // The second one is often only a tag.
@@ -206,11 +146,7 @@ impl Source {
             let names = annotation("io.containerd.image.name").or(reference).into_iter().collect();
             let (mut manifest, mut digests) = (self.described::<Manifest>(entry)?.0, vec![entry.digest.clone()]);
             while manifest.config.is_none() && digests.len() < DEPTH_MAX {
-                let inner = manifest
-                    .manifests
-                    .iter()
-                    .find(is_wanted)
-                    .ok_or_else(|| invalid("it has no image for this machine"))?;
+                let inner = manifest.best_entry().ok_or_else(|| invalid("it has no image for this machine"))?;
                 digests.push(inner.digest.clone());
                 manifest = self.described(inner)?.0;
             }

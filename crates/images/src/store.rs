@@ -6,6 +6,7 @@
 //! | `images/ID.json` | an [`Image`] |
 //! | `layers/DIGEST` | the files of a layer, by a digest of it and of those below it; the shim of each container that uses it keeps it locked |
 //! | `incoming` | the unfinished work of a change |
+//! | `downloads` | the unfinished work of the crate `registry` |
 //!
 //! A change locks the directory, and writes `names.json` last. So readers need no lock, and a crash leaves only unused files.
 
@@ -20,14 +21,15 @@ use ring::digest::{SHA256, digest};
 
 use crate::left_out::LeftOut;
 use crate::name::{canonical_name, is_name, repository};
-use crate::source::{Found, Settings, Source};
+use crate::oci::Settings;
+use crate::source::{Found, Source};
 use crate::stack::Stack;
 use crate::{Image, Owners, doing, invalid, layer, signal};
 
 /// The variable that names another directory for the store.
 pub const STORE_VARIABLE: &str = "HOLDFAST_IMAGE_STORE";
 /// The most layers of an image: their names must fit into the options of a mount.
-const LAYERS_MAX: usize = 127;
+pub const LAYERS_MAX: usize = 127;
 /// How many digits of its digest are the name of a layer.
 const LAYER_DIGITS: usize = 24;
 /// How much of `/etc/passwd` and `/etc/group` is read.
@@ -41,6 +43,24 @@ pub struct Loaded {
     pub names: Vec<String>,
     /// A sentence for each kind of part that containers do not get.
     pub warnings: Vec<String>,
+}
+
+/// The lowest layers of an image, as far as the store has them. They stay there until this is dropped.
+#[derive(Debug, Default)]
+pub struct PresentLayers(Vec<PresentLayer>);
+
+#[derive(Debug)]
+struct PresentLayer {
+    name: String,
+    size_bytes: u64,
+    _lock: File,
+}
+
+impl PresentLayers {
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        self.0.len()
+    }
 }
 
 /// A store, which need not exist yet.
@@ -99,6 +119,36 @@ impl Store {
     /// Adds the images of an archive, of a directory, or of standard input for `-`: all or none. `tag` is a further name for the
     /// only image.
     pub fn load(&self, path: &Path, tag: Option<&str>, owners: Owners) -> io::Result<Loaded> {
+        self.load_above(&PresentLayers::default(), path, tag, owners)
+    }
+
+    /// Finds the layers that need not be unpacked for an image with these digests of layers.
+    pub fn present_layers(&self, diff_ids: &[String], owners: Owners) -> io::Result<PresentLayers> {
+        let _lock = self.lock()?;
+        let sizes_of = |(_, image): (String, Image)| image.layers.into_iter().zip(image.layer_sizes_bytes);
+        let sizes: BTreeMap<String, u64> = self.list()?.into_iter().flat_map(sizes_of).collect();
+        let mut present: Vec<PresentLayer> = Vec::new();
+        for diff_id in diff_ids {
+            let name = layer_name(present.last().map_or("", |lower| &lower.name), diff_id, owners);
+            let Some(&size_bytes) = sizes.get(&name) else { break };
+            let lock = match File::open(self.0.join("layers").join(&name)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => break,
+                opened => opened?,
+            };
+            lock.lock_shared()?;
+            present.push(PresentLayer { name, size_bytes, _lock: lock });
+        }
+        Ok(PresentLayers(present))
+    }
+
+    /// Like [`Self::load`], for a source that lacks the files of the `present` layers.
+    pub fn load_above(
+        &self,
+        present: &PresentLayers,
+        path: &Path,
+        tag: Option<&str>,
+        owners: Owners,
+    ) -> io::Result<Loaded> {
         self.change(|names, incoming| {
             let source = match path {
                 _ if path == Path::new("-") => Source::spool(io::stdin(), incoming)?,
@@ -118,7 +168,7 @@ impl Store {
                 }
                 let (tags, digests) =
                     (found.names.iter().map(|name| canonical_name(name)).collect::<Vec<_>>(), found.digests.clone());
-                let id = self.add(&source, found, incoming, owners, &mut loaded.warnings)?;
+                let id = self.add(&source, found, present, incoming, owners, &mut loaded.warnings)?;
                 let pinned = tags
                     .iter()
                     .flat_map(|tag| digests.iter().map(move |digest| format!("{}@{digest}", repository(tag).0)));
@@ -155,14 +205,21 @@ impl Store {
         self.0.join(format!("images/{id}.json"))
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Names, &Path) -> io::Result<T>) -> io::Result<T> {
+    /// Makes the store if it is missing, and waits until nobody else changes it.
+    fn lock(&self) -> io::Result<File> {
         // No other user may reach the programs in layers: some of them run as their owner.
         for name in ["images", "layers"] {
             let made = DirBuilder::new().recursive(true).mode(0o700).create(self.0.join(name));
             made.map_err(doing(format_args!("making {}", self.0.display())))?;
         }
-        let (lock, incoming) = (File::open(&self.0)?, self.0.canonicalize()?.join("incoming"));
+        let lock = File::open(&self.0)?;
         lock.lock()?;
+        Ok(lock)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Names, &Path) -> io::Result<T>) -> io::Result<T> {
+        let _lock = self.lock()?;
+        let incoming = self.0.canonicalize()?.join("incoming");
         self.sweep(&incoming)?;
         DirBuilder::new().mode(0o700).create(&incoming)?;
         let mut names = self.names()?;
@@ -196,22 +253,29 @@ impl Store {
         &self,
         source: &Source,
         found: Found,
+        present: &PresentLayers,
         incoming: &Path,
         owners: Owners,
         warnings: &mut Vec<String>,
     ) -> io::Result<String> {
         let Found { names, id, config, layers, .. } = found;
         let refused = |reason: String| invalid(format_args!("image {}: {reason}", names.join(", ")));
-        if !config.is_native() {
-            return Err(refused(format!("it is for {}/{}, and not for this machine", config.os, config.architecture)));
+        if !config.platform.is_native() {
+            return Err(refused(format!("it is for {}, and not for this machine", config.platform)));
         }
         if layers.len() != config.rootfs.diff_ids.len() || !(1..=LAYERS_MAX).contains(&layers.len()) {
             return Err(refused(format!("it must have 1 to {LAYERS_MAX} layers, each with a digest")));
         }
         let settings = config.config.unwrap_or_default();
-        let mut image = Image { id, ..image_of(&settings).map_err(refused)? };
+        let mut image = Image { id, owners: owners.to_string(), ..image_of(&settings).map_err(refused)? };
         let mut left_out = LeftOut::default();
         for (file, expected) in layers.iter().zip(&config.rootfs.diff_ids) {
+            let name = layer_name(image.layers.last().map_or("", String::as_str), expected, owners);
+            if let Some(layer) = present.0.iter().find(|layer| layer.name == name) {
+                image.layers.push(name);
+                image.layer_sizes_bytes.push(layer.size_bytes);
+                continue;
+            }
             let unpacked = incoming.join("layer");
             fs::create_dir(&unpacked)?;
             let content = layer::unpack(source.open(file)?, &unpacked, &self.layers(&image), owners, &mut left_out)
@@ -219,7 +283,6 @@ impl Store {
             if !expected.strip_prefix("sha256:").is_some_and(|expected| content.has_digest(expected)) {
                 return Err(refused(format!("layer {file} is damaged: its digest is not {expected}")));
             }
-            let name = layer_name(image.layers.last().map_or("", String::as_str), expected, owners);
             let place = self.0.join("layers").join(&name);
             if place.exists() {
                 files::remove_entry(&unpacked)?
@@ -227,8 +290,9 @@ impl Store {
                 fs::rename(&unpacked, place)?
             }
             image.layers.push(name);
-            image.size_bytes += content.size_bytes;
+            image.layer_sizes_bytes.push(content.size_bytes);
         }
+        image.size_bytes = image.layer_sizes_bytes.iter().sum();
         let stack = Stack(self.layers(&image));
         let [passwd, group] =
             ["/etc/passwd", "/etc/group"].map(|table| read_table(&stack, table).map_err(doing(table)));
@@ -264,11 +328,6 @@ fn image_of(settings: &Settings) -> Result<Image, String> {
 
 /// The name of a layer follows from everything that its files depend on: the layer below, its own archive, and the owners.
 fn layer_name(lower: &str, archive: &str, owners: Owners) -> String {
-    let owners = match owners {
-        Owners::Unchanged => "unchanged".to_owned(),
-        Owners::Subordinate(ids) => ids.to_string(),
-        Owners::OneUser => "one user".to_owned(),
-    };
     layer::hex(digest(&SHA256, format!("{lower} {archive} {owners}").as_bytes()))[..LAYER_DIGITS].to_owned()
 }
 

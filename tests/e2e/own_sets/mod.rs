@@ -6,6 +6,8 @@ mod features;
 mod images;
 mod inside;
 mod layers;
+mod pulling;
+mod registries;
 mod verbs;
 
 use std::process::Command;

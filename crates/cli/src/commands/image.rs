@@ -1,4 +1,6 @@
-//! `image`: loads, lists and removes the images of this user on this machine. It needs no cluster.
+//! `image`: pulls, loads, lists and removes the images of this user on this machine. It needs no cluster.
+
+mod pull;
 
 use std::path::PathBuf;
 
@@ -14,6 +16,11 @@ const ID_DIGITS: usize = 12;
 
 #[derive(Debug, Subcommand)]
 pub enum Image {
+    /// Download images from their registries, and load them.
+    ///
+    /// It uses your logins of Docker and Podman, their certificates, and the proxies in HTTPS_PROXY, HTTP_PROXY and NO_PROXY. A pull
+    /// that was interrupted goes on where it has ended.
+    Pull(pull::Pull),
     /// Load the images of an archive: docker save redis:7 | holdfast image load -.
     Load {
         /// The output of `docker save` or `skopeo copy`, or an OCI layout: an archive, a directory, or - for standard input.
@@ -39,10 +46,9 @@ pub enum Image {
 pub fn run(verb: &Image) -> Result<(), CliError> {
     let store = Store::of_user();
     match verb {
+        Image::Pull(args) => pull::run(args, &store)?,
         Image::Load { file, tag } => {
-            let (owners, lack) = owners()?;
-            lack.iter()
-                .for_each(|lack| print::note(format!("warning: all files of the image belong to its root: {lack}")));
+            let owners = owners_of_new_files()?;
             let refused = |error| CliError::refused(format!("cannot load {}: {error}", file.display()));
             let loaded = store.load(file, tag.as_deref(), owners).map_err(refused)?;
             print::warnings(&loaded.warnings);
@@ -71,6 +77,13 @@ pub fn run(verb: &Image) -> Result<(), CliError> {
         }
     }
     Ok(())
+}
+
+/// The same as [`owners`], with a warning if there is only one.
+fn owners_of_new_files() -> Result<Owners, CliError> {
+    let (owners, lack) = owners()?;
+    lack.iter().for_each(|lack| print::note(format!("warning: all files of the image belong to its root: {lack}")));
+    Ok(owners)
 }
 
 /// Takes the power over the files of all users of containers. Returns their owners, and the reason if there is only one.

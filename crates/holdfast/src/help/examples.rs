@@ -53,6 +53,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("fault kill", "fault kill leader --for 5s", "Kill the server that leads, and start it again after 5 s"),
     ("fault heal", "fault heal", "End the faults of networks, disks and clocks"),
     ("kubeconfig", "kubeconfig --merge --use", "Let kubectl use this cluster"),
+    ("image", "image pull redis:7", "Download an image from its registry"),
     ("image", "image load redis.tar", "Load an archive of `docker save`"),
     ("example", "example web", "Print the manifest of three web servers"),
     ("experiment", "experiment run two-writers", "Run a built-in scenario on a cluster of its own"),

@@ -1,0 +1,52 @@
+//! The digests by which registries name manifests and blobs.
+
+use std::fmt;
+use std::str::FromStr;
+
+use ring::digest::{Context, SHA256};
+
+const PREFIX: &str = "sha256:";
+
+/// A SHA-256. Its digits are safe as the name of a file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Digest(String);
+
+impl Digest {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        let mut hasher = Context::new(&SHA256);
+        hasher.update(bytes);
+        hasher.into()
+    }
+
+    pub(crate) fn digits(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<Context> for Digest {
+    fn from(hasher: Context) -> Self {
+        Self(hasher.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+    }
+}
+
+impl FromStr for Digest {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let is_valid =
+            |digits: &&str| digits.len() == 64 && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+        match text.strip_prefix(PREFIX).filter(is_valid) {
+            Some(digits) => Ok(Self(digits.to_owned())),
+            None => Err(format!(
+                "invalid digest {:?}: expected {PREFIX} and 64 hexadecimal digits",
+                crate::error::excerpt(text)
+            )),
+        }
+    }
+}
+
+impl fmt::Display for Digest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{PREFIX}{}", self.0)
+    }
+}

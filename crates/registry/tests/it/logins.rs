@@ -1,0 +1,139 @@
+//! Passwords and tokens, and the servers that must not get them.
+
+use serde_json::{Value, json};
+
+use crate::mock::{Repository, Request, Response, Server};
+use crate::site::Site;
+
+/// The header for `ann:sesame`.
+const ANN: &str = "Basic YW5uOnNlc2FtZQ==";
+
+fn password(server: &Server, password: &str) -> Value {
+    json!({server.address.to_string(): {"username": "ann", "password": password}})
+}
+
+fn wanting_password() -> Response {
+    Response::error(401, "authentication required").with("www-authenticate", r#"Basic realm="test""#)
+}
+
+fn wanting_token(issuer: &str) -> Response {
+    Response::error(401, "authentication required")
+        .with("www-authenticate", format!(r#"Bearer realm="http://{issuer}/token",service="s""#))
+}
+
+/// A registry that takes the token `good` of this issuer.
+fn with_tokens(issuer: &Server) -> Server {
+    let (repository, issuer) = (Repository::of(&["a"]), issuer.address.to_string());
+    Server::start(move |request| match request.header("authorization") {
+        Some("Bearer good") => repository.answer(request),
+        _ => wanting_token(&issuer),
+    })
+}
+
+fn has_credentials(request: &Request) -> bool {
+    request.header("authorization").is_some()
+}
+
+#[test]
+fn logins_are_tried_in_turn_and_an_error_names_their_files() {
+    let repository = Repository::of(&["a"]);
+    let server = Server::start(move |request| match request.header("authorization") {
+        Some(ANN) => repository.answer(request),
+        _ => wanting_password(),
+    });
+    let mut site = Site::new();
+    site.fails(
+        &server.image(),
+        "denies access without a login (authentication required); check the name of the image, or log in",
+    );
+    site.log_in(&[password(&server, "hunter2")]);
+    assert!(!site.fails(&server.image(), "config-0.json (authentication required)").contains("hunter2"));
+    site.log_in(&[password(&server, "hunter2"), password(&server, "sesame")]);
+    site.pulls(&server.image(), &["a"]);
+}
+
+#[test]
+fn a_token_that_expires_in_a_pull_is_renewed() {
+    let mut numbers = 1..;
+    let issuer = Server::start(move |_| {
+        Response::new(200, json!({"token": "", "access_token": numbers.next().unwrap().to_string()}).to_string())
+    });
+    let (repository, realm) = (Repository::of(&["a"]), issuer.address.to_string());
+    let server = Server::start(move |request| {
+        let valid = if request.is_for_layer("a") { "Bearer 2" } else { "Bearer 1" };
+        if request.header("authorization") == Some(valid) { repository.answer(request) } else { wanting_token(&realm) }
+    });
+    Site::new().pulls(&server.image(), &["a"]);
+    let targets: Vec<String> = issuer.take_requests().into_iter().map(|request| request.target).collect();
+    assert_eq!(targets, ["/token?service=s&scope=repository%3Adb%3Apull"; 2]);
+}
+
+#[test]
+fn an_identity_token_is_posted() {
+    let issuer = Server::start(|request| {
+        let is_right =
+            request.method == "POST" && request.body.starts_with("grant_type=refresh_token&refresh_token=a%26b&");
+        if is_right { Response::new(200, r#"{"access_token": "good"}"#) } else { Response::new(400, "") }
+    });
+    let (server, mut site) = (with_tokens(&issuer), Site::new());
+    site.log_in(&[
+        json!({server.address.to_string(): {"identitytoken": "old"}}),
+        json!({server.address.to_string(): {"identitytoken": "a&b"}}),
+    ]);
+    site.pulls(&server.image(), &["a"]);
+}
+
+#[test]
+fn a_public_image_is_pulled_with_a_warning_if_the_password_has_expired() {
+    let issuer = Server::start(|request| {
+        if has_credentials(request) { Response::new(401, "") } else { Response::new(200, r#"{"token": "good"}"#) }
+    });
+    let (server, mut site) = (with_tokens(&issuer), Site::new());
+    site.log_in(&[password(&server, "hunter2")]);
+    let warnings = site.pulls(&server.image(), &["a"]).warnings;
+    assert!(warnings.len() == 1 && warnings[0].contains("has refused the login from"), "{warnings:?}");
+}
+
+#[test]
+fn a_token_without_rights_ends_the_pull() {
+    let issuer = Server::start(|_| Response::new(200, r#"{"token": "weak"}"#));
+    Site::new().fails(&with_tokens(&issuer).image(), "denies access without a login");
+    assert_eq!(issuer.take_requests().len(), 2, "one for the digest, and one for the manifest");
+}
+
+#[test]
+fn the_target_of_a_redirect_gets_no_credentials_and_cannot_ask_for_them() {
+    for asks in [false, true] {
+        let (repository, realm) =
+            (Repository::of(&["a"]), Server::start(|_| Response::new(200, r#"{"token": "good"}"#)));
+        let challenge = wanting_token(&realm.address.to_string());
+        let storage = Server::start(move |request| if asks { challenge.clone() } else { repository.answer(request) });
+        let storage_address = storage.address;
+        let server = Server::start(move |request| match request.header("authorization") {
+            Some(ANN) if request.target.starts_with("/moved") => Response::new(307, "")
+                .with("location", format!("http://{storage_address}{}?key=secret", request.target)),
+            Some(ANN) => Response::new(308, "").with("location", format!("/moved{}", request.target)),
+            _ => wanting_password(),
+        });
+        let mut site = Site::new();
+        site.log_in(&[password(&server, "sesame")]);
+        if asks {
+            assert!(!site.fails(&server.image(), "denies access").contains("secret"));
+        } else {
+            site.pulls(&server.image(), &["a"]);
+        }
+        let requests = storage.take_requests();
+        assert!(!requests.is_empty() && !requests.iter().any(has_credentials) && realm.take_requests().is_empty());
+    }
+}
+
+#[test]
+fn a_mirror_does_not_get_the_login_of_its_registry() {
+    let (mirror, server) = (Server::start(|_| wanting_password()), Server::of(Repository::of(&["a"])));
+    let mut site = Site::new();
+    site.settings.mirrors = vec![format!("{}=http://{}", server.address, mirror.address).parse().unwrap()];
+    site.log_in(&[password(&server, "sesame")]);
+    site.pulls(&server.image(), &["a"]);
+    let requests = mirror.take_requests();
+    assert!(!requests.is_empty() && !requests.iter().any(has_credentials));
+}
