@@ -287,6 +287,13 @@ impl ContainerRun {
         self.failure = failure;
     }
 
+    /// The back-off begins anew, because the failed starts say nothing about the program.
+    pub(crate) fn on_image_arrived(&mut self, now_ms: u64) {
+        if let State::Waiting { until_ms } = &mut self.state {
+            (*until_ms, self.back_off_ms) = (now_ms, 0);
+        }
+    }
+
     pub(crate) fn on_exited(&mut self, now_ms: u64, exit: Exit, message: &str) {
         let code = exit.code;
         let since_ms = match self.state {

@@ -198,6 +198,8 @@ pub enum Input {
     ContainerStarted { uid: Uid, container: Name, pid: u32, runs: String, started_at_ms: u64 },
     /// A container could not be started in this attempt.
     StartFailed { uid: Uid, container: Name, failure: Failure },
+    /// The image for which a container waits is there now.
+    ImageArrived { uid: Uid, container: Name },
     /// A started container has ended completely. The message, if there is one, explains the exit code.
     ContainerExited { uid: Uid, container: Name, code: i32, message: String, is_out_of_memory: bool },
     /// A check of a probe has ended.

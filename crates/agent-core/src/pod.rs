@@ -258,6 +258,11 @@ impl Pod {
                     run.on_start_failed(now_ms, failure);
                 }
             }
+            Input::ImageArrived { container, .. } => {
+                if let Some(run) = find(runs_of_pod, &container) {
+                    run.on_image_arrived(now_ms);
+                }
+            }
             Input::ContainerExited { container, code, message, is_out_of_memory, .. } => {
                 if let Some(run) = find(runs_of_pod, &container) {
                     run.on_exited(now_ms, Exit { code, is_out_of_memory }, &message);

@@ -118,6 +118,24 @@ fn the_volumes_and_the_stop_signal_of_an_image_apply_and_its_container_never_run
 }
 
 #[test]
+#[ignore = "needs root, user namespaces and python3"]
+fn a_pod_that_waits_for_its_image_names_the_store_and_starts_before_its_back_off_ends() {
+    needs::python();
+    let cluster = crate::pod_networks::of_user(&SMALL);
+    make_image(&cluster, "shell.tar", &shell_image("shell:1", false));
+    apply(&cluster, &set("db", 1, SHELL_SET));
+    let log = || std::fs::read_to_string(cluster.path("logs/n1.log")).expect("the agent has a log");
+    let failed_starts = || log().matches("is neither loaded").count();
+    // After five failures, the back-off has 16 s.
+    cluster.wait("it has failed five times", || 5 <= failed_starts());
+    let store = cluster.working_dir().join("images");
+    assert!(cluster.run(&["why", "pod/db-0"]).stdout.contains(&format!("has its images in {}", store.display())));
+    ok(&cluster, "image load shell.tar");
+    cluster.wait_ready(&["db-0"]);
+    assert!(log().contains("the image has arrived"), "{}", log());
+}
+
+#[test]
 fn a_stand_in_runs_for_any_other_image() {
     let cluster = Cluster::up_with(&[&SMALL[..], &["--stand-in"]].concat());
     let pod = SHELL_SET.replace("image:", "command: [absent], readinessProbe: {exec: {command: [absent]}}, image:");

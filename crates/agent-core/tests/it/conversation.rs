@@ -605,6 +605,18 @@ fn a_failed_start_is_told_and_tried_again_as_the_same_attempt() {
 }
 
 #[test]
+fn the_arrival_of_its_image_ends_the_back_off_of_a_container() {
+    let (pod, uid, container) = (web(7, 0), Uid(7), Name::new("main"));
+    let mut agent = Agent::registered();
+    agent.assign(5, std::slice::from_ref(&pod));
+    agent.step(Input::StartFailed { uid, container: container.clone(), failure: Failure::default() });
+    assert_eq!(deeds(agent.step(Input::ImageArrived { uid, container: container.clone() })), [start(&pod, 0)]);
+    agent.started(7, 41);
+    assert_eq!(deeds(agent.step(Input::ImageArrived { uid, container })), []);
+    assert_eq!(deeds(agent.exited(7, 1)), [start(&pod, 1)], "its first restart is immediate");
+}
+
+#[test]
 fn readiness_follows_its_probe_with_thresholds() {
     let pod = probed(web(7, 0), Some(probe(2)), None);
     let mut agent = Agent::registered();

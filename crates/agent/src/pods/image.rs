@@ -78,8 +78,8 @@ pub enum CatalogueError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ImageNotFound {
     #[error(
-        "image {image} is neither loaded (holdfast image load FILE) nor in this node's image catalogue; without it, a container \
-         runs its command on the host, or a stand-in runs (holdfast up --stand-in)"
+        "image {image} is neither loaded (holdfast image pull NAME, holdfast image load FILE) nor in this node's image catalogue; \
+         without it, a container runs its command on the host, or a stand-in runs (holdfast up --stand-in)"
     )]
     Unknown { image: String },
     #[error("image {image} needs {} on this node", needs.join(" or "))]

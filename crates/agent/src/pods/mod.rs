@@ -8,6 +8,7 @@ pub mod fake_clock;
 pub(crate) mod hidden;
 mod host_path;
 pub mod image;
+mod image_watch;
 pub(crate) mod kept_fields;
 mod local_volume;
 mod milestones;
@@ -44,6 +45,7 @@ use tracing::Instrument as _;
 
 use self::containers::Container;
 use self::environment::mirrored;
+use self::image_watch::{ImageWatches, REASON_NO_IMAGE};
 use self::mounts::Mounts;
 use self::run_spec::{failure, first_process};
 use crate::layout;
@@ -216,6 +218,7 @@ struct PodTask {
     /// The volumes that could not grow while they were mounted.
     outgrown: BTreeSet<VolumeName>,
     mounts: Mounts,
+    image_watches: ImageWatches,
     /// The volumes with tokens, and their other files.
     with_tokens: BTreeMap<Name, (Arc<AssignedPod>, VolumeContent)>,
     probes: JoinSet<()>,
@@ -234,6 +237,7 @@ impl PodTask {
             host_ports: None,
             outgrown: BTreeSet::new(),
             mounts: Mounts::default(),
+            image_watches: ImageWatches::default(),
             with_tokens: BTreeMap::new(),
             probes: JoinSet::new(),
         }
@@ -491,6 +495,7 @@ impl PodTask {
         {
             tracing::warn!(pod = %pod.pod, "no server has sent the newest services, so their variables are missing");
         }
+        self.image_watches.end(&name);
         self.grow_between_runs(&pod).await;
         let prepared = async {
             self.mounts.prepare(&self.context, &pod).await?;
@@ -510,7 +515,14 @@ impl PodTask {
                 self.network.iter().for_each(PodNetwork::note_start);
                 self.host_ports.get_or_insert_with(|| host_ports::serve(&self.context, &pod));
             }
-            Err(input) => self.context.send_input(input).await,
+            Err(input) => {
+                let lacks_image =
+                    matches!(&input, Input::StartFailed { failure, .. } if failure.reason.as_str() == REASON_NO_IMAGE);
+                self.context.send_input(input).await;
+                if let Some(spec) = pod.template.every_container().find(|spec| lacks_image && spec.name == name) {
+                    self.image_watches.begin(&self.context, self.uid, name, spec.image.as_str().into());
+                }
+            }
         }
     }
 

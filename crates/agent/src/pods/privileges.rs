@@ -8,6 +8,8 @@ use domain::security::{ALL_CAPABILITIES, CAPABILITIES, CONTAINER_CAPABILITIES};
 use domain::spec::{Container, Template};
 
 const ROOT: u32 = 0;
+const CURE_IN_SANDBOX: &str = ". Other users need subordinate ids, and a local cluster with a network for each pod: install the package \
+                               uidmap, give your user a range in /etc/subuid and /etc/subgid, and restart the cluster";
 
 /// The users and groups that the agent of this node can give to containers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,9 +73,10 @@ impl Powers {
             ("fsGroup", pod.fs_group),
         ];
         if let Some((field, id)) = asked.into_iter().find_map(|(field, id)| Some((field, id?))) {
+            let cure = if self.is_sandboxed { CURE_IN_SANDBOX } else { "" };
             return Err(format!(
                 "securityContext.{field}: {id} cannot be had on this node, whose agent is not root: \
-                 all that runs here is user {own_user} of group {own_group}"
+                 all that runs here is user {own_user} of group {own_group}{cure}"
             ));
         }
         if dropped_capabilities != 0 && !self.is_sandboxed {
@@ -125,6 +128,13 @@ mod tests {
 
     fn user(user: u32) -> PodSecurity {
         PodSecurity { run_as_user: Some(user), ..PodSecurity::default() }
+    }
+
+    #[test]
+    fn subordinate_ids_are_named_where_they_would_help() {
+        let names_them =
+            |powers| privileges(powers, user(999), ContainerSecurity::default()).unwrap_err().contains("uidmap");
+        assert_eq!([SOMEBODYS_SANDBOX, SOMEBODYS].map(names_them), [true, false]);
     }
 
     #[test]

@@ -27,6 +27,7 @@ use crate::node_context::NodeContext;
 use crate::pods::environment::{self, PodFacts, TooLarge, mirrored};
 use crate::pods::host_path::{self, HostPath};
 use crate::pods::image::{self, Resolved};
+use crate::pods::image_watch::REASON_NO_IMAGE;
 use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
 use crate::pods::user_dirs::UserDirs;
@@ -70,7 +71,7 @@ fn loaded_image(context: &NodeContext, container: &Container) -> Result<Option<I
              the programs of the machine in its place, delete {}",
             mark.display()
         );
-        return Err(failure("ImageNotFound", message));
+        return Err(no_image(context, &message));
     };
     if context.sandbox.is_none() {
         let message = format!("image {name} needs a sandbox, and containers of this node are plain processes");
@@ -151,7 +152,7 @@ fn program(
         },
         None => {
             let resolved = context.catalogue.resolve(container.image.as_str(), &command, &args, &image_context);
-            resolved.map_err(|error| failure("ImageNotFound", error.to_string()))?
+            resolved.map_err(|error| no_image(context, &error.to_string()))?
         }
     };
     if resolved.argv.is_empty() {
@@ -183,6 +184,11 @@ fn stand_in(root: &Path, pod: &AssignedPod, container: &Container, image_context
         argv.extend(["--file".to_owned(), dir.join(STAND_IN_FILE).display().to_string()]);
     }
     argv
+}
+
+/// It names the store, because `sudo` or a variable may give `image load` another one.
+fn no_image(context: &NodeContext, message: &str) -> Failure {
+    failure(REASON_NO_IMAGE, format!("{message}; this node has its images in {}", context.images.dir().display()))
 }
 
 fn too_large(error: TooLarge) -> Failure {
