@@ -45,6 +45,7 @@ mod members;
 mod monitoring;
 mod names;
 mod needs;
+mod neighbours;
 mod network;
 mod nodes;
 mod on_behalf;

@@ -252,14 +252,14 @@ fn list_files(files: &[PathBuf], is_recursive: bool) -> Result<Vec<PathBuf>, Cli
     Ok(found)
 }
 
-/// Links to directories are not followed, so that no circle is.
+/// Links to directories are not followed, so that no circle is. The data of clusters below `dir` is left out.
 fn list_directory(dir: &Path, is_recursive: bool, found: &mut Vec<PathBuf>) -> Result<(), CliError> {
     let failed = |error| CliError::refused(format!("cannot read {}: {error}", dir.display()));
     let mut entries = std::fs::read_dir(dir).map_err(failed)?.collect::<Result<Vec<_>, _>>().map_err(failed)?;
     entries.sort_by_key(std::fs::DirEntry::file_name);
     for entry in entries {
         let (path, is_dir) = (entry.path(), entry.file_type().map_err(failed)?.is_dir());
-        if is_dir && is_recursive {
+        if is_dir && is_recursive && !is_data_dir(&path) {
             list_directory(&path, true, found)?;
         } else if !is_dir
             && path.extension().is_some_and(|extension| ["yaml", "yml", "json"].iter().any(|known| extension == *known))
@@ -268,6 +268,12 @@ fn list_directory(dir: &Path, is_recursive: bool, found: &mut Vec<PathBuf>) -> R
         }
     }
     Ok(())
+}
+
+/// A manifest may be called `cluster.json`, too.
+fn is_data_dir(dir: &Path) -> bool {
+    local_cluster::Layout::open(dir)
+        .is_ok_and(|layout| layout.cluster_file().exists() && layout.storage().is_dir() && layout.logs().is_dir())
 }
 
 /// Reads a file, or standard input for `-`. Returns its name for messages, and its text.

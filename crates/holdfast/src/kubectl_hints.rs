@@ -1,8 +1,8 @@
-//! Hints for verbs and flags of kubectl that Holdfast does not have: they name the replacement.
+//! Hints for verbs and flags of kubectl and kind that Holdfast does not have: they name the replacement.
 
 use clap::error::{ContextKind, ContextValue};
 
-/// Verbs of kubectl that Holdfast does not have.
+/// Verbs of kubectl and kind that Holdfast does not have.
 const VERBS: &[(&str, &str)] = &[
     ("api-resources", "holdfast get --help lists the kinds"),
     ("auth", "holdfast token list shows the roles of all tokens"),
@@ -12,22 +12,25 @@ const VERBS: &[(&str, &str)] = &[
         "config",
         "holdfast clusters lists the local clusters; --cluster DIR or HOLDFAST_CLUSTER chooses one; for kubectl: holdfast kubeconfig",
     ),
+    ("cluster", "holdfast up starts a local cluster, and holdfast down --purge removes it"),
     ("debug", "holdfast exec -it POD -- sh"),
     ("explain", "proto/holdfast/v1/objects.proto explains each field"),
     ("expose", "holdfast apply -f FILE, with a Service in it"),
+    ("load", "docker save IMAGE | holdfast image load -"),
     ("replace", "holdfast apply -f FILE"),
     ("taint", "set the taints of a node with holdfast agent --taint"),
     ("top", "holdfast describe pvc NAME shows the used space of a volume"),
     ("version", "holdfast --version"),
 ];
 
-/// Flags of kubectl that Holdfast does not have.
+/// Flags of kubectl and kind that Holdfast does not have.
 const FLAGS: &[(&str, &str)] = &[
     ("--context", "choose the cluster with holdfast --cluster DIR or the variable HOLDFAST_CLUSTER"),
     ("--kubeconfig", "choose the cluster with holdfast --cluster DIR or the variable HOLDFAST_CLUSTER"),
+    ("--nodes", "holdfast up --agents COUNT"),
 ];
 
-/// The hint for a refused command line, if it has a verb or a flag of kubectl.
+/// The hint for a refused command line, if it has a verb or a flag of kubectl or kind.
 pub(crate) fn hint(refused: &clap::Error) -> Option<&'static str> {
     let given = |kind| match refused.get(kind) {
         Some(ContextValue::String(text)) => Some(text.as_str()),

@@ -122,6 +122,7 @@ impl Layout {
     pub fn create(data_dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(Self::resolve(data_dir)?)?;
         let layout = Self::open(data_dir)?;
+        crate::neighbours::hide_from_git(&layout.root)?;
         access::let_sudo_user_in(&layout.root)?;
         // Logs may have secrets. Servers and agents keep their own directories private.
         let logs = layout.logs();
@@ -234,8 +235,16 @@ impl Layout {
         let used_images = agent::layout::used_images_dir(&self.root);
         let files =
             [self.network(), used_images, self.root.join(SOCKET), self.authority(), self.aside(), self.cluster_file()];
+        let ignore_file = crate::neighbours::own_ignore_file(&self.root);
         let kubeconfig = kubeconfig::is_only_ours(self).then(|| self.kubeconfig());
-        self.shared_directories().into_iter().chain(processes).chain(kubeconfig).chain(locks).chain(files).collect()
+        self.shared_directories()
+            .into_iter()
+            .chain(processes)
+            .chain(kubeconfig)
+            .chain(locks)
+            .chain(ignore_file)
+            .chain(files)
+            .collect()
     }
 
     /// The directories that belong to no single process.

@@ -25,6 +25,7 @@ mod lasting_port;
 mod launcher;
 pub mod layout;
 pub mod link;
+mod neighbours;
 mod network;
 mod network_choice;
 mod new_cluster;

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ use rustix::process::Signal;
 use crate::control::{Control, Request, Response};
 use crate::layout::{ClusterFile, Layout};
 use crate::procfs;
-use crate::{ProcessName, Refused, access, network, new_cluster, process};
+use crate::{ProcessName, Refused, access, neighbours, network, new_cluster, process};
 
 /// How long servers and agents may take to end in order before they are killed.
 const STOP_MS_MAX: u64 = 3_000;
@@ -52,8 +52,8 @@ pub fn down(data_dir: &Path, purge: bool) -> BoxFuture<'_, anyhow::Result<Stoppe
         let file = layout.as_ref().map(ClusterFile::read).transpose()?.flatten();
         let (Some(layout), Some(file)) = (layout, file) else {
             let root = Layout::resolve(data_dir)?;
-            if tokio::task::spawn_blocking(move || end_orphans(&root)).await?? {
-                return Ok(Stopped::WithoutLauncher);
+            if let Some(stopped) = tokio::task::spawn_blocking(move || down_without_description(&root, purge)).await?? {
+                return Ok(stopped);
             }
             let refused = Refused::new(format!("no cluster found in {}", data_dir.display()));
             return Err(refused.hint("holdfast clusters lists those that run; stop one with --data-dir DIR").into());
@@ -87,6 +87,16 @@ pub fn down(data_dir: &Path, purge: bool) -> BoxFuture<'_, anyhow::Result<Stoppe
         }
         tokio::task::spawn_blocking(move || down_without_launcher(&layout, purge)).await?
     })
+}
+
+/// Ends and removes what is left after somebody has removed the data directory, or the part that was theirs. `None` if nothing is.
+fn down_without_description(root: &Path, purge: bool) -> anyhow::Result<Option<Stopped>> {
+    let stopped = end_orphans(root)?.then_some(Stopped::WithoutLauncher);
+    if !(purge && Layout::open(root).is_ok_and(|layout| neighbours::is_half_removed(&layout))) {
+        return Ok(stopped);
+    }
+    remove_data(root, neighbours::entries(root))?;
+    Ok(stopped.or(Some(Stopped::NothingRan)))
 }
 
 /// Ends the processes of a cluster whose data directory was removed while it ran, with its launcher and pods. Returns
@@ -232,14 +242,18 @@ pub(crate) fn end_servers_and_agents(layout: &Layout, file: &mut ClusterFile) ->
 
 /// Removes the data of a cluster that has ended, and nothing else.
 pub(crate) fn purge(layout: &Layout, file: &ClusterFile) -> anyhow::Result<()> {
-    refuse_mounts(layout.root())?;
-    for path in layout.contents(file) {
+    remove_data(layout.root(), layout.contents(file))
+}
+
+fn remove_data(root: &Path, contents: Vec<PathBuf>) -> anyhow::Result<()> {
+    refuse_mounts(root)?;
+    for path in contents {
         remove(&path)?;
     }
     // Other files of the user stay, and so does a directory at which a file system is mounted.
-    match fs::remove_dir(layout.root()) {
+    match fs::remove_dir(root) {
         Err(error) if !matches!(error.kind(), io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::ResourceBusy) => {
-            Err(error).with_context(|| format!("removing {}", layout.root().display()))
+            Err(error).with_context(|| format!("removing {}", root.display()))
         }
         _ => Ok(()),
     }

@@ -28,7 +28,7 @@ use crate::launcher::{Launcher, Parts};
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
 use crate::network;
 use crate::network_choice::{self, NetworkChoice};
-use crate::{Refused, data_loss, new_cluster, process, recovery, shell_word, stop};
+use crate::{Refused, data_loss, neighbours, new_cluster, process, recovery, shell_word, stop};
 
 /// How many servers a new cluster has.
 pub const SERVERS_DEFAULT: u64 = 3;
@@ -600,6 +600,15 @@ async fn prepare(
 
 /// Refuses to mix the files of a new cluster with those of the user: `down --purge` could not tell them apart.
 fn check_free(layout: &Layout) -> anyhow::Result<()> {
+    if neighbours::is_half_removed(layout) {
+        let text = format!(
+            "{} has files that the pods of a removed cluster have made as other users",
+            layout.root().display()
+        );
+        return Err(Refused::new(text)
+            .hint(format!("holdfast down --purge --data-dir {}", shell_word(layout.root())))
+            .into());
+    }
     for directory in layout.shared_directories() {
         // A directory that does not exist is free.
         let Ok(mut entries) = fs::read_dir(&directory) else { continue };

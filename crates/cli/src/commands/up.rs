@@ -1,5 +1,6 @@
 //! `up`: starts a local cluster, with the manifests that it is given, or applies them to the one that runs already.
 
+mod helm;
 mod live_report;
 mod next_steps;
 mod pod_runtime;
@@ -246,7 +247,7 @@ async fn apply_to_running(args: &Up, data_dir: &Path, given: &[Manifest]) -> Res
 /// the kubeconfig, and applies the manifests.
 async fn set_up(client: &Client, data_dir: &Path, given: &[Manifest]) -> Result<(), CliError> {
     let nodes = create_classes(client).await?;
-    describe_runtime(&nodes).iter().for_each(print::note);
+    describe_runtime(&nodes).into_iter().chain(helm::warning(data_dir)).for_each(print::note);
     let kubeconfig = refresh_or_warn(data_dir, IfRevoked::Replace).await;
     let sets = apply_manifests(client, data_dir, given).await?;
     next_steps::print(client, data_dir, &sets, &nodes, kubeconfig.as_deref()).await

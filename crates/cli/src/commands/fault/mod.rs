@@ -43,6 +43,7 @@ pub fn run<'a>(
         match fault {
             Fault::Inject(injection) => {
                 let injector = Injector { dir: local_dir(address)?, namespace, by: "" };
+                note_other_kubeconfig(injector.dir);
                 let (timing, began) = (injection.timing(), Instant::now());
                 let times = timing.times.unwrap_or(if timing.every.is_some() { u32::MAX } else { 1 });
                 for round in 0..times {
@@ -54,6 +55,20 @@ pub fn run<'a>(
             Fault::List(args) => list::run(local_dir(address)?, args).await,
         }
     })
+}
+
+/// An `export` outlasts a `cd`. The user would then see a program that survives a fault in another cluster.
+fn note_other_kubeconfig(dir: &Path) {
+    let files = crate::kubeconfig::user_files::UserFiles::from_environment();
+    let file = files.default_file().ok().filter(|file| local_cluster::kubeconfig::is_in_data_dir(file));
+    let of_kubectl = file.and_then(|file| file.parent()?.canonicalize().ok());
+    if let Some((other, own)) = of_kubectl.zip(dir.canonicalize().ok()).filter(|(other, own)| other != own) {
+        print::note(format!(
+            "note: KUBECONFIG names the cluster in {}, and this fault goes to that in {}",
+            other.display(),
+            own.display()
+        ));
+    }
 }
 
 /// A seed that is short enough to be typed again.

@@ -1,0 +1,45 @@
+//! Helm reads every file below a chart, and fails at the sockets of a cluster there.
+
+use std::path::Path;
+
+/// A warning if the data directory is in a chart whose `.helmignore` does not name it.
+pub(super) fn warning(data_dir: &Path) -> Option<String> {
+    let data_dir = data_dir.canonicalize().ok()?;
+    let chart = data_dir.ancestors().skip(1).find(|dir| dir.join("Chart.yaml").exists())?;
+    let (inner, file) = (data_dir.strip_prefix(chart).ok()?, chart.join(".helmignore"));
+    let names_it = |line: &str| {
+        let pattern = line.trim().trim_matches('/');
+        inner.ancestors().any(|dir| !pattern.is_empty() && (dir == Path::new(pattern) || dir.ends_with(pattern)))
+    };
+    let is_ignored = std::fs::read_to_string(&file).is_ok_and(|text| text.lines().any(names_it));
+    (!is_ignored).then(|| {
+        format!(
+            "warning: Helm cannot read a chart with a cluster in it: add the line {}/ to {}",
+            inner.display(),
+            file.display()
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_cluster_in_a_chart_must_be_in_its_helmignore() {
+        let chart = tempfile::tempdir().unwrap();
+        let data_dir = chart.path().join("tests/.holdfast");
+        fs::create_dir_all(&data_dir).unwrap();
+        assert_eq!(warning(&data_dir), None);
+        fs::write(chart.path().join("Chart.yaml"), "").unwrap();
+        assert!(warning(&data_dir).unwrap().contains("add the line tests/.holdfast/ to"));
+        for (text, is_ignored) in
+            [("\n# .holdfast\n/\n", false), (".git/\n.holdfast/\n", true), ("/tests", true), ("tests/.holdfast/", true)]
+        {
+            fs::write(chart.path().join(".helmignore"), text).unwrap();
+            assert_eq!(warning(&data_dir).is_none(), is_ignored, "{text}");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! A cluster in the checkout of a project, beside git, Helm, manifests and other clusters.
+
+use std::fs;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use time_limit::CommandInTime as _;
+
+use crate::harness::{Cluster, SMALL, Said};
+use crate::pod_networks::outside::on_machine;
+use crate::sandbox::NOBODY;
+use crate::sets::set;
+
+#[test]
+fn git_helm_and_apply_are_kept_out_of_the_data_directory() {
+    let cluster = Cluster::prepared(&SMALL);
+    let chart = cluster.file("Chart.yaml", "");
+    let said = cluster.try_up();
+    assert!(said.code == Some(0) && said.stderr.contains("add the line .holdfast/ to"), "{said:#?}");
+    assert!(fs::read_to_string(cluster.path(".gitignore")).unwrap().ends_with("\n*\n"));
+
+    fs::remove_file(chart).unwrap();
+    cluster.file("map.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}");
+    assert_eq!(cluster.ok(&["apply", "-R", "-f", "."]), "configmap/a created\n");
+}
+
+#[test]
+fn a_directory_with_files_of_the_user_is_not_hidden_from_git() {
+    let cluster = Cluster::prepared(&SMALL);
+    fs::create_dir(cluster.data_dir()).unwrap();
+    fs::write(cluster.path("notes"), "").unwrap();
+    cluster.up_again();
+    assert!(!cluster.path(".gitignore").exists());
+}
+
+#[test]
+fn a_fault_says_if_kubectl_shows_another_cluster() {
+    let cluster = Cluster::up_with(&SMALL);
+    let other = cluster.working_dir().join("other");
+    fs::create_dir(&other).and_then(|()| fs::write(other.join("cluster.json"), "")).unwrap();
+    for (dir, has_note) in [(other, true), (cluster.path(""), false)] {
+        let mut fault = cluster.command(&["fault", "reset", "n1"]);
+        let said = Said::from(fault.env("KUBECONFIG", dir.join("kubeconfig")).output_in_time().unwrap());
+        assert!(
+            said.code == Some(0) && said.stderr.contains("KUBECONFIG names the cluster in") == has_note,
+            "{said:#?}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, newuidmap, ip and python3"]
+fn what_rm_leaves_of_a_cluster_is_purged() {
+    const POD: &str = "      securityContext: {runAsUser: 999, fsGroup: 999}
+      containers:
+      - name: main
+        image: busybox
+        command: [sh, -c, 'mkdir -m 700 /data/base; touch /data/base/1; exec sleep 1000']
+        readinessProbe: {exec: {command: [ls, /data/base/1]}, periodSeconds: 1}
+        volumeMounts: [{name: data, mountPath: /data}]
+  volumeClaimTemplates:
+  - metadata: {name: data}
+    spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 16Mi}}}";
+    on_machine(&SMALL, |cluster| {
+        cluster.apply(&cluster.file("set.yaml", &set("db", 1, POD)));
+        cluster.wait_ready(&["db-0"]);
+        let dir = cluster.data_dir();
+        cluster.ok(&["down"]);
+        assert!(
+            !Command::new("rm").args(["-rf", &dir]).uid(NOBODY).gid(NOBODY).output_in_time().unwrap().status.success()
+        );
+
+        let said = cluster.try_up();
+        assert!(said.code == Some(1) && said.stderr.contains("holdfast down --purge"), "{said:#?}");
+        // With a file of the user, the directory is not known to be a cluster's.
+        fs::write(cluster.path("notes"), "").unwrap();
+        assert!(cluster.refused(&["down", "--purge"]).contains("no cluster found"));
+        fs::remove_file(cluster.path("notes")).unwrap();
+        cluster.ok(&["down", "--purge"]);
+        assert!(!cluster.path("").exists());
+        cluster.up_again();
+    });
+}
