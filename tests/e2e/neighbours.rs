@@ -73,9 +73,12 @@ fn what_rm_leaves_of_a_cluster_is_purged() {
         let said = cluster.try_up();
         assert!(said.code == Some(1) && said.stderr.contains("holdfast down --purge"), "{said:#?}");
         // With a file of the user, the directory is not known to be a cluster's.
-        fs::write(cluster.path("notes"), "").unwrap();
-        assert!(cluster.refused(&["down", "--purge"]).contains("no cluster found"));
-        fs::remove_file(cluster.path("notes")).unwrap();
+        let volume = fs::read_dir(cluster.path("storage")).unwrap().next().unwrap().unwrap().path();
+        for notes in [cluster.path("notes"), cluster.path("storage/notes"), volume.join("data/notes")] {
+            fs::write(&notes, "").unwrap();
+            assert!(cluster.refused(&["down", "--purge"]).contains("no cluster found"));
+            fs::remove_file(notes).unwrap();
+        }
         cluster.ok(&["down", "--purge"]);
         assert!(!cluster.path("").exists());
         cluster.up_again();

@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 use crate::ProcessName;
 use crate::layout::Layout;
 
+/// The directories of a node and of a volume into which pods write.
+const DIRS_OF_PODS: [&str; 2] = ["pods", "removed-pods"];
+const DIR_OF_CONTENT: &str = "data";
 const IGNORE_FILE: &str = ".gitignore";
 const IGNORE_TEXT: &str = "# The data of a cluster of Holdfast, with its tokens.\n*\n";
 
@@ -21,27 +24,34 @@ pub(crate) fn own_ignore_file(root: &Path) -> Option<PathBuf> {
     Some(root.join(IGNORE_FILE)).filter(|path| fs::read_to_string(path).is_ok_and(|text| text == IGNORE_TEXT))
 }
 
-/// Whether a directory is what its owner could not remove of a cluster: it has nothing but the directories of volumes and nodes, each
-/// with files that pods have made as other users.
+/// Whether a directory is what its owner could not remove of a cluster: it has only the content of volumes and pods, and nothing that
+/// `rm -rf` would have taken. Root can remove everything.
 pub(crate) fn is_half_removed(layout: &Layout) -> bool {
-    let owner = rustix::process::geteuid().as_raw();
-    let is_left = |path: &PathBuf| {
-        let name = path.file_name().and_then(|name| name.to_str()?.parse().ok());
-        (*path == layout.storage() || matches!(name, Some(ProcessName::Node(_)))) && has_foreign_files(path, owner)
+    let owner = rustix::process::geteuid();
+    let has_only = |dir: &Path, names: &[&str]| {
+        has_entries_and_all(dir, |entry| {
+            names.iter().any(|name| entry.ends_with(name)) && survives_rm(entry, owner.as_raw())
+        })
     };
-    let entries = entries(layout.root());
-    fs::metadata(layout.root()).is_ok_and(|root| root.uid() == owner)
-        && !entries.is_empty()
-        && entries.iter().all(is_left)
+    let is_left = |path: &Path| match path.file_name().and_then(|name| name.to_str()?.parse().ok()) {
+        Some(ProcessName::Node(_)) => has_only(path, &DIRS_OF_PODS),
+        _ => path == layout.storage() && has_entries_and_all(path, |volume| has_only(volume, &[DIR_OF_CONTENT])),
+    };
+    !owner.is_root() && has_entries_and_all(layout.root(), is_left)
 }
 
-/// A directory that cannot be read counts, too: overlays leave such ones.
-fn has_foreign_files(path: &Path, owner: u32) -> bool {
-    fs::symlink_metadata(path).is_ok_and(|found| {
-        let has_below =
-            || fs::read_dir(path).is_err() || entries(path).iter().any(|entry| has_foreign_files(entry, owner));
-        found.uid() != owner || found.is_dir() && has_below()
-    })
+fn has_entries_and_all(dir: &Path, is_right: impl Fn(&Path) -> bool) -> bool {
+    let entries = entries(dir);
+    !entries.is_empty() && entries.iter().all(|entry| is_right(entry))
+}
+
+/// A directory of another user does, one that its owner cannot change, and one that has only such directories.
+fn survives_rm(path: &Path, owner: u32) -> bool {
+    let Some(dir) = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_dir) else { return false };
+    let below = entries(path);
+    dir.uid() != owner
+        || dir.mode() & 0o700 != 0o700
+        || !below.is_empty() && below.iter().all(|entry| survives_rm(entry, owner))
 }
 
 /// Those that can be read.
