@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
 
 /// The maximum size of an index, a manifest or a configuration.
 pub const JSON_BYTES_MAX: u64 = 4 << 20;
@@ -18,8 +18,10 @@ const BASE_VARIANTS: [&str; 3] = ["", "v1", "v8"];
 #[serde(default, rename_all = "camelCase")]
 pub struct Manifest {
     pub schema_version: u32,
+    #[serde(deserialize_with = "or_empty")]
     pub manifests: Vec<Descriptor>,
     pub config: Option<Descriptor>,
+    #[serde(deserialize_with = "or_empty")]
     pub layers: Vec<Descriptor>,
 }
 
@@ -30,6 +32,7 @@ pub struct Descriptor {
     pub media_type: String,
     pub digest: String,
     pub size: u64,
+    #[serde(deserialize_with = "or_empty")]
     pub annotations: BTreeMap<String, String>,
     pub platform: Option<Platform>,
 }
@@ -70,6 +73,11 @@ pub(crate) struct Settings {
 pub struct RootFs {
     /// The digests of the layers without compression, lowest first.
     pub diff_ids: Vec<String>,
+}
+
+/// Go writes an empty list or map as `null`.
+fn or_empty<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 impl Manifest {
@@ -136,7 +144,7 @@ mod tests {
         let entries = [
             json!({"digest": "base", "platform": {"os": "linux", "architecture": own}}),
             json!({"digest": "newer", "platform": {"os": "linux", "architecture": own, "variant": "v9"}}),
-            json!({"digest": "unnamed"}),
+            json!({"digest": "unnamed", "annotations": null}),
             json!({"digest": "windows", "platform": {"os": "windows", "architecture": own}}),
             json!({"digest": "attestation", "platform": {"os": "unknown", "architecture": "unknown"}}),
         ];

@@ -3,12 +3,15 @@
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Challenge {
     Basic,
-    /// A token must be fetched from the realm.
-    Bearer {
-        realm: String,
-        service: Option<String>,
-        scope: Option<String>,
-    },
+    Bearer(Issuer),
+}
+
+/// The place from which a token must be fetched.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Issuer {
+    pub(crate) realm: String,
+    pub(crate) service: Option<String>,
+    pub(crate) scope: Option<String>,
 }
 
 impl Challenge {
@@ -30,7 +33,7 @@ impl Challenge {
         let bearer = parameters_of("bearer").and_then(|parameters| {
             let value =
                 |wanted: &str| parameters.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.clone());
-            Some(Self::Bearer { realm: value("realm")?, service: value("service"), scope: value("scope") })
+            Some(Self::Bearer(Issuer { realm: value("realm")?, service: value("service"), scope: value("scope") }))
         });
         bearer.or_else(|| parameters_of("basic").map(|_| Self::Basic))
     }
@@ -65,7 +68,11 @@ mod tests {
     use super::*;
 
     fn bearer(realm: &str, service: Option<&str>, scope: Option<&str>) -> Option<Challenge> {
-        Some(Challenge::Bearer { realm: realm.into(), service: service.map(Into::into), scope: scope.map(Into::into) })
+        Some(Challenge::Bearer(Issuer {
+            realm: realm.into(),
+            service: service.map(Into::into),
+            scope: scope.map(Into::into),
+        }))
     }
 
     #[test]

@@ -18,6 +18,10 @@ impl Digest {
         hasher.into()
     }
 
+    pub(crate) fn are_digits(text: &str) -> bool {
+        text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    }
+
     pub(crate) fn digits(&self) -> &str {
         &self.0
     }
@@ -33,9 +37,7 @@ impl FromStr for Digest {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_valid =
-            |digits: &&str| digits.len() == 64 && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        match text.strip_prefix(PREFIX).filter(is_valid) {
+        match text.strip_prefix(PREFIX).filter(|digits| Self::are_digits(digits)) {
             Some(digits) => Ok(Self(digits.to_owned())),
             None => Err(format!(
                 "invalid digest {:?}: expected {PREFIX} and 64 hexadecimal digits",

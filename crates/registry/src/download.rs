@@ -215,6 +215,10 @@ fn try_lock(file: &File) -> io::Result<bool> {
 fn remove_abandoned(all: &Path) -> io::Result<()> {
     for entry in fs::read_dir(all)? {
         let path = entry?.path();
+        // The store may be in a directory that has other uses.
+        if !path.file_name().and_then(|name| name.to_str()).is_some_and(Digest::are_digits) {
+            continue;
+        }
         let dir = match File::open(&path) {
             // Its pull has just ended.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 use url::Url;
 
-use crate::challenge::Challenge;
+use crate::challenge::{Challenge, Issuer};
 use crate::error::{PullError, excerpt};
 use crate::http::{Http, Request, Response, next_url};
 use crate::logins::{Login, Secret};
@@ -33,6 +33,8 @@ pub(crate) struct Endpoint<'a> {
     /// Whether the registry has answered at `base`, which stays from then on.
     has_answered: Cell<bool>,
     authorization: RefCell<Option<HeaderValue>>,
+    /// The last one that the registry has named. Harbor asks for a password when its token has expired.
+    issuer: RefCell<Option<Issuer>>,
     /// No request begins before this time.
     resumes_at: Cell<Instant>,
     on_pause: &'a dyn Fn(Duration),
@@ -73,6 +75,7 @@ impl<'a> Endpoint<'a> {
             base: RefCell::new(&origin.base),
             has_answered: Cell::new(false),
             authorization: RefCell::new(None),
+            issuer: RefCell::new(None),
             resumes_at: Cell::new(Instant::now()),
             on_pause,
         }
@@ -85,18 +88,34 @@ impl<'a> Endpoint<'a> {
     /// Requests a path below the repository, such as `blobs/DIGEST`, and logs in if it has to. Any other status is the caller's to judge.
     pub(crate) async fn send(&self, method: Method, path: &str, headers: HeaderMap) -> Result<Response, PullError> {
         let response = self.send_to_base(&method, path, &headers).await?;
-        // The target of a redirect must not choose a realm for the login.
-        if response.status != StatusCode::UNAUTHORIZED || response.url.origin() != self.base.borrow().origin() {
+        if response.status != StatusCode::UNAUTHORIZED {
             return Ok(response);
         }
         let offered = response.headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok());
-        let authorization = match (Challenge::parse(offered), self.login.and_then(Login::basic)) {
-            (Some(Challenge::Bearer { realm, service, scope }), _) => self.token(&realm, service, scope).await?,
-            (Some(Challenge::Basic), Some(basic)) => basic,
-            (Some(Challenge::Basic), None) | (None, _) => return Ok(response),
+        let challenge = Challenge::parse(offered);
+        if !self.is_own(&response) {
+            // The target of a redirect may be another registry. It must not choose a realm for the login, so its token is anonymous.
+            let Some(Challenge::Bearer(issuer)) = challenge else { return Ok(response) };
+            let mut request = Request { headers, ..Request::new(method, response.url) };
+            request.headers.insert(AUTHORIZATION, self.token(&request.url, &issuer, None).await?);
+            return self.send_patiently(request).await;
+        }
+        if let Some(Challenge::Bearer(issuer)) = &challenge {
+            self.issuer.replace(Some(issuer.clone()));
+        }
+        let issuer = self.issuer.borrow().clone();
+        let authorization = match (issuer, challenge.and(self.login).and_then(Login::basic)) {
+            (Some(issuer), _) => self.token(&response.url, &issuer, self.login).await?,
+            (None, Some(basic)) => basic,
+            (None, None) => return Ok(response),
         };
         self.authorization.replace(Some(authorization));
         self.send_to_base(&method, path, &headers).await
+    }
+
+    /// Whether a response is from the registry, and not from the target of a redirect.
+    fn is_own(&self, response: &Response) -> bool {
+        response.url.origin() == self.base.borrow().origin()
     }
 
     /// The same, where only success is of use. `what` names the thing in an error.
@@ -150,19 +169,16 @@ impl<'a> Endpoint<'a> {
         }
     }
 
-    /// Fetches a token that may read the repository.
-    async fn token(
-        &self,
-        realm: &str,
-        service: Option<String>,
-        scope: Option<String>,
-    ) -> Result<HeaderValue, PullError> {
+    /// Fetches a token that may read the repository. `named_by` has named the issuer.
+    async fn token(&self, named_by: &Url, issuer: &Issuer, login: Option<&Login>) -> Result<HeaderValue, PullError> {
         let realm =
-            next_url(&self.base.borrow(), realm).map_err(|fault| self.fault(format!("has its tokens at {fault}")))?;
-        let scope = scope.unwrap_or_else(|| format!("repository:{}:pull", self.repository));
-        let service = service.as_deref().map(|service| ("service", service));
+            next_url(named_by, &issuer.realm).map_err(|fault| self.fault(format!("has its tokens at {fault}")))?;
+        // A mirror may have the repositories below a path.
+        let (_, below) = self.origin.base.path().split_once("/v2/").unwrap_or_default();
+        let scope = issuer.scope.clone().unwrap_or_else(|| format!("repository:{below}{}:pull", self.repository));
+        let service = issuer.service.as_deref().map(|service| ("service", service));
         let mut request = Request::new(Method::GET, realm);
-        if let Some(Secret::IdentityToken(token)) = self.login.map(|login| &login.secret) {
+        if let Some(Secret::IdentityToken(token)) = login.map(|login| &login.secret) {
             let grant = [
                 ("grant_type", "refresh_token"),
                 ("refresh_token", token),
@@ -182,15 +198,13 @@ impl<'a> Endpoint<'a> {
                 .query_pairs_mut()
                 .extend_pairs(service)
                 .extend_pairs(scope.split(' ').map(|scope| ("scope", scope)));
-            request.headers.extend(self.login.and_then(Login::basic).map(|value| (AUTHORIZATION, value)));
+            request.headers.extend(login.and_then(Login::basic).map(|value| (AUTHORIZATION, value)));
         }
         let mut response = self.send_patiently(request).await?;
         if !response.status.is_success() {
             // OAuth refuses a grant with 400.
-            if response.status == StatusCode::BAD_REQUEST && self.login.is_some() {
-                response.status = StatusCode::UNAUTHORIZED;
-            }
-            return Err(self.refusal(response, "a service for tokens").await);
+            let is_denied = is_denial(&response) || response.status == StatusCode::BAD_REQUEST && login.is_some();
+            return Err(self.error_of(response, "a service for tokens", is_denied).await);
         }
         // The error of a parser could quote the token.
         let answer: TokenAnswer = serde_json::from_slice(&response.bytes(ANSWER_BYTES_MAX).await?).unwrap_or_default();
@@ -203,7 +217,13 @@ impl<'a> Endpoint<'a> {
     }
 
     /// The error for a response that is no success.
-    pub(crate) async fn refusal(&self, mut response: Response, what: &str) -> PullError {
+    pub(crate) async fn refusal(&self, response: Response, what: &str) -> PullError {
+        // No login helps against a store of blobs that refuses.
+        let is_denied = is_denial(&response) && self.is_own(&response);
+        self.error_of(response, what, is_denied).await
+    }
+
+    async fn error_of(&self, mut response: Response, what: &str, is_denied: bool) -> PullError {
         // The status alone is a reason, too.
         let body = response.bytes(ANSWER_BYTES_MAX).await.unwrap_or_default();
         let entry = serde_json::from_slice::<Errors>(&body).ok().and_then(|all| all.errors.into_iter().next());
@@ -214,7 +234,7 @@ impl<'a> Endpoint<'a> {
         };
         let host = self.origin.name.clone();
         match response.status {
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+            _ if is_denied => {
                 PullError::Denied { host, said, logins: self.login.iter().map(|login| login.source.clone()).collect() }
             }
             StatusCode::NOT_FOUND => PullError::NotFound { host, what: what.to_owned(), said },
@@ -224,6 +244,10 @@ impl<'a> Endpoint<'a> {
             status => PullError::Status { host: authority(&response.url).to_owned(), status, said },
         }
     }
+}
+
+fn is_denial(response: &Response) -> bool {
+    matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
 }
 
 /// The header has seconds, or a date.

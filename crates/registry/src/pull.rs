@@ -112,10 +112,12 @@ impl Pull<'_> {
     async fn try_logins(&self, origin: &Origin) -> Result<Pulled, PullError> {
         let on_pause = |pause| (self.report)(Progress::Pausing(pause));
         let repository = &self.reference.repository;
-        let mut refused = Vec::new();
+        let (mut refused, mut missing) = (Vec::new(), None);
         for login in self.puller.logins.matching(&origin.name, repository) {
             match self.pull_from(&Endpoint::new(&self.http, origin, repository, Some(login), &on_pause)).await {
                 Err(PullError::Denied { logins, .. }) => refused.extend(logins),
+                // Some registries hide a repository from those who may not read it.
+                Err(error @ PullError::NotFound { .. }) => missing = Some(error),
                 ended => return ended,
             }
         }
@@ -125,7 +127,9 @@ impl Pull<'_> {
                 pulled.warnings.extend(refused.iter().map(warning));
                 Ok(pulled)
             }
-            Err(PullError::Denied { host, said, .. }) => Err(PullError::Denied { host, said, logins: refused }),
+            Err(PullError::Denied { host, said, .. }) => {
+                Err(missing.unwrap_or(PullError::Denied { host, said, logins: refused }))
+            }
             Err(error) => Err(error),
         }
     }
@@ -157,11 +161,15 @@ impl Pull<'_> {
         }
     }
 
-    /// Whether the name leads to the image of this digest, whose files have the right owners.
+    /// Whether the name leads to the image of this digest, whose files are there with the right owners.
     fn is_stored(&self, digest: &Digest) -> io::Result<bool> {
         let Puller { store, owners, .. } = self.puller;
         let images = store.find(&self.reference.name())?.zip(store.find(&self.reference.name_with(digest))?);
-        Ok(images.is_some_and(|(named, wanted)| named.id == wanted.id && named.owners == owners.to_string()))
+        Ok(images.is_some_and(|(named, wanted)| {
+            named.id == wanted.id
+                && named.owners == owners.to_string()
+                && store.layers(&named).iter().all(|layer| layer.exists())
+        }))
     }
 
     async fn fetch_layers(&self, endpoint: &Endpoint<'_>, layers: &[Layer]) -> Result<(), PullError> {
@@ -179,7 +187,7 @@ impl Pull<'_> {
             };
             self.download.fetch(endpoint, layer, &on_size).await
         };
-        stream::iter(files.values().map(|file| fetch(file))).buffer_unordered(DOWNLOADS_MAX).try_collect().await
+        stream::iter(files.values().map(fetch)).buffer_unordered(DOWNLOADS_MAX).try_collect().await
     }
 }
 

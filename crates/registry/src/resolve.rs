@@ -7,7 +7,7 @@ use images::oci::{Config, DEPTH_MAX, Descriptor, JSON_BYTES_MAX, Manifest, Platf
 use serde::de::DeserializeOwned;
 
 use crate::digest::Digest;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, PAUSE_FIRST, TRIES_MAX};
 use crate::error::{PullError, excerpt};
 use crate::reference::{Reference, Version};
 
@@ -46,7 +46,8 @@ pub(crate) async fn digest_of(endpoint: &Endpoint<'_>, reference: &Reference) ->
     match &reference.version {
         Version::Digest(digest) => Ok(Some(digest.clone())),
         Version::Tag(tag) => {
-            let response = endpoint.send(Method::HEAD, &format!("manifests/{tag}"), accepting_manifests()).await?;
+            let path = format!("manifests/{tag}");
+            let response = despite_breaks(|| endpoint.send(Method::HEAD, &path, accepting_manifests())).await?;
             // After a refusal, the request for the manifest gets the reason, which a response to `HEAD` lacks.
             Ok(response
                 .header(CONTENT_DIGEST)
@@ -66,7 +67,14 @@ pub(crate) async fn resolve(
     let mut documents = Vec::new();
     while documents.len() < DEPTH_MAX {
         let what = format!("{} of {}", describe(&version), reference.repository);
-        let bytes = fetch(endpoint, &format!("manifests/{version}"), accepting_manifests(), &what).await?;
+        let bytes = match fetch(endpoint, &format!("manifests/{version}"), accepting_manifests(), &what).await {
+            // Some registries have a manifest only under its tag.
+            Err(PullError::NotFound { .. }) if documents.is_empty() && version != reference.version => {
+                version = reference.version.clone();
+                continue;
+            }
+            fetched => fetched?,
+        };
         let manifest: Manifest = parse(endpoint, &bytes, &what)?;
         if manifest.schema_version == 1 {
             return Err(PullError::Unusable(
@@ -128,7 +136,17 @@ fn describe(version: &Version) -> String {
 }
 
 async fn fetch(endpoint: &Endpoint<'_>, path: &str, headers: HeaderMap, what: &str) -> Result<Vec<u8>, PullError> {
-    endpoint.get(path, headers, what).await?.bytes(JSON_BYTES_MAX).await
+    despite_breaks(|| async { endpoint.get(path, headers.clone(), what).await?.bytes(JSON_BYTES_MAX).await }).await
+}
+
+async fn despite_breaks<T, F: Future<Output = Result<T, PullError>>>(request: impl Fn() -> F) -> Result<T, PullError> {
+    for tries in 1..TRIES_MAX {
+        match request().await {
+            Err(PullError::Broken { .. }) => tokio::time::sleep(PAUSE_FIRST * tries).await,
+            ended => return ended,
+        }
+    }
+    request().await
 }
 
 fn check(endpoint: &Endpoint<'_>, bytes: &[u8], expected: &Digest) -> Result<(), PullError> {

@@ -65,6 +65,8 @@ fn the_images_of_manifests_are_pulled_through_a_mirror_and_run() {
         let layers = fs::read_dir(cluster.working_dir().join("images/layers")).expect("the store exists");
         assert_eq!(layers.count(), 4, "the lower layer is stored once");
 
+        assert_eq!(pulls(cluster, "-f set.yaml").stdout, lines("unchanged"), "no registry is asked for a loaded image");
+
         ok(cluster, "apply --wait -f set.yaml");
         let versions =
             ["a", "b", "c"].map(|container| ok(cluster, &format!("exec db-0 -c {container} -- cat /version")));

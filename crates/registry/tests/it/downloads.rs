@@ -67,6 +67,15 @@ fn a_pull_that_gets_no_further_ends_and_the_next_one_has_its_bytes() {
 }
 
 #[test]
+fn a_manifest_and_a_configuration_are_requested_again_after_a_cut() {
+    let (repository, mut seen) = (Repository::of(&["a"]), std::collections::BTreeSet::new());
+    let server = Server::start(move |request| {
+        repository.answer(request).cut(if seen.insert(request.target.clone()) { 1 } else { usize::MAX })
+    });
+    Site::new().pulls(&server.image(), &["a"]);
+}
+
+#[test]
 fn a_silent_connection_is_replaced() {
     let server = troubled(|number, _, mut response| {
         response.hangs = number == 0;
@@ -153,14 +162,16 @@ fn two_pulls_of_one_name_download_it_once() {
 #[test]
 fn downloads_that_nobody_has_continued_for_a_week_are_removed() {
     let (server, site) = (Server::of(Repository::of(&["a"])), Site::new());
-    let left = [("old", 8), ("young", 6), ("locked", 8)].map(|(name, days)| {
-        let path = site.store.dir().join("downloads").join(name);
-        fs::create_dir_all(&path).unwrap();
-        let dir = File::open(&path).unwrap();
-        dir.set_modified(SystemTime::now() - Duration::from_secs(days * 24 * 3_600)).unwrap();
-        (path, dir)
-    });
+    let left = [("1".repeat(64), 8), ("2".repeat(64), 6), ("3".repeat(64), 8), ("photos".to_owned(), 8)].map(
+        |(name, days)| {
+            let path = site.store.dir().join("downloads").join(name);
+            fs::create_dir_all(&path).unwrap();
+            let dir = File::open(&path).unwrap();
+            dir.set_modified(SystemTime::now() - Duration::from_secs(days * 24 * 3_600)).unwrap();
+            (path, dir)
+        },
+    );
     left[2].1.lock().unwrap();
     site.pulls(&server.image(), &["a"]);
-    assert_eq!(left.map(|(path, _)| path.exists()), [false, true, true]);
+    assert_eq!(left.map(|(path, _)| path.exists()), [false, true, true, true]);
 }

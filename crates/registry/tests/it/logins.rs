@@ -39,6 +39,7 @@ fn logins_are_tried_in_turn_and_an_error_names_their_files() {
     let repository = Repository::of(&["a"]);
     let server = Server::start(move |request| match request.header("authorization") {
         Some(ANN) => repository.answer(request),
+        Some(_) if request.target.contains("hidden") => Response::error(404, "name unknown"),
         _ => wanting_password(),
     });
     let mut site = Site::new();
@@ -50,6 +51,8 @@ fn logins_are_tried_in_turn_and_an_error_names_their_files() {
     assert!(!site.fails(&server.image(), "config-0.json (authentication required)").contains("hunter2"));
     site.log_in(&[password(&server, "hunter2"), password(&server, "sesame")]);
     site.pulls(&server.image(), &["a"]);
+    site.pulls(&format!("{}/hidden:1", server.address), &["a"]);
+    site.fails(&format!("{}/db:2", server.address), "does not have the tag 2");
 }
 
 #[test]
@@ -61,7 +64,12 @@ fn a_token_that_expires_in_a_pull_is_renewed() {
     let (repository, realm) = (Repository::of(&["a"]), issuer.address.to_string());
     let server = Server::start(move |request| {
         let valid = if request.is_for_layer("a") { "Bearer 2" } else { "Bearer 1" };
-        if request.header("authorization") == Some(valid) { repository.answer(request) } else { wanting_token(&realm) }
+        match request.header("authorization") {
+            Some(token) if token == valid => repository.answer(request),
+            // As Harbor does.
+            Some(_) => wanting_password(),
+            None => wanting_token(&realm),
+        }
     });
     Site::new().pulls(&server.image(), &["a"]);
     let targets: Vec<String> = issuer.take_requests().into_iter().map(|request| request.target).collect();
@@ -101,30 +109,45 @@ fn a_token_without_rights_ends_the_pull() {
     assert_eq!(issuer.take_requests().len(), 2, "one for the digest, and one for the manifest");
 }
 
-#[test]
-fn the_target_of_a_redirect_gets_no_credentials_and_cannot_ask_for_them() {
-    for asks in [false, true] {
-        let (repository, realm) =
-            (Repository::of(&["a"]), Server::start(|_| Response::new(200, r#"{"token": "good"}"#)));
-        let challenge = wanting_token(&realm.address.to_string());
-        let storage = Server::start(move |request| if asks { challenge.clone() } else { repository.answer(request) });
-        let storage_address = storage.address;
-        let server = Server::start(move |request| match request.header("authorization") {
-            Some(ANN) if request.target.starts_with("/moved") => Response::new(307, "")
-                .with("location", format!("http://{storage_address}{}?key=secret", request.target)),
-            Some(ANN) => Response::new(308, "").with("location", format!("/moved{}", request.target)),
-            _ => wanting_password(),
-        });
-        let mut site = Site::new();
-        site.log_in(&[password(&server, "sesame")]);
-        if asks {
-            assert!(!site.fails(&server.image(), "denies access").contains("secret"));
-        } else {
-            site.pulls(&server.image(), &["a"]);
+/// A registry with a password that redirects all requests, first to itself and then to `target`. Returns a site that has its login.
+fn redirecting_to(target: &Server) -> (Server, Site) {
+    let target = target.address;
+    let server = Server::start(move |request| match request.header("authorization") {
+        Some(ANN) if request.target.starts_with("/moved") => {
+            Response::new(307, "").with("location", format!("http://{target}{}?key=secret", request.target))
         }
-        let requests = storage.take_requests();
-        assert!(!requests.is_empty() && !requests.iter().any(has_credentials) && realm.take_requests().is_empty());
+        Some(ANN) => Response::new(308, "").with("location", format!("/moved{}", request.target)),
+        _ => wanting_password(),
+    });
+    let mut site = Site::new();
+    site.log_in(&[password(&server, "sesame")]);
+    (server, site)
+}
+
+#[test]
+fn the_target_of_a_redirect_gets_no_login_and_cannot_ask_for_it() {
+    let issuer = Server::start(|_| Response::new(200, r#"{"token": "good"}"#));
+    let targets = [Server::of(Repository::of(&["a"])), with_tokens(&issuer), Server::start(|_| wanting_password())];
+    for target in &targets[..2] {
+        let (server, site) = redirecting_to(target);
+        site.pulls(&server.image(), &["a"]);
     }
+    let (server, site) = redirecting_to(&targets[2]);
+    assert!(!site.fails(&server.image(), &format!("{} answers 401", targets[2].address)).contains("secret"));
+    for server in targets.iter().chain([&issuer]) {
+        let requests = server.take_requests();
+        assert!(!requests.is_empty() && requests.iter().all(|request| request.header("authorization") != Some(ANN)));
+    }
+}
+
+#[test]
+fn the_scope_of_a_token_has_the_path_of_its_mirror() {
+    let issuer = Server::start(|_| Response::new(200, r#"{"token": "good"}"#));
+    let mut site = Site::new();
+    site.settings.mirrors =
+        vec![format!("docker.io=http://{}/v2/hub", with_tokens(&issuer).address).parse().expect("it is valid")];
+    site.pulls("db:1", &["a"]);
+    assert!(issuer.take_requests()[0].target.ends_with("repository%3Ahub%2Flibrary%2Fdb%3Apull"));
 }
 
 #[test]

@@ -48,6 +48,10 @@ fn a_second_pull_asks_only_for_the_digest_and_a_new_version_only_for_its_new_lay
     assert!(!site.pulls(&server.image(), &["base", "old"]).is_new);
     assert_eq!(server.take_requests().iter().map(|request| &request.method).collect::<Vec<_>>(), ["HEAD"]);
 
+    std::fs::remove_dir_all(site.store.dir().join("layers")).unwrap();
+    assert!(site.pulls(&server.image(), &["base", "old"]).is_new, "lost layers are restored");
+    server.take_requests();
+
     *repository.lock().unwrap() = Repository::of(&["base", "new"]);
     assert!(site.pulls(&server.image(), &["base", "new"]).is_new);
     assert!(!server.take_requests().iter().any(|request| request.is_for_layer("base")));
@@ -67,11 +71,18 @@ fn a_digest_decides_over_a_tag_and_needs_no_request_once_it_is_stored() {
 
 #[test]
 fn a_registry_need_not_answer_head_or_name_digests() {
-    for head in [Response::new(405, ""), Response::new(200, "")] {
+    for head in [
+        Response::new(405, ""),
+        Response::new(200, ""),
+        Response::new(200, "").with("docker-content-digest", digest_of(b"other")),
+    ] {
         let repository = Repository::of(&["a"]);
         let server = Server::start(move |request| match request.method.as_str() {
             "HEAD" => head.clone(),
-            _ => Response::new(200, repository.answer(request).body),
+            _ => {
+                let Response { status, body, .. } = repository.answer(request);
+                Response::new(status, body)
+            }
         });
         let site = Site::new();
         assert!(site.pulls(&server.image(), &["a"]).is_new && !site.pulls(&server.image(), &["a"]).is_new);

@@ -51,7 +51,8 @@ impl Pull {
     }
 }
 
-/// Goes on after an image has failed. The process must have one thread.
+/// Goes on after an image has failed. An image of the manifests that is loaded stays, because the user may have built it. The process
+/// must have one thread.
 pub(super) fn run(args: &Pull, store: &Store) -> Result<(), CliError> {
     let references = args.references()?;
     if references.is_empty() {
@@ -64,10 +65,18 @@ pub(super) fn run(args: &Pull, store: &Store) -> Result<(), CliError> {
     // Credential helpers run before the user namespace is made, in which they would have more rights than their user.
     let (logins, warnings) = runtime.block_on(Logins::of_user(&settings, &references));
     print::warnings(&warnings);
+    let is_kept = |reference: &Reference| {
+        // The pull reports a store that cannot be read.
+        !args.names.contains(reference) && store.find(&reference.name()).is_ok_and(|found| found.is_some())
+    };
     let puller = Puller { store, owners: super::owners_of_new_files()?, settings: &settings, logins: &logins };
     let mut failed = Vec::new();
     for reference in &references {
         let name = reference.name();
+        if is_kept(reference) {
+            print::line(format!("image/{name} unchanged"));
+            continue;
+        }
         let shown_at = Cell::new(Instant::now());
         match runtime.block_on(puller.pull(reference, &|progress| show(&name, progress, &shown_at))) {
             Ok(pulled) => {
