@@ -104,8 +104,12 @@ fn runs_commands(kubectl: Kubectl<'_>) {
     fs::write(cluster.working_dir().join("sent"), &large).expect("the file can be written");
     let copy = format!("copy-{}", kubectl.has_websockets);
     kubectl.ok(&format!("cp sent shop-0:{copy} -c clock"));
+    // Over SPDY, kubectl takes a broken connection for a success.
+    assert_eq!(kubectl.ok(&format!("{exec} stat -c %s {copy}")), format!("{}\n", large.len()), "{copy} in the pod");
     kubectl.ok(&format!("cp shop-0:{copy} {copy} -c clock"));
-    assert!(fs::read(cluster.working_dir().join(copy)).expect("the copy is there") == large);
+    let returned = fs::read(cluster.working_dir().join(&copy)).expect("the copy is there");
+    let first_difference = returned.iter().zip(&large).position(|(returned, sent)| returned != sent);
+    assert_eq!((returned.len(), first_difference), (large.len(), None), "{copy} on the machine");
 }
 
 /// Starts a port-forward, and returns its address.

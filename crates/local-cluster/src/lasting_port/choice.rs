@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long a server may be unready before its connections are closed. An election takes less.
+/// How long a server may be unready, while another one is ready, before its connections are closed. After an outage of all servers,
+/// the probes find one of them ready a moment before the others.
 const UNREADY_MAX: Duration = Duration::from_secs(3);
 
 /// The result of the last probe of a server. The best one is first.
@@ -24,7 +25,7 @@ pub(super) enum Health {
 }
 
 impl Health {
-    const fn is_ready(self) -> bool {
+    pub(super) const fn is_ready(self) -> bool {
         matches!(self, Self::ReadyFollower | Self::ReadyLeader)
     }
 }
@@ -33,6 +34,7 @@ impl Health {
 struct Server {
     address: SocketAddr,
     health: Health,
+    ready_since: Option<Instant>,
     unready_since: Option<Instant>,
 }
 
@@ -45,13 +47,15 @@ impl Servers {
     pub(super) fn replace(&mut self, addresses: &BTreeMap<u64, SocketAddr>) {
         self.0.retain(|id, server| addresses.get(id) == Some(&server.address));
         for (&id, &address) in addresses {
-            self.0.entry(id).or_insert(Server { address, health: Health::Unknown, unready_since: None });
+            let new = Server { address, health: Health::Unknown, ready_since: None, unready_since: None };
+            self.0.entry(id).or_insert(new);
         }
     }
 
     pub(super) fn record(&mut self, id: u64, health: Health, now: Instant) {
         let Some(server) = self.0.get_mut(&id) else { return };
         server.health = health;
+        server.ready_since = health.is_ready().then(|| server.ready_since.unwrap_or(now));
         let is_unready = matches!(health, Health::Unready | Health::Silent);
         server.unready_since = is_unready.then(|| server.unready_since.unwrap_or(now));
     }
@@ -78,7 +82,8 @@ impl Servers {
     /// Whether the connections to a server should be closed, so that their clients connect to another one.
     pub(super) fn should_leave(&self, id: u64, now: Instant) -> bool {
         let Some(server) = self.0.get(&id) else { return true };
-        server.unready_since.is_some_and(|since| now.duration_since(since) >= UNREADY_MAX) && self.has_ready()
+        let is_long = |since: Option<Instant>| since.is_some_and(|since| now.duration_since(since) >= UNREADY_MAX);
+        is_long(server.unready_since) && self.0.values().any(|other| is_long(other.ready_since))
     }
 }
 
@@ -122,6 +127,16 @@ mod tests {
             let now = start + Duration::from_millis(after_ms);
             assert_eq!(servers(healths, start).should_leave(1, now), expected, "{healths:?} after {after_ms} ms");
         }
+    }
+
+    #[test]
+    fn no_server_is_left_because_another_is_the_first_to_be_ready_after_an_outage() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut servers = servers([Unready, Unready, Silent], start);
+        servers.record(2, ReadyLeader, at(10));
+        assert!(!servers.should_leave(1, at(12)));
+        assert!(servers.should_leave(1, at(13)));
     }
 
     #[test]

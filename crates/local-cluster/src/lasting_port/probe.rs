@@ -41,7 +41,8 @@ pub(super) async fn keep_probing(
             Ok(Ok(response)) => health_of(&String::from_utf8_lossy(&response)),
             Ok(Err(_)) | Err(_) => Health::Silent,
         };
-        record(health, started_at);
+        // A server is unready while a probe waits for it.
+        record(health, if health.is_ready() { Instant::now() } else { started_at });
         sleep(INTERVAL).await;
     }
 }
