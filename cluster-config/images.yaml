@@ -1,4 +1,5 @@
-# The image catalogue: which command of the node takes the place of an image that is not loaded. Nothing is ever pulled.
+# The image catalogue: which command of the node takes the place of an image that is not loaded. A node that pulls
+# uses only the entries for holdfast/*.
 #
 # match        patterns, `*` for anything; tried against the reference as written (docker.io/library/nginx:1.27) and without
 #              its tag, digest, and `docker.io/` or `library/` (nginx). The first entry that matches is taken.

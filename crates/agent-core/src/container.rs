@@ -4,9 +4,11 @@ use crate::check::{Check, startup_ms_max};
 use crate::message::{
     Exit, Failure, HookKind, LiveContainer, LiveContainerState, Milestones, Output, ProbeKind, ProbeResult,
 };
+use crate::pull::Pull;
 use crate::value_sources::ValueSources;
 use domain::agent::AssignedPod;
 use domain::id::{Name, Uid};
+use domain::images::{PULL_FAILED, PULLING};
 use domain::object::{COMPLETED, ContainerStatus, FAILED};
 use domain::spec::{Container, Hook, Probe, RestartPolicy};
 use std::sync::Arc;
@@ -77,6 +79,7 @@ pub(crate) struct ContainerRun {
     ran_before_ms: u64,
     /// Whether the container was found running, and its readiness has not been checked since.
     is_unchecked: bool,
+    pull: Pull,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +135,7 @@ impl ContainerRun {
             saved_milestones: Milestones::default(),
             ran_before_ms: 0,
             is_unchecked: false,
+            pull: Pull::default(),
         }
     }
 
@@ -255,6 +259,7 @@ impl ContainerRun {
     pub(crate) fn on_started(&mut self, now_ms: u64, pid: u32, runs: String, spec: Option<&Container>) {
         self.pid = pid;
         self.runs = runs;
+        self.pull = Pull::default();
         // Until this probe succeeds again, its message is the only explanation of the restart.
         let restart_message = self.restart_message.take();
         let failed_probe = self.failed_probe.zip(restart_message.clone());
@@ -281,10 +286,26 @@ impl ContainerRun {
 
     /// The attempt was not made, so the next one gets the same number.
     pub(crate) fn on_start_failed(&mut self, now_ms: u64, failure: Failure) {
-        self.back_off_ms = self.back_off_ms.max(BACK_OFF_MS_FIRST);
-        self.state = State::Waiting { until_ms: now_ms + self.back_off_ms };
-        self.back_off_ms = doubled(self.back_off_ms);
+        if failure.reason.as_str() == PULLING {
+            self.pull.on_begun();
+            self.state = State::Waiting { until_ms: u64::MAX };
+        } else {
+            self.back_off_ms = self.back_off_ms.max(BACK_OFF_MS_FIRST);
+            self.state = State::Waiting { until_ms: now_ms + self.back_off_ms };
+            self.back_off_ms = doubled(self.back_off_ms);
+        }
         self.failure = failure;
+    }
+
+    pub(crate) fn on_pull_reported(&mut self, now_ms: u64, state: Failure) {
+        if let State::Waiting { until_ms } = &mut self.state
+            && self.pull.is_running()
+        {
+            if state.reason.as_str() == PULL_FAILED {
+                *until_ms = self.pull.on_failed(now_ms);
+            }
+            self.failure = state;
+        }
     }
 
     /// The back-off begins anew, because the failed starts say nothing about the program.
@@ -412,7 +433,7 @@ impl ContainerRun {
     ) {
         let Some(spec) = pod.template.every_container().find(|c| c.name == self.name) else { return };
         match self.state {
-            State::Waiting { until_ms } if until_ms <= now_ms => {
+            State::Waiting { until_ms } if until_ms <= now_ms || self.pull.is_outdated(&sources.pull_secrets(pod)) => {
                 let env = match sources.variables(pod, spec) {
                     Ok(env) => env,
                     // The container starts when the missing object appears, which the assignment contains.
@@ -420,16 +441,14 @@ impl ContainerRun {
                 };
                 self.state = State::Starting;
                 let (container, attempt) = (self.name.clone(), self.attempt);
-                out.push(Output::StartContainer { uid, pod: Arc::clone(pod), container, attempt, env });
+                let pull_secrets = sources.pull_secrets(pod);
+                self.pull.on_start(pull_secrets.clone());
+                out.push(Output::StartContainer { uid, pod: Arc::clone(pod), container, attempt, env, pull_secrets });
             }
+            State::Waiting { .. } => self.pull.advance(now_ms, &mut self.failure),
             State::Running { .. } => self.watch(now_ms, uid, spec, pod.template.grace_ms, out),
             State::PreStop { .. } => self.finish_pre_stop(now_ms, uid, out),
-            State::Waiting { .. }
-            | State::Starting
-            | State::Stopping { .. }
-            | State::Ended
-            | State::Done
-            | State::Finished => {}
+            State::Starting | State::Stopping { .. } | State::Ended | State::Done | State::Finished => {}
         }
     }
 
@@ -578,7 +597,7 @@ impl ContainerRun {
 
     pub(crate) fn next_at_ms(&self, spec: Option<&Container>) -> Option<u64> {
         match self.state {
-            State::Waiting { until_ms } => Some(until_ms),
+            State::Waiting { until_ms } => self.pull.next_at_ms().or(Some(until_ms).filter(|at_ms| *at_ms != u64::MAX)),
             State::Running { .. } if self.post_start == PostStart::Done => {
                 let started = self.has_started(spec);
                 let due = |is_asked: bool, probe: Option<&Probe>, check: &Check| {

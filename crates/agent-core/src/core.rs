@@ -172,6 +172,7 @@ impl AgentCore {
             | Input::VolumeMeasured { uid, .. }
             | Input::ContainerStarted { uid, .. }
             | Input::StartFailed { uid, .. }
+            | Input::PullReported { uid, .. }
             | Input::ImageArrived { uid, .. }
             | Input::ContainerExited { uid, .. }
             | Input::ProbeDone { uid, .. }

@@ -16,6 +16,7 @@ mod mounts;
 mod outbox;
 mod pod;
 mod pods;
+mod pull;
 mod search;
 mod sizes;
 mod value_sources;
@@ -25,14 +26,15 @@ pub use container::{
     AFTER_HOOK_MS_MIN, BACK_OFF_MS_FIRST, BACK_OFF_MS_MAX, POST_START_MS_MAX, REASON_POST_START, STEADY_AFTER_MS,
 };
 pub use ledger::{FORMER_BOOTS_MAX, Ledger};
-pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_EVICTED, WHOLE_POD};
+pub use limits::{EVICTION_GRACE_MS, MEASURE_EVERY_MS, REASON_DEADLINE, REASON_EVICTED, WHOLE_POD};
 pub use local::PLACE_RETRY_MS;
 pub use message::{
     CloseCause, Config, Exit, FIRST_PROCESS, Failure, HookKind, Input, LiveContainer, LiveContainerState, LivePod,
-    Milestones, Output, PodFile, ProbeKind, ProbeResult, VolumeContent,
+    Milestones, Output, PodFile, ProbeKind, ProbeResult, PullSecret, VolumeContent,
 };
 pub use mounts::{BLOCK_MS_MIN, is_lasting_block};
 pub use outbox::RESEND_AFTER_MS;
 pub use pod::{ATTACH_RETRY_MS, REASON_INITIALIZING, REMOVE_RETRY_MS};
+pub use pull::PULL_BACK_OFF_MS_FIRST;
 pub use search::LeaderSearch;
 pub use value_sources::{Configs, REASON_CONFIG, VARIABLES_BYTES_MAX};

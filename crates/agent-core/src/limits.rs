@@ -1,5 +1,5 @@
-//! The size limits of a pod and of the volumes that end with it. Their usage is measured regularly, and a pod that exceeds a
-//! limit is ended, as in Kubernetes. This module neither measures nor ends anything itself.
+//! The deadline of a pod, and the size limits of the pod and of the volumes that end with it. Their usage is measured regularly, and a pod
+//! that exceeds a limit is ended, as in Kubernetes. This module neither measures nor ends anything itself.
 
 use crate::message::{Failure, Output};
 use domain::agent::AssignedPod;
@@ -14,10 +14,13 @@ pub const EVICTION_GRACE_MS: u64 = 1_000;
 /// The reason, in the word of Kubernetes, for the end of such a pod.
 pub const REASON_EVICTED: &str = "Evicted";
 
+/// The same for a pod whose `activeDeadlineSeconds` are over.
+pub const REASON_DEADLINE: &str = "DeadlineExceeded";
+
 /// In place of the name of a volume: the files and logs of all containers, and all volumes that end with the pod.
 pub const WHOLE_POD: &str = "";
 
-/// The size limits of one pod.
+/// The limits of one pod.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Limits {
     /// The time of the next measurement of each volume; `None` while it is being measured.
@@ -25,13 +28,16 @@ pub(crate) struct Limits {
     /// The volumes of an adopted pod that this agent has not measured yet.
     unmeasured: BTreeSet<Name>,
     excess: Option<Failure>,
+    /// How long the pod had been on the node when this agent began.
+    age_ms: u64,
+    deadline_at_ms: Option<u64>,
 }
 
 impl Limits {
     /// The limits of a pod that a former agent had started, and may have ended because of one of them.
-    pub(crate) fn adopted(pod: &AssignedPod) -> Self {
+    pub(crate) fn adopted(pod: &AssignedPod, age_ms: u64) -> Self {
         let unmeasured = limited(pod).map(|(volume, _)| volume).collect();
-        Self { unmeasured, ..Self::default() }
+        Self { unmeasured, age_ms, ..Self::default() }
     }
 
     /// Whether the pod may already have been ended because of a limit.
@@ -47,6 +53,31 @@ impl Limits {
                 out.push(Output::MeasureVolume { uid, volume });
             }
         }
+    }
+
+    /// The time counts from the first call.
+    pub(crate) fn check_deadline(&mut self, now_ms: u64, pod: &AssignedPod) {
+        let deadline_ms = pod.template.deadline_ms;
+        if deadline_ms == 0 || self.excess.is_some() {
+            return;
+        }
+        let left_ms = deadline_ms.saturating_sub(self.age_ms);
+        if *self.deadline_at_ms.get_or_insert(now_ms.saturating_add(left_ms)) <= now_ms {
+            let message =
+                format!("the pod was on its node for longer than its activeDeadlineSeconds, {}", deadline_ms / 1_000);
+            self.excess = Some(Failure { reason: Name::new(REASON_DEADLINE), message });
+            self.unmeasured.clear();
+        }
+    }
+
+    pub(crate) const fn deadline_at_ms(&self) -> Option<u64> {
+        self.deadline_at_ms
+    }
+
+    /// The time that the containers get to end after a limit was exceeded.
+    pub(crate) fn grace_ms(&self, pod: &AssignedPod) -> u64 {
+        let is_late = self.excess.as_ref().is_some_and(|excess| excess.reason.as_str() == REASON_DEADLINE);
+        if is_late { pod.template.grace_ms } else { EVICTION_GRACE_MS }
     }
 
     /// Handles a measurement; `used_bytes` is `None` if it failed.

@@ -33,6 +33,8 @@ pub struct LivePod {
     pub uid: Uid,
     /// The last attempt of each container.
     pub containers: Vec<LiveContainer>,
+    /// The time since it came to the node.
+    pub age_ms: u64,
 }
 
 /// The last attempt of a container that a former agent left.
@@ -159,6 +161,15 @@ pub struct PodFile {
     pub content: Blob,
 }
 
+/// One of the `imagePullSecrets` of a pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PullSecret {
+    /// Its name.
+    pub name: Name,
+    /// Its logins, as Docker writes them; empty if the secret does not exist, or has none.
+    pub json: Blob,
+}
+
 /// Why an operation failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Failure {
@@ -196,8 +207,10 @@ pub enum Input {
     VolumeMeasured { uid: Uid, volume: Name, used_bytes: Option<u64> },
     /// A container has started. `started_at_ms` is the wall-clock time, for users.
     ContainerStarted { uid: Uid, container: Name, pid: u32, runs: String, started_at_ms: u64 },
-    /// A container could not be started in this attempt.
+    /// A container could not be started in this attempt. With the reason [`PULLING`](domain::images::PULLING), the shell pulls its image.
     StartFailed { uid: Uid, container: Name, failure: Failure },
+    /// The progress of that pull; or with the reason [`PULL_FAILED`](domain::images::PULL_FAILED), its end.
+    PullReported { uid: Uid, container: Name, state: Failure },
     /// The image for which a container waits is there now.
     ImageArrived { uid: Uid, container: Name },
     /// A started container has ended completely. The message, if there is one, explains the exit code.
@@ -243,7 +256,14 @@ pub enum Output {
     /// Start a container. `env` has its own variables in order: `$(NAME)` refers to an earlier one, and `$$` is a
     /// dollar sign. Answered by [`Input::ContainerStarted`] and later [`Input::ContainerExited`], or by
     /// [`Input::StartFailed`].
-    StartContainer { uid: Uid, pod: Arc<AssignedPod>, container: Name, attempt: u32, env: Vec<(Name, String)> },
+    StartContainer {
+        uid: Uid,
+        pod: Arc<AssignedPod>,
+        container: Name,
+        attempt: u32,
+        env: Vec<(Name, String)>,
+        pull_secrets: Vec<PullSecret>,
+    },
     /// Send SIGTERM, and SIGKILL after the grace. A second request may shorten the grace. Answered by
     /// [`Input::ContainerExited`].
     StopContainer { uid: Uid, container: Name, grace_ms: u64 },

@@ -2,7 +2,7 @@
 //! whether it may start.
 
 use crate::container::{ContainerRun, Role};
-use crate::limits::{EVICTION_GRACE_MS, Limits};
+use crate::limits::Limits;
 use crate::local::LocalVolumes;
 use crate::message::{Exit, FIRST_PROCESS, Failure, Input, LiveContainer, LivePod, Output};
 use crate::mounts::Mounts;
@@ -112,7 +112,7 @@ impl Pod {
         // The shell has already given the volumes the sizes in the ledger.
         adopted.sizes = adopted.assigned.as_deref().map(Sizes::adopted).unwrap_or_default();
         adopted.mounts = adopted.assigned.as_deref().map(Mounts::adopted).unwrap_or_default();
-        adopted.limits = adopted.assigned.as_deref().map(Limits::adopted).unwrap_or_default();
+        adopted.limits = adopted.assigned.as_deref().map(|pod| Limits::adopted(pod, live.age_ms)).unwrap_or_default();
         adopted
     }
 
@@ -168,7 +168,7 @@ impl Pod {
     }
 
     pub(crate) fn refers_to(&self, configs: &BTreeSet<(ConfigKind, Key)>) -> bool {
-        let refers = |pod: &Arc<AssignedPod>| !pod.template.configs(&pod.pod.namespace).is_disjoint(configs);
+        let refers = |pod: &Arc<AssignedPod>| !pod.configs().is_disjoint(configs);
         self.assigned.as_ref().is_some_and(refers)
     }
 
@@ -258,6 +258,11 @@ impl Pod {
                     run.on_start_failed(now_ms, failure);
                 }
             }
+            Input::PullReported { container, state, .. } => {
+                if let Some(run) = find(runs_of_pod, &container) {
+                    run.on_pull_reported(now_ms, state);
+                }
+            }
             Input::ImageArrived { container, .. } => {
                 if let Some(run) = find(runs_of_pod, &container) {
                     run.on_image_arrived(now_ms);
@@ -331,6 +336,9 @@ impl Pod {
             self.release(out);
             return;
         }
+        if self.outcome().is_none() {
+            self.limits.check_deadline(now_ms, &pod);
+        }
         let is_to_begin = match self.stage {
             Stage::Waiting => true,
             Stage::Retrying { at_ms } => at_ms <= now_ms,
@@ -358,7 +366,7 @@ impl Pod {
 
     fn keep_running(&mut self, now_ms: u64, pod: &Arc<AssignedPod>, sources: ValueSources<'_>, out: &mut Vec<Output>) {
         if self.limits.excess().is_some() {
-            self.stop_containers(now_ms, pod, EVICTION_GRACE_MS, out);
+            self.stop_containers(now_ms, pod, self.limits.grace_ms(pod), out);
             return;
         }
         if self.outcome().is_some() {
@@ -609,7 +617,7 @@ impl Pod {
         if pod.stop_within_ms.is_some() || self.limits.excess().is_some() || self.outcome().is_some() {
             return self.containers.iter().filter_map(ContainerRun::pre_stop_ends_at_ms).filter(is_later).min();
         }
-        match self.stage {
+        let of_stage = match self.stage {
             Stage::Retrying { at_ms } => Some(at_ms).filter(is_later),
             Stage::Active => {
                 let runs = self.containers.iter().filter_map(|run| run.next_at_ms(spec(Some(pod), run.name())));
@@ -622,7 +630,8 @@ impl Pod {
             | Stage::Released
             | Stage::Cleaning
             | Stage::Gone => None,
-        }
+        };
+        of_stage.into_iter().chain(self.limits.deadline_at_ms().filter(is_later)).min()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The configuration of containers: environment variables, and files in volumes that end with the pod. Touches no
 //! files, and does not decide when they are written.
 
-use crate::message::{Config, Failure, PodFile, VolumeContent};
+use crate::message::{Config, Failure, PodFile, PullSecret, VolumeContent};
 use domain::agent::{AssignedPod, ip_of};
 use domain::config::{Blob, ConfigKind, ConfigRef, ConfigSpec};
 use domain::id::{Key, Name};
@@ -21,6 +21,9 @@ pub const REASON_CONFIG: &str = "CreateContainerConfigError";
 pub const VARIABLES_BYTES_MAX: usize = 6 << 20;
 /// The maximum size of the files with fields of one pod, which are built in memory. Each may show all annotations.
 const FIELD_FILES_BYTES_MAX: usize = 64 << 20;
+
+/// The keys of the two types of secrets with logins for registries.
+const PULL_SECRET_KEYS: [&str; 2] = [".dockerconfigjson", ".dockercfg"];
 
 /// The data from which the variables and files of a pod are computed.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +65,18 @@ impl<'a> ValueSources<'a> {
             }
         }
         Ok(variables.all)
+    }
+
+    /// The secrets with which the images of a pod are pulled.
+    pub(crate) fn pull_secrets(self, pod: &AssignedPod) -> Vec<PullSecret> {
+        let secret = |name: &Name| {
+            let found = self
+                .configs
+                .get(&(ConfigKind::Secret, Key { namespace: pod.pod.namespace.clone(), name: name.clone() }));
+            let json = found.and_then(|found| PULL_SECRET_KEYS.into_iter().find_map(|key| found.content(&key.into())));
+            PullSecret { name: name.clone(), json: json.cloned().unwrap_or_default() }
+        };
+        pod.pull_secrets.iter().map(secret).collect()
     }
 
     /// The content of a volume that ends with the pod.

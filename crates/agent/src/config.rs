@@ -19,6 +19,7 @@ use crate::machine;
 use crate::monitor::Monitor;
 use crate::network::service_proxy::ServiceProxy;
 use crate::pods::image::CatalogueError;
+use crate::pull::PullOptions;
 use crate::session::server_addresses::ServerAddresses;
 use crate::volume::Support;
 
@@ -77,6 +78,8 @@ pub struct AgentConfig {
     pub images: Option<PathBuf>,
     /// Whether a stand-in runs for every image that is neither loaded nor in the catalogue.
     pub has_stand_in: bool,
+    /// `Some`: images that are not loaded are pulled, and no program of the machine takes their place.
+    pub pull: Option<PullOptions>,
     /// The program with the subcommands `shim`, `container-init` and `workload`. `None`: this program.
     pub exe: Option<PathBuf>,
     /// How containers are run.
@@ -111,7 +114,7 @@ impl AgentConfig {
     /// from other machines.
     pub(crate) fn machine_addresses(&self) -> Vec<Ipv4Addr> {
         match &self.network {
-            Some(network) => vec![Ipv4Addr::LOCALHOST, network.address()],
+            Some(network) => vec![Ipv4Addr::LOCALHOST, network.addresses.on_machine(network.address())],
             None if self.service_proxy == ServiceProxy::Shared => vec![Ipv4Addr::LOCALHOST],
             None => vec![Ipv4Addr::UNSPECIFIED],
         }
@@ -136,6 +139,7 @@ impl AgentConfig {
             hidden: Vec::new(),
             images: None,
             has_stand_in: false,
+            pull: None,
             exe: None,
             runtime: RuntimeChoice::default(),
             labels: Labels::new(),
@@ -190,7 +194,7 @@ impl AgentConfig {
             info: machine::info(
                 &self.server_addresses().current(),
                 self.pod_range,
-                self.network.as_ref().map(|network| network.address()),
+                self.network.as_deref(),
                 sandbox,
                 volumes,
                 features,
@@ -276,6 +280,9 @@ pub enum AgentError {
     /// The kernel refuses the rules for the addresses of services.
     #[error("setting up the addresses of services")]
     Services { source: io::Error },
+    /// Images are to be pulled, and could not run.
+    #[error("--pull needs sandboxes with overlay file systems, and this node has none: {}; start it without --pull", refusals.join("; "))]
+    NoOverlays { refusals: Vec<String> },
     /// Sandboxes are required, and none can be created.
     #[error("this machine allows no sandbox: {}; run the agent with --runtime=process", refusals.join("; "))]
     NoSandbox { refusals: Vec<String> },

@@ -8,10 +8,11 @@ use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 use container_runtime::hostname;
 use container_runtime::sandbox_probe::Probed;
-use domain::address::{AddressRange, PODS};
+use domain::address::{AddressRange, PODS, PRIVATE_FEATURE};
 use domain::driver;
 use domain::id::Name;
 use domain::spec::{Labels, Resources};
+use pod_network::node::NodeNetwork;
 
 use crate::config::AgentError;
 use crate::volume::Support;
@@ -55,14 +56,15 @@ pub(crate) fn capacity() -> Result<Resources, AgentError> {
 pub(crate) fn info(
     servers: &BTreeMap<u64, String>,
     pod_range: Option<AddressRange>,
-    own_network: Option<std::net::Ipv4Addr>,
+    own_network: Option<&NodeNetwork>,
     sandbox: &Probed,
     volumes: &[Support],
     features: &[(&str, String)],
 ) -> Labels {
-    let system = rustix::system::uname();
+    let (system, first_pod) = (rustix::system::uname(), Ipv4Addr::from(pod_range.unwrap_or(PODS).first + 1));
+    let is_private = own_network.is_some_and(|own| own.addresses.is_private());
     let facts = [
-        ("address", own_network.map_or_else(|| address(servers), |own| own.to_string())),
+        ("address", own_network.map_or_else(|| address(servers), |own| own.address().to_string())),
         ("kernelVersion", system.release().to_string_lossy().into_owned()),
         (driver::KERNEL_BOOT, container_runtime::processes::boot_id().unwrap_or_default()),
         ("agentVersion", env!("CARGO_PKG_VERSION").to_owned()),
@@ -73,7 +75,10 @@ pub(crate) fn info(
         ("feature/sandbox", sandboxes(sandbox)),
         ("feature/hostnames", if sandbox.kind.is_some() { "on".to_owned() } else { hostnames() }),
         ("feature/network", network(pod_range, own_network.is_some())),
-        ("feature/pod-addresses", pod_addresses(pod_range.unwrap_or(PODS))),
+        (
+            "feature/pod-addresses",
+            pod_addresses(own_network.map_or(first_pod, |own| own.addresses.on_machine(first_pod))),
+        ),
         ("feature/probes", "on".to_owned()),
     ];
     let drivers = volumes.iter().map(|support| {
@@ -85,6 +90,7 @@ pub(crate) fn info(
     });
     facts
         .into_iter()
+        .chain(is_private.then(|| (PRIVATE_FEATURE, "on".to_owned())))
         .chain(features.iter().cloned())
         .map(|(key, value)| (Name::new(key), Name::from(value)))
         .chain(drivers)
@@ -141,8 +147,7 @@ fn network(pod_range: Option<AddressRange>, has_pod_networks: bool) -> String {
 
 /// Describes whether pods can use their addresses. Those of 127/8 need no configuration, but may have been removed. A
 /// network of the node's own must have been configured with its addresses.
-fn pod_addresses(range: AddressRange) -> String {
-    let first = Ipv4Addr::from(range.first + 1);
+fn pod_addresses(first: Ipv4Addr) -> String {
     match TcpListener::bind((first, 0)) {
         Ok(_) => "on".to_owned(),
         Err(error) => format!("off: {first} cannot be used: {error}"),

@@ -17,6 +17,7 @@ use agent_ledger::LedgerJournal;
 use container_runtime::errors::with_causes;
 use container_runtime::files;
 use container_runtime::marks::node_mark;
+use container_runtime::sandbox::RootKind;
 use domain::agent::{AssignedVolume, ToAgent};
 use domain::api_access;
 use domain::event::Registration;
@@ -93,6 +94,12 @@ fn run_boxed<'a>(
             () = &mut leave => return Ok(()),
         };
         context.sandbox = sandbox.kind;
+        if config.pull.is_some() {
+            if sandbox.kind.is_none_or(|kind| kind.root == RootKind::Bind) {
+                return Err(AgentError::NoOverlays { refusals: sandbox.refusals });
+            }
+            features.push((domain::images::FEATURE, "on".to_owned()));
+        }
         let (ceph, ceph_feature) = abilities::find_ceph(config.ceph.as_deref(), sandbox.kind.is_some()).await?;
         context.volumes = context.volumes.with_drivers(&drivers, ceph);
         context.runtime = context.runtime.with_cgroups(groups);
@@ -109,7 +116,7 @@ fn run_boxed<'a>(
             ("feature/volumes-cephfs", ceph_feature),
             ("feature/dns", dns_feature),
             (
-                "feature/stand-in",
+                domain::images::STAND_IN_FEATURE,
                 if context.catalogue.has_stand_in() { "on" } else { domain::feature::NOT_WANTED }.to_owned(),
             ),
             ("feature/service-addresses", config.service_proxy.describe(config.network.is_some())),
@@ -169,8 +176,8 @@ fn serve_api(
         return Ok((servers, "off: the node keeps no token", tasks));
     }
     let has_service = config.service_proxy != ServiceProxy::Off;
-    context.api_address = Some(match config.network {
-        Some(_) if has_service => api_service::SERVICE,
+    context.api_address = Some(match &config.network {
+        Some(network) if has_service => api_service::service_in(network.addresses),
         Some(_) => return Ok((servers, "off: needs the addresses of services", tasks)),
         None => {
             let own = api_service::own_port(&context.data_dir);
@@ -226,6 +233,7 @@ fn serve_names(
         config.service_proxy,
         known,
         config.machine_addresses(),
+        config.network.as_ref().map(|network| network.addresses),
         Arc::clone(&context.relay),
     ));
     Ok((description, tasks))
@@ -369,8 +377,8 @@ impl<R: Runtime> Node<R> {
                 self.pods.start_action(uid, PodAction::Place { pod, volume, content });
             }
             Output::MeasureVolume { uid, volume } => self.pods.start_action(uid, PodAction::Measure { volume }),
-            Output::StartContainer { uid, pod, container, attempt, env } => {
-                self.pods.start_action(uid, PodAction::Start { pod, container, attempt, env });
+            Output::StartContainer { uid, pod, container, attempt, env, pull_secrets } => {
+                self.pods.start_action(uid, PodAction::Start { pod, container, attempt, env, pull_secrets });
             }
             Output::StopContainer { uid, container, grace_ms } => {
                 let grace = Duration::from_millis(grace_ms);

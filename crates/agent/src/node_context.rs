@@ -21,6 +21,7 @@ use crate::pods::hidden::Hidden;
 use crate::pods::image::Catalogue;
 use crate::pods::tokens::Signer;
 use crate::pods::user_dirs::UserDirs;
+use crate::pull::Pulls;
 use crate::volume::NodeVolumes;
 
 #[derive(Debug)]
@@ -37,6 +38,8 @@ pub(crate) struct NodeContext {
     pub(crate) catalogue: Catalogue,
     /// Its images have precedence over the catalogue.
     pub(crate) images: Store,
+    /// `None` if the node pulls no images.
+    pub(crate) pulls: Option<Pulls>,
     /// The addresses at which the machine has the host ports and node ports of this node.
     pub(crate) machine_addresses: Vec<Ipv4Addr>,
     /// Serves these ports, and the addresses of services on the machine.
@@ -87,6 +90,9 @@ impl NodeContext {
             hidden.push(std::path::absolute(dir).map_err(runtime)?);
         }
         let images = Store::of_user();
+        // An agent that is started by hand serves other people than its user, who must not get their images.
+        let (pulled, is_local) = (images.pulled().dir().to_owned(), layout::cluster_dir(&data_dir).is_some());
+        let pulls = config.pull.clone().map(|options| Pulls::new(exe.clone(), pulled, options, is_local));
         let volumes = NodeVolumes::new(data_dir.clone(), storage_root, Vec::new());
         let start_runtime = || ContainerRuntime::new(exe.clone());
         let started =
@@ -98,6 +104,7 @@ impl NodeContext {
             user_dirs: UserDirs::of_self(),
             catalogue: if config.has_stand_in { catalogue.with_stand_in() } else { catalogue },
             images,
+            pulls,
             machine_addresses: config.machine_addresses(),
             relay: Relay::new(None),
             network: config.network.clone(),
@@ -119,6 +126,11 @@ impl NodeContext {
             Some(network) => network.prober.run(Box::pin(work)).await,
             None => Box::pin(work).await,
         }
+    }
+
+    /// The address at which the machine reaches a pod or a service.
+    pub(crate) fn on_machine(&self, address: Ipv4Addr) -> Ipv4Addr {
+        self.network.as_ref().map_or(address, |network| network.addresses.on_machine(address))
     }
 
     /// Sends the core an input.

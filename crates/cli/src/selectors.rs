@@ -10,7 +10,7 @@ use sim::chance::{Chance, Stream};
 use crate::error::CliError;
 
 const EXPECTED: &str = "expected a server (s1), a node (n1), a pod (pod/NAME), leader, followers, servers, nodes, all, \
-                        stopped, any server, any 2 nodes or node of pod/NAME";
+                        stopped, any server, any 2 nodes, node of pod/NAME or zone/NAME";
 
 /// A name, or a description of some servers or nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub enum Selector {
         sort: Sort,
     },
     NodeOf(Endpoint),
+    /// The nodes with this label `topology.kubernetes.io/zone`.
+    Zone(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +86,9 @@ impl Selector {
             ["any", sort] => any(Some(1), sort),
             ["any", count, sort] => any(count.parse().ok(), sort),
             ["node", "of", word] => pod(word).map(Self::NodeOf),
+            [word] if word.starts_with("zone/") => {
+                word.strip_prefix("zone/").filter(|zone| !zone.is_empty()).map(|zone| Self::Zone(zone.to_owned()))
+            }
             [word] => pod(word).or_else(|| process(word).map(Endpoint::Process)).map(Self::Named),
             _ => None,
         };
@@ -116,6 +121,7 @@ impl fmt::Display for Selector {
             Self::Any { count: 1, sort } => write!(f, "any {}", word(sort)),
             Self::Any { count, sort } => write!(f, "any {count} {}s", word(sort)),
             Self::NodeOf(pod) => write!(f, "node of {pod}"),
+            Self::Zone(zone) => write!(f, "zone/{zone}"),
         }
     }
 }
@@ -150,6 +156,8 @@ pub struct Sight {
     pub leader: Option<ProcessName>,
     /// The nodes of the pods that selectors name.
     pub homes: BTreeMap<Endpoint, ProcessName>,
+    /// The zones of the nodes, if a selector names one.
+    pub zones: BTreeMap<ProcessName, String>,
     /// Decides `any`.
     pub seed: u64,
     /// Each selector that was resolved, with its result: `leader (s1)`.
@@ -173,6 +181,7 @@ impl Sight {
             Selector::Every(sort) => of_sort(*sort).collect(),
             Selector::Stopped => self.stopped.iter().copied().collect(),
             Selector::NodeOf(pod) => vec![*self.homes.get(pod).ok_or_else(|| none("the pod has no node"))?],
+            Selector::Zone(zone) => self.zones.iter().filter(|(_, own)| *own == zone).map(|(node, _)| *node).collect(),
             Selector::Any { count, sort } => {
                 let mut left: Vec<ProcessName> = running(*sort).collect();
                 if left.len() < *count {
@@ -204,6 +213,7 @@ mod tests {
             stopped: [name("s3"), name("n1")].into(),
             leader: Some(name("s2")),
             homes: [(pod, name("n3"))].into(),
+            zones: [("n1", "a"), ("n2", "b"), ("n3", "a")].map(|(node, zone)| (name(node), zone.to_owned())).into(),
             seed,
             resolved: Vec::new(),
         }
@@ -226,6 +236,7 @@ mod tests {
             ("stopped", "s3 n1"),
             ("any 2 nodes", "n2 n3"),
             ("node of pod/web-1", "n3"),
+            ("zone/a", "n1 n3"),
             ("pod/shop/db-0", "pod/shop/db-0"),
         ] {
             assert_eq!(resolve(text, 1).as_deref(), Ok(expected));
@@ -235,6 +246,8 @@ mod tests {
         for (text, expected) in [
             ("any 3 nodes", "only 2 run"),
             ("node of pod/db-0", "has no node"),
+            ("zone/c", "zone/c"),
+            ("zone/", "invalid name"),
             ("any 0 nodes", "invalid name"),
             ("x9", "invalid name"),
         ] {

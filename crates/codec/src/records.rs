@@ -27,7 +27,7 @@ use domain::object::{
     Unreachable, Volume, VolumePhase, WrittenVolume,
 };
 use domain::roll_call::{Inventory, Memory, Past, RollCall, Seen};
-use domain::security::{ContainerSecurity, PodSecurity};
+use domain::security::{ContainerSecurity, PodSecurity, Sysctl};
 use domain::spec::{
     AccessModes, Amount, AntiAffinity, BudgetBound, BudgetSpec, ClaimRetention, ClaimSpec, ClaimTemplate, ClassSpec,
     Container, EnvFrom, EnvValue, EnvVar, Exposure, FieldFile, Header, Hook, HostAlias, HttpOptions, KeyFile,
@@ -343,7 +343,7 @@ record! {
         8: grace_ms, 9: volumes, 10: local_volumes, 11: init_containers, 12: security, 13: finalizers,
         14: node_affinity since 1, 15: pod_affinity since 1, 16: has_node_network since 1, 17: shares_processes since 1,
         18: host_aliases since 1, 19: restart since 1, 20: kept since 1, 21: node_name since 2, 22: spelling since 2,
-        23: options since 2,
+        23: options since 2, 24: ephemeral since 4, 25: deadline_ms since 4,
     }
     WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout, 7: job, 8: cron }
     JobSpec { 1: completions, 2: is_indexed, 3: backoff_limit, 4: deadline_ms, 5: ttl_ms, 6: is_suspended, 7: has_own_selector }
@@ -370,7 +370,8 @@ record! {
         20: has_stdin, 21: is_stdin_once, 22: has_terminal, 23: security, 24: storage_request_bytes since 1,
         25: storage_limit_bytes since 1,
     }
-    PodSecurity { 1: run_as_user, 2: run_as_group, 3: run_as_non_root, 4: supplemental_groups, 5: fs_group }
+    PodSecurity { 1: run_as_user, 2: run_as_group, 3: run_as_non_root, 4: supplemental_groups, 5: fs_group, 6: sysctls since 4 }
+    Sysctl { 1: name, 2: value }
     ContainerSecurity {
         1: run_as_user, 2: run_as_group, 3: run_as_non_root, 4: has_read_only_root, 5: allows_escalation,
         6: dropped_capabilities, 7: added_capabilities since 1, 8: is_privileged since 1,
@@ -525,7 +526,7 @@ record! {
         1: pod, 2: uid, 3: uid_text, 4: ordinal, 5: set, 6: address, 7: service_name, 8: labels, 9: template,
         10: volumes, 11: stop_within_ms, 12: annotations,
         20: is_finished,
-        21: has_api_address, 22: links_since,
+        21: has_api_address, 22: links_since, 23: pull_secrets, 24: pull_policies,
     }
     AssignedVolume {
         1: name, 2: volume, 3: driver, 4: handle, 5: fence, 6: capacity_bytes, 7: is_growing, 13: stored_fence,

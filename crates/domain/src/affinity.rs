@@ -7,6 +7,9 @@ use crate::labels::Labels;
 /// The label with the name of a node. Every node has it, whether or not it is stored.
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
 
+/// The label with the zone of a node.
+pub const ZONE: &str = "topology.kubernetes.io/zone";
+
 /// A condition on one label.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requirement {

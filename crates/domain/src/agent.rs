@@ -194,6 +194,10 @@ pub struct AssignedPod {
     pub has_api_address: bool,
     /// `Some`: it gets variables for the services of its namespace. Names of this revision have all that are older than the pod.
     pub links_since: Option<Revision>,
+    /// On a node that pulls images, the secrets with its logins.
+    pub pull_secrets: Vec<Name>,
+    /// On such a node, the `imagePullPolicy` of the containers that have one.
+    pub pull_policies: Labels,
 }
 
 impl AssignedPod {

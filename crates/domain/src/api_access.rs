@@ -3,7 +3,6 @@
 
 use crate::config::{ConfigKind, ConfigRef, ConfigSpec};
 use crate::event::Event;
-use crate::feature::Feature;
 use crate::id::{Key, Name, Uid};
 use crate::lookup::ACCOUNT;
 use crate::object::Node;
@@ -18,7 +17,7 @@ use std::sync::Arc;
 
 /// The name of the service, in the namespace `default`.
 pub const SERVICE: &str = "kubernetes";
-/// Its address, 127.112.0.0, which no other service can get.
+/// Its address, 127.112.0.0, which no other service can get. With private addresses it is the first of those.
 pub const ADDRESS: u32 = crate::address::SERVICES.first;
 /// Its port.
 pub const PORT: u16 = 443;
@@ -62,7 +61,7 @@ pub fn volume_name(pod: Uid) -> Name {
 
 impl Node {
     pub(crate) fn gives_tokens(&self) -> bool {
-        self.info.get(&FEATURE.into()).is_some_and(|said| Feature::parse(said.as_str()).is_on())
+        self.has_feature(FEATURE)
     }
 }
 
@@ -102,35 +101,40 @@ impl State {
         let known = self.configs.get(&(ConfigKind::ConfigMap, config.clone()));
         let lacks_config = known.is_none_or(|known| known.spec.data != self.root_config().data);
         let lacks_service = namespace.as_str() == "default" && !self.services.contains_key(&service_key());
-        [(lacks_config, ObjectKind::ConfigMap, config), (lacks_service, ObjectKind::Service, service_key())]
-            .into_iter()
-            .filter(|(is_lacking, kind, key)| *is_lacking && self.is_built_in(*kind, key))
-            .map(|(_, kind, object)| Event::BuiltInApplied { kind, object })
-            .collect()
+        let mut events: Vec<Event> =
+            [(lacks_config, ObjectKind::ConfigMap, config), (lacks_service, ObjectKind::Service, service_key())]
+                .into_iter()
+                .filter(|(is_lacking, kind, key)| *is_lacking && self.is_built_in(*kind, key))
+                .map(|(_, kind, object)| Event::BuiltInApplied { kind, object })
+                .collect();
+        if lacks_service && self.service_range().first != ADDRESS {
+            events.push(self.service_event(self.service_range().first));
+        }
+        events
     }
 
     /// The event of a user that has the effect of [`Event::BuiltInApplied`].
     pub(crate) fn built_in_event(&self, kind: ObjectKind, key: &Key) -> Event {
+        if kind != ObjectKind::ConfigMap {
+            return self.service_event(ADDRESS);
+        }
         let (labels, annotations) =
             self.meta(kind, key).map(|meta| (meta.labels.clone(), meta.annotations.clone())).unwrap_or_default();
-        if kind == ObjectKind::ConfigMap {
-            let spec = Arc::new(self.root_config());
-            return Event::ConfigApplied {
-                kind: ConfigKind::ConfigMap,
-                config: key.clone(),
-                labels,
-                annotations,
-                spec,
-            };
-        }
+        let spec = Arc::new(self.root_config());
+        Event::ConfigApplied { kind: ConfigKind::ConfigMap, config: key.clone(), labels, annotations, spec }
+    }
+
+    fn service_event(&self, address: u32) -> Event {
+        let annotations =
+            self.services.get(&service_key()).map(|known| known.meta.annotations.clone()).unwrap_or_default();
         let port =
             ServicePort { name: "https".into(), protocol: "TCP".into(), port: PORT.into(), ..Default::default() };
         Event::ServiceApplied {
-            service: key.clone(),
+            service: service_key(),
             labels: Labels::from([("component".into(), "apiserver".into()), ("provider".into(), SERVICE.into())]),
             annotations,
             spec: ServiceSpec { has_address: true, ports: vec![port], ..ServiceSpec::default() },
-            address: ADDRESS,
+            address,
         }
     }
 

@@ -358,7 +358,7 @@ impl State {
             incarnation: Incarnation::default().next(),
             api: self.api_access(&key.namespace, template, None),
             template: Arc::clone(template),
-            claims: template.volumes.iter().map(claim).collect(),
+            claims: template.volumes.iter().map(claim).chain(template.ephemeral_claims(key)).collect(),
             finalizers: template.finalizers.clone(),
             ..Pod::default()
         };

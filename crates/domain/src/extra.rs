@@ -69,6 +69,7 @@ impl Owner {
         Self {
             api_version: match kind {
                 ObjectKind::CronJob | ObjectKind::Job => arcstr::literal!("batch/v1").into(),
+                ObjectKind::Pod => arcstr::literal!("v1").into(),
                 _ => arcstr::literal!("apps/v1").into(),
             },
             kind: kind.as_str().into(),

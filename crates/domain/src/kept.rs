@@ -5,6 +5,7 @@
 
 use crate::id::Name;
 use crate::spec::Template;
+use serde_json::Value;
 use std::borrow::Cow;
 
 const ACCOUNT: &str = "serviceAccountName";
@@ -15,6 +16,7 @@ const HOSTNAME: &str = "hostname";
 pub const MOUNTS_TOKEN: &str = "automountServiceAccountToken";
 /// The flag of a pod that asks for the variables of services.
 pub const LINKS_SERVICES: &str = "enableServiceLinks";
+const SPREADS: &str = "topologySpreadConstraints";
 /// The end of the path of a token in a projected volume.
 const TOKEN_SOURCE: &str = "/serviceAccountToken";
 
@@ -92,10 +94,30 @@ impl Template {
         self.kept_json_of_container(container, "terminationMessagePolicy") == Some(r#""FallbackToLogsOnError""#)
     }
 
-    /// The JSON of the `terminationMessagePath` of a container. This crate has no parser of JSON.
+    /// The JSON of the `terminationMessagePath` of a container.
     #[must_use]
     pub fn termination_message_path_json(&self, container: &Name) -> Option<&str> {
         self.kept_json_of_container(container, "terminationMessagePath")
+    }
+
+    /// Null if the field is absent.
+    fn kept_value(&self, path: &str) -> Value {
+        self.kept_json(path).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+    }
+
+    /// The JSON of `imagePullSecrets`.
+    pub(crate) fn pull_secrets_json(&self) -> Value {
+        self.kept_value("imagePullSecrets")
+    }
+
+    /// The JSON of `topologySpreadConstraints`.
+    pub(crate) fn spreads_json(&self) -> Value {
+        self.kept_value(SPREADS)
+    }
+
+    /// Whether one of them may be required. This is asked for each change of a pod, so it parses nothing.
+    pub(crate) fn may_require_spread(&self) -> bool {
+        self.kept_json(SPREADS).is_some_and(|json| json.contains(crate::spread::REQUIRED))
     }
 
     /// The JSON of `dnsConfig`.

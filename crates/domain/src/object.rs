@@ -626,6 +626,19 @@ impl Node {
         self.info.get(&"agentVersion".into()).is_some_and(|version| version.as_str() == "0.1.0")
     }
 
+    /// Whether its agent is of a release that knows no event level above 3.
+    #[must_use]
+    pub fn has_agent_below_level_four(&self) -> bool {
+        let version = self.info.get(&"agentVersion".into());
+        version.is_some_and(|version| (0..4).any(|level| crate::EventLevel(level).version() == version.as_str()))
+    }
+
+    /// Whether its agent says that the feature with this key is on.
+    #[must_use]
+    pub fn has_feature(&self, key: &str) -> bool {
+        self.info.get(&key.into()).is_some_and(|said| crate::feature::Feature::parse(said.as_str()).is_on())
+    }
+
     /// All its taints.
     pub fn all_taints(&self) -> impl Iterator<Item = &Taint> {
         self.taints.iter().chain(&self.own_taints)

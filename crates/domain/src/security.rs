@@ -79,6 +79,48 @@ pub struct PodSecurity {
     pub supplemental_groups: Vec<u32>,
     /// The group that owns the pod's volumes, and is one of every process.
     pub fs_group: Option<u32>,
+    /// Settings of the kernel for the namespaces of the pod.
+    pub sysctls: Vec<Sysctl>,
+}
+
+/// The sysctls that every kubelet allows, because they concern only the namespaces of a pod.
+pub const SAFE_SYSCTLS: [&str; 12] = [
+    "kernel.shm_rmid_forced",
+    "net.ipv4.ip_local_port_range",
+    "net.ipv4.ip_local_reserved_ports",
+    "net.ipv4.ip_unprivileged_port_start",
+    "net.ipv4.ping_group_range",
+    "net.ipv4.tcp_fin_timeout",
+    "net.ipv4.tcp_keepalive_intvl",
+    "net.ipv4.tcp_keepalive_probes",
+    "net.ipv4.tcp_keepalive_time",
+    "net.ipv4.tcp_rmem",
+    "net.ipv4.tcp_syncookies",
+    "net.ipv4.tcp_wmem",
+];
+
+/// A setting of the kernel.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sysctl {
+    /// One of [`SAFE_SYSCTLS`], with dots or with slashes.
+    pub name: Name,
+    /// Its value.
+    pub value: Name,
+}
+
+impl Sysctl {
+    /// Its path below `/proc/sys`; `None` if it is not safe.
+    #[must_use]
+    pub fn path(&self) -> Option<String> {
+        let path = self.name.as_str().replace('.', "/");
+        SAFE_SYSCTLS.contains(&path.replace('/', ".").as_str()).then_some(path)
+    }
+
+    /// Whether it concerns the network of the pod, and not its shared memory.
+    #[must_use]
+    pub fn is_of_network(&self) -> bool {
+        self.name.as_str().starts_with("net")
+    }
 }
 
 /// The settings of one container.

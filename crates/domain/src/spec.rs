@@ -201,13 +201,17 @@ pub struct Template {
     pub spelling: Blob,
     /// They are no part of its meaning or of its digest either.
     pub options: PodOptions,
+    /// The volumes whose claims are made for each pod, and deleted with it.
+    pub ephemeral: Vec<ClaimTemplate>,
+    /// How long a pod may be on its node before that ends it; zero is no limit.
+    pub deadline_ms: u64,
 }
 
 /// The fields of a template that older servers accept and drop. They count neither in its meaning nor in its digest,
 /// because the same manifest would otherwise replace its pods after an upgrade.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodOptions {
-    /// The `imagePullPolicy` of the containers that have one, by their names. No image is pulled.
+    /// The `imagePullPolicy` of the containers that have one, by their names.
     pub pull_policies: Labels,
     /// `automountServiceAccountToken: false`.
     pub has_no_token: bool,
@@ -270,6 +274,8 @@ impl Template {
             && self.account() == other.account()
             && self.meant_kept().eq(other.meant_kept())
             && self.node_name == other.node_name
+            && self.ephemeral == other.ephemeral
+            && self.deadline_ms == other.deadline_ms
     }
 
     /// Whether both have the same spelling and options.
@@ -315,6 +321,12 @@ impl Template {
             || self.restart != RestartPolicy::Always
             || self.local_volumes.iter().any(is_new_volume)
             || self.every_container().any(Container::needs_new_agent)
+    }
+
+    /// Whether it has a field that only agents from version 0.5.0 on carry out.
+    #[must_use]
+    pub fn needs_agent_of_level_four(&self) -> bool {
+        self.deadline_ms != 0 || !self.security.sysctls.is_empty()
     }
 
     /// The most that the containers and volumes of a pod may store on its node; `None` unless each container has a limit.

@@ -149,7 +149,7 @@ pub(crate) struct Index {
     pub(crate) pods_by_config: OrdMap<(ConfigKind, Key), OrdSet<Key>>,
     /// Pods without a node, except for released ones.
     pub(crate) unplaced: OrdSet<Key>,
-    /// Those of them with a required term about the zones of other pods.
+    /// Those of them with a required term or constraint about the zones of other pods.
     pub(crate) zone_bound: OrdSet<Key>,
     /// Pods that are ready and not available yet.
     pub(crate) ready_unavailable: OrdSet<Key>,
@@ -219,7 +219,8 @@ impl PodKeys {
                 revision: pod.revision.clone(),
                 node: pod.binding.as_ref().map(|binding| (binding.node.clone(), binding.address)),
                 released_on: pod.released.as_ref().map(|binding| binding.node.clone()),
-                is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none()),
+                is_zone_bound: pod.template.pod_affinity.iter().any(|term| term.weight.is_none())
+                    || pod.template.may_require_spread(),
             },
             is_ready_unavailable: pod.is_ready() && !pod.is_available,
             is_failing: pod.is_failing(),

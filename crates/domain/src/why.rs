@@ -5,6 +5,7 @@ mod claim;
 mod daemon_set;
 mod deletion;
 mod former;
+mod images;
 mod job;
 mod node;
 mod pod;
@@ -21,6 +22,7 @@ use crate::object_kind::ObjectKind;
 use crate::state::State;
 use crate::workload::WorkloadKind;
 pub use claim::{missing_classes, missing_owners, owners_without_effect, storage_refusal};
+pub use images::replaced_images;
 pub use pod::exits;
 pub use problems::{Problem, problems};
 pub use reason::Reason;
@@ -182,7 +184,7 @@ pub fn explain(state: &State, kind: ObjectKind, key: &Key) -> Option<Explanation
         ObjectKind::PersistentVolumeClaim => deletion::with_dependents(state, kind, key, found?),
         _ => former::with_copies_of_workload(state, kind, key, found?),
     };
-    Some(revoked::with_revoked_tokens(state, found))
+    Some(images::with_replaced_images(state, kind, key, revoked::with_revoked_tokens(state, found)))
 }
 
 fn listed(names: &[Name]) -> String {

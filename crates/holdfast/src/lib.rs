@@ -47,6 +47,7 @@ pub fn main() -> ExitCode {
         Some("network-daemon") => Some(cli::commands::network_daemon::run),
         Some(lab::scenario::beside::VERB) => Some(lab::scenario::beside::run),
         Some(lab::scenario::enter::VERB) => Some(lab::scenario::enter::run),
+        Some(agent::pull_child::VERB) => Some(agent::pull_child::run),
         Some("bench-peer") => Some(bench::peer::run),
         Some(verb) => container_runtime::hidden_verb(verb),
         None => None,

@@ -6,6 +6,7 @@
 //! | `images/ID.json` | an [`Image`] |
 //! | `layers/DIGEST` | the files of a layer, by a digest of it and of those below it; the shim of each container that uses it keeps it locked |
 //! | `incoming` | the unfinished work of a change |
+//! | `pulled` | another store, of the images that nodes have pulled |
 //! | `downloads` | the unfinished work of the crate `registry` |
 //!
 //! A change locks the directory, and writes `names.json` last. So readers need no lock, and a crash leaves only unused files.
@@ -87,6 +88,13 @@ impl Store {
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.0
+    }
+
+    /// The store of the images that nodes have pulled. They are apart from the loaded ones, which would change what runs in the
+    /// clusters that do not pull.
+    #[must_use]
+    pub fn pulled(&self) -> Self {
+        Self(self.0.join("pulled"))
     }
 
     /// The directories of the layers of an image, lowest first.

@@ -319,6 +319,12 @@ pub struct ClusterFile {
     /// The directory with the configuration and the key of the Ceph cluster that agents are given.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ceph: Option<PathBuf>,
+    /// `Some`: the agents pull images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pull: Option<agent::PullOptions>,
+    /// The zones that the nodes get in turn.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) zones: Vec<String>,
     /// The addresses of nodes and pods, if nodes have networks of their own. `None`: they use the network of the host.
     #[serde(default)]
     pub(crate) network: Option<PodNetwork>,
@@ -365,6 +371,8 @@ impl ClusterFile {
             nodes: BTreeMap::new(),
             images: None,
             ceph: None,
+            pull: None,
+            zones: Vec::new(),
             network: None,
             pod_networks: None,
             is_network_auto: true,
@@ -423,6 +431,7 @@ impl ClusterFile {
     pub(crate) fn renewed(&self, layout: &Layout) -> anyhow::Result<Self> {
         let mut file = Self { last_server: self.highest_server(), ..Self::new(layout)? };
         (file.images, file.ceph, file.network) = (self.images.clone(), self.ceph.clone(), self.network);
+        (file.pull, file.zones) = (self.pull.clone(), self.zones.clone());
         (file.pod_networks, file.is_network_auto) = (self.pod_networks, self.is_network_auto);
         for &name in self.nodes.keys() {
             file.add_node(name)?;

@@ -13,6 +13,7 @@ use crate::up::UpOptions;
 use crate::{Refused, process, shell_word, stop};
 
 const ROUTES: &str = "/proc/net/route";
+const WITH_LOOPBACK: &str = "add --pod-addresses=loopback; --pull chooses private ones otherwise";
 
 /// The network of the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +50,15 @@ pub(crate) async fn choose(
 ) -> anyhow::Result<Option<PodNetworks>> {
     let has_pods = !process::networks(layout, file)?.is_empty();
     let wanted = wanted(layout, file, options, has_pods)?;
+    let is_private = options.nodes.record(file)?;
+    if has_pods && is_private != file.pod_networks.is_some_and(|addresses| addresses.is_private()) {
+        let text = format!("pods of the cluster in {} still run with other --pod-addresses", layout.root().display());
+        return Err(Refused::new(text).hint(down(layout)).into());
+    }
+    if is_private && matches!(wanted, NetworkChoice::Host | NetworkChoice::Netns) {
+        let text = format!("private addresses need --network=pods, and the network is {}", wanted.argument());
+        return Err(Refused::new(text).hint(WITH_LOOPBACK).into());
+    }
     let routes = || fs::read_to_string(ROUTES).with_context(|| format!("reading {ROUTES}"));
     let (mut of_nodes, mut of_pods) = (None, None);
     if !has_pods {
@@ -63,12 +73,19 @@ pub(crate) async fn choose(
             of_nodes = if has_pods { file.network } else { Some(free_addresses(file, &routes()?)?) };
         }
         NetworkChoice::Auto | NetworkChoice::Pods => {
-            let started = async { PodNetworks::start(layout, file, executable, has_pods, &routes()?).await };
+            let started =
+                async { PodNetworks::start(layout, file, executable, (has_pods, is_private), &routes()?).await };
             match started.await {
                 Ok(networks) => of_pods = Some(networks),
                 Err(error) if is_passing(&error) => {
                     let text = format!("the networks of pods cannot be made at present: {error:#}");
                     return Err(Refused::new(text).hint("repeat the command when the cause is over").into());
+                }
+                Err(error) if is_private && !has_pods => {
+                    let text = format!(
+                        "private addresses need --network=pods, which does not work on this machine: {error:#}"
+                    );
+                    return Err(Refused::new(text).hint(WITH_LOOPBACK).into());
                 }
                 // Only a person takes them from a cluster that has had them.
                 Err(error) if wanted == NetworkChoice::Auto && file.pod_networks.is_none() => {

@@ -45,7 +45,7 @@ impl PodNetworks {
         layout: &Layout,
         file: &mut ClusterFile,
         executable: &Path,
-        has_pods: bool,
+        (has_pods, is_private): (bool, bool),
         routes: &str,
     ) -> anyhow::Result<Self> {
         let path = layout.network();
@@ -61,7 +61,9 @@ impl PodNetworks {
             // Pods cannot reach other machines whose addresses equal their own second ones.
             candidates.sort_by_key(|addresses| network::is_routed(private(addresses.all().first), routes));
         }
-        let free = candidates.into_iter().find_map(|addresses| Some((addresses, addresses.reserve().ok()?)));
+        let free = candidates
+            .into_iter()
+            .find_map(|addresses| Some((addresses.with_private(is_private), addresses.reserve().ok()?)));
         let taken = "other clusters have taken the addresses for pods (holdfast clusters lists them)";
         let (addresses, reservation) = free.ok_or_else(|| Refusal::passing(taken.to_owned()))?;
         directory

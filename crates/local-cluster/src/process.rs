@@ -20,6 +20,7 @@ use instruments::Observation;
 use tokio::process::{Child, Command};
 
 use crate::layout::{ClusterFile, LOGS_DIR, Layout, NETWORK_DIR, ProcessName};
+use crate::node_options;
 use crate::procfs::{self, Table};
 use crate::up::UpOptions;
 
@@ -106,6 +107,7 @@ pub fn agent_arguments(layout: &Layout, file: &ClusterFile, name: ProcessName) -
     if let Some(ceph) = &file.ceph {
         arguments.flag("--ceph", ceph);
     }
+    arguments.0.extend(node_options::agent_arguments(file, name));
     arguments.flag("--routes", layout.routes(name));
     Ok(arguments.0)
 }
@@ -142,6 +144,7 @@ pub fn launcher_arguments(layout: &Layout, options: &UpOptions) -> Vec<OsString>
     if let Some(bytes) = options.history_bytes {
         arguments.flag("--history", bytes.to_string());
     }
+    arguments.0.extend(options.nodes.launcher_arguments());
     if options.moved {
         arguments.0.push("--moved".into());
     }

@@ -28,6 +28,7 @@ use crate::launcher::{Launcher, Parts};
 use crate::layout::{ANY_PORT, ClusterFile, Layout, ProcessName};
 use crate::network;
 use crate::network_choice::{self, NetworkChoice};
+use crate::node_options::NodeOptions;
 use crate::{Refused, data_loss, neighbours, new_cluster, process, recovery, shell_word, stop};
 
 /// How many servers a new cluster has.
@@ -69,6 +70,8 @@ pub struct UpOptions {
     pub ceph: Option<PathBuf>,
     /// The network of the nodes. By default the one from before, or [`NetworkChoice::Auto`].
     pub network: Option<NetworkChoice>,
+    /// The images, the addresses and the zones of the nodes.
+    pub nodes: NodeOptions,
     /// The `holdfast` program that the processes run. By default the program that calls this.
     pub executable: Option<PathBuf>,
     /// Further arguments for every server.

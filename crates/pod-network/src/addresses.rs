@@ -1,5 +1,6 @@
 //! The addresses of a cluster: 127.A.0.0/16. Only addresses of 127.0.0.0/8 can be used on the machine without root, so a pod
-//! has the same one everywhere.
+//! has the same one everywhere. A cluster with private addresses has 10.A.0.0/16 instead, and only the machine uses their twins in
+//! 127.A.0.0/16.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -18,34 +19,76 @@ const NUMBERS: RangeInclusive<u8> = 64..=111;
 const NODE_MAX: u8 = 250;
 /// The addresses of DNS servers. Each node serves them for its own pods.
 pub(crate) const RESOLVERS: Prefix = Prefix { first: Ipv4Addr::new(127, 53, 0, 0), bits: 16 };
-/// The addresses of services. Each node translates them for its own pods.
-pub(crate) const SERVICES: Prefix = Prefix { first: Ipv4Addr::new(127, 112, 0, 0), bits: 12 };
 
 /// The addresses of one cluster, given by A.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "u8")]
-pub struct Addresses(u8);
+#[serde(try_from = "Stored", into = "Stored")]
+pub struct Addresses {
+    number: u8,
+    is_private: bool,
+}
 
-impl TryFrom<u8> for Addresses {
+/// Their form in files. Earlier releases know only the first.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Stored {
+    Loopback(u8),
+    Private { private: u8 },
+}
+
+impl TryFrom<Stored> for Addresses {
     type Error = String;
 
-    fn try_from(number: u8) -> Result<Self, String> {
+    fn try_from(stored: Stored) -> Result<Self, String> {
+        let (Stored::Loopback(number) | Stored::Private { private: number }) = stored;
         let invalid = || format!("invalid pod network 127.{number}.0.0/16: expected one of 127.64 to 127.111");
-        NUMBERS.contains(&number).then_some(Self(number)).ok_or_else(invalid)
+        let is_private = matches!(stored, Stored::Private { .. });
+        NUMBERS.contains(&number).then_some(Self { number, is_private }).ok_or_else(invalid)
+    }
+}
+
+impl From<Addresses> for Stored {
+    fn from(Addresses { number, is_private }: Addresses) -> Self {
+        if is_private { Self::Private { private: number } } else { Self::Loopback(number) }
     }
 }
 
 impl Addresses {
     /// All that a cluster can have, in random order.
     pub fn candidates() -> Vec<Self> {
-        let mut all: Vec<Self> = NUMBERS.map(Self).collect();
+        let mut all: Vec<Self> = NUMBERS.map(|number| Self { number, is_private: false }).collect();
         fastrand::shuffle(&mut all);
         all
     }
 
+    /// The same A, with private addresses or with those of loopback.
+    pub const fn with_private(self, is_private: bool) -> Self {
+        Self { is_private, ..self }
+    }
+
+    pub const fn is_private(self) -> bool {
+        self.is_private
+    }
+
+    const fn at(self, [b, c, d]: [u8; 3]) -> Ipv4Addr {
+        Ipv4Addr::new(if self.is_private { 10 } else { 127 }, b, c, d)
+    }
+
+    /// The addresses of services. Each node translates them for its own pods.
+    pub const fn services(self) -> Prefix {
+        Prefix { first: self.at([112, 0, 0]), bits: 12 }
+    }
+
+    /// The address at which the machine reaches one of a pod, a node or a service. Others stay as they are.
+    pub fn on_machine(self, address: Ipv4Addr) -> Ipv4Addr {
+        let [_, b, c, d] = address.octets();
+        let is_own = [self.all(), self.services()].iter().any(|range| range.range().contains(&address));
+        if is_own { Ipv4Addr::new(127, b, c, d) } else { address }
+    }
+
     /// Keeps other clusters of this machine from taking these addresses, as long as the result is open.
     pub fn reserve(self) -> io::Result<OwnedFd> {
-        let name = SocketAddr::from_abstract_name(format!("holdfast-network-{}", self.0))?;
+        let name = SocketAddr::from_abstract_name(format!("holdfast-network-{}", self.number))?;
         Ok(UnixDatagram::bind_addr(&name)?.into())
     }
 
@@ -56,7 +99,7 @@ impl Addresses {
 
     /// The address of a node.
     pub const fn node(self, node: u8) -> Ipv4Addr {
-        Ipv4Addr::new(127, self.0, 0, node)
+        self.at([self.number, 0, node])
     }
 
     /// The addresses that nodes can have, in both forms.
@@ -67,7 +110,7 @@ impl Addresses {
 
     /// The addresses of a node's pods.
     pub const fn pods(self, node: u8) -> Prefix {
-        Prefix { first: Ipv4Addr::new(127, self.0, node, 0), bits: 24 }
+        Prefix { first: self.at([self.number, node, 0]), bits: 24 }
     }
 
     /// The address from which each agent probes its pods. No fault applies to it.
@@ -93,7 +136,7 @@ impl Addresses {
     /// The first form of an address of this cluster; `None` for all other addresses.
     pub fn first_form(self, address: Ipv4Addr) -> Option<Ipv4Addr> {
         let [.., c, d] = address.octets();
-        let first = Ipv4Addr::new(127, self.0, c, d);
+        let first = self.at([self.number, c, d]);
         [first, private(first)].contains(&address).then_some(first)
     }
 
@@ -109,7 +152,7 @@ impl Addresses {
     }
 }
 
-/// The second form of an address, 10.A.x.y, for programs that refuse loopback addresses.
+/// The second form of an address, 10.A.x.y, for programs that refuse loopback addresses. A private address is its own second form.
 pub const fn private(address: Ipv4Addr) -> Ipv4Addr {
     let [_, b, c, d] = address.octets();
     Ipv4Addr::new(10, b, c, d)
@@ -134,8 +177,30 @@ mod tests {
             ("127.71.3.9", None),
             ("192.70.3.9", None),
         ] {
-            assert_eq!(Addresses(70).node_of(address.parse().unwrap()), node, "{address}");
+            assert_eq!(
+                Addresses { number: 70, is_private: false }.node_of(address.parse().unwrap()),
+                node,
+                "{address}"
+            );
         }
         assert!(serde_json::from_str::<Addresses>("112").is_err(), "these are the addresses of services");
+    }
+
+    #[test]
+    fn the_machine_uses_the_loopback_twins_of_private_addresses() {
+        let [loopback, private] = ["70", r#"{"private":70}"#].map(|json| {
+            let addresses: Addresses = serde_json::from_str(json).unwrap();
+            assert_eq!(serde_json::to_string(&addresses).unwrap(), json);
+            addresses
+        });
+        for (addresses, address, expected) in [
+            (private, "10.70.3.9", "127.70.3.9"),
+            (private, "10.113.0.1", "127.113.0.1"),
+            (private, "10.71.3.9", "10.71.3.9"),
+            (loopback, "10.70.3.9", "10.70.3.9"),
+            (loopback, "127.70.3.9", "127.70.3.9"),
+        ] {
+            assert_eq!(addresses.on_machine(address.parse().unwrap()).to_string(), expected, "{addresses:?}");
+        }
     }
 }

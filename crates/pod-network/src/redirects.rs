@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 
 use netlink_packet_netfilter::nftables::InetHookNumber;
 
-use crate::addresses::{Addresses, SERVICES, forms, private};
+use crate::addresses::{Addresses, forms, private};
 use crate::listeners::{Port, Protocol};
 use crate::namespace::Namespace;
 use crate::netlink::conntrack::{Connection, Conntrack};
@@ -83,8 +83,9 @@ impl Redirects {
 
 /// Writes the rules that all redirects of a node need, and that never change.
 pub(crate) fn prepare_node(namespace: &Namespace, addresses: Addresses, node: u8) -> io::Result<()> {
-    let refusal =
-        |protocol| vec![Term::To(SERVICES.range()), Term::ToPorts(protocol, 0..=u16::MAX), Term::Refuse(protocol)];
+    let refusal = |protocol| {
+        vec![Term::To(addresses.services().range()), Term::ToPorts(protocol, 0..=u16::MAX), Term::Refuse(protocol)]
+    };
     let mut chains = hairpins(addresses, node);
     chains.extend([
         // A pod in the network of the node may listen on all addresses, and must not get the calls of a service without pods.

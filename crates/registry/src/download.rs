@@ -17,11 +17,15 @@ use ring::digest::{Context, SHA256};
 use crate::digest::Digest;
 use crate::endpoint::{Endpoint, PAUSE_FIRST, TRIES_MAX};
 use crate::error::PullError;
+use crate::pull::Progress;
 use crate::resolve::{Layer, Resolved};
 
 /// A download that nobody has continued for this long is removed by the next pull of any image.
 const ABANDONED_AFTER: Duration = Duration::from_secs(7 * 24 * 3_600);
 const BLOBS: &str = "blobs/sha256";
+/// The file with the size of all blobs of a download, for the processes that wait for it.
+const SIZE_FILE: &str = "size";
+const WAIT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The directory, which is locked.
 #[derive(Debug)]
@@ -37,9 +41,16 @@ struct Part {
     size_bytes: u64,
 }
 
+/// The progress of another process, if it has begun to download.
+fn progress_in(dir: &Path) -> Option<Progress> {
+    let all_bytes = fs::read_to_string(dir.join(SIZE_FILE)).ok()?.parse().ok()?;
+    let sizes = fs::read_dir(dir.join(BLOBS)).ok()?.filter_map(|entry| Some(entry.ok()?.metadata().ok()?.len()));
+    Some(Progress::Downloading { done_bytes: sizes.sum::<u64>().min(all_bytes), all_bytes })
+}
+
 impl Download {
-    /// Calls `on_wait` and waits if another process pulls the same name.
-    pub(crate) fn open(store: &Path, name: &str, on_wait: &dyn Fn()) -> io::Result<Self> {
+    /// Waits while another process pulls the same name, and reports the progress of that.
+    pub(crate) fn open(store: &Path, name: &str, report: &dyn Fn(Progress)) -> io::Result<Self> {
         let all = store.join("downloads");
         let dir = all.join(Digest::of(name.as_bytes()).digits());
         loop {
@@ -48,9 +59,13 @@ impl Download {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 opened => opened?,
             };
-            if !try_lock(&lock)? {
-                on_wait();
-                lock.lock()?;
+            let mut reported = None;
+            while !try_lock(&lock)? {
+                let progress = progress_in(&dir).unwrap_or(Progress::WaitingForOther);
+                if reported.replace(progress) != Some(progress) {
+                    report(progress);
+                }
+                std::thread::sleep(WAIT_PAUSE);
             }
             // The former holder removes the directory when it has succeeded.
             if fs::metadata(&dir).is_ok_and(|now| lock.metadata().is_ok_and(|locked| locked.ino() == now.ino())) {
@@ -83,6 +98,10 @@ impl Download {
             self.dir.join("index.json"),
             serde_json::json!({"manifests": [{"digest": image.digest.to_string()}]}).to_string(),
         )
+    }
+
+    pub(crate) fn note_size(&self, all_bytes: u64) -> io::Result<()> {
+        fs::write(self.dir.join(SIZE_FILE), all_bytes.to_string())
     }
 
     /// Completes the file of a layer. `on_size` gets its size whenever that changes.

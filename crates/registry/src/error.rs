@@ -30,7 +30,7 @@ pub enum PullError {
     #[error("the connection to {host} has broken: {reason}")]
     Broken { host: String, reason: String },
     #[error(
-        "{host} denies access {} ({said}); check the name of the image, or log in: docker login {host}",
+        "{host} denies access {} ({said}); check the name of the image, or log in: docker login {host}, or imagePullSecrets in a pod",
         tried(logins)
     )]
     Denied {
@@ -59,6 +59,25 @@ pub enum PullError {
 }
 
 impl PullError {
+    /// Whether no registry could say anything about the image, because all are away or busy.
+    #[must_use]
+    pub fn is_unavailable(&self) -> bool {
+        match self {
+            Self::Unreachable { .. } | Self::Broken { .. } | Self::TooManyRequests { .. } | Self::NotAllowed { .. } => {
+                true
+            }
+            Self::Status { status, .. } => status.is_server_error(),
+            Self::Everywhere(errors) => errors.iter().all(Self::is_unavailable),
+            Self::NoTls { .. }
+            | Self::Untrusted { .. }
+            | Self::Denied { .. }
+            | Self::NotFound { .. }
+            | Self::Protocol { .. }
+            | Self::Unusable(_)
+            | Self::Store { .. } => false,
+        }
+    }
+
     pub(crate) fn store(dir: &Path) -> impl Fn(io::Error) -> Self {
         move |source| Self::Store { dir: dir.to_owned(), source }
     }

@@ -1,4 +1,5 @@
-//! The logins that Docker and Podman have stored for the user, in their files and with credential helpers.
+//! The logins that Docker and Podman have stored for the user, in their files and with credential helpers, and those in the secrets of
+//! a pod.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -121,8 +122,37 @@ impl Logins {
         (Self(logins), warnings)
     }
 
+    /// Those in secrets of Kubernetes, each given as its name and its JSON, and a warning for each that has none.
+    #[must_use]
+    pub fn of_secrets(secrets: &[(String, String)]) -> (Self, Vec<String>) {
+        let (mut logins, mut warnings) = (Vec::new(), Vec::new());
+        for (name, json) in secrets {
+            // The older type of secret has the entries at its top.
+            let entries = serde_json::from_str::<ConfigFile>(json).ok().and_then(|file| file.auths);
+            let entries = entries.or_else(|| serde_json::from_str(json).ok()).unwrap_or_default();
+            let login = |(key, entry): (String, Entry)| {
+                let ((registry, path), secret) = (scope_of_secret(&key)?, entry.secret().ok()??);
+                Some(Login { registry, path, secret, source: format!("secret {name}") })
+            };
+            let count = logins.len();
+            // The longer of two paths comes first.
+            logins.extend(entries.into_iter().rev().filter_map(login));
+            if logins.len() == count {
+                warnings.push(format!("secret {name} of imagePullSecrets is missing, or has no login"));
+            }
+        }
+        (Self(logins), warnings)
+    }
+
+    /// Adds logins that are tried after these.
+    pub fn append(&mut self, mut others: Self) {
+        self.0.append(&mut others.0);
+    }
+
     pub(crate) fn matching<'a>(&'a self, registry: &'a str, repository: &'a str) -> impl Iterator<Item = &'a Login> {
-        self.0.iter().filter(move |login| login.registry == registry && Path::new(repository).starts_with(&login.path))
+        self.0.iter().filter(move |login| {
+            is_registry(&login.registry, registry) && Path::new(repository).starts_with(&login.path)
+        })
     }
 }
 
@@ -195,6 +225,23 @@ fn scope_of(key: &str) -> Option<(String, String)> {
     let rest = of_url.unwrap_or(key);
     let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
     Some((parse_host(host).ok()?, if of_url.is_some() { "" } else { path }.to_owned()))
+}
+
+/// The same in a secret, where the parts of a host may be `*`.
+fn scope_of_secret(key: &str) -> Option<(String, String)> {
+    let (registry, path) = scope_of(&key.replace('*', "x"))?;
+    let host = key.rsplit("://").next()?.split('/').next()?;
+    Some((if host.contains('*') { host.to_ascii_lowercase() } else { registry }, path))
+}
+
+fn is_registry(pattern: &str, registry: &str) -> bool {
+    let fits = |(wanted, part): (&str, &str)| match wanted.split_once('*') {
+        Some((before, after)) => {
+            !part.contains(':') && part.strip_prefix(before).is_some_and(|rest| rest.ends_with(after))
+        }
+        None => wanted == part,
+    };
+    pattern.split('.').count() == registry.split('.').count() && pattern.split('.').zip(registry.split('.')).all(fits)
 }
 
 async fn ask_helper(program: &str, registry: &str) -> Result<Option<Secret>, String> {

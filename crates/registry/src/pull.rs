@@ -79,8 +79,7 @@ impl Puller<'_> {
     ) -> LocalBoxFuture<'a, Result<Pulled, PullError>> {
         Box::pin(async move {
             let failed = PullError::store(self.store.dir());
-            let download = Download::open(self.store.dir(), &reference.name(), &|| report(Progress::WaitingForOther))
-                .map_err(&failed)?;
+            let download = Download::open(self.store.dir(), &reference.name(), report).map_err(&failed)?;
             let pulled = Pull { puller: *self, reference, download: &download, http: Http::new(self.settings), report }
                 .try_origins()
                 .await;
@@ -177,6 +176,7 @@ impl Pull<'_> {
         let files: BTreeMap<&Digest, (&Layer, Cell<u64>)> =
             layers.iter().map(|layer| (&layer.digest, (layer, Cell::new(0)))).collect();
         let all_bytes = files.values().map(|(layer, _)| layer.size_bytes).fold(0, u64::saturating_add);
+        self.download.note_size(all_bytes).map_err(PullError::store(self.download.dir()))?;
         let fetch = async |(layer, size): &(&Layer, Cell<u64>)| {
             let on_size = |size_bytes| {
                 size.set(size_bytes);

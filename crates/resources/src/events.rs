@@ -5,6 +5,7 @@ use api::convert::{DEFAULT_NAMESPACE, sentence};
 use api::kinds::api_version_of;
 use api::time::format_ms;
 use domain::id::{Key, Revision, Uid};
+use domain::images::{CREATING, INVALID_NAME, PULL_BACK_OFF, PULL_FAILED, PULLED, PULLING};
 use domain::job::{Step, Verdict};
 use domain::object::{COMPLETED, CRASHING, INITIALIZING, PodStatus};
 use domain::{AppliedBatch, Event, ObjectKind, revisions_of, uid_text};
@@ -189,7 +190,11 @@ fn sort_of_report(status: &PodStatus) -> Option<(&'static str, &str)> {
         _ if status.is_ready => Some((NORMAL, "Started")),
         "" if status.message.as_str().is_empty() => None,
         "" => Some((WARNING, "Unhealthy")),
-        INITIALIZING | "ContainerCreating" => None,
+        INITIALIZING | CREATING => None,
+        reason @ (PULLING | PULLED) => Some((NORMAL, reason)),
+        PULL_FAILED => Some((WARNING, "Failed")),
+        PULL_BACK_OFF => Some((NORMAL, "BackOff")),
+        INVALID_NAME => Some((WARNING, "InspectFailed")),
         CRASHING => Some((WARNING, "BackOff")),
         COMPLETED => Some((NORMAL, COMPLETED)),
         reason => Some((WARNING, reason)),

@@ -8,6 +8,7 @@ use api::convert::pod_to_wire;
 use api::time::format_ms;
 use domain::api_access::{self, MOUNT_PATH, ROOT_CONFIG, ROOT_FILE, TOKEN_SECONDS};
 use domain::id::{Key, NodeName};
+use domain::images::{CREATING, PULLED, PULLING};
 use domain::object::{Phase, Pod};
 use domain::status::FormerCopy;
 use domain::why::Exit;
@@ -118,8 +119,7 @@ fn add_status(status: &mut Value, pod: &Pod) {
         (status["hostIP"], status["hostIPs"]) = (host.into(), json!([{"ip": host}]));
     }
     if pod.status.containers.is_empty() && pod.status.phase == Phase::Pending {
-        let reason =
-            Some(pod.status.reason.as_str()).filter(|reason| !reason.is_empty()).unwrap_or("ContainerCreating");
+        let reason = Some(pod.status.reason.as_str()).filter(|reason| !reason.is_empty()).unwrap_or(CREATING);
         let waiting = json!({"waiting": {"reason": reason, "message": status["message"]}});
         let containers = pod.template.containers.iter();
         status["containerStatuses"] = containers
@@ -130,6 +130,10 @@ fn add_status(status: &mut Value, pod: &Pod) {
         each(status, list)
             .filter(|container| container["lastState"].is_null())
             .for_each(|container| container["lastState"] = json!({}));
+        each(status, list)
+            .filter_map(|container| container.pointer_mut("/state/waiting/reason"))
+            .filter(|reason| **reason == PULLING || **reason == PULLED)
+            .for_each(|reason| *reason = CREATING.into());
     }
 }
 

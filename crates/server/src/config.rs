@@ -69,6 +69,8 @@ pub struct ServerConfig {
     /// The highest event level that this server knows. A lower one makes it behave like an older program, for tests of
     /// upgrades.
     pub event_level: EventLevel,
+    /// The images of the nodes, if these are on the machine of the server.
+    pub local_images: Option<std::sync::Arc<dyn crate::LocalImages>>,
 }
 
 /// The callers that a server serves. By default these are all, as in version 0.1.0.
@@ -118,6 +120,7 @@ impl ServerConfig {
             dns: dns::Listen::Off,
             access: AccessConfig::default(),
             event_level: usual.event_level,
+            local_images: None,
         }
     }
 

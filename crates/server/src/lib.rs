@@ -23,6 +23,7 @@ pub use cluster::bootstrap::member_id::has_number;
 pub use config::{AccessConfig, ServerConfig};
 pub use error::{EXIT_DISK, ServerError};
 pub use grpc::rollout_of;
+pub use registry::LocalImages;
 pub use serve::serve;
 pub use storage::backup;
 pub use storage::stopped::{DataFound, StoppedServer, create_server};

@@ -1,12 +1,14 @@
 //! The manifests, images and programs that people bring.
 
 mod bare_pods;
+mod charts;
 mod databases;
 mod features;
 mod images;
 mod inside;
 mod layers;
 mod pulling;
+mod pulling_nodes;
 mod registries;
 mod verbs;
 

@@ -10,7 +10,7 @@ use super::*;
 use crate::harness::{SMALL, Said};
 
 /// Pushes an image with a shell, whose file `/version` has the tag. Returns its digest.
-fn push(registries: &Registries, place: &Cluster, tag: &str, flags: &str) -> String {
+pub(super) fn push(registries: &Registries, place: &Cluster, tag: &str, flags: &str) -> String {
     let layers = json!([{"programs": ["/bin/sh", "/bin/sleep", "/bin/cat"]}, {"files": {"/version": tag}, "owned": {"/own": 70}}]);
     make_image(
         place,

@@ -81,6 +81,12 @@ impl Registries {
         String::from_utf8_lossy(&digest).trim().to_owned()
     }
 
+    /// How many blobs `plain` has sent.
+    pub(super) fn downloads(&self) -> usize {
+        let log = fs::read_to_string(self.dir.path().join(format!("{}.log", self.plain))).expect("it has a log");
+        log.lines().filter(|line| line.contains("\"GET /v2/library/db/blobs/")).count()
+    }
+
     fn make_keys(&self) {
         self.run(
             "mkdir data && echo subjectAltName=IP:127.0.0.1 > names &&

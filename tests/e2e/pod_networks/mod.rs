@@ -4,6 +4,7 @@ mod crashes;
 mod fallback;
 mod faults;
 pub(crate) mod outside;
+mod private;
 mod reaching;
 mod services;
 
@@ -43,7 +44,12 @@ pub(crate) fn as_user_and_root(flags: &[&str], test: impl Fn(&Cluster)) {
 
 /// Runs a test as an ordinary user and as root. `web-0` and `web-2` are on n1, and `web-1` is on n2.
 fn with_peers(test: impl Fn(&Cluster)) {
-    as_user_and_root(&["--servers=1", "--agents=2"], |cluster| {
+    with_peers_in(&[], test);
+}
+
+/// The same in clusters with more flags.
+fn with_peers_in(flags: &[&str], test: impl Fn(&Cluster)) {
+    as_user_and_root(&[&["--servers=1", "--agents=2"], flags].concat(), |cluster| {
         apply_peers(cluster, 3, "");
         cluster.wait_ready(&PODS);
         assert_eq!(PODS.map(|pod| cluster.node_of(pod)), ["n1", "n2", "n1"]);

@@ -96,6 +96,21 @@ def send(host, count):
     print(int((time.monotonic() - began) * 1000))
 
 
+def resolve(name):
+    print(socket.gethostbyname(name))
+
+
+def version_of_api():
+    """Prints the status of a call at the address in the variables, which the certificate must have."""
+    import ssl, urllib.request
+    account = "/var/run/secrets/kubernetes.io/serviceaccount/"
+    url = "https://{KUBERNETES_SERVICE_HOST}:{KUBERNETES_SERVICE_PORT}/version".format(**os.environ)
+    request = urllib.request.Request(url, headers={"Authorization": "Bearer " + open(account + "token").read()})
+    opener = urllib.request.build_opener(
+        urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=account + "ca.crt")))
+    print(opener.open(request, timeout=30).status)
+
+
 def burst(host):
     for _ in range(100):
         socket.socket(type=socket.SOCK_DGRAM).sendto(b"burst", (host, 80))

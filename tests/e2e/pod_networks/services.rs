@@ -4,7 +4,7 @@ use super::faults::received;
 use super::*;
 
 /// A service with TCP and UDP on port 80 for the pod `pod`.
-fn select(cluster: &Cluster, pod: &str) {
+pub(super) fn select(cluster: &Cluster, pod: &str) {
     let service = format!(
         "{{apiVersion: v1, kind: Service, metadata: {{name: front}}, spec: {{type: NodePort,
         selector: {{statefulset.kubernetes.io/pod-name: {pod}}}, ports: [{{name: tcp, port: 80}}, {{name: udp, port: 80, protocol: UDP}}]}}}}"
@@ -12,12 +12,12 @@ fn select(cluster: &Cluster, pod: &str) {
     cluster.apply(&cluster.file("front.yaml", &service));
 }
 
-fn text(cluster: &Cluster, object: &str, path: &str) -> String {
+pub(super) fn text(cluster: &Cluster, object: &str, path: &str) -> String {
     cluster.ok(&["get", object, "-o", &format!("jsonpath={{{path}}}")]).trim().to_owned()
 }
 
 #[track_caller]
-fn wait_answer(cluster: &Cluster, pod: &str, words: &str, expected: &str) {
+pub(super) fn wait_answer(cluster: &Cluster, pod: &str, words: &str, expected: &str) {
     cluster.wait(&format!("{pod}: {words} gives {expected}"), || peer(cluster, pod, words) == expected);
 }
 

@@ -88,7 +88,7 @@ fn live(uid: u64, state: LiveContainerState) -> LivePod {
         state,
         ..LiveContainer::default()
     };
-    LivePod { uid: Uid(uid), containers: vec![container] }
+    LivePod { uid: Uid(uid), containers: vec![container], age_ms: 0 }
 }
 
 fn status(is_ready: bool, restart_count: u32, pid: u32) -> PodStatus {
@@ -229,7 +229,14 @@ fn save(ledger: Ledger) -> Output {
 
 fn start(pod: &AssignedPod, attempt: u32) -> Output {
     let (uid, container) = (pod.uid, Name::new("main"));
-    Output::StartContainer { uid, pod: Arc::new(pod.clone()), container, attempt, env: Vec::new() }
+    Output::StartContainer {
+        uid,
+        pod: Arc::new(pod.clone()),
+        container,
+        attempt,
+        env: Vec::new(),
+        pull_secrets: Vec::new(),
+    }
 }
 
 fn stop(uid: u64, grace_ms: u64) -> Output {

@@ -2,13 +2,14 @@
 
 use agent_core::{
     AFTER_HOOK_MS_MIN, AgentCore, BACK_OFF_MS_FIRST, Config, EVICTION_GRACE_MS, Failure, HookKind, Input, Ledger,
-    MEASURE_EVERY_MS, Output, PLACE_RETRY_MS, POST_START_MS_MAX, PodFile, ProbeKind, ProbeResult, REASON_CONFIG,
-    REASON_EVICTED, REASON_INITIALIZING, REASON_POST_START, VolumeContent,
+    MEASURE_EVERY_MS, Output, PLACE_RETRY_MS, POST_START_MS_MAX, PodFile, ProbeKind, ProbeResult, PullSecret,
+    REASON_CONFIG, REASON_DEADLINE, REASON_EVICTED, REASON_INITIALIZING, REASON_POST_START, VolumeContent,
 };
 use domain::agent::{AssignedConfig, AssignedPod, Assignment, FromAgent, ToAgent};
 use domain::config::{Blob, ConfigKind, ConfigRef, ConfigSpec};
 use domain::event::Registration;
 use domain::id::{BootId, Incarnation, Key, Name, NodeName, Revision, Uid};
+use domain::images::{PULL_BACK_OFF, PULL_FAILED, PULLING};
 use domain::object::{Phase, PodStatus};
 use domain::spec::{
     Container, EnvFrom, EnvValue, EnvVar, FieldFile, Hook, KeyFile, LocalSource, LocalVolume, Mount, Probe, Resources,
@@ -152,6 +153,7 @@ fn run_probe(container: &str, kind: ProbeKind, failure_threshold: u32) -> Output
 
 fn start_with(pod: &AssignedPod, container: &str, attempt: u32, env: &[(&str, &str)]) -> Output {
     Output::StartContainer {
+        pull_secrets: Vec::new(),
         uid: UID,
         pod: Arc::new(pod.clone()),
         container: Name::new(container),
@@ -646,5 +648,70 @@ fn a_finished_pod_is_released_only_by_order_and_never_starts_again() {
         assert_eq!(agent.step(Input::PodReleased { uid: UID }), []);
         assert_eq!(agent.assign(&pod, &[]), []);
         assert_eq!(agent.assign(&stopping(&pod, 0), &[]), [Output::CleanPod { uid: UID }]);
+    }
+}
+
+fn failure(reason: &str) -> Failure {
+    Failure { reason: Name::new(reason), message: "the registry says no".to_owned() }
+}
+
+impl Agent {
+    /// The shell begins a pull for `main`, and it fails.
+    fn fail_pull(&mut self) {
+        let (uid, container) = (UID, Name::new("main"));
+        self.step(Input::StartFailed { uid, container: container.clone(), failure: failure(PULLING) });
+        assert_eq!(self.after(1_000_000), [], "a pull has no time limit here");
+        self.step(Input::PullReported { uid, container, state: failure(PULL_FAILED) });
+    }
+}
+
+#[test]
+fn failed_pulls_back_off_as_in_the_kubelet() {
+    let (pod, mut agent) = (main_with(|_| {}), Agent::new());
+    agent.assign(&pod, &[]);
+    for seconds in [10, 20, 40, 80, 160, 300, 300] {
+        agent.fail_pull();
+        assert_eq!(agent.status.reason.as_str(), PULL_FAILED);
+        assert_eq!(agent.after(seconds * 1_000 - 1), []);
+        assert_eq!(agent.status.reason.as_str(), PULL_BACK_OFF);
+        assert_eq!(agent.status.message.as_str(), format!("the registry says no; the next try is {seconds} s later"));
+        assert_eq!(agent.after(1), [start(&pod, "main", 0)]);
+    }
+    agent.fail_pull();
+    assert_eq!(agent.step(Input::ImageArrived { uid: UID, container: Name::new("main") }), [start(&pod, "main", 0)]);
+    agent.started("main");
+    assert_eq!((agent.status.phase, agent.status.containers[0].restart_count), (Phase::Running, 0));
+}
+
+#[test]
+fn a_changed_pull_secret_ends_the_back_off_and_restarts_nothing() {
+    let (pod, mut agent) =
+        (AssignedPod { pull_secrets: vec![Name::new("settings")], ..main_with(|_| {}) }, Agent::new());
+    let login = |json| [settings(ConfigKind::Secret, &[(".dockerconfigjson", json)])];
+    agent.assign(&pod, &login("wrong"));
+    agent.fail_pull();
+    assert_eq!(agent.assign(&pod, &login("wrong")), []);
+    let out = agent.assign(&pod, &login("right"));
+    let [Output::StartContainer { pull_secrets, .. }] = out.as_slice() else { panic!("{out:?}") };
+    assert_eq!(*pull_secrets, [PullSecret { name: Name::new("settings"), json: Blob::from("right".to_owned()) }]);
+    agent.started("main");
+    assert_eq!(agent.assign(&pod, &login("newer")), []);
+}
+
+#[test]
+fn a_pod_fails_at_its_deadline_whether_it_runs_or_waits() {
+    let pod = pod_of(Template { containers: vec![named("main")], deadline_ms: 2_000_000, ..Template::default() });
+    let (mut running, mut waiting) = (Agent::new(), Agent::new());
+    running.assign(&pod, &[]);
+    running.started("main");
+    assert_eq!(running.after(1_999_999), []);
+    assert_eq!(running.after(1), [stop("main", 30_000)]);
+    running.exited("main", 0);
+
+    waiting.assign(&pod, &[]);
+    waiting.fail_pull();
+    assert_eq!(waiting.after(1_000_000), []);
+    for agent in [running, waiting] {
+        assert_eq!((agent.status.phase, agent.status.reason.as_str()), (Phase::Failed, REASON_DEADLINE));
     }
 }

@@ -122,7 +122,7 @@ impl Node {
         if let LiveContainerState::Running { ran_ms: known_ms, .. } = &mut self.found.state {
             *known_ms = ran_ms;
         }
-        let live = LivePod { uid: UID, containers: vec![self.found.clone()] };
+        let live = LivePod { uid: UID, containers: vec![self.found.clone()], age_ms: 0 };
         self.core = recover(self.ledger.clone(), vec![live]);
         (self.now_ms, self.status) = (0, PodStatus::default());
         let steps = self.step(Input::Tick);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use container_runtime::files;
 use domain::api_access::{ADDRESS, PORT};
+use pod_network::addresses::Addresses;
 use pod_network::listeners::Protocol;
 use pod_network::relay::Relay;
 use tokio::sync::watch;
@@ -15,9 +16,14 @@ use tokio::sync::watch;
 use crate::network::ports;
 
 /// The address of the service `kubernetes`.
-pub(crate) const SERVICE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::from_bits(ADDRESS), PORT);
+const SERVICE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::from_bits(ADDRESS), PORT);
 /// The file in the data directory with the port for pods that share the network of the agent. Running pods have it in their variables.
 const PORT_FILE: &str = "api-port.json";
+
+/// The same for pods with networks of their own.
+pub(crate) const fn service_in(addresses: Addresses) -> SocketAddrV4 {
+    SocketAddrV4::new(addresses.services().first, PORT)
+}
 
 /// The servers that get the connections of pods.
 pub(crate) type Servers = watch::Receiver<Vec<SocketAddrV4>>;

@@ -38,7 +38,7 @@ pub(crate) fn serve(context: &NodeContext, pod: &AssignedPod) -> Vec<OpenPort> {
         of(pod).filter(|port| context.network.is_some() || port.outer.number != port.inner)
     {
         let all = || context.machine_addresses.iter().map(|ip| (*ip).into()).collect();
-        let target = (ip_of(pod.address), ports::effective(inner)).into();
+        let target = (context.on_machine(ip_of(pod.address)), ports::effective(inner)).into();
         for ip in address.map_or_else(all, |ip| vec![ip]) {
             open.push(context.relay.open(outer.protocol, (ip, ports::effective(outer.number)).into(), vec![target]));
         }

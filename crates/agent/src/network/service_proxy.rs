@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use domain::Names;
+use pod_network::addresses::Addresses;
 use pod_network::listeners::Protocol;
 use pod_network::relay::{OpenPort, Relay};
 use tokio::sync::watch;
@@ -52,8 +53,15 @@ impl ServiceProxy {
     }
 }
 
-/// Serves the addresses, and the node ports at the addresses of the node, until the future is dropped.
-pub(crate) async fn run(mode: ServiceProxy, mut known: Known, node: Vec<Ipv4Addr>, relay: Arc<Relay>) {
+/// Serves the addresses, and the node ports at the addresses of the node, until the future is dropped. `addresses` are those
+/// of the networks of pods, if they have any.
+pub(crate) async fn run(
+    mode: ServiceProxy,
+    mut known: Known,
+    node: Vec<Ipv4Addr>,
+    addresses: Option<Addresses>,
+    relay: Arc<Relay>,
+) {
     if mode == ServiceProxy::Off {
         return;
     }
@@ -61,7 +69,7 @@ pub(crate) async fn run(mode: ServiceProxy, mut known: Known, node: Vec<Ipv4Addr
     loop {
         let is_released = mode == ServiceProxy::Shared && is_left_alone(&mut known.is_told).await;
         let names = known.names.borrow_and_update().clone();
-        let wanted = if is_released { BTreeMap::new() } else { wanted(&names, &node) };
+        let wanted = if is_released { BTreeMap::new() } else { wanted(&names, &node, addresses) };
         open.retain(|port, _| wanted.contains_key(port));
         for (port @ (protocol, address), pods) in wanted {
             match open.get(&port) {
@@ -86,9 +94,15 @@ async fn is_left_alone(is_told: &mut watch::Receiver<bool>) -> bool {
 }
 
 /// The ports to listen on, with their pods.
-fn wanted(names: &Names, node: &[Ipv4Addr]) -> BTreeMap<(Protocol, SocketAddr), Vec<SocketAddr>> {
+fn wanted(
+    names: &Names,
+    node: &[Ipv4Addr],
+    addresses: Option<Addresses>,
+) -> BTreeMap<(Protocol, SocketAddr), Vec<SocketAddr>> {
     let first_permitted = ports::first_permitted();
-    let usable = |ip: &Ipv4Addr, port| SocketAddr::from((*ip, ports::effective_from(port, first_permitted)));
+    let on_machine = |ip: Ipv4Addr| addresses.map_or(ip, |addresses| addresses.on_machine(ip));
+    let usable =
+        |ip: &Ipv4Addr, port| SocketAddr::from((on_machine(*ip), ports::effective_from(port, first_permitted)));
     let mut wanted = BTreeMap::new();
     for port in services::ports(names) {
         let pods: Vec<SocketAddr> = port.pods.iter().map(|pod| usable(pod.address.ip(), pod.address.port())).collect();
@@ -173,7 +187,7 @@ mod tests {
         let both = [(0, true, addresses[0]), (1, true, addresses[1])];
         let (told, names) = watch::channel(named(PORT, &both));
         let (_is_told, is_told) = watch::channel(true);
-        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new(), Relay::new(None)));
+        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new(), None, Relay::new(None)));
         let (first, first_pod) = until(connect(PORT)).await;
         let (_second, second_pod) = until(connect(PORT)).await;
         assert_ne!(first_pod, second_pod);
@@ -205,7 +219,7 @@ mod tests {
         }
         let (told, names) = watch::channel(Names::default());
         let (_is_told, is_told) = watch::channel(true);
-        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new(), Relay::new(None)));
+        let proxy = tokio::spawn(run(ServiceProxy::Node, Known { names, is_told }, Vec::new(), None, Relay::new(None)));
         let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let service = SocketAddr::from((Ipv4Addr::from(SERVICE), PORT));
         for (number, pod) in pods.iter().enumerate() {
@@ -230,9 +244,9 @@ mod tests {
         let (_told, names) = watch::channel(named(PORT, &[(0, true, pod(0).await)]));
         let (_is_told, is_told) = watch::channel(true);
         let known = Known { names, is_told };
-        let first = tokio::spawn(run(ServiceProxy::Shared, known.clone(), Vec::new(), Relay::new(None)));
+        let first = tokio::spawn(run(ServiceProxy::Shared, known.clone(), Vec::new(), None, Relay::new(None)));
         until(connect(PORT)).await;
-        let second = tokio::spawn(run(ServiceProxy::Shared, known, Vec::new(), Relay::new(None)));
+        let second = tokio::spawn(run(ServiceProxy::Shared, known, Vec::new(), None, Relay::new(None)));
         first.abort();
         until(connect(PORT)).await;
         second.abort();

@@ -8,7 +8,7 @@ use pod_network::addresses::Addresses;
 use pod_network::listeners::{Port, Protocol};
 use pod_network::redirects::{Redirect, Redirects};
 
-use crate::network::api_service::{SERVICE, Servers};
+use crate::network::api_service::{Servers, service_in};
 use crate::network::names::Known;
 
 /// How many ports of services with pods are served.
@@ -87,9 +87,10 @@ fn to_api(servers: &[SocketAddrV4], addresses: Addresses) -> Redirect {
         Ipv4Addr::LOCALHOST => SocketAddrV4::new(addresses.machine(), server.port()),
         _ => *server,
     };
+    let service = service_in(addresses);
     Redirect {
-        addresses: *SERVICE.ip()..=*SERVICE.ip(),
-        port: Port { protocol: Protocol::Tcp, number: SERVICE.port() },
+        addresses: *service.ip()..=*service.ip(),
+        port: Port { protocol: Protocol::Tcp, number: service.port() },
         targets: servers.iter().map(target).collect(),
     }
 }

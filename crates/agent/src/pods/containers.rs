@@ -57,6 +57,9 @@ struct AttemptRecord {
     /// Whether a loaded image that it runs was put on the list of used images.
     #[serde(default)]
     has_noted_image: bool,
+    /// Why the files of its image may make it fail.
+    #[serde(default)]
+    misfit: String,
 }
 
 fn record_of(attempt_dir: &Path) -> Option<AttemptRecord> {
@@ -260,7 +263,8 @@ fn exit_message(dir: &Path, status: &ExitStatus, found: Option<String>) -> Strin
         is_wanted.then(|| text(termination::end_of_log(dir)))?
     };
     let own = text(termination::message(dir)).or_else(of_log);
-    status.message.clone().or(found).into_iter().chain(own).collect::<Vec<_>>().join(": ")
+    let misfit = || record_of(dir).map(|record| record.misfit).filter(|misfit| status.code != 0 && !misfit.is_empty());
+    status.message.clone().or(found).or_else(misfit).into_iter().chain(own).collect::<Vec<_>>().join(": ")
 }
 
 /// The content of a file without which the container can be adopted, too.
@@ -436,6 +440,7 @@ fn prepare(
     let (mut run, resolved) = run_spec(context, pod_dir, pod, spec, env)?;
     let record = AttemptRecord {
         runs: resolved.description,
+        misfit: resolved.misfit,
         is_stand_in: resolved.is_stand_in,
         started_at_ms: now_ms(),
         address: Some(ip_of(pod.address)),

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use api::manifest::settings;
+use domain::images::THIS_HOST;
 use serde::Deserialize;
 use thiserror::Error;
 
@@ -79,7 +80,7 @@ pub enum CatalogueError {
 pub enum ImageNotFound {
     #[error(
         "image {image} is neither loaded (holdfast image pull NAME, holdfast image load FILE) nor in this node's image catalogue; \
-         without it, a container runs its command on the host, or a stand-in runs (holdfast up --stand-in)"
+         start the cluster with --pull or --stand-in, or give the container a command, which runs on the host"
     )]
     Unknown { image: String },
     #[error("image {image} needs {} on this node", needs.join(" or "))]
@@ -116,6 +117,8 @@ pub struct Resolved {
     pub files: Vec<(PathBuf, String)>,
     /// Whether a stand-in runs in place of the container's program. Its arguments are still missing.
     pub is_stand_in: bool,
+    /// Why the files of its image may make it fail; usually empty.
+    pub misfit: String,
 }
 
 impl Resolved {
@@ -168,6 +171,15 @@ impl Catalogue {
     /// Whether an entry or a stand-in matches an image.
     pub fn knows(&self, image: &str) -> bool {
         self.entries.iter().any(|entry| matches(&entry.patterns, image)) || matches(&self.stand_ins, image)
+    }
+
+    /// Whether a program of this host may run for an image. `has_stand_in`: a stand-in runs for every image without an entry.
+    pub fn uses_host(&self, image: &str, has_command: bool, has_stand_in: bool) -> bool {
+        let is_of_host = |candidate: &Candidate| !matches!(candidate.kind, Kind::Builtin(_));
+        match self.entries.iter().find(|entry| matches(&entry.patterns, image)) {
+            Some(entry) => has_command || entry.candidates.iter().any(is_of_host),
+            None => has_command && !has_stand_in && !matches(&self.stand_ins, image),
+        }
     }
 
     /// Finds the command for `image` with the container's `command` and `args`, which are empty if they are not set.
@@ -257,7 +269,7 @@ impl Candidate {
         let (program, description) = match &self.kind {
             Kind::Host(program) => {
                 let path = find_program(program, &context.path).unwrap_or_else(|| program.into());
-                let description = format!("{} of this host", path.display());
+                let description = format!("{} of {THIS_HOST}", path.display());
                 (vec![path.display().to_string()], description)
             }
             Kind::Builtin(name) => {
@@ -284,13 +296,13 @@ impl Candidate {
             working_dir: String::new(),
             description,
             files: self.files.iter().map(|(name, text)| (context.run_dir.join(name), content(text))).collect(),
-            is_stand_in: false,
+            ..Resolved::default()
         }
     }
 }
 
 fn on_host(argv: &[String]) -> Resolved {
-    Resolved { argv: argv.to_vec(), description: "its command on this host".to_owned(), ..Resolved::default() }
+    Resolved { argv: argv.to_vec(), description: format!("its command on {THIS_HOST}"), ..Resolved::default() }
 }
 
 /// The mount paths of volumes that match the patterns.

@@ -8,7 +8,7 @@ pub mod fake_clock;
 pub(crate) mod hidden;
 mod host_path;
 pub mod image;
-mod image_watch;
+mod image_wait;
 pub(crate) mod kept_fields;
 mod local_volume;
 mod milestones;
@@ -16,6 +16,8 @@ mod mounts;
 mod privileges;
 mod run_spec;
 mod service_links;
+mod stored_images;
+mod sysctls;
 mod termination;
 pub(crate) mod tokens;
 pub mod used_images;
@@ -28,7 +30,7 @@ use std::time::Duration;
 
 use agent_core::{
     FIRST_PROCESS, Failure, HookKind, Input, Ledger, LiveContainer, LiveContainerState, LivePod, Milestones, ProbeKind,
-    ProbeResult, VolumeContent,
+    ProbeResult, PullSecret, VolumeContent,
 };
 use container_runtime::errors::with_causes;
 use container_runtime::files;
@@ -45,7 +47,7 @@ use tracing::Instrument as _;
 
 use self::containers::Container;
 use self::environment::mirrored;
-use self::image_watch::{ImageWatches, REASON_NO_IMAGE};
+use self::image_wait::{ImageWaits, REASON_NO_IMAGE};
 use self::mounts::Mounts;
 use self::run_spec::{failure, first_process};
 use crate::layout;
@@ -65,13 +67,42 @@ const NAMES_WAIT_MAX: Duration = Duration::from_secs(2);
 /// An action for the task of a pod.
 #[derive(Debug)]
 pub(crate) enum PodAction {
-    Attach { pod: Arc<AssignedPod>, volume: AssignedVolume },
-    Place { pod: Arc<AssignedPod>, volume: Name, content: VolumeContent },
-    Measure { volume: Name },
-    Start { pod: Arc<AssignedPod>, container: Name, attempt: u32, env: Vec<(Name, String)> },
-    Stop { container: Name, grace: Duration },
-    Probe { container: Name, attempt: u32, kind: ProbeKind, probe: Probe },
-    Hook { container: Name, attempt: u32, kind: HookKind, hook: Hook, timeout: Duration },
+    Attach {
+        pod: Arc<AssignedPod>,
+        volume: AssignedVolume,
+    },
+    Place {
+        pod: Arc<AssignedPod>,
+        volume: Name,
+        content: VolumeContent,
+    },
+    Measure {
+        volume: Name,
+    },
+    Start {
+        pod: Arc<AssignedPod>,
+        container: Name,
+        attempt: u32,
+        env: Vec<(Name, String)>,
+        pull_secrets: Vec<PullSecret>,
+    },
+    Stop {
+        container: Name,
+        grace: Duration,
+    },
+    Probe {
+        container: Name,
+        attempt: u32,
+        kind: ProbeKind,
+        probe: Probe,
+    },
+    Hook {
+        container: Name,
+        attempt: u32,
+        kind: HookKind,
+        hook: Hook,
+        timeout: Duration,
+    },
     Release,
     Kill,
     Clean,
@@ -121,7 +152,7 @@ impl Pods {
             let (mut task, pod) = (PodTask::new(uid, &self.context), ledger.pods.get(&uid).cloned());
             adopting.spawn(async move {
                 let containers = task.adopt(pod.as_deref()).await;
-                (LivePod { uid, containers }, task)
+                (LivePod { uid, containers, age_ms: age_ms(&task.dir) }, task)
             });
         }
         let mut adopted = adopting.join_all().await;
@@ -218,7 +249,7 @@ struct PodTask {
     /// The volumes that could not grow while they were mounted.
     outgrown: BTreeSet<VolumeName>,
     mounts: Mounts,
-    image_watches: ImageWatches,
+    image_waits: ImageWaits,
     /// The volumes with tokens, and their other files.
     with_tokens: BTreeMap<Name, (Arc<AssignedPod>, VolumeContent)>,
     probes: JoinSet<()>,
@@ -237,7 +268,7 @@ impl PodTask {
             host_ports: None,
             outgrown: BTreeSet::new(),
             mounts: Mounts::default(),
-            image_watches: ImageWatches::default(),
+            image_waits: ImageWaits::default(),
             with_tokens: BTreeMap::new(),
             probes: JoinSet::new(),
         }
@@ -273,7 +304,14 @@ impl PodTask {
                 PodAction::Attach { pod, volume } => self.attach(&pod, volume).await,
                 PodAction::Place { pod, volume, content } => self.place(&pod, volume, content).await,
                 PodAction::Measure { volume } => self.measure(volume),
-                PodAction::Start { pod, container, attempt, env } => self.start(pod, container, attempt, &env).await,
+                PodAction::Start { pod, container, attempt, env, pull_secrets } => {
+                    if let Some(spec) = pod.template.every_container().find(|spec| spec.name == container)
+                        && !self.image_waits.admit(&self.context, &pod, (spec, attempt), pull_secrets).await
+                    {
+                        continue;
+                    }
+                    self.start(pod, container, attempt, &env).await;
+                }
                 PodAction::Stop { container, grace } => {
                     if let Some(container) = self.containers.get(&container) {
                         container.stop(grace);
@@ -495,13 +533,19 @@ impl PodTask {
         {
             tracing::warn!(pod = %pod.pod, "no server has sent the newest services, so their variables are missing");
         }
-        self.image_watches.end(&name);
         self.grow_between_runs(&pod).await;
         let prepared = async {
             self.mounts.prepare(&self.context, &pod).await?;
             self.attach_again(&pod).await?;
             self.start_first_process(&pod).await?;
-            self.shim_for(&pod, &name, attempt).await
+            let shim = self.shim_for(&pod, &name, attempt).await?;
+            match sysctls::set(&self.context, &pod, self.network.as_ref().map(|network| &network.namespace)) {
+                Ok(()) => Ok(shim),
+                Err(failure) => {
+                    shim.into_iter().for_each(WaitingShim::dismiss);
+                    Err(failure)
+                }
+            }
         };
         let shim = match prepared.await {
             Ok(shim) => shim,
@@ -520,7 +564,7 @@ impl PodTask {
                     matches!(&input, Input::StartFailed { failure, .. } if failure.reason.as_str() == REASON_NO_IMAGE);
                 self.context.send_input(input).await;
                 if let Some(spec) = pod.template.every_container().find(|spec| lacks_image && spec.name == name) {
-                    self.image_watches.begin(&self.context, self.uid, name, spec.image.as_str().into());
+                    self.image_waits.await_load(&self.context, self.uid, spec);
                 }
             }
         }
@@ -565,7 +609,7 @@ impl PodTask {
     /// Removes the pod from the node, and repeats that until it succeeds.
     async fn clean(&mut self, directory: Directory) {
         self.probes.shutdown().await;
-        self.mounts = Mounts::default();
+        (self.mounts, self.image_waits) = Default::default();
         if let Some(shim) = self.shim.take() {
             shim.dismiss();
         }
@@ -627,6 +671,12 @@ impl PodTask {
         }
         Ok(())
     }
+}
+
+/// The time since the directory of a pod was made. Where the file system does not record that, its last change has to do.
+fn age_ms(pod_dir: &Path) -> u64 {
+    let made = std::fs::metadata(pod_dir).and_then(|found| found.created().or_else(|_| found.modified()));
+    made.ok().and_then(|made| made.elapsed().ok()?.as_millis().try_into().ok()).unwrap_or(0)
 }
 
 /// Leaves out the attachments of a pod that is to leave the node: each may take long, and the core ignores their results.

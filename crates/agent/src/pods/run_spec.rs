@@ -17,6 +17,7 @@ use container_runtime::runtime::RunSpec;
 use container_runtime::sandbox::{OWN_PROGRAM, RUN_DIR, Sandbox, SandboxKind, SandboxVolume};
 use domain::agent::{AssignedPod, ip_of};
 use domain::id::Name;
+use domain::images::THIS_HOST;
 use domain::spec::{Container, LocalSource, LocalVolume, Mount};
 use images::Image;
 use pod_network::listeners::Protocol;
@@ -27,11 +28,11 @@ use crate::node_context::NodeContext;
 use crate::pods::environment::{self, PodFacts, TooLarge, mirrored};
 use crate::pods::host_path::{self, HostPath};
 use crate::pods::image::{self, Resolved};
-use crate::pods::image_watch::REASON_NO_IMAGE;
 use crate::pods::local_volume;
 use crate::pods::privileges::Powers;
+use crate::pods::stored_images::{self, no_image};
 use crate::pods::user_dirs::UserDirs;
-use crate::pods::{containers, fake_clock, service_links, used_images};
+use crate::pods::{containers, fake_clock, service_links, sysctls};
 use crate::privacy;
 use crate::volume::RUN_ROOT;
 
@@ -55,31 +56,6 @@ struct Program {
     privileges: Privileges,
     /// Its home directory.
     home: String,
-}
-
-/// The image of a container; `None` if none of this name is loaded, or has run before.
-fn loaded_image(context: &NodeContext, container: &Container) -> Result<Option<Image>, Failure> {
-    let name = container.image.as_str();
-    let unreadable = |error| failure("ImageInspectError", format!("reading image {name}: {error}"));
-    let Some(image) = context.images.find(name).map_err(unreadable)? else {
-        let mark = used_images::mark_of_node(&context.data_dir, name);
-        if !mark.try_exists().map_err(unreadable)? {
-            return Ok(None);
-        }
-        let message = format!(
-            "image {name} has run here before, and is not loaded any more: load it again (holdfast image load FILE). To run \
-             the programs of the machine in its place, delete {}",
-            mark.display()
-        );
-        return Err(no_image(context, &message));
-    };
-    if context.sandbox.is_none() {
-        let message = format!("image {name} needs a sandbox, and containers of this node are plain processes");
-        return Err(failure(REASON_CONFIG, message));
-    }
-    let noted = used_images::note(&context.data_dir, name);
-    noted.map_err(|error| failure("StartFailed", format!("recording the use of image {name}: {error}")))?;
-    Ok(Some(image))
 }
 
 /// The security context of a container, completed by the user of its image.
@@ -148,6 +124,7 @@ fn program(
             argv: image.argv(&command, &args),
             working_dir: image.working_dir.clone(),
             description: format!("{IMAGE_PREFIX}{}", image.id),
+            misfit: stored_images::misfit(context, container.image.as_str(), image),
             ..Resolved::default()
         },
         None => {
@@ -155,6 +132,13 @@ fn program(
             resolved.map_err(|error| no_image(context, &error.to_string()))?
         }
     };
+    if context.pulls.is_some() && resolved.description.contains(THIS_HOST) {
+        let message = format!(
+            "image {} is built in, and with --pull no program of the machine may be its command",
+            container.image
+        );
+        return Err(failure(REASON_CONFIG, message));
+    }
     if resolved.argv.is_empty() {
         return Err(failure(
             REASON_CONFIG,
@@ -184,11 +168,6 @@ fn stand_in(root: &Path, pod: &AssignedPod, container: &Container, image_context
         argv.extend(["--file".to_owned(), dir.join(STAND_IN_FILE).display().to_string()]);
     }
     argv
-}
-
-/// It names the store, because `sudo` or a variable may give `image load` another one.
-fn no_image(context: &NodeContext, message: &str) -> Failure {
-    failure(REASON_NO_IMAGE, format!("{message}; this node has its images in {}", context.images.dir().display()))
 }
 
 fn too_large(error: TooLarge) -> Failure {
@@ -222,7 +201,7 @@ pub(crate) fn run_spec(
 ) -> Result<(RunSpec, Resolved), Failure> {
     let name = container.name.as_str();
     let root = if context.sandbox.is_some() { PathBuf::from("/") } else { layout::root_dir(pod_dir) };
-    let image = loaded_image(context, container)?;
+    let (image, layers) = stored_images::find(context, container)?.map(|found| (found.image, found.layers)).unzip();
     let Program { resolved, mut env, privileges, home } =
         program(context, (pod_dir, &root), (pod, container), image.as_ref(), env)?;
     let container = &*with_sub_paths(container, &env)?;
@@ -236,7 +215,7 @@ pub(crate) fn run_spec(
             let mut sandbox = sandbox(context, kind, pod_dir, pod, container, writable)?;
             sandbox.files.extend(resolved.files.iter().cloned());
             if let Some(image) = &image {
-                (sandbox.layers, sandbox.stop_signal) = (context.images.layers(image), image.stop_signal);
+                (sandbox.layers, sandbox.stop_signal) = (layers.unwrap_or_default(), image.stop_signal);
                 sandbox.image_volumes = image.volumes.iter().map(PathBuf::from).collect();
             } else {
                 sandbox.hidden = context.hidden.paths().map_err(io)?;
@@ -316,6 +295,7 @@ fn sandbox(
         has_own_settings: container.security.is_privileged,
         processes_of: first.filter(|_| pod.template.shares_processes),
         memory_of: first,
+        sysctls: sysctls::of_sandbox(pod),
         files: BTreeMap::from([("/etc/hostname".into(), format!("{hostname}\n"))]),
         shared_files: names.into(),
         volumes,

@@ -35,7 +35,8 @@ pub fn pod_to_wire(state: &State, key: &Key, pod: &Pod) -> v1::Pod {
         metadata.deletion_grace_period_seconds = Some(seconds_to_wire(deletion.grace_ms));
     }
     let mut spec = spec_to_wire(&pod.template);
-    let claims: Vec<_> = pod.claims.iter().map(|c| claim_volume(c.volume.as_str(), c.claim.name.as_str())).collect();
+    let named = pod.claims.iter().filter(|used| !pod.template.is_ephemeral(used));
+    let claims: Vec<_> = named.map(|c| claim_volume(c.volume.as_str(), c.claim.name.as_str())).collect();
     // The claims of the pod replace those in its template.
     spec.volumes.retain(|volume| volume.persistent_volume_claim.is_none());
     spec.volumes.splice(0..0, claims);

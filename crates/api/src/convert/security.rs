@@ -1,9 +1,11 @@
 //! Security contexts: the user and the groups of processes, and the privileges that they drop.
 
-use super::check::{At, FieldError};
+use super::check::{At, FieldError, once};
+use crate::text::quoted;
 use crate::v1;
 use domain::id::Name;
-use domain::security::{ALL_CAPABILITIES, CAPABILITIES, ContainerSecurity, PodSecurity};
+use domain::security::{ALL_CAPABILITIES, CAPABILITIES, ContainerSecurity, PodSecurity, SAFE_SYSCTLS, Sysctl};
+use std::collections::BTreeSet;
 
 /// As Kubernetes has it.
 const ID_MAX: i64 = i32::MAX as i64;
@@ -22,7 +24,24 @@ pub(super) fn pod_security_from_wire(
             .map(|(index, group)| number(*group, at.item("supplementalGroups", index)))
             .collect::<Result<_, _>>()?,
         fs_group: id(wire.fs_group, at.to("fsGroup"))?,
+        sysctls: sysctls_from_wire(&wire.sysctls, at)?,
     })
+}
+
+fn sysctls_from_wire(wire: &[v1::Sysctl], at: At<'_>) -> Result<Vec<Sysctl>, FieldError> {
+    let (mut seen, mut sysctls) = (BTreeSet::new(), Vec::new());
+    for (index, v1::Sysctl { name, value }) in wire.iter().enumerate() {
+        let (at, sysctl) =
+            (at.item("sysctls", index), Sysctl { name: name.as_str().into(), value: value.as_str().into() });
+        if sysctl.path().is_none() {
+            let rule =
+                format_args!("must be one of the safe sysctls, and is {}: {}", quoted(name), SAFE_SYSCTLS.join(", "));
+            return Err(at.to("name").refuse(rule));
+        }
+        once(&mut seen, name, at.to("name"))?;
+        sysctls.push(sysctl);
+    }
+    Ok(sysctls)
 }
 
 pub(super) fn container_security_from_wire(
@@ -79,6 +98,11 @@ pub(super) fn pod_security_to_wire(security: &PodSecurity) -> Option<v1::PodSecu
         run_as_non_root: security.run_as_non_root,
         supplemental_groups: security.supplemental_groups.iter().copied().map(i64::from).collect(),
         fs_group: security.fs_group.map(i64::from),
+        sysctls: security
+            .sysctls
+            .iter()
+            .map(|one| v1::Sysctl { name: one.name.to_string(), value: one.value.to_string() })
+            .collect(),
     };
     (wire != v1::PodSecurityContext::default()).then_some(wire)
 }

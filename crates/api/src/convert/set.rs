@@ -5,7 +5,7 @@ use super::check::{At, FieldError, labels_to_wire, once};
 use super::meta::{Marks, condition, marks_from_wire, meta_to_wire, owner_to_wire, refuse_finalizers};
 use super::owners::{template_meta_from_wire, template_meta_to_wire};
 use super::storage::{claim_spec_from_wire, claim_spec_to_wire};
-use super::template::template_from_wire;
+use super::template::{Owner, template_from_wire};
 use super::template_out::template_to_wire;
 use crate::name::{check_label, check_set_name};
 use crate::time::format_ms;
@@ -43,7 +43,7 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
     let selector = selector_from_wire(spec.selector.as_ref(), at.to("selector"))?;
     let claim_templates = claim_templates_from_wire(&spec.volume_claim_templates, spec.replicas.unwrap_or(1), at)?;
     let names: Vec<_> = claim_templates.iter().map(|claim| claim.name.as_str()).collect();
-    let mut template = template_from_wire(spec.template.as_ref(), &names, at.to("template"))?;
+    let mut template = template_from_wire(spec.template.as_ref(), Owner::Set(&names), at.to("template"))?;
     if let Some(meta) = spec.template.as_ref().and_then(|template| template.metadata.as_ref()) {
         template.options.metadata = template_meta_from_wire(meta);
     }

@@ -7,15 +7,17 @@ use super::local_volume;
 use super::meta::finalizers_from_wire;
 use super::probe::{hook_from_wire, probe_from_wire};
 use super::security::{container_security_from_wire, pod_security_from_wire};
+use super::storage::claim_spec_from_wire;
 use crate::kept::{FLAGS, LINKS_SERVICES, MOUNTS_TOKEN};
 use crate::name::{check_label, check_subdomain};
 use crate::quantity::{QuantityError, parse_bytes, parse_cpu_milli};
 use crate::v1;
 use domain::config::Blob;
 use domain::id::{Name, NodeName};
+use domain::security::Sysctl;
 use domain::spec::{
-    Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, PodOptions, Port, Resources, RestartPolicy, Template,
-    Toleration,
+    ClaimTemplate, Container, HostAlias, Labels, LocalVolume, Mount, NamedClaim, PodOptions, Port, Resources,
+    RestartPolicy, Template, Toleration,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +43,7 @@ const EFFECTS: [(&str, &str); 4] =
 pub(super) enum Owner<'a> {
     /// A set with the claim templates of these names.
     Set(&'a [&'a str]),
+    Job,
     User,
 }
 
@@ -55,20 +58,16 @@ pub(super) fn check_size(template: &impl prost::Message, at: At<'_>) -> Result<(
     }
 }
 
-/// Reads a template, of a set with the claim templates of these names. Its digest is left to the caller.
+/// Reads a template. Its digest is left to the caller.
 pub(super) fn template_from_wire(
     wire: Option<&v1::PodTemplateSpec>,
-    claims: &[&str],
+    owner: Owner<'_>,
     at: At<'_>,
 ) -> Result<Template, FieldError> {
     let wire = at.required(wire)?;
     check_size(wire, at)?;
     let (meta_at, at) = (at.to("metadata"), at.to("spec"));
-    pod_template_from_wire(
-        (wire.metadata.as_ref(), meta_at),
-        (at.required(wire.spec.as_ref())?, at),
-        Owner::Set(claims),
-    )
+    pod_template_from_wire((wire.metadata.as_ref(), meta_at), (at.required(wire.spec.as_ref())?, at), owner)
 }
 
 /// The first mistake of each container and each volume, and of the other parts of a pod.
@@ -101,6 +100,7 @@ pub(super) fn pod_template_from_wire(
     let meta = meta.unwrap_or(&empty);
     let (claims, policies) = match owner {
         Owner::Set(claims) => (claims, &RESTART_POLICIES[..1]),
+        Owner::Job => (&[][..], &RESTART_POLICIES[..1]),
         Owner::User => (&[][..], &RESTART_POLICIES[..]),
     };
     let restart = at.to("restartPolicy").word(&spec.restart_policy, policies)?;
@@ -108,6 +108,12 @@ pub(super) fn pod_template_from_wire(
     let mountable = Mountable::of(spec, claims);
     // A claim template has precedence over a volume of the pod template with the same name.
     local_volumes.retain(|volume| !mountable.claims.contains(volume.name.as_str()));
+    let mut ephemeral = ephemeral_from_wire(&spec.volumes, at)?;
+    ephemeral.retain(|volume| !mountable.claims.contains(volume.name.as_str()));
+    let security = pod_security_from_wire(spec.security_context.as_ref(), at.to("securityContext"))?;
+    if spec.host_network && security.sysctls.iter().any(Sysctl::is_of_network) {
+        return Err(at.to("securityContext").to("sysctls").refuse("may not concern the network with hostNetwork"));
+    }
     let (init_containers, containers) = containers_from_wire(spec, &mountable, at)?;
     let affinities = affinities_from_wire(spec.affinity.as_ref(), at.to("affinity"))?;
     let grace = spec.termination_grace_period_seconds.unwrap_or(GRACE_SECONDS_DEFAULT);
@@ -123,7 +129,7 @@ pub(super) fn pod_template_from_wire(
         volumes,
         local_volumes,
         init_containers,
-        security: pod_security_from_wire(spec.security_context.as_ref(), at.to("securityContext"))?,
+        security,
         finalizers: finalizers_from_wire(&meta.finalizers, meta_at)?,
         node_affinity: affinities.nodes,
         pod_affinity: affinities.pods,
@@ -138,7 +144,39 @@ pub(super) fn pod_template_from_wire(
         },
         spelling: Blob::default(),
         options: options_from_wire(spec, at)?,
+        ephemeral,
+        deadline_ms: deadline_from_wire(spec.active_deadline_seconds, owner, at.to("activeDeadlineSeconds"))?,
     })
+}
+
+fn deadline_from_wire(seconds: Option<i64>, owner: Owner<'_>, at: At<'_>) -> Result<u64, FieldError> {
+    match (seconds, owner) {
+        (None, _) => Ok(0),
+        (Some(_), Owner::Set(_)) => Err(at.refuse("is allowed only for bare pods and the pods of jobs")),
+        (Some(..=0), _) => Err(at.refuse("must be greater than 0")),
+        (Some(seconds), Owner::Job | Owner::User) => at.seconds(seconds),
+    }
+}
+
+/// The templates of the claims of ephemeral volumes, each with the name of its volume.
+fn ephemeral_from_wire(wire: &[v1::Volume], at: At<'_>) -> Result<Vec<ClaimTemplate>, FieldError> {
+    let mut templates = Vec::new();
+    for (index, volume) in wire.iter().enumerate() {
+        let Some(source) = &volume.ephemeral else { continue };
+        let volume_at = at.item("volumes", index);
+        let source_at = volume_at.to("ephemeral");
+        let at = source_at.to("volumeClaimTemplate");
+        let claim = at.required(source.volume_claim_template.as_ref())?;
+        let (meta, meta_at) = (claim.metadata.clone().unwrap_or_default(), at.to("metadata"));
+        templates.push(ClaimTemplate {
+            name: volume.name.as_str().into(),
+            labels: meta_at.to("labels").labels(&meta.labels)?,
+            annotations: meta_at.to("annotations").annotations(&meta.annotations)?,
+            spec: claim_spec_from_wire(claim.spec.as_ref(), at.to("spec"))?,
+            ..ClaimTemplate::default()
+        });
+    }
+    Ok(templates)
 }
 
 fn options_from_wire(spec: &v1::PodSpec, at: At<'_>) -> Result<PodOptions, FieldError> {
@@ -176,7 +214,7 @@ impl<'a> Mountable<'a> {
     }
 }
 
-/// The claims among the volumes, and the others.
+/// The claims among the volumes, and those that end with the pod on its node.
 fn volumes_from_wire(wire: &[v1::Volume], at: At<'_>) -> Result<(Vec<NamedClaim>, Vec<LocalVolume>), FieldError> {
     at.to("volumes").at_most(VOLUMES_MAX, wire.len())?;
     let mut seen = BTreeSet::new();
@@ -186,6 +224,8 @@ fn volumes_from_wire(wire: &[v1::Volume], at: At<'_>) -> Result<(Vec<NamedClaim>
         let name = at.to("name").name(&volume.name, check_label)?;
         once(&mut seen, &volume.name, at.to("name"))?;
         match (local_volume::source_from_wire(volume, at)?, &volume.persistent_volume_claim) {
+            (None, None) if volume.ephemeral.is_some() => {}
+            _ if volume.ephemeral.is_some() => return Err(at.refuse("must have one source only")),
             (None, Some(source)) => {
                 let source_at = at.to("persistentVolumeClaim");
                 let claim = source_at.to("claimName").name(&source.claim_name, check_subdomain)?;

@@ -7,12 +7,13 @@ use super::local_volume::local_volume_to_wire;
 use super::probe::{hook_to_wire, probe_to_wire};
 use super::security::{container_security_to_wire, pod_security_to_wire};
 use super::set::number;
+use super::storage::claim_spec_to_wire;
 use super::template::{EPHEMERAL_STORAGE, RESTART_POLICIES};
 use crate::kept::{LINKS_SERVICES, MOUNTS_TOKEN};
 use crate::quantity::{format_bytes, format_cpu_milli};
 use crate::v1;
 use domain::id::Name;
-use domain::spec::{Container, HostAlias, NamedClaim, Resources, Template, Toleration};
+use domain::spec::{ClaimTemplate, Container, HostAlias, NamedClaim, Resources, Template, Toleration};
 use std::collections::BTreeMap;
 
 /// Writes a template.
@@ -56,10 +57,23 @@ pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
             .volumes
             .iter()
             .map(volume_to_wire)
+            .chain(template.ephemeral.iter().map(ephemeral_to_wire))
             .chain(template.local_volumes.iter().map(local_volume_to_wire))
             .collect(),
         security_context: pod_security_to_wire(&template.security),
+        active_deadline_seconds: (template.deadline_ms != 0).then(|| seconds_to_wire(template.deadline_ms)),
     }
+}
+
+fn ephemeral_to_wire(template: &ClaimTemplate) -> v1::Volume {
+    let (labels, annotations) = (labels_to_wire(&template.labels), labels_to_wire(&template.annotations));
+    let claim = v1::PersistentVolumeClaim {
+        metadata: Some(v1::ObjectMeta { labels, annotations, ..v1::ObjectMeta::default() }),
+        spec: Some(claim_spec_to_wire(&template.spec)),
+        ..v1::PersistentVolumeClaim::default()
+    };
+    let ephemeral = Some(v1::EphemeralVolumeSource { volume_claim_template: Some(claim) });
+    v1::Volume { name: template.name.to_string(), ephemeral, ..v1::Volume::default() }
 }
 
 fn alias_to_wire(alias: &HostAlias) -> v1::HostAlias {

@@ -2,7 +2,7 @@
 
 use super::affinity::{label_selector_from_wire, label_selector_to_wire};
 use super::check::{At, FieldError};
-use super::template::template_from_wire;
+use super::template::{Owner, template_from_wire};
 use crate::v1;
 use codec::template_hash;
 use domain::affinity::Requirement;
@@ -49,7 +49,8 @@ pub fn workload_template_from_wire(
     template: Option<&v1::PodTemplateSpec>,
     restart: RestartPolicy,
 ) -> Result<Arc<Template>, FieldError> {
-    let mut template = Template { restart, ..template_from_wire(template, &[], At::root("spec").to("template"))? };
+    let owner = if restart == RestartPolicy::Always { Owner::Set(&[]) } else { Owner::Job };
+    let mut template = Template { restart, ..template_from_wire(template, owner, At::root("spec").to("template"))? };
     template.hash = template_hash(&template);
     Ok(Arc::new(template))
 }

@@ -29,11 +29,10 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("StatefulSetSelector", "matchExpressions", Refuse("a set selects its pods by matchLabels")),
     ("PodSpec", "serviceAccount serviceAccountName automountServiceAccountToken enableServiceLinks", Follow),
     ("VolumeProjection", "serviceAccountToken", Follow),
-    ("PodSpec", "imagePullSecrets", Keep("no image is pulled")),
+    ("PodSpec", "imagePullSecrets topologySpreadConstraints", Follow),
     ("PodSpec", "priority priorityClassName preemptionPolicy", Keep("no pod drives another one out")),
     ("PodSpec", "schedulerName", Keep("there is one scheduler")),
     ("PodSpec", "runtimeClassName os overhead hostUsers", Keep("a node runs all pods in the same way")),
-    ("PodSpec", "topologySpreadConstraints", Keep("the pods of a set are always spread over the nodes")),
     ("PodSpec", "hostname subdomain", Follow),
     ("PodSpec", "dnsPolicy", Keep("every pod resolves the names of the cluster and those of the machine")),
     ("PodSpec", "dnsConfig", Follow),
@@ -41,7 +40,6 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("PodSpec", "setHostnameAsFQDN hostnameOverride", Refuse("a pod has its own name as host name")),
     ("PodSpec", "readinessGates schedulingGates", Refuse("no controller is there to open a gate")),
     ("PodSpec", "workloadRef", Refuse("pods are placed one by one")),
-    ("PodSpec", "activeDeadlineSeconds", Refuse("no pod is ended by time")),
     ("PodSpec", "ephemeralContainers", Refuse("use holdfast exec")),
     ("PodSpec", "resources", Refuse("give each container its resources")),
     ("PodSpec ResourceRequirements", "resourceClaims claims", Refuse("no node has devices")),
@@ -64,7 +62,6 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
         Keep("the files of a volume change their group only if its root has another one"),
     ),
     ("PodSecurityContext", "supplementalGroupsPolicy", Keep("a container has only the groups that its manifest names")),
-    ("PodSecurityContext", "sysctls", Refuse("a pod cannot change settings of the kernel")),
     ("SecurityContext", "procMount", Refuse("every container has the same kind of /proc")),
     (
         "VolumeMount",
@@ -80,7 +77,7 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ),
     ("PodAffinityTerm", "matchLabelKeys mismatchLabelKeys", Refuse("write the values into labelSelector")),
     ("Volume", STORAGE, NO_DRIVER),
-    ("Volume", "csi ephemeral gitRepo image", NO_DRIVER),
+    ("Volume", "csi gitRepo image", NO_DRIVER),
     ("PersistentVolumeClaimSpec", "dataSource dataSourceRef", Refuse("a new volume is always empty")),
     ("PersistentVolumeClaimSpec PersistentVolumeSpec", "volumeAttributesClassName", Keep("drivers have no attributes")),
     ("PersistentVolumeSpec", STORAGE, OWN_STORAGE),
@@ -123,6 +120,9 @@ pub(super) fn treatment(message: &str, field: &str, value: &Node) -> Option<Trea
             Refuse("every pod asks the DNS server of its node, with the search list of its namespace")
         }
         "dnsConfig" if !has("options") => Keep("only its options count"),
+        "imagePullSecrets" | "topologySpreadConstraints" if !matches!(value.value, Value::List(_)) => {
+            Keep("it is no list")
+        }
         "terminationMessagePath" if !matches!(value.value, Value::Text(_)) => Keep("it is no path"),
         "terminationMessagePolicy" if !is(&["FallbackToLogsOnError"]) => {
             Keep("it is neither File nor FallbackToLogsOnError")

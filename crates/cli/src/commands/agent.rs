@@ -13,6 +13,7 @@ use tokio::signal::unix::SignalKind;
 use crate::daemon::{DnsFlag, LogFormat, listen, start_log, termination_signal};
 use crate::error::CliError;
 use crate::output::duration;
+use crate::registry_flags::RegistryFlags;
 
 /// Users select these log lines by their target, so it does not follow the name of the crate.
 const LOG_TARGET: &str = "holdfast::commands::agent";
@@ -65,6 +66,11 @@ pub struct Agent {
     /// Run a stand-in for every image that is neither loaded nor in the catalogue.
     #[arg(long)]
     stand_in: bool,
+    /// Pull images from their registries, and run no program of this machine in their place.
+    #[arg(long, conflicts_with_all = ["stand_in", "simulated"])]
+    pull: bool,
+    #[command(flatten)]
+    registries: RegistryFlags,
     /// Address of a server; can be repeated. The agent learns the others from it, and remembers them. With the id of the
     /// server, the agent prefers this address to the advertised one.
     #[arg(long = "server", value_name = "[ID=]HOST:PORT", value_parser = server)]
@@ -146,6 +152,7 @@ impl Agent {
         config.machine_id.clone_from(&self.machine_id);
         config.images.clone_from(&self.images);
         config.has_stand_in = self.stand_in;
+        config.pull = self.pull.then(|| self.registries.options());
         config.ceph.clone_from(&self.ceph);
         config.hidden.clone_from(&self.hidden);
         config.runtime = self.runtime.into();
@@ -259,6 +266,9 @@ impl From<ServiceProxy> for agent::ServiceProxy {
 /// Runs an agent until a signal ends it, or its node is shut down.
 pub fn run(args: &Agent) -> LocalBoxFuture<'_, Result<(), CliError>> {
     Box::pin(async move {
+        if args.registries.are_given() && !args.pull {
+            return Err(CliError::usage("--registry-mirror and --insecure-registry need --pull"));
+        }
         start_log(args.log_format, args.config.as_deref());
         end_on_panic();
         // The files of pods have the modes of Kubernetes. Those of the agent's own are made private one by one.

@@ -18,7 +18,7 @@ use crate::output::duration;
 use crate::output::print;
 use crate::served::{Entry, Served};
 use crate::stored_object::CONFLICTS_MAX;
-use crate::{conflicts, missing_images, stuck_claims};
+use crate::{conflicts, local_images, stuck_claims};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("files", |files| files.required_unless_present("kustomize")))]
@@ -78,7 +78,7 @@ pub(crate) async fn run(
     }
     let report = if args.server_side { Report::ServerSide } else { Report::Changes };
     apply_entries(client, given, &options, report).await?;
-    missing_images::warn(address, &manifests.objects).await;
+    local_images::warn(address, &manifests.objects).await;
     if args.wait && !is_dry {
         Box::pin(stuck_claims::warn(client, &manifests.objects)).await;
         let sets = sets_among(given);

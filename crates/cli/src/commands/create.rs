@@ -11,9 +11,9 @@ use super::apply::{DryRun, check_applicable, print_node_ports, refuse_all};
 use crate::any_object;
 use crate::error::CliError;
 use crate::kustomize::{Generator, generate};
+use crate::local_images;
 use crate::manifests::{Manifests, Sources, with_location};
 use crate::merge::merge;
-use crate::missing_images;
 use crate::output::print;
 use crate::served::{Entry, Served};
 
@@ -266,7 +266,7 @@ async fn create_all(
         }
     }
     if options.dry_run != DryRun::Client {
-        missing_images::warn(address, &manifests.objects).await;
+        local_images::warn(address, &manifests.objects).await;
     }
     served.check_skipped()
 }

@@ -4,7 +4,7 @@ mod pull;
 
 use std::path::PathBuf;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use container_runtime::ids::SubordinateIds;
 use images::{Owners, Store};
 
@@ -32,19 +32,31 @@ pub enum Image {
     },
     /// List the images.
     #[command(visible_alias = "list")]
-    Ls,
+    Ls(Which),
     /// Remove images. Running containers keep their files.
     #[command(visible_alias = "remove")]
     Rm {
         /// Their names.
         #[arg(value_name = "NAME", required = true)]
         names: Vec<String>,
+        #[command(flatten)]
+        which: Which,
     },
+}
+
+#[derive(Debug, Args)]
+pub struct Which {
+    /// Take the images that clusters with --pull have pulled, and not the loaded ones.
+    #[arg(long)]
+    pulled: bool,
 }
 
 /// The process must have one thread.
 pub fn run(verb: &Image) -> Result<(), CliError> {
-    let store = Store::of_user();
+    let store = match verb {
+        Image::Ls(which) | Image::Rm { which, .. } if which.pulled => Store::of_user().pulled(),
+        _ => Store::of_user(),
+    };
     match verb {
         Image::Pull(args) => pull::run(args, &store)?,
         Image::Load { file, tag } => {
@@ -54,7 +66,7 @@ pub fn run(verb: &Image) -> Result<(), CliError> {
             print::warnings(&loaded.warnings);
             loaded.names.iter().for_each(|name| print::line(format!("image/{name} loaded")));
         }
-        Image::Ls => {
+        Image::Ls(_) => {
             let images = store
                 .list()
                 .map_err(|error| CliError::refused(format!("cannot read {}: {error}", store.dir().display())))?;
@@ -70,7 +82,7 @@ pub fn run(verb: &Image) -> Result<(), CliError> {
                 table.print()
             }
         }
-        Image::Rm { names } => {
+        Image::Rm { names, .. } => {
             owners()?;
             store.remove(names).map_err(|error| CliError::refused(error.to_string()))?;
             names.iter().for_each(|name| print::line(format!("image/{} removed", images::canonical_name(name))));

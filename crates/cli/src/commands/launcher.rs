@@ -7,6 +7,7 @@ use clap::Args;
 use futures_util::future::LocalBoxFuture;
 use local_cluster::UpOptions;
 
+use crate::commands::up::node_flags::NodeFlags;
 use crate::commands::up::{Network, print_progress, wait_until_ready};
 use crate::error::CliError;
 use crate::output::print;
@@ -25,6 +26,8 @@ pub struct Launcher {
     ceph: Option<PathBuf>,
     #[arg(long, value_enum)]
     network: Option<Network>,
+    #[command(flatten)]
+    node_flags: NodeFlags,
     #[arg(long)]
     history: Option<u64>,
     #[arg(long)]
@@ -45,6 +48,7 @@ pub fn run(args: Launcher) -> LocalBoxFuture<'static, Result<(), CliError>> {
             images: args.images,
             ceph: args.ceph,
             network: args.network.map(Into::into),
+            nodes: args.node_flags.options(),
             executable: None,
             server_arguments: args.server_arguments,
             agent_arguments: args.agent_arguments,

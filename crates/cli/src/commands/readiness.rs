@@ -7,6 +7,7 @@ use api::manifest::Object;
 use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use client::{Client, Resource, objects, read};
+use domain::images::{CREATING, PULL_BACK_OFF, PULL_FAILED, PULLING};
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
@@ -47,7 +48,9 @@ impl<'a> Waiting<'a> {
     /// Waits for one of the sets.
     pub(crate) async fn until_ready(&mut self, namespace: &str, name: &str, within_ms: u64) -> Result<(), CliError> {
         let began = Instant::now();
-        let mut shown = BTreeSet::new();
+        // The time counts from the end of the last pull, which has limits of its own. The repetition of a failed one does not count.
+        let mut counted_from = began;
+        let (mut shown, mut has_failed) = (BTreeSet::new(), BTreeSet::new());
         loop {
             let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
             let rollout = read!(self.client, StatefulSetsClient.rollout_status(request))?;
@@ -55,6 +58,11 @@ impl<'a> Waiting<'a> {
             for pod in self.pods().await? {
                 let (metadata, status) = (pod.metadata.unwrap_or_default(), pod.status.unwrap_or_default());
                 let spec = pod.spec.unwrap_or_default();
+                if [PULLING, CREATING].contains(&status.reason.as_str()) && !has_failed.contains(&metadata.uid) {
+                    counted_from = Instant::now();
+                } else if [PULL_FAILED, PULL_BACK_OFF].contains(&status.reason.as_str()) {
+                    has_failed.insert(metadata.uid.clone());
+                }
                 if !columns::is_true(&status.conditions, "Ready") {
                     self.observe(&metadata, &problem(&spec, &status));
                 } else if metadata.owner_references.iter().any(|owner| owner.uid == uid) && shown.insert(metadata.uid) {
@@ -69,7 +77,7 @@ impl<'a> Waiting<'a> {
             if rollout.done {
                 return Ok(());
             }
-            if began.elapsed() >= Duration::from_millis(within_ms) {
+            if counted_from.elapsed() >= Duration::from_millis(within_ms) {
                 let hint = why::command(namespace, &format!("statefulset/{name}"));
                 return Err(CliError::refused(format!("statefulset/{name} is not ready: {}", rollout.message))
                     .inspect_with(hint));

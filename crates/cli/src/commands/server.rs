@@ -12,6 +12,7 @@ use futures_util::future::LocalBoxFuture;
 use self::names::{FirstServers, Listen};
 use crate::daemon::{DnsFlag, LogFormat, start_log, termination_signal};
 use crate::error::{CliError, Failure};
+use crate::local_images::LocalImages;
 use crate::manifests::class_commands;
 use crate::output::duration;
 
@@ -166,6 +167,8 @@ impl Server {
         if !self.no_storage_classes {
             config.first_commands = class_commands();
         }
+        config.local_images =
+            self.data_dir.parent().and_then(LocalImages::of).map(|images| std::sync::Arc::new(images) as _);
         config.routes.clone_from(&self.routes);
         config.join.clone_from(&self.join);
         // A server that starts again needs no token, and its file may be gone.

@@ -3,6 +3,7 @@
 mod helm;
 mod live_report;
 mod next_steps;
+pub(super) mod node_flags;
 mod pod_runtime;
 mod replacement;
 
@@ -23,6 +24,7 @@ use local_cluster::{ClusterFile, Layout, NetworkChoice, Request, Response, Runni
 use crate::commands::agent::Runtime;
 use crate::commands::apply::{Report, apply_all};
 use crate::commands::readiness::Waiting;
+use crate::commands::up::node_flags::NodeFlags;
 use crate::commands::up::replacement::replace_lost_servers;
 use crate::error::CliError;
 use crate::kubeconfig::local::{IfRevoked, LocalCluster, refresh_or_warn};
@@ -64,6 +66,8 @@ pub struct Up {
     /// Run a stand-in for every image that is neither loaded nor in the catalogue.
     #[arg(long)]
     stand_in: bool,
+    #[command(flatten)]
+    node_flags: NodeFlags,
     /// How the agents run containers [default: auto].
     #[arg(long, value_enum)]
     runtime: Option<Runtime>,
@@ -105,6 +109,7 @@ impl Up {
             images: self.images.clone(),
             ceph: self.ceph.clone(),
             network: self.network.map(Into::into),
+            nodes: self.node_flags.options(),
             executable: None,
             server_arguments: self.server_arguments.clone(),
             agent_arguments: runtime
@@ -134,7 +139,12 @@ impl Up {
             ("--new-cluster", self.new_cluster),
             ("--moved", self.moved),
         ];
-        flags.into_iter().filter(|(_, is_given)| *is_given).map(|(flag, _)| flag).collect()
+        flags
+            .into_iter()
+            .chain(self.node_flags.given())
+            .filter(|(_, is_given)| *is_given)
+            .map(|(flag, _)| flag)
+            .collect()
     }
 }
 
@@ -329,7 +339,7 @@ async fn apply_manifests(
     given: &[Manifest],
 ) -> Result<Vec<(String, String)>, CliError> {
     let sets = apply_all(client, given, &ApplyOptions::default(), Report::Changes).await?;
-    crate::missing_images::warn(&ClusterAddress::Directory(data_dir.to_owned()), given).await;
+    crate::local_images::warn(&ClusterAddress::Directory(data_dir.to_owned()), given).await;
     if !sets.is_empty() {
         let (_, all) = objects::list(client, Resource::StatefulSet, "", "").await?;
         let is_given = |set: &Object| sets.iter().any(|(space, name)| space == set.namespace() && name == set.name());

@@ -51,6 +51,7 @@ async fn list_problems(view: &View, namespace: &str) -> Result<(), CliError> {
         }
         error => error.into(),
     })?;
+    print::warnings(&reply.warnings);
     // The log does not say which servers answered.
     let members = match view.is_past {
         true => Vec::new(),

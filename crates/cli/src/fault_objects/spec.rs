@@ -74,6 +74,7 @@ impl FaultSpec {
                 Selector::Named(Endpoint::Process(ProcessName::Server(_))) => return Ok(true),
                 Selector::Named(_)
                 | Selector::NodeOf(_)
+                | Selector::Zone(_)
                 | Selector::Every(Some(Sort::Node))
                 | Selector::Any { sort: Sort::Node, .. } => {}
                 _ => return Ok(true),

@@ -12,7 +12,8 @@ use codec::{
 use domain::event::{Batch, Event, Registration};
 use domain::id::{Fence, Key, Ordinal, RequestId, Revision, Uid};
 use domain::object::{LeftBehind, Node, Pod, WrittenVolume};
-use domain::spec::Template;
+use domain::security::{PodSecurity, Sysctl};
+use domain::spec::{ClaimTemplate, Template};
 use domain::workload::WorkloadKind;
 use domain::{AppliedBatch, Command, EventLevel, ObjectKind, Request, State};
 use proptest::prelude::*;
@@ -266,6 +267,22 @@ fn the_alias_of_a_volume_needs_level_4() {
     let spec = domain::spec::VolumeSpec { alias: "archive@7".into(), ..Default::default() };
     assert_eq!(encode_with_level(&spec).1, EventLevel(4));
     assert_comes_back(&spec);
+}
+
+#[test]
+fn sysctls_ephemeral_volumes_and_deadlines_need_level_4() {
+    let sysctls = vec![Sysctl { name: "net.ipv4.tcp_syncookies".into(), value: "1".into() }];
+    for template in [
+        Template { security: PodSecurity { sysctls, ..PodSecurity::default() }, ..Template::default() },
+        Template {
+            ephemeral: vec![ClaimTemplate { name: "scratch".into(), ..Default::default() }],
+            ..Template::default()
+        },
+        Template { deadline_ms: 1_000, ..Template::default() },
+    ] {
+        assert_eq!(encode_with_level(&template).1, EventLevel(4));
+        assert_comes_back(&template);
+    }
 }
 
 #[test]

@@ -133,6 +133,7 @@ fn newer_template() -> Template {
         run_as_group: Some(0),
         run_as_non_root: Some(false),
         supplemental_groups: vec![4_000, 0],
+        sysctls: Vec::new(),
         fs_group: Some(2_000),
     };
     template.containers[0].security = ContainerSecurity {
@@ -888,6 +889,8 @@ fn assignment() -> Assignment {
     let assigned = AssignedPod {
         has_api_address: false,
         links_since: None,
+        pull_secrets: vec!["login".into()],
+        pull_policies: labels(&[("web", "Always")]),
         pod: pod(),
         uid: Uid(12),
         uid_text: "uid-12".to_owned(),

@@ -68,6 +68,9 @@ pub(crate) fn build(dir: &Path, sandbox: &Sandbox, groups: &[PathBuf], cwd: &Pat
     namespaces.set(UnshareFlags::NEWIPC, sandbox.memory_of.is_none());
     namespaces.set(UnshareFlags::NEWCGROUP, !groups.is_empty());
     sys::namespaces::unshare(namespaces).doing(|| super::ENTERING_NAMESPACES.to_owned())?;
+    for (path, value) in &sandbox.sysctls {
+        std::fs::write(Path::new("/proc/sys").join(path), value).doing(|| format!("setting the sysctl {path}"))?;
+    }
     // Later unmounts on the host also happen in the sandbox, but none of its mounts appear on the host.
     let propagation = MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC;
     rustix::mount::mount_change("/", propagation).doing(|| "separating mounts".to_owned())?;

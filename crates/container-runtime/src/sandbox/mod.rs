@@ -116,6 +116,9 @@ pub struct Sandbox {
     /// Directories of its image that stay writable in a read-only root.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_volumes: Vec<PathBuf>,
+    /// Settings of its IPC namespace: paths below `/proc/sys`, and their values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sysctls: BTreeMap<String, String>,
 }
 
 impl Sandbox {
@@ -136,6 +139,7 @@ impl Sandbox {
             processes_of: None,
             memory_of: None,
             image_volumes: Vec::new(),
+            sysctls: BTreeMap::new(),
         }
     }
 }

@@ -85,6 +85,12 @@ fn remove_all_pods(state: &State, name: &NodeName, cause: &RemovalCause) -> Vec<
 /// Handles an agent that starts a session. If the boot is the same, its pods continue. A new boot is the third exit: it
 /// proves that all processes of the old boot have ended.
 pub(super) fn register(state: &State, name: &NodeName, registration: &Registration, running: &[Uid]) -> Decision {
+    let mut events = accept(state, name, registration, running)?;
+    events.extend(state.service_moves(name, registration));
+    Ok(events)
+}
+
+fn accept(state: &State, name: &NodeName, registration: &Registration, running: &[Uid]) -> Decision {
     let Some(node) = state.nodes.get(name) else {
         return Ok(vec![registered(state, name, registration, running.to_vec())]);
     };

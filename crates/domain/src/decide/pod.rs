@@ -5,6 +5,7 @@ use crate::budget::budgets_of;
 use crate::command::Rejection;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
+use crate::images::PullPolicy;
 use crate::object::{Phase, Pod, PodClaim};
 use crate::spec::{BudgetBound, Container, Labels, NamedClaim, PodOptions, Template};
 use crate::state::State;
@@ -31,7 +32,8 @@ pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decis
     let invalid = |field, rule| Err(Rejection::Invalid { kind: "pod", name: key.name.to_string(), field, rule });
     // A pod is shown with its claims in place of the volumes of its template.
     let claim = |own: &PodClaim| NamedClaim { volume: own.volume.clone(), claim: own.claim.name.clone() };
-    let shown = Template { volumes: pod.claims.iter().map(claim).collect(), ..(*pod.template).clone() };
+    let named = pod.claims.iter().filter(|own| !pod.template.is_ephemeral(own));
+    let shown = Template { volumes: named.map(claim).collect(), ..(*pod.template).clone() };
     // A pod that is written back names the node that it was given.
     let Template { labels, annotations, finalizers, node_name, .. } = shown.clone();
     let mut wanted = Template { labels, annotations, finalizers, node_name, ..(**template).clone() };
@@ -55,25 +57,13 @@ pub(super) fn apply(state: &State, key: &Key, template: &Arc<Template>) -> Decis
 fn contradict(wanted: &PodOptions, pod: &Template) -> bool {
     let known = &pod.options;
     let is_other = |container: &Container| {
-        let own = known
-            .pull_policies
-            .get(&container.name)
-            .map_or_else(|| default_pull_policy(container.image.as_str()), Name::as_str);
-        wanted.pull_policies.get(&container.name).is_some_and(|policy| policy.as_str() != own)
+        let [wanted, own] = [wanted, known].map(|options| options.pull_policies.get(&container.name));
+        let policy = |word| PullPolicy::of(word, container.image.as_str());
+        wanted.is_some() && policy(wanted) != policy(own)
     };
     wanted.has_no_token && !known.has_no_token
         || wanted.has_no_service_links && !known.has_no_service_links
         || pod.every_container().any(is_other)
-}
-
-/// The policy that Kubernetes shows for an image without one.
-fn default_pull_policy(image: &str) -> &'static str {
-    let (name, digest) = image.split_once('@').unwrap_or((image, ""));
-    match name.rsplit('/').next().and_then(|last| last.split_once(':')) {
-        Some((_, "latest")) => "Always",
-        None if digest.is_empty() => "Always",
-        _ => "IfNotPresent",
-    }
 }
 
 pub(super) fn delete(state: &State, key: &Key, grace_ms: Option<u64>, force: bool, uid: Option<&Name>) -> Decision {

@@ -54,7 +54,7 @@ impl SetSpec {
 }
 
 fn claims_of_pod(spec: &SetSpec) -> u64 {
-    (spec.claim_templates.len() + spec.template.volumes.len()) as u64
+    (spec.claim_templates.len() + spec.template.volumes.len() + spec.template.ephemeral.len()) as u64
 }
 
 fn owner_bytes(owner: &Owner) -> u64 {

@@ -295,32 +295,27 @@ pub(super) fn apply_service(
 
 /// The address of a new service: the requested one, or any free one.
 fn service_address(state: &State, key: &Key, wanted: Option<u32>) -> Result<u32, Rejection> {
+    let range = state.service_range();
     match wanted {
-        Some(wanted) if !address::SERVICES.has(wanted) => {
-            Err(invalid_service(key, "must be \"None\", absent, or an address of 127.112.0.0/12"))
+        Some(wanted) if !range.has(wanted) => {
+            Err(invalid_service(key, &format!("must be \"None\", absent, or an address of {range}")))
         }
         Some(wanted) if state.is_address_taken(wanted) => {
             Err(invalid_service(key, "already belongs to another service"))
         }
         Some(wanted) => Ok(wanted),
-        None => address::free(state, address::SERVICES, Uid(state.revision.0))
-            .ok_or_else(|| invalid_service(key, "no address of 127.112.0.0/12 is free")),
+        None => address::free(state, range, Uid(state.revision.0))
+            .ok_or_else(|| invalid_service(key, &format!("no address of {range} is free"))),
     }
 }
 
 /// Gives a service another free address.
 pub(crate) fn readdress_service(state: &State, key: &Key) -> Decision {
-    let found = state.services.get(key).filter(|service| service.address != crate::api_access::ADDRESS);
+    let found = state.services.get(key).filter(|service| service.address != state.service_range().first);
     let Some(service) = found.filter(|service| service.spec.has_address) else {
         return Ok(Vec::new());
     };
-    Ok(vec![Event::ServiceApplied {
-        service: key.clone(),
-        labels: service.meta.labels.clone(),
-        annotations: service.meta.annotations.clone(),
-        spec: service.spec.clone(),
-        address: service_address(state, key, None)?,
-    }])
+    Ok(vec![service.readdressed(key, service_address(state, key, None)?)])
 }
 
 fn invalid_service(key: &Key, rule: &str) -> Rejection {

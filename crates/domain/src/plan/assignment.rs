@@ -8,7 +8,7 @@ use crate::driver;
 use crate::id::{Incarnation, Key, Name, NodeName, Revision};
 use crate::names::in_namespace;
 use crate::object::{Node, Pod, Volume, VolumePhase};
-use crate::spec::Template;
+use crate::spec::{Labels, Template};
 use crate::state::State;
 use crate::storage_client::{FormerClient, StorageClient};
 use mutants::{Mutant, is_on};
@@ -44,7 +44,7 @@ impl<'a> Assignments<'a> {
         let here = self.state.pods_kept_by(node).filter(|(_, pod)| is_here(pod, node, record.incarnation));
         let mut pods: Vec<_> = here.map(|(key, pod)| Arc::new(assigned(self.state, node, key, pod))).collect();
         pods.sort_by(|one, other| one.pod.cmp(&other.pod));
-        let wanted: BTreeSet<_> = pods.iter().flat_map(|pod| pod.template.configs(&pod.pod.namespace)).collect();
+        let wanted: BTreeSet<_> = pods.iter().flat_map(|pod| pod.configs()).collect();
         Some(Assignment {
             revision: self.state.revision,
             incarnation: record.incarnation,
@@ -73,7 +73,7 @@ impl<'a> Assignments<'a> {
                 continue;
             }
             let former = replace_at(&mut sent.pods, place, now.clone());
-            configs.extend(former.iter().chain(&now).flat_map(|pod| pod.template.configs(&key.namespace)));
+            configs.extend(former.iter().chain(&now).flat_map(|pod| pod.configs()));
             let is_same = |former: &Arc<AssignedPod>| now.as_ref().is_some_and(|now| now.uid == former.uid);
             change.gone_pods.extend(former.filter(|former| !is_same(former)).map(|former| former.uid));
             change.pods.extend(now);
@@ -103,11 +103,9 @@ impl<'a> Assignments<'a> {
 
     fn change_config(&self, config: (ConfigKind, Key), sent: &mut Assignment, change: &mut AssignmentChange) {
         let (kind, key) = &config;
-        let refers =
-            |pod: &&Arc<AssignedPod>| pod.pod.namespace == key.namespace && pod.template.reads(*kind, &key.name);
         // In most cases, a config arrives with the first pod that refers to it. The other pods are only checked if
         // no pod in `change` refers to it.
-        let is_wanted = change.pods.iter().chain(&sent.pods).any(|pod| refers(&pod));
+        let is_wanted = change.pods.iter().chain(&sent.pods).any(|pod| pod.reads(*kind, key));
         let now = self.config(&config).filter(|_| is_wanted);
         let place = sent.configs.binary_search_by(|other| (other.kind, &other.config).cmp(&(*kind, key)));
         if is_unchanged(&sent.configs, place, now.as_ref()) {
@@ -191,7 +189,10 @@ pub(crate) fn assigned(state: &State, node: &NodeName, key: &Key, pod: &Pod) -> 
     }
     let services = || in_namespace(&state.services, &key.namespace).map(|(_, service)| service.meta.uid);
     let newest_service = || services().filter(|uid| *uid < pod.meta.uid).max().unwrap_or_default();
+    let pulls = state.nodes.get(node).is_some_and(|node| node.pulls());
     AssignedPod {
+        pull_secrets: if pulls { state.pull_secrets(&key.namespace, &pod.template) } else { Vec::new() },
+        pull_policies: if pulls { pod.template.options.pull_policies.clone() } else { Labels::default() },
         has_api_address: api.has_address,
         links_since: api.has_service_links.then(|| Revision(newest_service().0)),
         pod: key.clone(),

@@ -1,7 +1,9 @@
 //! Chooses a node for a pod: filters and scores the nodes in one pass. Among equals, the lowest name wins, so every
 //! leader would choose the same node.
 
+use super::ephemeral;
 use super::sharing::{self, Blocker};
+use super::spreading::Counts;
 use super::zones::{Verdict, Zones};
 use crate::affinity::{NodeTerm, node_label};
 use crate::draft::{class_of, display_name};
@@ -31,6 +33,7 @@ pub(crate) struct Memo {
     template: Option<Arc<Template>>,
     avoidance: BTreeMap<NodeName, Avoidance>,
     zones: Option<Zones>,
+    spread: Option<Counts>,
     refused: Option<Refused>,
     /// How many nodes and pods were looked at since the last [`take_work`](Self::take_work).
     work: u64,
@@ -73,10 +76,11 @@ impl Memo {
             | Event::AttachmentRequested { .. } => {}
             Event::PodBound { pod, node, .. } => {
                 self.zones.iter_mut().for_each(|zones| zones.placed.push(pod.clone()));
+                self.spread.iter_mut().for_each(|counts| counts.placed.push(pod.clone()));
                 self.avoidance.remove(node);
                 self.refused = None;
             }
-            _ => (self.refused, self.zones, self.avoidance) = (None, None, BTreeMap::new()),
+            _ => (self.refused, self.zones, self.spread, self.avoidance) = (None, None, None, BTreeMap::new()),
         }
     }
 
@@ -131,12 +135,15 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
     }
     let mut reasons: BTreeMap<Cow<'static, str>, u32> = BTreeMap::new();
     let mut best = None;
-    memo.work += Zones::update(&mut memo.zones, state, key, pod);
+    memo.work += Zones::update(&mut memo.zones, state, key, pod) + Counts::update(&mut memo.spread, state, key, pod);
+    let skews = memo.spread.as_ref().map(|counts| counts.skews(state, pod)).unwrap_or_default();
     for (name, node) in state.nodes_by_load() {
         memo.work += 1;
         let avoidance = memo.avoidance(&search, name);
-        let verdict = memo.zones.as_ref().map(|zones| zones.judge(pod, name, node)).unwrap_or_default();
-        if let Some(reason) = search.refusal(name, node, avoidance, verdict) {
+        let mut verdict = memo.zones.as_ref().map(|zones| zones.judge(pod, name, node)).unwrap_or_default();
+        verdict.dislike = skews.iter().map(|one| one.dislike(name, node)).fold(verdict.dislike, u32::saturating_add);
+        let is_uneven = || skews.iter().find_map(|one| one.refusal(name, node)).map(Cow::from);
+        if let Some(reason) = search.refusal(name, node, avoidance, verdict).or_else(is_uneven) {
             *reasons.entry(reason).or_default() += 1;
             continue;
         }
@@ -151,7 +158,8 @@ pub(super) fn choose(state: &State, key: &Key, pod: &Pod, memo: &mut Memo) -> Re
         let named = reasons.into_iter().map(|(reason, count)| (Name::from(reason.as_ref()), count));
         let why = Unplaced { node_count, reasons: named.collect() };
         // The result of a term may depend on the labels of the pod itself.
-        memo.refused = (search.has_free_volumes() && memo.zones.is_none()).then(|| search.refused(&why));
+        memo.refused =
+            (search.has_free_volumes() && memo.zones.is_none() && skews.is_empty()).then(|| search.refused(&why));
         why
     })
 }
@@ -165,6 +173,9 @@ fn claim_refusal(state: &State, pod: &Pod) -> Option<String> {
         };
         if claim.deleting_at_ms.is_some() {
             return Some(format!("persistentvolumeclaim \"{name}\" is being deleted"));
+        }
+        if ephemeral::is_of_other(state, pod, pod_claim) {
+            return Some(format!("persistentvolumeclaim \"{name}\" was not created for this pod"));
         }
         match sharing::blocker(state, pod, &pod_claim.claim, claim) {
             Some(Blocker::OnlyUser(other)) => {
@@ -301,6 +312,9 @@ impl<'a> Search<'a> {
         let template = &self.pod.template;
         if self.needs_new_agent && node.has_first_agent() {
             return Some("node has an agent of version 0.1.0, which lacks a feature of the pod".into());
+        }
+        if template.needs_agent_of_level_four() && node.has_agent_below_level_four() {
+            return Some("node has an agent older than version 0.5.0, which lacks a feature of the pod".into());
         }
         let has = |label: &Name, value: &Name| node_label(name, &node.meta.labels, label) == Some(value.as_str());
         if !template.node_selector.iter().all(|(label, value)| has(label, value)) {

@@ -7,7 +7,7 @@ use crate::draft::Draft;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Fence, Key, NodeName};
 use crate::object::{Pod, Volume};
-use crate::plan::{claim, placement, stateful_set};
+use crate::plan::{claim, ephemeral, placement, stateful_set};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 
@@ -33,6 +33,7 @@ pub(crate) fn reconcile(draft: &mut Draft, key: &Key) {
     if has_lost_its_set(state, key, &pod) {
         draft.record(stateful_set::deletion(key, &pod));
     } else if pod.last_binding().is_none() {
+        draft.record_all(ephemeral::missing(draft.state(), key, &pod));
         bind(draft, key, &pod);
     } else if pod.is_ready() && pod.is_available != is_ready_long_enough(state, key, &pod) {
         let pod_key = key.clone();

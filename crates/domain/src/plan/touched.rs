@@ -6,7 +6,7 @@ use crate::agent::Assignment;
 use crate::config::ConfigKind;
 use crate::event::{Batch, Event};
 use crate::id::{Key, NodeName, VolumeName};
-use crate::object_kind::ObjectKind;
+use crate::object_kind::{ObjectKind, StoredKind};
 use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -145,7 +145,16 @@ impl Touched {
             | Event::VolumeGrown { volume } => self.note_users_everywhere(state, volume),
             Event::ConfigApplied { kind, config, .. } | Event::ConfigRemoved { kind, config } => {
                 self.note_readers(state, (*kind, config.clone()));
+                // The index does not know the pods that have it among their `imagePullSecrets`.
+                if *kind == ConfigKind::Secret {
+                    for (node, _) in state.nodes.iter().filter(|(_, node)| node.pulls()) {
+                        self.note_node(node).configs.insert((*kind, config.clone()));
+                    }
+                }
             }
+            // Its `imagePullSecrets` may have changed.
+            Event::StoredApplied { kind: StoredKind::ServiceAccount, object, .. }
+            | Event::StoredRemoved { kind: StoredKind::ServiceAccount, object } => self.note_pulling_pods(state, object),
             // The index does not know the readers of the certificate: their templates do not name it.
             Event::BuiltInApplied { kind: ObjectKind::ConfigMap, object } => {
                 for (node, _) in state.nodes.iter().filter(|(_, node)| node.gives_tokens()) {
@@ -236,6 +245,18 @@ impl Touched {
     fn note_bound_pod(&mut self, state: &State, pod: &Key) {
         if let Some(binding) = state.pods.get(pod).and_then(|record| record.last_binding()) {
             self.note_pod(&binding.node, pod);
+        }
+    }
+
+    /// Adds the pods of an account on the nodes that pull images.
+    fn note_pulling_pods(&mut self, state: &State, account: &Key) {
+        for (node, _) in state.nodes.iter().filter(|(_, node)| node.pulls()) {
+            let is_of_account = |key: &Key, account_name: &str| {
+                key.namespace == account.namespace && account_name == account.name.as_str()
+            };
+            for (key, _) in state.pods_on(node).filter(|(key, pod)| is_of_account(key, pod.template.account())) {
+                self.note_pod(node, key);
+            }
         }
     }
 

@@ -103,9 +103,12 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::PodBecameUnavailable { pod, .. }
         | Event::PodHeld { pod, .. }
         | Event::PodResumed { pod, .. } => changes.push(Awaited::Health(pod.clone())),
-        Event::PodDeletionRequested { pod, .. } | Event::PodOrphaned { pod, .. } => {
+        Event::PodDeletionRequested { pod, .. } => {
+            // It does not count for spread constraints any more.
+            changes.extend((!state.index.zone_bound.is_empty()).then_some(Awaited::Zones));
             changes.push(Awaited::Pod(pod.clone()));
         }
+        Event::PodOrphaned { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
         Event::PodFinalizersChanged { pod, .. } => {
             let claims = state.pods.get(pod).into_iter().flat_map(|record| &record.claims);
             changes.extend(claims.map(|pod_claim| Awaited::Users(pod_claim.claim.clone())));

@@ -4,6 +4,7 @@ use super::{Exit, Explanation, Reason, claim, listed, roll_call, seconds, volume
 use crate::draft::display_name;
 use crate::driver::REASON_NOT_CLEANED;
 use crate::id::{Key, NodeName};
+use crate::images::{CREATING, PULLED, PULLING};
 use crate::object::{CRASHING, ContainerStatus, Hold, Pod, PodEnd};
 use crate::object_kind::ObjectKind;
 use crate::plan::stateful_set::is_over;
@@ -160,6 +161,7 @@ pub(super) fn readiness_obstacle(pod: &Pod) -> String {
         (Some(ContainerStatus { name, last_exit: Some(code), .. }), ..) => {
             format!("crashing: container {name} ends with exit code {code}")
         }
+        (_, PULLING | CREATING | PULLED, _) => "pulling an image".to_owned(),
         (_, "", "") => "starting".to_owned(),
         (_, "", message) => {
             format!("not ready: {}", message.split_once(": ").map_or(message, |(cause, _)| cause))

@@ -3,13 +3,15 @@
 use super::{Exit, Explanation, Reason, claim, pod};
 use crate::draft::display_name;
 use crate::id::{Key, Ordinal};
+use crate::images::{CREATING, PULLED, PULLING};
 use crate::object::{COMPLETED, INITIALIZING, Pod, Set};
 use crate::object_kind::ObjectKind;
 use crate::spec::UpdateStrategy;
 use crate::state::State;
 
 /// The reasons of agents for pods that are on their way. All others are failures.
-const PASSING: [&str; 5] = ["", COMPLETED, INITIALIZING, "WaitingForVolume", "EndingLeftovers"];
+const PASSING: [&str; 8] =
+    ["", COMPLETED, INITIALIZING, PULLING, CREATING, PULLED, "WaitingForVolume", "EndingLeftovers"];
 
 /// A pod that its set wants, and has not made yet.
 pub(super) fn explain_owed_pod(state: &State, key: &Key) -> Option<Explanation> {

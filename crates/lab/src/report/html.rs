@@ -81,6 +81,7 @@ pub(super) fn page(outcome: &Outcome) -> String {
         ("Other expectations", findings(outcome, |one| one.is_met && one.history.is_none())),
         ("What happened", story(outcome)),
         ("Steps", steps(outcome)),
+        ("Images", images(outcome)),
         ("Logs of containers", logs(outcome)),
         ("Holds", holds(outcome)),
         ("How would others have decided?", comparisons(outcome)),
@@ -92,7 +93,8 @@ pub(super) fn page(outcome: &Outcome) -> String {
         .filter(|(_, content)| !content.is_empty())
         .map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n"))
         .collect();
-    let verdict = verdict(outcome);
+    let warning = super::images::warning(&outcome.images).map(|text| format!("<p>Warning: {}.</p>", escape(&text)));
+    let verdict = verdict(outcome) + &warning.unwrap_or_default();
     let (name, about, style) = (escape(&outcome.name), prose(&outcome.about), include_str!("style.css"));
     let world = if outcome.simulated { "in the simulator" } else { "on a real cluster" };
     format!(
@@ -147,6 +149,10 @@ fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
         format!("<li><b class={class}>{mark}</b><div>{sentence}{}</div></li>", details.unwrap_or_default())
     }));
     format!("<ul class=findings>{items}</ul>{more}")
+}
+
+fn images(outcome: &Outcome) -> String {
+    table(&["Image", "What ran"], outcome.images.iter().map(|one| vec![escape(&one.image), escape(&one.runs)]))
 }
 
 fn logs(outcome: &Outcome) -> String {

@@ -2,6 +2,7 @@
 
 mod changes;
 mod html;
+mod images;
 mod lanes;
 pub(crate) mod others;
 mod secrets;
@@ -54,6 +55,7 @@ pub(crate) struct Outcome {
     changes: Vec<Change>,
     logs: Vec<Log>,
     steps: Vec<Step>,
+    images: Vec<images::ImageUse>,
     holds: Vec<Hold>,
     others: Vec<Comparison>,
     state: Vec<Compared>,
@@ -173,6 +175,7 @@ impl Outcome {
             lanes: lanes::of(&trace, since_ms),
             logs: facts.container_logs.iter().enumerate().map(log).collect(),
             steps,
+            images: if run.is_simulated { Vec::new() } else { images::of(&trace) },
             holds: trace.holds().into_iter().map(hold).collect(),
             others: others::compare(&trace, &others::built_in()),
             state: summary::compare(&trace.state_at(facts.began_ms.saturating_sub(1)), &trace.state_at(facts.ended_ms)),
@@ -200,6 +203,7 @@ impl Outcome {
 
     /// Prints one line for each expectation.
     pub(crate) fn print_findings(&self) {
+        images::warning(&self.images).into_iter().for_each(|warning| print::note(format!("warning: {warning}")));
         for finding @ Finding { sentence, history, .. } in self.expectations.iter().filter(|one| self.shows(one)) {
             print::sentence(&format!("{} {sentence}", finding.mark()));
             let details =

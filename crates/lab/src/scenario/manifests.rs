@@ -7,6 +7,7 @@ use cli::past::source::Source;
 use serde_json::{Value, json};
 
 use super::Scenario;
+use super::own_cluster::OwnOptions;
 
 const EXAMPLE: &str = "example:";
 
@@ -36,10 +37,14 @@ pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>
 /// The sets of `sets`, for a cluster that is made for the run.
 pub(super) fn of_sets(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
     let name = format!("{}: sets", source.path.display());
-    let texts = scenario
-        .sets
-        .iter()
-        .map(|(set, replicas)| Ok((name.clone(), idle_set(set, *replicas, false, true).to_string())));
+    let pulls = scenario.own_cluster.as_ref().is_some_and(OwnOptions::pulls);
+    let texts = scenario.sets.iter().map(|(set, replicas)| {
+        let mut set = idle_set(set, *replicas, false, true);
+        if pulls {
+            set["spec"]["template"]["spec"]["containers"][0]["image"] = "holdfast/pause".into();
+        }
+        Ok((name.clone(), set.to_string()))
+    });
     Ok(Manifests::of(texts, None)?.objects)
 }
 

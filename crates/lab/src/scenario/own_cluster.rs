@@ -59,6 +59,10 @@ impl OwnOptions {
         Ok(Self { others, ..Self::try_parse_from(words).map_err(|error| reason(&error))? })
     }
 
+    pub(super) fn pulls(&self) -> bool {
+        self.up.options(Path::new("")).nodes.pulls == Some(true)
+    }
+
     /// Its servers and nodes.
     pub(super) fn size(&self) -> (Option<u64>, Option<u64>) {
         (self.up.options(Path::new("")).servers, self.nodes)

@@ -76,9 +76,10 @@ impl Picks {
 fn example_of(selector: &Selector) -> String {
     match selector {
         Selector::Named(name) => name.to_string(),
-        Selector::NodeOf(_) | Selector::Every(Some(Sort::Node)) | Selector::Any { sort: Sort::Node, .. } => {
-            "n1".to_owned()
-        }
+        Selector::NodeOf(_)
+        | Selector::Zone(_)
+        | Selector::Every(Some(Sort::Node))
+        | Selector::Any { sort: Sort::Node, .. } => "n1".to_owned(),
         _ => "s1".to_owned(),
     }
 }

@@ -20,7 +20,7 @@ use cli::past::kept;
 use cli::past::logs::{newest_state, read_logs};
 use cli::past::source::Source;
 use cli::past::trace::{Facts, Trace};
-use cli::{missing_images, terminal};
+use cli::{local_images, terminal};
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
 use domain::id::Revision;
@@ -262,7 +262,7 @@ impl Experiment<'_> {
                 "warning: pods have no networks of their own here, so faults of links leave their traffic alone",
             );
         }
-        missing_images::warn(&ClusterAddress::Directory(self.dir.clone()), self.applied).await;
+        local_images::warn(&ClusterAddress::Directory(self.dir.clone()), self.applied).await;
         let sets = apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await?;
         let state = tokio::task::block_in_place(|| newest_state(&self.dir))?;
         check_drivers(&state, &sets).map_err(|error| self.in_file(error))?;

@@ -282,6 +282,10 @@ impl Player {
         let (state, leader) = self.present(selectors.iter().any(Selector::needs_leader))?;
         sight.processes = state.servers.keys().map(|server| ProcessName::Server(server.0)).chain(nodes).collect();
         sight.leader = leader.map(ProcessName::Server);
+        for (name, node) in &state.nodes {
+            let zone = node.meta.labels.get(&domain::affinity::ZONE.into()).map(ToString::to_string);
+            sight.zones.extend(name.as_str().parse().ok().zip(zone));
+        }
         for selector in selectors {
             if let Selector::NodeOf(pod @ Endpoint::Pod { namespace, name }) = selector {
                 let binding = state.pods.get(&Key::new(namespace, name)).and_then(|pod| pod.binding.as_ref());

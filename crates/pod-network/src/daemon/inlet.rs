@@ -50,9 +50,11 @@ impl Forwards {
                     open.set_targets(targets);
                     Ok(open)
                 }
-                Some(Err(_)) | None => {
-                    Ok(inlet.relay.open(port.protocol, (pod.address, on_machine.number).into(), targets))
-                }
+                Some(Err(_)) | None => Ok(inlet.relay.open(
+                    port.protocol,
+                    (inlet.addresses.on_machine(pod.address), on_machine.number).into(),
+                    targets,
+                )),
             };
             self.0.insert(port, forward);
         }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use tokio::runtime::Runtime;
 
-use crate::addresses::{Addresses, RESOLVERS, SERVICES, forms};
+use crate::addresses::{Addresses, RESOLVERS, forms};
 use crate::directory::{
     ANSWER_TIMEOUT, Directory, Forward, Holder, Plan, PodKey, PodRecord, Request, Response, USER_NAMESPACE,
 };
@@ -110,7 +110,7 @@ impl Daemon {
             node.netlink().own(RESOLVERS)?;
             // A call that is not led to a pod ends in its own node.
             wiring::name_router(node, address)?;
-            node.netlink().add_route(TABLE_LOCAL, SERVICES, Way::Local { source: Some(address) })?;
+            node.netlink().add_route(TABLE_LOCAL, addresses.services(), Way::Local { source: Some(address) })?;
             Wire { link, parent: (core, addresses.core()), child: (node, address) }.connect(addresses, Role::Router)?;
             for range in ranges {
                 core.netlink().add_route(TABLE_MAIN, range, Way::Wire { link, via: address, source: None })?;

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::packet::{self, Packet};
 use super::tap::Tap;
-use crate::addresses::{Addresses, SERVICES, forms};
+use crate::addresses::{Addresses, forms};
 use crate::directory::PodRecord;
 use crate::faults::{Effect, Fault, Party};
 use crate::listeners::Protocol;
@@ -192,7 +192,7 @@ impl Queues {
 fn true_ends(packet: &Packet, addresses: Addresses, conntrack: Option<&mut Conntrack>) -> [Ipv4Addr; 2] {
     let [from, to] = packet.addresses();
     let may_be_translated =
-        SERVICES.range().contains(&from) || addresses.nodes().iter().any(|nodes| nodes.contains(&from));
+        addresses.services().range().contains(&from) || addresses.nodes().iter().any(|nodes| nodes.contains(&from));
     let pod = || {
         let (called, caller) = packet.ends().filter(|_| may_be_translated)?;
         let call = Flow { protocol: Protocol::of_number(packet.protocol())?, from: caller, to: called };

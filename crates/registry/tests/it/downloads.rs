@@ -150,7 +150,7 @@ fn two_pulls_of_one_name_download_it_once() {
         let first = scope.spawn(|| block_on(puller.pull(&reference, &|_| {})).unwrap());
         asked.recv_timeout(Duration::from_secs(60)).expect("the first pull downloads");
         let report = |progress| {
-            assert_eq!(progress, Progress::WaitingForOther);
+            assert!(matches!(progress, Progress::Downloading { .. }), "it shows the other's progress: {progress:?}");
             is_waiting.send(()).unwrap();
         };
         assert!(!block_on(puller.pull(&reference, &report)).unwrap().is_new);

@@ -80,13 +80,17 @@ impl history_server::History for History {
         let revision = state.revision.0;
         // It looks at every object, which takes long in a large cluster: other calls need this thread meanwhile.
         let namespace = request.namespace;
-        let find = move || domain::problems(&state, (!namespace.is_empty()).then_some(namespace.as_str()));
+        let find = move || {
+            let namespace = (!namespace.is_empty()).then_some(namespace.as_str());
+            (domain::problems(&state, namespace), domain::why::replaced_images(&state, namespace))
+        };
         let problems = spawn_blocking(find).await;
-        let problems = problems.map_err(|error| Status::internal(format!("looking for problems: {error}")))?;
+        let (problems, warning) =
+            problems.map_err(|error| Status::internal(format!("looking for problems: {error}")))?;
         let limit = if request.limit == 0 { problems.len() } else { request.limit as usize };
         let remaining = u32::try_from(problems.len().saturating_sub(limit)).unwrap_or(u32::MAX);
         let items = problems.iter().take(limit).map(problem_to_wire).collect();
-        Ok(Response::new(ListProblemsReply { revision, items, remaining }))
+        Ok(Response::new(ListProblemsReply { revision, items, remaining, warnings: warning.into_iter().collect() }))
     }
 }
 

@@ -69,7 +69,7 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(config: Arc<ServerConfig>, forward: Forward, channels: Channels, tunnels: Tunnels) -> Self {
         let commit_room = Arc::new(Semaphore::new(COMMIT_BYTES_MAX));
-        let registry = Registry::new(forward.clone());
+        let registry = Registry::new(forward.clone(), config.local_images.clone());
         Self { config, forward, channels, tunnels, registry, digests: Digests::default(), commit_room }
     }
 

@@ -33,6 +33,7 @@ impl v1::stateful_sets_server::StatefulSets for StatefulSets {
             warnings.extend(missing_classes(state, &set.spec));
             if writes_spec {
                 warnings.extend(missing_owners(state, &outcome.key, &set.spec));
+                warnings.extend(self.0.registry.template_warnings(&outcome));
             }
             // A mask cannot name owners that are only in the spelling, because its client has not seen them.
             warnings.extend(unchanged_owners(state, set, &given));

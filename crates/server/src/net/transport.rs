@@ -239,8 +239,8 @@ pub(crate) fn names_of(config: &ServerConfig) -> Vec<String> {
 fn names_for_pods() -> impl Iterator<Item = String> {
     let names = ["", ".default", ".default.svc", ".default.svc.cluster.local"]
         .map(|rest| format!("{}{rest}", domain::api_access::SERVICE));
-    let addresses =
-        [domain::api_access::ADDRESS.into(), std::net::Ipv4Addr::LOCALHOST].map(|address| address.to_string());
+    let services = [domain::api_access::ADDRESS, domain::address::PRIVATE_SERVICES.first].map(std::net::Ipv4Addr::from);
+    let addresses = services.into_iter().chain([std::net::Ipv4Addr::LOCALHOST]).map(|address| address.to_string());
     names.into_iter().chain(addresses)
 }
 

@@ -17,6 +17,7 @@ mod list;
 mod patch;
 mod records;
 mod relatives;
+mod template_warnings;
 #[cfg(test)]
 mod tests;
 mod turns;
@@ -47,6 +48,7 @@ pub(crate) use authorize::check_role;
 pub(crate) use change::{Change, Committed, Outcome, WriteOptions};
 pub(crate) use delete::DeleteOptions;
 pub(crate) use list::{ListOptions, Page, parse_selector};
+pub use template_warnings::LocalImages;
 pub(crate) use versions::{At, Follower, Snapshot, Update};
 pub(crate) use watch::WatchOptions;
 pub(crate) use watchers::Filter as WatchFilter;
@@ -67,6 +69,7 @@ pub(crate) struct Registry {
     forward: Forward,
     watchers: Watchers,
     turns: Turns,
+    local_images: Option<Arc<dyn LocalImages>>,
 }
 
 /// An object, and the state that it was found in.
@@ -77,7 +80,7 @@ pub(crate) struct Found {
 }
 
 impl Registry {
-    pub(crate) fn new(forward: Forward) -> Self {
+    pub(crate) fn new(forward: Forward, local_images: Option<Arc<dyn LocalImages>>) -> Self {
         let watchers = Watchers::new(forward.core().clone());
         Self {
             kinds: Arc::new(Kinds::built_in().clone()),
@@ -85,7 +88,14 @@ impl Registry {
             forward,
             watchers,
             turns: Turns::default(),
+            local_images,
         }
+    }
+
+    /// The warnings about the pod template of an applied object that depend on the nodes.
+    pub(crate) fn template_warnings(&self, outcome: &Outcome) -> Vec<String> {
+        let of = |template| template_warnings::of(template, &outcome.committed.state, self.local_images.as_deref());
+        outcome.record().as_ref().and_then(template_warnings::template_of).map(of).unwrap_or_default()
     }
 
     /// The kinds that this server has.

@@ -1,6 +1,7 @@
 //! Writes of objects as JSON: plans one on a state, commits its command, and plans it again if another change came first.
 
 use super::change::{is_lost_race, now_ms, request_id_of};
+use super::template_warnings::{self, LocalImages};
 use super::turns::contended;
 use super::{At, Context, Registry, check_role};
 use api::kinds::Verb;
@@ -76,6 +77,7 @@ struct Attempt {
     state: Arc<State>,
     caller: Name,
     id: Option<RequestId>,
+    local_images: Option<Arc<dyn LocalImages>>,
 }
 
 const fn is_deletion(write: &Write) -> bool {
@@ -103,7 +105,8 @@ impl Registry {
             Some(self.turns.take(write.resource.row.store, &key, deadline).await.map_err(failed)?)
         };
         let caller = context.caller.to_string().into();
-        let mut attempt = Attempt { write: Arc::new(write), state: self.forward.core().state(), caller, id };
+        let (state, local_images) = (self.forward.core().state(), self.local_images.clone());
+        let mut attempt = Attempt { write: Arc::new(write), state, caller, id, local_images };
 
         // First plan on the state of this server, which may be stale. That saves a read, because the leader checks a command anyway.
         let mut unconfirmed = None;
@@ -153,7 +156,13 @@ impl Registry {
         loop {
             let state = self.state_for(context, Verb::Apply, &write.resource, At::Present).await;
             let state = state.map_err(|error| WriteError::Failed(error, write.key.clone()))?;
-            let attempt = Attempt { write: Arc::clone(&write), state, caller: caller.clone(), id: None };
+            let attempt = Attempt {
+                write: Arc::clone(&write),
+                state,
+                caller: caller.clone(),
+                id: None,
+                local_images: self.local_images.clone(),
+            };
             let plan = admission.plan(&attempt.write, &attempt.state).await?;
             if is_dry_run || plan.command.is_none() {
                 return attempt.run(|attempt| attempt.dry_run(plan)).await?;
@@ -278,10 +287,16 @@ impl Attempt {
     }
 
     /// The result of a write that has led to this batch, and to `after`. Without the batch, the object is taken from that state.
-    fn written(&self, plan: Plan, batch: Option<&Batch>, after: &State) -> Written {
+    fn written(&self, mut plan: Plan, batch: Option<&Batch>, after: &State) -> Written {
         let now = self.write.resource.row.store.find(after, &plan.key);
         let now = now.filter(|now| plan.before.as_ref().is_none_or(|before| before.identity() == now.identity()));
         let is_gone = now.is_none();
+        // Controllers write the same template again and again.
+        let [former, template] =
+            [&plan.before, &now].map(|record| record.as_ref().and_then(template_warnings::template_of));
+        if let Some(template) = template.filter(|template| former.is_none_or(|former| former.hash != template.hash)) {
+            plan.warnings.extend(template_warnings::of(template, after, self.local_images.as_deref()));
+        }
         let former_version = plan.before.as_ref().map(Record::version);
         let (record, is_removed) = match batch.and_then(|batch| self.replay(&plan, batch)) {
             Some(Replayed { record, is_removed }) => (Some(record), is_removed),

@@ -1,10 +1,12 @@
-//! Whether the taints of a node and the affinities of a pod allow the pod on that node.
+//! Whether the taints of a node and the affinities and spread constraints of a pod allow the pod on that node.
 
 use domain::State;
 use domain::affinity::{NodeTerm, PodTerm, node_label};
 use domain::id::{Key, NodeName};
 use domain::object::{Node, Pod};
 use domain::spec::{Taint, Toleration};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The rule that keeps a pod from a node, if there is one.
 pub(super) fn objection(state: &State, key: &Key, pod: &Pod, name: &NodeName, node: &Node) -> Option<&'static str> {
@@ -23,9 +25,37 @@ pub(super) fn objection(state: &State, key: &Key, pod: &Pod, name: &NodeName, no
         Some("which does not match its node affinity")
     } else if required.any(|term| !is_met(state, key, pod, term, name)) {
         Some("which does not match its affinity to pods")
+    } else if !is_named && !is_even(state, key, pod, name) {
+        Some("which breaks one of its spread constraints")
+    } else if template.needs_agent_of_level_four() && node.has_agent_below_level_four() {
+        Some("whose agent is too old for it")
     } else {
         None
     }
+}
+
+fn is_even(state: &State, key: &Key, pod: &Pod, here: &NodeName) -> bool {
+    let mut required = state.spreads(&pod.template, &pod.meta.labels);
+    required.retain(|spread| spread.is_required);
+    required.iter().all(|spread| {
+        let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+        for (name, node) in &state.nodes {
+            let is_counted = |(other, record): &(&Key, &Arc<Pod>)| {
+                other.namespace == key.namespace && record.deletion.is_none() && spread.selects(&record.meta.labels)
+            };
+            if required.iter().all(|one| one.zone_of(name, node).is_some())
+                && spread.includes(&pod.template, name, node)
+            {
+                let count = state.pods_on(name).filter(is_counted).count() as u64;
+                *counts.entry(spread.zone_of(name, node).unwrap_or_default()).or_default() += count;
+            }
+        }
+        let fewest =
+            if (counts.len() as u64) < spread.zones_min { 0 } else { counts.values().copied().min().unwrap_or(0) };
+        let own = u64::from(spread.selects(&pod.meta.labels));
+        let zone = state.nodes.get(here).and_then(|node| spread.zone_of(here, node));
+        zone.is_some_and(|zone| counts.get(zone).copied().unwrap_or(0) + own <= fewest + spread.skew_max)
+    })
 }
 
 pub(super) fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {

@@ -68,6 +68,10 @@ fn judge_pod(state: &State, key: &Key, pod: &Pod) -> Result<(), String> {
 /// Whether a claim keeps its pod from every node.
 fn is_claim_in_the_way(state: &State, pod: &Pod, key: &Key) -> bool {
     let Some(claim) = state.claims.get(key).filter(|claim| claim.deleting_at_ms.is_none()) else { return true };
+    let is_ephemeral = pod.claims.iter().any(|used| used.claim == *key && pod.template.is_ephemeral(used));
+    if is_ephemeral && claim.meta.controller().is_none_or(|owner| owner.uid != pod.meta.uid) {
+        return true;
+    }
     let is_used = || state.users(key).any(|(_, other)| other.binding.is_some());
     if claim.spec.access.read_write_once_pod && is_used() {
         return true;

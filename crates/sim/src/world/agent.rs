@@ -295,7 +295,7 @@ impl World<'_> {
             Output::MeasureVolume { uid, volume } => {
                 self.give_agent(node, Input::VolumeMeasured { uid, volume, used_bytes: Some(0) });
             }
-            Output::StartContainer { uid, pod, container, attempt, env: _ } => {
+            Output::StartContainer { uid, pod, container, attempt, .. } => {
                 self.hand(node, uid, PodAction::Start { pod, container, attempt });
             }
             Output::StopContainer { uid, container, grace_ms } => {

@@ -165,6 +165,8 @@ impl Machine {
         let pod = |(uid, dir): (&Uid, &PodDir)| LivePod {
             uid: *uid,
             containers: dir.attempts.iter().map(container).collect(),
+            // No simulated pod has a deadline.
+            age_ms: 0,
         };
         self.pods.iter().map(pod).collect()
     }

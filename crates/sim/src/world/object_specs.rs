@@ -45,6 +45,10 @@ pub(super) fn workload_spec(kind: WorkloadKind, name: &str, replicas: u32, flavo
     }
 }
 
+/// It works against the preference of `mail` for n1.
+const SPREAD: &str = r#"[{"maxSkew":1,"topologyKey":"kubernetes.io/hostname","whenUnsatisfiable":"DoNotSchedule",
+    "labelSelector":{"matchLabels":{"app":"mail"}}}]"#;
+
 /// The template of a workload or of a bare pod.
 pub(super) fn template(name: &str, flavor: u32) -> Arc<Template> {
     let has_claim =
@@ -65,7 +69,10 @@ pub(super) fn template(name: &str, flavor: u32) -> Arc<Template> {
             template.node_affinity = of_nodes(Operator::NotIn, None);
             tolerate(&mut template, flavor);
         }
-        "mail" => template.node_affinity = of_nodes(Operator::In, Some(5)),
+        "mail" => {
+            template.node_affinity = of_nodes(Operator::In, Some(5));
+            template.kept.extend((flavor == 1).then(|| ("topologySpreadConstraints".into(), SPREAD.into())));
+        }
         "cache" if flavor == 1 => template.pod_affinity = of_pods("cache", false, None),
         "near" => template.pod_affinity = of_pods("api", false, None),
         "far" => template.pod_affinity = of_pods("api", true, None),

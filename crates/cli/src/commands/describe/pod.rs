@@ -2,7 +2,7 @@
 
 use api::v1;
 use client::ClusterAddress;
-use local_cluster::{Control, Request, Response};
+use local_cluster::{ClusterFile, Control, Layout, Request, Response};
 use pod_network::directory::Forward;
 
 use super::{field, show_conditions};
@@ -16,8 +16,10 @@ use crate::output::print::{self, section};
 pub(super) async fn ways_from_machine(cluster: &ClusterAddress, pod: &v1::Pod) -> Vec<String> {
     let asking = async {
         let ip = pod.status.as_ref()?.pod_ip.parse().ok()?;
-        let mut launcher = Control::connect(local_dir(cluster).ok()?).await.ok()?;
-        Some((ip, launcher.ask(&Request::Forwards { pod: ip }).await.ok()?))
+        let dir = local_dir(cluster).ok()?;
+        let forwards = Control::connect(dir).await.ok()?.ask(&Request::Forwards { pod: ip }).await.ok()?;
+        let addresses = Layout::open(dir).ok().and_then(|layout| ClusterFile::read(&layout).ok()??.pod_networks);
+        Some((addresses.map_or(ip, |addresses| addresses.on_machine(ip)), forwards))
     };
     let Some((ip, Response::Forwards { forwards })) = asking.await else { return Vec::new() };
     let Some(forwards) = forwards else {

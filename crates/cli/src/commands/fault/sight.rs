@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use api::manifest::Object;
 use client::{Client, Resource, objects};
+use domain::affinity::ZONE;
 use futures_util::future::BoxFuture;
 use local_cluster::{Endpoint, ProcessName, ProcessState, Status};
 use tokio::task::JoinSet;
@@ -48,6 +49,10 @@ pub fn look<'a>(
             {
                 sight.homes.insert(pod.clone(), node);
             }
+        }
+        if selectors.iter().any(|selector| matches!(selector, Selector::Zone(_))) {
+            let zone = |node: &Object| Some((node.name().parse().ok()?, node.metadata()?.labels.get(ZONE)?.clone()));
+            sight.zones = objects::list(client, Resource::Node, "", "").await?.1.iter().filter_map(zone).collect();
         }
         Ok(sight)
     })

@@ -5,15 +5,15 @@ use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use domain::images::BUILT_IN_PREFIX;
 use images::Store;
-use registry::{Logins, Mirror, Progress, Puller, Reference, Settings};
+use registry::{Logins, Progress, Puller, Reference};
 
 use crate::error::CliError;
 use crate::manifests::{Manifest, Sources};
 use crate::output::print;
+use crate::registry_flags::RegistryFlags;
 
-/// The images that stand for workloads of this program. No registry has them.
-const BUILT_IN_PREFIX: &str = "holdfast/";
 /// The pause between two lines about a download, in a terminal and elsewhere.
 const PROGRESS_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 
@@ -24,12 +24,8 @@ pub struct Pull {
     names: Vec<Reference>,
     #[command(flatten)]
     manifests: Sources,
-    /// Ask this address before the registry, such as docker.io=https://mirror.example.com; can be repeated.
-    #[arg(long = "registry-mirror", value_name = "REGISTRY=URL")]
-    mirrors: Vec<Mirror>,
-    /// Use plain HTTP for this registry if it has no HTTPS; can be repeated. Registries on loopback do not need it.
-    #[arg(long = "insecure-registry", value_name = "HOST[:PORT]", value_parser = registry::parse_host)]
-    insecure: Vec<String>,
+    #[command(flatten)]
+    registries: RegistryFlags,
 }
 
 impl Pull {
@@ -59,8 +55,7 @@ pub(super) fn run(args: &Pull, store: &Store) -> Result<(), CliError> {
         print::note("No images found in the manifests.");
         return Ok(());
     }
-    let settings =
-        Settings { mirrors: args.mirrors.clone(), insecure: args.insecure.clone(), ..Settings::of_environment() };
+    let settings = args.registries.options().settings().map_err(CliError::usage)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(anyhow::Error::new)?;
     // Credential helpers run before the user namespace is made, in which they would have more rights than their user.
     let (logins, warnings) = runtime.block_on(Logins::of_user(&settings, &references));

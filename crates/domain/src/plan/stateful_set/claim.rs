@@ -38,6 +38,7 @@ pub(super) fn creation(state: &State, key: &Key, set: &Set, ordinal: Ordinal) ->
             claims.push(PodClaim { volume: named.volume.clone(), claim });
         }
     }
+    claims.extend(template.ephemeral_claims(&key.pod(ordinal)));
     events.push(Event::PodCreated { set: key.clone(), ordinal, revision, claims });
     events
 }

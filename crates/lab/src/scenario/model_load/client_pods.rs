@@ -4,8 +4,8 @@ use std::path::Path;
 
 use cli::commands::apply::{Report, apply_all};
 use cli::error::CliError;
+use cli::local_images;
 use cli::manifests::Manifests;
-use cli::missing_images;
 use client::dynamic::{self, ApiResource, DeleteOptions};
 use client::objects::ApplyOptions;
 use client::{Client, ClusterAddress};
@@ -37,7 +37,7 @@ pub(super) async fn create(client: &Client, dir: &Path, load: &str, image: &str)
         "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}},
     });
     let manifests = Manifests::of(std::iter::once(Ok(("image".to_owned(), set.to_string()))), None)?;
-    missing_images::warn(&ClusterAddress::Directory(dir.to_owned()), &manifests.objects).await;
+    local_images::warn(&ClusterAddress::Directory(dir.to_owned()), &manifests.objects).await;
     apply_all(client, &manifests.objects, &ApplyOptions::default(), Report::Nothing).await.map(drop)
 }
 

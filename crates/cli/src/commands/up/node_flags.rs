@@ -1,0 +1,54 @@
+//! The flags of `up` about images, addresses and zones. The launcher has them, too, and the cluster remembers them.
+
+use clap::{Args, ValueEnum};
+use local_cluster::NodeOptions;
+
+use crate::registry_flags::RegistryFlags;
+
+#[derive(Debug, Args)]
+pub(crate) struct NodeFlags {
+    /// Pull images from their registries, and run no program of this machine in their place [default: as at the last start, or false].
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pull: Option<bool>,
+    #[command(flatten)]
+    registries: RegistryFlags,
+    /// Addresses of pods, nodes and services [default: private with a first --pull, or else as at the last start, or loopback].
+    #[arg(long, value_enum, value_name = "KIND")]
+    pod_addresses: Option<PodAddresses>,
+    /// Zones, which the nodes get in turn as their label topology.kubernetes.io/zone [default: as at the last start, or none].
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = zone)]
+    zones: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum PodAddresses {
+    /// Those of 127.0.0.0/8, at which the machine reaches pods, too.
+    Loopback,
+    /// Those of 10.0.0.0/8, for programs that take every loopback address for their own. Needs --network=pods.
+    Private,
+}
+
+impl NodeFlags {
+    pub(crate) fn options(&self) -> NodeOptions {
+        NodeOptions {
+            pulls: self.pull,
+            registries: self.registries.options(),
+            has_private_addresses: self.pod_addresses.map(|kind| kind == PodAddresses::Private),
+            zones: self.zones.clone(),
+        }
+    }
+
+    /// Each flag, and whether it is given.
+    pub(super) const fn given(&self) -> [(&'static str, bool); 4] {
+        [
+            ("--pull", self.pull.is_some()),
+            ("the flags for registries", self.registries.are_given()),
+            ("--pod-addresses", self.pod_addresses.is_some()),
+            ("--zones", !self.zones.is_empty()),
+        ]
+    }
+}
+
+fn zone(text: &str) -> Result<String, String> {
+    api::name::check_label(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+}

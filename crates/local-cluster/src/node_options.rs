@@ -1,0 +1,62 @@
+//! The options about images, addresses and zones that a cluster remembers for its nodes.
+
+use std::ffi::OsString;
+
+use agent::PullOptions;
+use domain::affinity::ZONE;
+
+use crate::Refused;
+use crate::layout::{ClusterFile, ProcessName};
+
+/// Those of one start. What is not given stays as it was.
+#[derive(Clone, Debug, Default)]
+pub struct NodeOptions {
+    /// Whether the nodes pull images.
+    pub pulls: Option<bool>,
+    /// How they reach registries.
+    pub registries: PullOptions,
+    /// Whether pods, nodes and services have addresses outside of 127.0.0.0/8. A cluster that begins to pull gets them by default.
+    pub has_private_addresses: Option<bool>,
+    /// The zones that the nodes get in turn.
+    pub zones: Vec<String>,
+}
+
+impl NodeOptions {
+    /// Records the options in the description. Returns whether the addresses are to be private.
+    pub(crate) fn record(&self, file: &mut ClusterFile) -> Result<bool, Refused> {
+        let (has_pulled, has_registries) = (file.pull.is_some(), self.registries != PullOptions::default());
+        let pulls = self.pulls.unwrap_or(has_pulled);
+        if has_registries && !pulls {
+            return Err(Refused::new("--registry-mirror and --insecure-registry are for a cluster that pulls")
+                .hint("add --pull"));
+        }
+        let former = file.pull.take().filter(|_| !has_registries);
+        file.pull = pulls.then(|| former.unwrap_or_else(|| self.registries.clone()));
+        if !self.zones.is_empty() {
+            file.zones.clone_from(&self.zones);
+        }
+        let had_private = file.pod_networks.is_some_and(|addresses| addresses.is_private());
+        Ok(self.has_private_addresses.unwrap_or(had_private || pulls && !has_pulled))
+    }
+
+    /// The flags that give them to a launcher.
+    pub(crate) fn launcher_arguments(&self) -> impl Iterator<Item = OsString> {
+        let pull = self.pulls.map(|pulls| format!("--pull={pulls}"));
+        let addresses =
+            self.has_private_addresses.map(|is| format!("--pod-addresses={}", if is { "private" } else { "loopback" }));
+        let zones = self.zones.iter().map(|zone| format!("--zones={zone}"));
+        pull.into_iter().chain(addresses).chain(zones).chain(registry_flags(&self.registries)).map(Into::into)
+    }
+}
+
+/// The flags of an agent that follow from the remembered options.
+pub(crate) fn agent_arguments(file: &ClusterFile, node: ProcessName) -> impl Iterator<Item = OsString> {
+    let pull = file.pull.iter().flat_map(|options| ["--pull".to_owned()].into_iter().chain(registry_flags(options)));
+    let zone = node.node_number().and_then(|number| file.zones.iter().cycle().nth(usize::from(number) - 1));
+    pull.chain(zone.map(|zone| format!("--label={ZONE}={zone}"))).map(Into::into)
+}
+
+fn registry_flags(options: &PullOptions) -> impl Iterator<Item = String> {
+    let mirrors = options.mirrors.iter().map(|mirror| format!("--registry-mirror={mirror}"));
+    mirrors.chain(options.insecure.iter().map(|host| format!("--insecure-registry={host}")))
+}

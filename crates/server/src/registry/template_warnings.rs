@@ -1,0 +1,45 @@
+//! Warnings about a pod template that depend on the nodes: images that they do not run, and zones that they do not have.
+
+use domain::State;
+use domain::images::{BUILT_IN_PREFIX, PULL_ADVICE};
+use domain::record::{Record, Value};
+use domain::spec::{Container, Template};
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+/// What the server of a local cluster knows of the images of its nodes, which are on its machine.
+pub trait LocalImages: Debug + Send + Sync {
+    /// Whether a program of the machine would run in place of the image of a container. `has_stand_in`: the nodes have that option.
+    fn is_replaced(&self, container: &Container, has_stand_in: bool) -> bool;
+}
+
+/// The pod template of an object.
+pub(super) fn template_of(record: &Record) -> Option<&Template> {
+    match &record.value {
+        Value::Set(set) => Some(&set.spec.template),
+        Value::Pod(pod) => Some(&pod.template),
+        Value::Workload(_, workload) => Some(&workload.spec.template),
+        _ => None,
+    }
+}
+
+pub(super) fn of(template: &Template, state: &State, local: Option<&dyn LocalImages>) -> Vec<String> {
+    let mut warnings = state.spreads_without_effect(template);
+    let Some(node) = state.nodes.values().find(|node| !node.pulls()) else { return warnings };
+    let has_stand_in = node.has_feature(domain::images::STAND_IN_FEATURE);
+    let is_replaced = |container: &&Container| {
+        !container.image.as_str().starts_with(BUILT_IN_PREFIX)
+            && local.is_none_or(|local| local.is_replaced(container, has_stand_in))
+    };
+    let images: BTreeSet<_> =
+        template.every_container().filter(is_replaced).map(|container| &container.image).collect();
+    warnings.extend(images.into_iter().map(|image| match local {
+        Some(_) => {
+            format!("image {image} is not loaded, so a program of this machine runs in its place; {PULL_ADVICE}")
+        }
+        None => {
+            format!("where image {image} is not loaded, a program of the machine may run in its place; {PULL_ADVICE}")
+        }
+    }));
+    warnings
+}

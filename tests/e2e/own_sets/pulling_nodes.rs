@@ -1,0 +1,158 @@
+//! `up --pull`: nodes pull from a real registry, and no program of the machine takes the place of an image.
+
+use super::pulling::push;
+use super::registries::Registries;
+use super::*;
+use crate::harness::SMALL;
+
+/// A cluster with two nodes, whose mirror of `docker.io` is on loopback.
+fn with_pulling_nodes(test: impl Fn(&Cluster, &Registries)) {
+    let registries = Registries::start();
+    let mirror = format!("--registry-mirror=docker.io=http://{}", registries.plain);
+    as_user_and_root(&["--servers=1", "--agents=2", "--pull", &mirror], |cluster| test(cluster, &registries));
+}
+
+fn pod(name: &str, container: &str, more: &str) -> String {
+    format!(
+        "{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}},
+          spec: {{terminationGracePeriodSeconds: 0, containers: [{{name: a, {container}}}], {more}}}}}\n---\n"
+    )
+}
+
+/// Waits until the container of a pod waits for this reason. Returns its message.
+#[track_caller]
+fn waits_for(cluster: &Cluster, pod: &str, reason: &str) -> String {
+    let mut waiting = None;
+    cluster.wait(&format!("{pod} waits with {reason}"), || {
+        waiting = cluster.field("pod", pod, "/status/containerStatuses/0/state/waiting");
+        waiting.as_ref().is_some_and(|waiting| waiting["reason"] == reason)
+    });
+    waiting.expect("the wait has found it")["message"].to_string()
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, docker-registry, skopeo, openssl and python3"]
+fn nodes_pull_an_image_once_and_keep_it_apart_from_loaded_ones() {
+    with_pulling_nodes(|cluster, registries| {
+        let digest = push(registries, cluster, "1", "");
+        let downloads = registries.downloads();
+        apply(cluster, &set("db", 2, "      containers: [{name: a, image: 'db:1'}]\n  podManagementPolicy: Parallel"));
+        cluster.wait_ready(&["db-0", "db-1"]);
+        assert_ne!(cluster.node_of("db-0"), cluster.node_of("db-1"));
+        assert_eq!(sh(cluster, "db-1", "cat /version; test -e /usr/bin/env || echo ' alone'"), "1 alone");
+        assert_eq!(registries.downloads() - downloads, 3, "the configuration and two layers");
+        assert!(ok(cluster, "describe pod db-0").contains(&format!("pulled image db:1 ({digest})")));
+        assert!(ok(cluster, "image ls --pulled").contains("db:1") && !ok(cluster, "image ls").contains("db:1"));
+
+        // The cluster remembers the switch, and a copy needs no registry.
+        cluster.ok(&["down"]);
+        let nowhere = format!("--registry-mirror=docker.io=http://127.0.0.1:{}", crate::free_port::free_port());
+        cluster.ok(&["up", "--detach", "--data-dir", &cluster.data_dir(), &nowhere]);
+        apply(cluster, &pod("always", "image: 'db:1', imagePullPolicy: Always", ""));
+        cluster.wait_ready(&["db-0", "db-1", "always"]);
+        assert!(ok(cluster, "describe pod always").contains("the copy of an earlier pull of image db:1 runs"));
+    });
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, docker-registry, skopeo, openssl and python3"]
+fn a_pod_says_why_it_has_no_image_and_starts_when_that_is_loaded() {
+    with_pulling_nodes(|cluster, registries| {
+        let pods = [
+            pod("absent", "image: 'redis:7', command: [sleep, '1000']", ""),
+            pod("never", "image: 'db:latest', imagePullPolicy: Never", ""),
+            pod("invalid", "image: 'Db'", ""),
+            pod("built-in", "image: holdfast/pause", ""),
+        ];
+        apply(cluster, &pods.concat());
+        let message = waits_for(cluster, "absent", "ImagePullBackOff");
+        assert!(message.contains(&format!("{} does not have", registries.plain)), "{message}");
+        assert!(cluster.run(&["why", "pod/absent"]).stdout.contains("cannot pull image redis:7"));
+        assert!(waits_for(cluster, "never", "ErrImageNeverPull").contains("holdfast image load"));
+        assert!(waits_for(cluster, "invalid", "InvalidImageName").contains("lower-case"));
+        cluster.wait_ready(&["built-in"]);
+
+        push(registries, cluster, "other", "");
+        for name in ["redis:7", "db:latest"] {
+            ok(cluster, &format!("image load db.tar --tag {name}"));
+        }
+        cluster.wait_ready(&["absent", "never"]);
+    });
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, docker-registry, skopeo, openssl and python3"]
+fn a_pod_logs_in_with_its_secret_or_with_that_of_its_account() {
+    let registries = Registries::start();
+    let (cluster, host) = (Cluster::prepared(&[]), &registries.with_password);
+    let mut up = cluster.command(&["up", "--detach", "--data-dir", &cluster.data_dir(), "--pull"]);
+    up.args(SMALL).env("SSL_CERT_FILE", registries.authority()).env("DOCKER_CONFIG", cluster.working_dir());
+    assert!(up.output_in_time().expect("the binary starts").status.success());
+    let secret = |password: &str| {
+        let logins = serde_json::json!({"auths": {host: {"username": "ann", "password": password}}});
+        let secret = serde_json::json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"},
+            "type": "kubernetes.io/dockerconfigjson", "stringData": {".dockerconfigjson": logins.to_string()}});
+        apply(&cluster, &secret.to_string());
+    };
+    let [first, second] = ["1", "2"].map(|tag| {
+        push(&registries, &cluster, tag, "");
+        format!("image: '{host}/library/db:{tag}'")
+    });
+
+    secret("hunter2");
+    apply(&cluster, &(pod("own", &first, "imagePullSecrets: [{name: login}]") + &pod("plain", &second, "")));
+    assert!(waits_for(&cluster, "own", "ImagePullBackOff").contains("denies access to the login from secret login"));
+    secret("sesame");
+    cluster.wait_ready(&["own"]);
+    assert!(waits_for(&cluster, "plain", "ImagePullBackOff").contains("denies access without a login"));
+    apply(
+        &cluster,
+        "{apiVersion: v1, kind: ServiceAccount, metadata: {name: default}, imagePullSecrets: [{name: login}]}",
+    );
+    cluster.wait_ready(&["plain"]);
+
+    let said = [cluster.log("n1"), cluster.log("s1"), ok(&cluster, "events")].concat();
+    assert!(!said.contains("hunter2") && !said.contains("sesame"), "{said}");
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, docker-registry, skopeo, openssl and python3"]
+fn a_scenario_pulls_and_its_run_records_the_image() {
+    let (registries, place) = (Registries::start(), Cluster::prepared(&[]));
+    push(&registries, &place, "1", "");
+    place.file("set.yaml", &set("db", 1, "      containers: [{name: a, image: 'db:1'}]"));
+    let scenario = format!(
+        "cluster: {{servers: 1, agents: 2, pull: true, registry-mirror: ['docker.io=http://{}'], zones: [a, b]}}
+apply: [set.yaml]
+steps:
+- fault partition zone/a
+- wait pod/db-0 --for=condition=Held
+- fault heal
+",
+        registries.plain
+    );
+    place.file("pulled.yaml", &scenario);
+    let mut run = place.command(&["scenario", "run", "pulled.yaml", "-o", "json"]);
+    let said =
+        crate::harness::Said::from(run.env_remove("HOLDFAST_CLUSTER").output_in_time().expect("the binary starts"));
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    let images = &serde_json::from_str::<serde_json::Value>(&said.stdout).unwrap()["images"];
+    assert!(images[0]["runs"].to_string().contains("sha256:") && images[0]["onMachine"] == false, "{images}");
+}
+
+#[test]
+fn a_program_of_the_machine_takes_the_place_of_an_image_only_with_a_warning() {
+    let cluster = Cluster::up_with(&SMALL);
+    let pods = pod("replaced", "image: 'vendor/store:3', command: [sleep, '1000']", "")
+        + &pod("own", "image: holdfast/pause", "");
+    let said = cluster.run(&["apply", "-f", cluster.file("pods.yaml", &pods).to_str().unwrap()]);
+    cluster.wait_ready(&["replaced", "own"]);
+    let [all, one] = [&["why"][..], &["why", "pod/replaced"]].map(|words| cluster.run(words));
+    for text in [said.stderr, all.stderr, one.stdout] {
+        assert!(
+            text.contains("vendor/store:3") && text.contains("--pull") && !text.contains("holdfast/pause"),
+            "{text}"
+        );
+    }
+    assert!(!cluster.working_dir().join("images/pulled").exists());
+}
