@@ -167,3 +167,12 @@ fn each_day_of_a_week_has_its_writes_and_its_peaks() {
         }
     }
 }
+
+#[test]
+#[ignore = "needs docker-registry, skopeo and umoci"]
+fn a_pull_is_measured_beside_skopeo_and_umoci() {
+    let found = measured(&["pull", "--megabytes", "10", "--rounds", "1"]);
+    for row in [0, 1] {
+        assert!(found["pull"][row]["median_s"].as_f64() > Some(0.0), "{found}");
+    }
+}

@@ -19,6 +19,7 @@ mod machine;
 mod names;
 mod network;
 pub mod peer;
+mod pull;
 mod report;
 mod rollout;
 mod schedule;
@@ -59,6 +60,8 @@ pub enum Bench {
     Names(names::Names),
     /// Measure the start of a pod, in a sandbox and as a plain process.
     Start(start::Start),
+    /// Measure the pull of a large image from a registry on loopback, beside skopeo and umoci.
+    Pull(pull::Pull),
     /// Measure the start and the rollout of a set of real processes.
     Rollout(rollout::Rollout),
     /// Measure latency and throughput between pods, beside plain loopback.
@@ -156,6 +159,7 @@ async fn measure(bench: &Bench, cluster: Option<&str>) -> Result<(), CliError> {
         Bench::Names(args) => (&args.common, Box::pin(names::run(args)).await?),
         Bench::Election(args) => (&args.common, election::run(args).await?),
         Bench::Start(args) => (&args.common, Box::pin(start::run(args)).await?),
+        Bench::Pull(args) => (&args.common, Box::pin(pull::run(args)).await?),
         Bench::Rollout(args) => (&args.common, Box::pin(rollout::run(args)).await?),
         Bench::Network(args) => (&args.common, Box::pin(network::run(args)).await?),
         Bench::Failover(args) => (&args.common, Box::pin(failover::run(args)).await?),

@@ -110,3 +110,11 @@ impl Report {
         }
     }
 }
+
+/// The spread is the distance from the smallest to the largest value, in percent of the median.
+pub(super) fn median_and_spread(mut values: Vec<f64>) -> (f64, f64) {
+    values.sort_by(f64::total_cmp);
+    let last = values.len() - 1;
+    let median = f64::midpoint(values[last / 2], values[values.len() / 2]);
+    (median, 100.0 * (values[last] - values[0]) / median)
+}

@@ -1,6 +1,7 @@
 //! The figures of all runs, as medians with their spreads and ratios.
 
 use super::side::Side;
+use crate::report::median_and_spread;
 use crate::report::{Cell, Rows};
 
 const COLUMNS: &[&str] = &["CASE", "UNIT", "MEDIAN", "SPREAD %", "AGAINST", "AGAINST SPREAD %", "RATIO"];
@@ -85,14 +86,6 @@ pub(super) fn clusters(sides: &[Side]) -> Rows {
         rows.push(vec![Cell::word(&endpoint.url), Cell::word(version), Cell::count(endpoint.throttled())]);
     }
     rows
-}
-
-/// The spread is the distance from the smallest to the largest value, in percent of the median.
-fn median_and_spread(mut values: Vec<f64>) -> (f64, f64) {
-    values.sort_by(f64::total_cmp);
-    let last = values.len() - 1;
-    let median = f64::midpoint(values[last / 2], values[values.len() / 2]);
-    (median, 100.0 * (values[last] - values[0]) / median)
 }
 
 #[cfg(test)]
