@@ -55,14 +55,26 @@ impl Content {
     }
 }
 
-/// Counts and digests the bytes that are read.
-struct Digesting<R>(R, Content);
+/// Counts and digests the bytes that are read. It fills up the last block, which `umoci insert` leaves incomplete.
+struct Digesting<R> {
+    input: R,
+    content: Content,
+    /// The zeros that were added, which are no part of the content.
+    added_bytes: u64,
+}
 
 impl<R: Read> Read for Digesting<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.0.read(buffer)?;
-        self.1.digest.update(&buffer[..length]);
-        self.1.size_bytes += length as u64;
+        let length = self.input.read(buffer)?;
+        if length == 0 {
+            let given_bytes = self.content.size_bytes + self.added_bytes;
+            let missing = buffer.len().min((given_bytes.next_multiple_of(BLOCK_BYTES) - given_bytes) as usize);
+            buffer[..missing].fill(0);
+            self.added_bytes += missing as u64;
+            return Ok(missing);
+        }
+        self.content.digest.update(&buffer[..length]);
+        self.content.size_bytes += length as u64;
         Ok(length)
     }
 }
@@ -76,7 +88,7 @@ pub(crate) fn unpack(
     left_out: &mut LeftOut,
 ) -> io::Result<Content> {
     let content = Content { digest: Context::new(&SHA256), size_bytes: 0 };
-    let mut archive = Archive::new(Digesting(decompressed(input)?, content));
+    let mut archive = Archive::new(Digesting { input: decompressed(input)?, content, added_bytes: 0 });
     let stack = Stack([lower, &[into.to_owned()]].concat());
     let mut layer = Layer { dir: into, stack, owners, left_out, directories: BTreeMap::new(), last_parent: None };
     for entry in archive.entries()? {
@@ -90,7 +102,7 @@ pub(crate) fn unpack(
     }
     let mut rest = archive.into_inner();
     io::copy(&mut rest, &mut io::sink())?;
-    Ok(rest.1)
+    Ok(rest.content)
 }
 
 /// A layer while it is unpacked. Its paths are relative, and have no link on the way.
@@ -361,6 +373,17 @@ mod tests {
         };
         assert!(has_digest_of(&whole, &whole) && has_digest_of(&whole[..1_024], &whole));
         assert!(!has_digest_of(&whole, &[&whole[..], &[1; 512]].concat()));
+
+        let mut header = tar::Header::new_gnu();
+        header.set_path("file").unwrap();
+        header.set_size(4);
+        header.set_mode(0o644);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(0);
+        header.set_cksum();
+        let unpadded = [&header.as_bytes()[..], b"text"].concat();
+        assert!(has_digest_of(&unpadded, &unpadded) && !has_digest_of(&unpadded[..515], &unpadded));
     }
 
     proptest! {
