@@ -442,6 +442,19 @@ impl Cluster {
 }
 
 impl Cluster {
+    /// Shows the last warnings in each log, such as those of elections and leases, before the logs are removed.
+    #[expect(clippy::print_stderr, reason = "the output of a failed test")]
+    fn print_warnings(&self) {
+        for log in std::fs::read_dir(self.path("logs")).into_iter().flatten().flatten() {
+            let text = std::fs::read_to_string(log.path()).unwrap_or_default();
+            let warnings: Vec<&str> =
+                text.lines().filter(|line| line.contains("WARN") || line.contains("ERROR")).collect();
+            for line in &warnings[warnings.len().saturating_sub(10)..] {
+                eprintln!("{}: {line}", log.file_name().display());
+            }
+        }
+    }
+
     /// What the servers wrote down is judged by the checkers of the simulator.
     #[track_caller]
     fn judge(&self) {
@@ -465,6 +478,9 @@ impl Drop for Cluster {
         if !Path::new(&data_dir).exists() {
             // The test has stopped the cluster and removed its data.
             return;
+        }
+        if std::thread::panicking() {
+            self.print_warnings();
         }
         let said = self.run(&["down", "--data-dir", &data_dir]);
         if !std::thread::panicking() {

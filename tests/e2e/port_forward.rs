@@ -60,7 +60,12 @@ fn echo(listener: TcpListener) {
 
 /// A cluster with one pod, and what listens at a port of that.
 fn cluster_with_listener() -> (Cluster, TcpListener, u16) {
-    let cluster = Cluster::up_with(&["--network=host"]);
+    cluster_with_listener_and(&[])
+}
+
+/// The same with more flags of `up`.
+fn cluster_with_listener_and(flags: &[&str]) -> (Cluster, TcpListener, u16) {
+    let cluster = Cluster::up_with(&[&["--network=host"], flags].concat());
     cluster.apply(&cluster.file("web.yaml", &writers(1)));
     cluster.wait_ready(&["web-0"]);
     let listener = listen(&cluster);
@@ -292,7 +297,9 @@ fn connections_go_on_while_another_server_takes_the_lead() {
 
 #[test]
 fn connections_that_clients_have_closed_keep_nobody_out() {
-    let (cluster, listener, port) = cluster_with_listener();
+    // A connection fails if it begins during an election, or while its pod is held. A busy machine must cause neither.
+    let (cluster, listener, port) =
+        cluster_with_listener_and(&["--servers=1", "--agents=1", "--server-argument=--lease=60s"]);
     let (accepted, arrivals) = std::sync::mpsc::channel();
     std::thread::spawn(move || listener.incoming().flatten().try_for_each(|stream| accepted.send(stream)));
     let forward = Forward::start(&cluster, &["web-0", &format!(":{port}")]);
@@ -301,6 +308,11 @@ fn connections_that_clients_have_closed_keep_nobody_out() {
         drop(forward.connect());
         // Less than the minute after which the kernel finds the first clients gone.
         let arrived = arrivals.recv_timeout(Duration::from_secs(30));
-        unanswered.push(arrived.unwrap_or_else(|_| panic!("connection {number} does not reach the pod")));
+        let Ok(arrived) = arrived else {
+            let pid = Pid::from_raw(forward.follower.id()).expect("a child has a number");
+            rustix::process::kill_process(pid, Signal::TERM).expect("it is not reaped yet");
+            panic!("connection {number} does not reach the pod: {}", forward.follower.end(&cluster).stderr);
+        };
+        unanswered.push(arrived);
     }
 }
