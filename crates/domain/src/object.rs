@@ -644,6 +644,16 @@ impl Node {
         self.taints.iter().chain(&self.own_taints)
     }
 
+    /// The taints by which Kubernetes shows that a node is cordoned, unreachable or shut down, each with its time if that is known.
+    /// Their effect is never `NoExecute`: the pods of an unreachable node are held, and no time evicts them.
+    pub fn taints_of_state(&self) -> impl Iterator<Item = (Taint, Option<u64>)> {
+        let cordon = self.is_cordoned.then_some(("node.kubernetes.io/unschedulable", None));
+        let silence = self.unreachable.as_ref().map(|since| ("node.kubernetes.io/unreachable", Some(since.at_ms)));
+        let shutdown = self.shutdown.as_ref().map(|since| ("node.kubernetes.io/not-ready", Some(since.at_ms)));
+        let taint = |key: &str| Taint { key: key.into(), value: Name::default(), effect: "NoSchedule".into() };
+        [cordon, silence, shutdown].into_iter().flatten().map(move |(key, at_ms)| (taint(key), at_ms))
+    }
+
     /// The labels that its agent gives.
     pub fn given_labels(&self) -> impl Iterator<Item = (&Name, &Name)> {
         self.meta.labels.iter().filter(|(label, _)| !self.own_labels.contains_key(*label))

@@ -5,7 +5,7 @@ use crate::affinity::{NodeTerm, Operator, Requirement, node_label};
 use crate::id::{Name, NodeName};
 use crate::labels::Labels;
 use crate::object::Node;
-use crate::spec::Template;
+use crate::spec::{Taint, Template};
 use crate::state::State;
 use serde_json::Value;
 
@@ -85,8 +85,8 @@ impl Spread {
         let fits = || {
             template.node_selector.iter().all(has) && NodeTerm::allow(&template.node_affinity, name, &node.meta.labels)
         };
-        let is_tolerated =
-            || node.all_taints().all(|taint| taint.effect.as_str() == "PreferNoSchedule" || template.tolerates(taint));
+        let allows = |taint: &Taint| taint.effect.as_str() == "PreferNoSchedule" || template.tolerates(taint);
+        let is_tolerated = || node.all_taints().all(allows) && node.taints_of_state().all(|(taint, _)| allows(&taint));
         (!self.heeds_affinity || fits()) && (!self.heeds_taints || is_tolerated())
     }
 

@@ -39,19 +39,13 @@ fn taints(node: &Node) -> Vec<v1::Taint> {
         effect: taint.effect.to_string(),
         time_added: String::new(),
     });
-    let ours = |key: &str, time_added: String| v1::Taint {
-        key: key.to_owned(),
+    let of_state = node.taints_of_state().map(|(taint, at_ms)| v1::Taint {
+        key: taint.key.to_string(),
         value: String::new(),
-        effect: "NoSchedule".to_owned(),
-        time_added,
-    };
-    let cordon = node.is_cordoned.then(|| ours("node.kubernetes.io/unschedulable", String::new()));
-    // Never NoExecute: an unreachable node's pods are held, and no time evicts them.
-    let silence =
-        node.unreachable.as_ref().map(|silence| ours("node.kubernetes.io/unreachable", format_ms(silence.at_ms)));
-    let shutdown =
-        node.shutdown.as_ref().map(|shutdown| ours("node.kubernetes.io/not-ready", format_ms(shutdown.at_ms)));
-    own.chain(cordon).chain(silence).chain(shutdown).collect()
+        effect: taint.effect.to_string(),
+        time_added: at_ms.map(format_ms).unwrap_or_default(),
+    });
+    own.chain(of_state).collect()
 }
 
 fn status(name: &NodeName, node: &Node) -> v1::NodeStatus {

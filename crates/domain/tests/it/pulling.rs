@@ -41,7 +41,7 @@ fn secrets_after(story: &mut Story, command: Command) -> Vec<String> {
     let Outcome::Committed(batch) = story.ask(command) else { panic!("nothing has changed") };
     [&before, story.draft.state()].into_iter().for_each(|state| touched.note(state, &batch));
     for (_, touch) in touched.into_iter().filter(|(touched, _)| *touched == node) {
-        Assignments::of(story.draft.state()).change(&node, &mut told, &touch);
+        let _sent = Assignments::of(story.draft.state()).change(&node, &mut told, &touch);
     }
     assert_eq!(told.configs, assignment(story.draft.state(), &node).unwrap().configs);
     told.configs.iter().map(|one| one.config.name.to_string()).collect()

@@ -88,6 +88,22 @@ fn a_pod_waits_for_a_zone_that_is_cut_off_and_no_held_pod_moves() {
 }
 
 #[test]
+fn a_zone_that_is_cut_off_or_cordoned_does_not_count_if_taints_are_honoured() {
+    for is_cut in [true, false] {
+        let mut story = zoned();
+        story.apply("web", spread(2, &json!([constraint(&json!({"nodeTaintsPolicy": "Honor"}))]), Labels::new()));
+        story.rest();
+        if is_cut {
+            story.partition("n4");
+        } else {
+            story.change(Command::CordonNode { node: "n4".into() });
+        }
+        story.scale("web", 5);
+        assert_eq!(counts(&story), [4, 1, 0, 0]);
+    }
+}
+
+#[test]
 fn running_pods_stay_when_their_nodes_get_zones() {
     let mut story = Story::with_nodes(5);
     let spec = spread(5, &json!([constraint(&json!({}))]), Labels::new());
