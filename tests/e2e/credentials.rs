@@ -13,7 +13,7 @@ use crate::needs;
 use crate::users::STRANGER;
 
 const MARKER: &str = "made-up-credential";
-const CREDENTIALS: [&str; 10] = [
+const CREDENTIALS: [&str; 11] = [
     ".kube/config",
     ".ssh/id_ed25519",
     ".gnupg/private-keys-v1.d/key",
@@ -24,6 +24,7 @@ const CREDENTIALS: [&str; 10] = [
     "work/kubeconfig",
     "work/token",
     "work/cloud.json",
+    "images/pulled/layers/private/file",
 ];
 
 /// A home directory with credentials, a note and two programs.
@@ -64,6 +65,7 @@ impl Home {
         command.env("PATH", format!("{programs}:{}", std::env::var("PATH").expect("there is a PATH")));
         command.env("HOME", self.0.path()).env("KUBECONFIG", self.path("work/kubeconfig"));
         command.env("GOOGLE_APPLICATION_CREDENTIALS", self.path("work/cloud.json"));
+        command.env("HOLDFAST_IMAGE_STORE", self.path("images"));
         let authority = access::Authority::generate().expect("there is randomness");
         let grant = access::Grant { role: access::Role::Admin, name: MARKER.to_owned(), number: 1, expires_at_s: 0 };
         self.write("work/token", &grant.sign(&authority.fingerprint(), authority.token_key()));

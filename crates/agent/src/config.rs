@@ -281,7 +281,7 @@ pub enum AgentError {
     #[error("setting up the addresses of services")]
     Services { source: io::Error },
     /// Images are to be pulled, and could not run.
-    #[error("--pull needs sandboxes with overlay file systems, and this node has none: {}; start it without --pull", refusals.join("; "))]
+    #[error("--pull needs sandboxes with overlay file systems, and this node has none: {}; start an agent without --pull, and a local cluster with --pull=false", refusals.join("; "))]
     NoOverlays { refusals: Vec<String> },
     /// Sandboxes are required, and none can be created.
     #[error("this machine allows no sandbox: {}; run the agent with --runtime=process", refusals.join("; "))]

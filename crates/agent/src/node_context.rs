@@ -90,8 +90,10 @@ impl NodeContext {
             hidden.push(std::path::absolute(dir).map_err(runtime)?);
         }
         let images = Store::of_user();
-        // An agent that is started by hand serves other people than its user, who must not get their images.
+        // An agent that is started by hand serves other people than its user, who must not get their logins.
         let (pulled, is_local) = (images.pulled().dir().to_owned(), layout::cluster_dir(&data_dir).is_some());
+        // It may have private images.
+        hidden.push(pulled.clone());
         let pulls = config.pull.clone().map(|options| Pulls::new(exe.clone(), pulled, options, is_local));
         let volumes = NodeVolumes::new(data_dir.clone(), storage_root, Vec::new());
         let start_runtime = || ContainerRuntime::new(exe.clone());

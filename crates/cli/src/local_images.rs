@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use agent::image::Catalogue;
 use api::manifest::Object;
 use client::{Client, ClusterAddress, Resource, objects};
+use domain::feature::Feature;
+use domain::images::STAND_IN_FEATURE;
+use domain::object::Node;
 use domain::spec::Container;
 use futures_util::future::BoxFuture;
 use images::Store;
@@ -42,9 +45,15 @@ impl LocalImages {
 }
 
 impl server::LocalImages for LocalImages {
-    fn is_replaced(&self, container: &Container, has_stand_in: bool) -> bool {
+    fn is_replaced(&self, container: &Container, node: &Node) -> bool {
         let image = container.image.as_str();
-        self.catalogue.uses_host(image, !container.command.is_empty(), has_stand_in)
+        // No image can run with `--runtime=process`, so whoever has given that flag has asked for the programs of the catalogue.
+        let is_plain = node
+            .info
+            .get(&"feature/sandbox".into())
+            .is_some_and(|said| matches!(Feature::parse(said.as_str()), Feature::NotWanted));
+        self.catalogue.uses_host(image, !container.command.is_empty(), node.has_feature(STAND_IN_FEATURE))
+            && !(is_plain && self.catalogue.knows(image))
             && self.is_missing(image)
             && !self.has_run(image)
     }

@@ -181,6 +181,11 @@ impl Sight {
             Selector::Every(sort) => of_sort(*sort).collect(),
             Selector::Stopped => self.stopped.iter().copied().collect(),
             Selector::NodeOf(pod) => vec![*self.homes.get(pod).ok_or_else(|| none("the pod has no node"))?],
+            Selector::Zone(zone) if !self.zones.values().any(|own| own == zone) => {
+                let known = Vec::from_iter(self.zones.values().map(String::as_str).collect::<BTreeSet<_>>());
+                let cure = if known.is_empty() { "see holdfast up --zones".to_owned() } else { known.join(", ") };
+                return Err(none(&format!("no node is in this zone ({cure})")));
+            }
             Selector::Zone(zone) => self.zones.iter().filter(|(_, own)| *own == zone).map(|(node, _)| *node).collect(),
             Selector::Any { count, sort } => {
                 let mut left: Vec<ProcessName> = running(*sort).collect();
@@ -246,7 +251,7 @@ mod tests {
         for (text, expected) in [
             ("any 3 nodes", "only 2 run"),
             ("node of pod/db-0", "has no node"),
-            ("zone/c", "zone/c"),
+            ("zone/c", "(a, b)"),
             ("zone/", "invalid name"),
             ("any 0 nodes", "invalid name"),
             ("x9", "invalid name"),

@@ -8,6 +8,9 @@ use domain::affinity::ZONE;
 use crate::Refused;
 use crate::layout::{ClusterFile, ProcessName};
 
+/// The flags of agents with which no pulled image could run.
+const WITHOUT_IMAGES: [&str; 2] = ["--stand-in", "--runtime=process"];
+
 /// Those of one start. What is not given stays as it was.
 #[derive(Clone, Debug, Default)]
 pub struct NodeOptions {
@@ -15,7 +18,7 @@ pub struct NodeOptions {
     pub pulls: Option<bool>,
     /// How they reach registries.
     pub registries: PullOptions,
-    /// Whether pods, nodes and services have addresses outside of 127.0.0.0/8. A cluster that begins to pull gets them by default.
+    /// Whether pods, nodes and services have addresses outside of 127.0.0.0/8. By default, this changes when `pulls` does.
     pub has_private_addresses: Option<bool>,
     /// The zones that the nodes get in turn.
     pub zones: Vec<String>,
@@ -23,12 +26,18 @@ pub struct NodeOptions {
 
 impl NodeOptions {
     /// Records the options in the description. Returns whether the addresses are to be private.
-    pub(crate) fn record(&self, file: &mut ClusterFile) -> Result<bool, Refused> {
+    pub(crate) fn record(&self, file: &mut ClusterFile, agent_arguments: &[OsString]) -> Result<bool, Refused> {
         let (has_pulled, has_registries) = (file.pull.is_some(), self.registries != PullOptions::default());
         let pulls = self.pulls.unwrap_or(has_pulled);
         if has_registries && !pulls {
             return Err(Refused::new("--registry-mirror and --insecure-registry are for a cluster that pulls")
                 .hint("add --pull"));
+        }
+        if pulls
+            && let Some(flag) = WITHOUT_IMAGES.iter().find(|flag| agent_arguments.iter().any(|given| given == **flag))
+        {
+            let hint = if has_pulled { "leave it out, or add --pull=false" } else { "leave one of the two out" };
+            return Err(Refused::new(format!("{flag} cannot be used in a cluster with --pull")).hint(hint));
         }
         let former = file.pull.take().filter(|_| !has_registries);
         file.pull = pulls.then(|| former.unwrap_or_else(|| self.registries.clone()));
@@ -36,7 +45,7 @@ impl NodeOptions {
             file.zones.clone_from(&self.zones);
         }
         let had_private = file.pod_networks.is_some_and(|addresses| addresses.is_private());
-        Ok(self.has_private_addresses.unwrap_or(had_private || pulls && !has_pulled))
+        Ok(self.has_private_addresses.unwrap_or(if pulls == has_pulled { had_private } else { pulls }))
     }
 
     /// The flags that give them to a launcher.

@@ -3,7 +3,7 @@
 use super::pulling::push;
 use super::registries::Registries;
 use super::*;
-use crate::harness::SMALL;
+use crate::harness::{SMALL, Said};
 
 /// A cluster with two nodes, whose mirror of `docker.io` is on loopback.
 fn with_pulling_nodes(test: impl Fn(&Cluster, &Registries)) {
@@ -17,6 +17,12 @@ fn pod(name: &str, container: &str, more: &str) -> String {
         "{{apiVersion: v1, kind: Pod, metadata: {{name: {name}}},
           spec: {{terminationGracePeriodSeconds: 0, containers: [{{name: a, {container}}}], {more}}}}}\n---\n"
     )
+}
+
+/// Runs a scenario in a cluster of its own.
+fn run_scenario(place: &Cluster, file: &str) -> Said {
+    let mut run = place.command(&["experiment", "run", file]);
+    run.env_remove("HOLDFAST_CLUSTER").output_in_time().expect("the binary starts").into()
 }
 
 /// Waits until the container of a pod waits for this reason. Returns its message.
@@ -46,11 +52,19 @@ fn nodes_pull_an_image_once_and_keep_it_apart_from_loaded_ones() {
 
         // The cluster remembers the switch, and a copy needs no registry.
         cluster.ok(&["down"]);
+        let said = cluster.refused(&["up", "--detach", "--data-dir", &cluster.data_dir(), "--stand-in"]);
+        assert!(said.contains("--stand-in cannot be used") && said.contains("--pull=false"), "{said}");
         let nowhere = format!("--registry-mirror=docker.io=http://127.0.0.1:{}", crate::free_port::free_port());
         cluster.ok(&["up", "--detach", "--data-dir", &cluster.data_dir(), &nowhere]);
         apply(cluster, &pod("always", "image: 'db:1', imagePullPolicy: Always", ""));
         cluster.wait_ready(&["db-0", "db-1", "always"]);
         assert!(ok(cluster, "describe pod always").contains("the copy of an earlier pull of image db:1 runs"));
+
+        cluster.ok(&["down"]);
+        let said = cluster.run(&["up", "--detach", "--data-dir", &cluster.data_dir(), "--pull=false"]);
+        assert!(said.code == Some(0) && said.stderr.contains("in place of the images that were pulled"), "{said:#?}");
+        assert!(waits_for(cluster, "db-0", "ImageNotFound").contains("--pull"));
+        assert!(ok(cluster, "get pod db-0 -o jsonpath={.status.podIP}").starts_with("127."));
     });
 }
 
@@ -122,22 +136,36 @@ fn a_scenario_pulls_and_its_run_records_the_image() {
     push(&registries, &place, "1", "");
     place.file("set.yaml", &set("db", 1, "      containers: [{name: a, image: 'db:1'}]"));
     let scenario = format!(
-        "cluster: {{servers: 1, agents: 2, pull: true, registry-mirror: ['docker.io=http://{}'], zones: [a, b]}}
+        "cluster: {{servers: 1, nodes: 2, pull: true, registry-mirror: ['docker.io=http://{}'], zones: [a, b]}}
 apply: [set.yaml]
 steps:
-- fault partition zone/a
-- wait pod/db-0 --for=condition=Held
-- fault heal
+- {{do: fault partition zone/a}}
+- {{when: wait pod/db-0 --for=condition=Held, do: fault heal}}
+rest: 0s
 ",
         registries.plain
     );
     place.file("pulled.yaml", &scenario);
-    let mut run = place.command(&["scenario", "run", "pulled.yaml", "-o", "json"]);
-    let said =
-        crate::harness::Said::from(run.env_remove("HOLDFAST_CLUSTER").output_in_time().expect("the binary starts"));
+    let said = run_scenario(&place, "pulled.yaml");
     assert_eq!(said.code, Some(0), "{said:#?}");
-    let images = &serde_json::from_str::<serde_json::Value>(&said.stdout).unwrap()["images"];
+    let result =
+        std::fs::read(place.working_dir().join("holdfast-runs/pulled-1/result.json")).expect("the run is kept");
+    let images = &serde_json::from_slice::<serde_json::Value>(&result).unwrap()["images"];
     assert!(images[0]["runs"].to_string().contains("sha256:") && images[0]["onMachine"] == false, "{images}");
+}
+
+#[test]
+#[ignore = "needs root, user namespaces, docker-registry, skopeo, openssl and python3"]
+fn a_scenario_has_no_verdict_while_a_pod_lacks_its_image() {
+    let (registries, place) = (Registries::start(), Cluster::prepared(&[]));
+    place.file("pod.yaml", &pod("bare", "image: 'db:1'", ""));
+    let cluster =
+        format!("{{servers: 1, nodes: 1, pull: true, registry-mirror: ['docker.io=http://{}']}}", registries.plain);
+    let rest = "apply: [pod.yaml]\nsteps: [{do: get pods}]\nexpect: [{never: two-at-once}]\nrest: 0s";
+    place.file("absent.yaml", &format!("cluster: {cluster}\n{rest}"));
+    let said = run_scenario(&place, "absent.yaml");
+    assert!(said.code == Some(1) && said.stderr.contains("pod/bare: cannot pull image db:1"), "{said:#?}");
+    assert!(!said.stdout.contains('✓'), "{said:#?}");
 }
 
 #[test]

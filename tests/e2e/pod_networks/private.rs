@@ -65,6 +65,9 @@ fn a_stopped_cluster_changes_its_kind_of_addresses() {
 
 #[test]
 fn private_addresses_are_refused_without_networks_for_pods() {
-    let said = Cluster::prepared(&["--pull", "--network=host"]).try_up();
-    assert!(said.code == Some(1) && said.stderr.contains("add --pod-addresses=loopback"), "{said:#?}");
+    let cluster = Cluster::prepared(&["--servers=1", "--agents=0", "--network=host"]);
+    let said = cluster.refused(&["up", "--detach", "--data-dir", &cluster.data_dir(), "--pull", "--network=host"]);
+    assert!(said.contains("add --pod-addresses=loopback"), "{said}");
+    cluster.up_again();
+    assert_eq!(cluster.description().get("pull"), None, "a refused switch is not remembered");
 }

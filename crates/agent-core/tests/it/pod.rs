@@ -660,7 +660,7 @@ impl Agent {
     fn fail_pull(&mut self) {
         let (uid, container) = (UID, Name::new("main"));
         self.step(Input::StartFailed { uid, container: container.clone(), failure: failure(PULLING) });
-        assert_eq!(self.after(1_000_000), [], "a pull has no time limit here");
+        assert_eq!(self.after(100_000), [], "the start is not repeated while the pull runs");
         self.step(Input::PullReported { uid, container, state: failure(PULL_FAILED) });
     }
 }
@@ -700,17 +700,17 @@ fn a_changed_pull_secret_ends_the_back_off_and_restarts_nothing() {
 
 #[test]
 fn a_pod_fails_at_its_deadline_whether_it_runs_or_waits() {
-    let pod = pod_of(Template { containers: vec![named("main")], deadline_ms: 2_000_000, ..Template::default() });
+    let pod = pod_of(Template { containers: vec![named("main")], deadline_ms: 200_000, ..Template::default() });
     let (mut running, mut waiting) = (Agent::new(), Agent::new());
     running.assign(&pod, &[]);
     running.started("main");
-    assert_eq!(running.after(1_999_999), []);
+    assert_eq!(running.after(199_999), []);
     assert_eq!(running.after(1), [stop("main", 30_000)]);
     running.exited("main", 0);
 
     waiting.assign(&pod, &[]);
     waiting.fail_pull();
-    assert_eq!(waiting.after(1_000_000), []);
+    assert_eq!(waiting.after(100_000), []);
     for agent in [running, waiting] {
         assert_eq!((agent.status.phase, agent.status.reason.as_str()), (Phase::Failed, REASON_DEADLINE));
     }

@@ -33,13 +33,14 @@ pub(super) fn of(pod: &AssignedPod) -> impl Iterator<Item = HostPort> {
 /// Opens the ports of a pod on the machine. A port that is taken is tried again.
 pub(crate) fn serve(context: &NodeContext, pod: &AssignedPod) -> Vec<OpenPort> {
     let mut open = Vec::new();
+    let on_machine = |ip| if let IpAddr::V4(ip) = ip { context.on_machine(ip).into() } else { ip };
     // In a shared network, the program may have this port of the machine itself.
     for HostPort { outer, inner, address } in
         of(pod).filter(|port| context.network.is_some() || port.outer.number != port.inner)
     {
         let all = || context.machine_addresses.iter().map(|ip| (*ip).into()).collect();
         let target = (context.on_machine(ip_of(pod.address)), ports::effective(inner)).into();
-        for ip in address.map_or_else(all, |ip| vec![ip]) {
+        for ip in address.map_or_else(all, |ip| vec![on_machine(ip)]) {
             open.push(context.relay.open(outer.protocol, (ip, ports::effective(outer.number)).into(), vec![target]));
         }
     }

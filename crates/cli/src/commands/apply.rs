@@ -8,6 +8,7 @@ use client::{Client, ClusterAddress, Resource};
 use futures_util::future::BoxFuture;
 
 use crate::any_object::{self, AnyObject};
+use crate::commands::pulls::Pulls;
 use crate::commands::readiness::Waiting;
 use crate::deployments::Deployment;
 use crate::error::CliError;
@@ -87,7 +88,7 @@ pub(crate) async fn run(
             waiting.until_ready(namespace, name, args.timeout).await?;
         }
         for deployment in deployments_among(client, given) {
-            deployment.follow(true, Some(args.timeout), print::note).await?;
+            follow_rollout(&deployment, args.timeout).await?;
         }
     }
     served.check_skipped()
@@ -107,6 +108,18 @@ fn deployments_among<'a>(client: &'a Client, given: &'a [Entry<'_>]) -> impl Ite
             name: object.name(),
         })
     })
+}
+
+/// Waits for a rollout. The time begins anew after the pull of an image.
+async fn follow_rollout(deployment: &Deployment<'_>, within_ms: u64) -> Result<(), CliError> {
+    let mut pulls = Pulls::default();
+    pulls.wait(deployment.client, deployment.namespace).await?;
+    loop {
+        match deployment.follow(true, Some(within_ms), print::note).await {
+            Err(error) if error.is_refusal() && pulls.wait(deployment.client, deployment.namespace).await? => {}
+            followed => return followed,
+        }
+    }
 }
 
 /// Waits for the rollouts of the Deployments in manifests that were applied. One that fails is only warned of: earlier releases skip
@@ -130,7 +143,7 @@ pub fn wait_for_deployments<'a>(
                 ));
                 continue;
             }
-            match deployment.follow(true, Some(within_ms), print::note).await {
+            match follow_rollout(&deployment, within_ms).await {
                 Err(error) if error.is_refusal() => {
                     print::note(format!("warning: {}; see: {}", error.message, deployment.why_command()));
                 }

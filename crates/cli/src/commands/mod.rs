@@ -30,6 +30,7 @@ pub mod member;
 pub mod network_daemon;
 pub(crate) mod patch;
 pub(crate) mod port_forward;
+pub mod pulls;
 pub mod readiness;
 pub(crate) mod recover;
 pub mod rollout;

@@ -7,10 +7,10 @@ use api::manifest::Object;
 use api::v1;
 use api::v1::stateful_sets_client::StatefulSetsClient;
 use client::{Client, Resource, objects, read};
-use domain::images::{CREATING, PULL_BACK_OFF, PULL_FAILED, PULLING};
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
+use super::pulls::Pulls;
 use super::why;
 use crate::error::CliError;
 use crate::output::{columns, print};
@@ -48,21 +48,18 @@ impl<'a> Waiting<'a> {
     /// Waits for one of the sets.
     pub(crate) async fn until_ready(&mut self, namespace: &str, name: &str, within_ms: u64) -> Result<(), CliError> {
         let began = Instant::now();
-        // The time counts from the end of the last pull, which has limits of its own. The repetition of a failed one does not count.
-        let mut counted_from = began;
-        let (mut shown, mut has_failed) = (BTreeSet::new(), BTreeSet::new());
+        // The time counts from the end of the last pull.
+        let (mut counted_from, mut pulls, mut shown) = (began, Pulls::default(), BTreeSet::new());
         loop {
             let request = v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
             let rollout = read!(self.client, StatefulSetsClient.rollout_status(request))?;
             let uid = rollout.object.and_then(|set| set.metadata).unwrap_or_default().uid;
             for pod in self.pods().await? {
+                if pulls.observe(&pod).is_some() {
+                    counted_from = Instant::now();
+                }
                 let (metadata, status) = (pod.metadata.unwrap_or_default(), pod.status.unwrap_or_default());
                 let spec = pod.spec.unwrap_or_default();
-                if [PULLING, CREATING].contains(&status.reason.as_str()) && !has_failed.contains(&metadata.uid) {
-                    counted_from = Instant::now();
-                } else if [PULL_FAILED, PULL_BACK_OFF].contains(&status.reason.as_str()) {
-                    has_failed.insert(metadata.uid.clone());
-                }
                 if !columns::is_true(&status.conditions, "Ready") {
                     self.observe(&metadata, &problem(&spec, &status));
                 } else if metadata.owner_references.iter().any(|owner| owner.uid == uid) && shown.insert(metadata.uid) {

@@ -185,6 +185,11 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
         return apply_to_running(args, data_dir, &given).await;
     }
     let options = args.options(data_dir);
+    if options.nodes.pulls == Some(false) && has_pulled(data_dir) {
+        print::note(
+            "warning: programs of this machine may now run in place of the images that were pulled, on the same volumes",
+        );
+    }
     if args.detach {
         let status = local_cluster::up_detached(options, print_progress, READY_MS_MAX).await?;
         warn_of_ended_processes(&status);
@@ -225,6 +230,14 @@ pub(crate) async fn run(args: &Up, address: &ClusterAddress, namespace: Option<&
     let is_kept = data_dir.join(cluster_file::NAME).exists();
     print::note(format!("the cluster is stopped; its data is {}", if is_kept { "kept" } else { "removed" }));
     Ok(())
+}
+
+/// Whether the directory has a cluster that was last started with `--pull`. The start reports a description that cannot be read.
+fn has_pulled(data_dir: &Path) -> bool {
+    Layout::open(data_dir)
+        .ok()
+        .and_then(|layout| ClusterFile::read(&layout).ok()?)
+        .is_some_and(|file| file.pull.is_some())
 }
 
 fn print_still_running(data_dir: &Path) {

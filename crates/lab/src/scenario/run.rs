@@ -10,6 +10,7 @@ use clap::Args;
 use cli::commands::apply::{Report, apply_all, wait_for_deployments};
 use cli::commands::fault::injection::Injection;
 use cli::commands::fault::{draw_seed, sight};
+use cli::commands::pulls::until_all_pulled;
 use cli::commands::readiness::wait_ready;
 use cli::commands::up::SETS_READY_MS_MAX;
 use cli::error::CliError;
@@ -266,6 +267,7 @@ impl Experiment<'_> {
         let sets = apply_all(client, self.applied, &ApplyOptions::default(), Report::Nothing).await?;
         let state = tokio::task::block_in_place(|| newest_state(&self.dir))?;
         check_drivers(&state, &sets).map_err(|error| self.in_file(error))?;
+        until_all_pulled(client).await?;
         for (namespace, name) in sets {
             wait_ready(client, &namespace, &name, SETS_READY_MS_MAX).await?;
         }
@@ -276,6 +278,7 @@ impl Experiment<'_> {
         steps.run(first).await.map_err(|error| self.in_file(error))?;
         let picked = self.pick(client, containers, &status, plan).await?;
         steps.run(self.parse(&picked)?.setup.split_off(early)).await.map_err(|error| self.in_file(error))?;
+        until_all_pulled(client).await?;
         Ok((Before { faults: status.faults.iter().map(|fault| fault.id).collect() }, picked))
     }
 

@@ -246,6 +246,20 @@ spec:
   containers: [{name: main, image: db, resources: {requests: {cpu: 100m}, limits: {cpu: "2"}}}]
 ---
 apiVersion: v1
+kind: Pod
+metadata: {name: tuned}
+spec:
+  activeDeadlineSeconds: 60
+  securityContext: {sysctls: [{name: net.ipv4.tcp_keepalive_time, value: "45"}]}
+  containers: [{name: main, image: db, volumeMounts: [{name: scratch, mountPath: /scratch}]}]
+  volumes:
+    - name: scratch
+      ephemeral:
+        volumeClaimTemplate:
+          metadata: {labels: {use: scratch}, annotations: {note: goes with its pod}}
+          spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+---
+apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: shared, labels: {app: db}, finalizers: [example.com/backup]}
 spec:

@@ -2,6 +2,7 @@
 
 use domain::State;
 use domain::images::{BUILT_IN_PREFIX, PULL_ADVICE};
+use domain::object::Node;
 use domain::record::{Record, Value};
 use domain::spec::{Container, Template};
 use std::collections::BTreeSet;
@@ -9,8 +10,8 @@ use std::fmt::Debug;
 
 /// What the server of a local cluster knows of the images of its nodes, which are on its machine.
 pub trait LocalImages: Debug + Send + Sync {
-    /// Whether a program of the machine would run in place of the image of a container. `has_stand_in`: the nodes have that option.
-    fn is_replaced(&self, container: &Container, has_stand_in: bool) -> bool;
+    /// Whether it needs a warning that a program of the machine would run on this node in place of the image of a container.
+    fn is_replaced(&self, container: &Container, node: &Node) -> bool;
 }
 
 /// The pod template of an object.
@@ -26,10 +27,9 @@ pub(super) fn template_of(record: &Record) -> Option<&Template> {
 pub(super) fn of(template: &Template, state: &State, local: Option<&dyn LocalImages>) -> Vec<String> {
     let mut warnings = state.spreads_without_effect(template);
     let Some(node) = state.nodes.values().find(|node| !node.pulls()) else { return warnings };
-    let has_stand_in = node.has_feature(domain::images::STAND_IN_FEATURE);
     let is_replaced = |container: &&Container| {
         !container.image.as_str().starts_with(BUILT_IN_PREFIX)
-            && local.is_none_or(|local| local.is_replaced(container, has_stand_in))
+            && local.is_none_or(|local| local.is_replaced(container, node))
     };
     let images: BTreeSet<_> =
         template.every_container().filter(is_replaced).map(|container| &container.image).collect();

@@ -12,7 +12,7 @@ pub(crate) struct NodeFlags {
     pull: Option<bool>,
     #[command(flatten)]
     registries: RegistryFlags,
-    /// Addresses of pods, nodes and services [default: private with a first --pull, or else as at the last start, or loopback].
+    /// Addresses of pods, nodes and services [default: as at the last start; private with a new --pull, loopback without].
     #[arg(long, value_enum, value_name = "KIND")]
     pod_addresses: Option<PodAddresses>,
     /// Zones, which the nodes get in turn as their label topology.kubernetes.io/zone [default: as at the last start, or none].

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use cli::commands::apply::{Report, apply_all};
+use cli::commands::pulls::until_all_pulled;
 use cli::error::CliError;
 use cli::local_images;
 use cli::manifests::Manifests;
@@ -38,7 +39,8 @@ pub(super) async fn create(client: &Client, dir: &Path, load: &str, image: &str)
     });
     let manifests = Manifests::of(std::iter::once(Ok(("image".to_owned(), set.to_string()))), None)?;
     local_images::warn(&ClusterAddress::Directory(dir.to_owned()), &manifests.objects).await;
-    apply_all(client, &manifests.objects, &ApplyOptions::default(), Report::Nothing).await.map(drop)
+    apply_all(client, &manifests.objects, &ApplyOptions::default(), Report::Nothing).await?;
+    until_all_pulled(client).await
 }
 
 pub(in crate::scenario) async fn remove(client: &Client, load: &str) -> Result<(), CliError> {
