@@ -13,14 +13,14 @@ use cli::error::CliError;
 use client::Channel;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::Common;
 use super::client::Client;
 use super::cluster::Cluster;
 use super::etcd::{self, Etcd};
 use super::load::Latencies;
-use super::local::Events;
+use super::local::{Events, SILENCE_MAX};
 use super::machine::Machine;
 use super::report::{Cell, Report, Rows};
 use super::schedule::{Workload, fill};
@@ -91,8 +91,11 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
         let channels = cluster.connections(2, false).await?;
         let (mut client, service) = (Client::new(SMALL_BYTES, long)?, ServicesClient::new(channels[0].clone()));
         let small = move || {
-            let (request, mut service) = (client.next(), service.clone());
-            async move { service.apply(request).await.map(drop) }
+            let (request, service) = (client.next(), service.clone());
+            until_answered(move || {
+                let (request, mut service) = (request.clone(), service.clone());
+                async move { service.apply(request).await.map(drop) }
+            })
         };
         rows.push(match case {
             Case::Set => {
@@ -113,7 +116,10 @@ pub(super) async fn run(args: &Large) -> Result<Report, CliError> {
                 measure("pods of a snapshot", long, small, receiving).await?
             }
             Case::Config => {
-                let changing = repeat(long, |content| change_config(channels[1].clone(), content));
+                let changing = repeat(long, |content| {
+                    let channel = channels[1].clone();
+                    until_answered(move || change_config(channel.clone(), content.clone()))
+                });
                 measure("changes of 1 MiB", long, small, changing).await?
             }
         });
@@ -213,6 +219,37 @@ async fn change_config(channel: Channel, content: String) -> Result<(), Status> 
     ConfigsClient::new(channel).apply_config_map(request).await.map(drop)
 }
 
+/// Repeats a change while the servers have no leader, as clients do. An election is then one more delay that is measured.
+async fn until_answered<F: Future<Output = Result<(), Status>>>(change: impl Fn() -> F) -> Result<(), Status> {
+    let began_at = Instant::now();
+    loop {
+        match change().await {
+            Err(status) if status.code() == Code::Unavailable && began_at.elapsed() < SILENCE_MAX => {
+                tokio::time::sleep(PERIOD).await;
+            }
+            answer => return answer,
+        }
+    }
+}
+
 fn failed(status: &Status) -> CliError {
     CliError::refused(format!("a change failed: {}", status.message()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use api::reason::{self, NO_LEADER, OUTCOME_UNKNOWN};
+
+    #[tokio::test]
+    async fn a_change_outlasts_an_election_but_not_a_refusal() {
+        for last in [Code::Ok, Code::InvalidArgument] {
+            let codes = std::sync::Mutex::new(vec![last, reason::code(NO_LEADER), reason::code(OUTCOME_UNKNOWN)]);
+            let change = || {
+                let code = codes.lock().unwrap().pop().unwrap();
+                std::future::ready(if code == Code::Ok { Ok(()) } else { Err(Status::new(code, "")) })
+            };
+            assert_eq!(until_answered(change).await.map_or_else(|status| status.code(), |()| Code::Ok), last);
+        }
+    }
 }
