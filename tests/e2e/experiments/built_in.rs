@@ -67,6 +67,7 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
         "tickets-0 runs twice",
         "changes, client 1",
         "Swarm",
+        "programs of this machine ran in place of busybox;",
     ] {
         assert!(page.contains(text), "{text}");
     }

@@ -17,8 +17,11 @@ fn run(cluster: &Cluster, program: &str, arguments: &[&str]) -> String {
     command.env("KUBECONFIG", cluster.path("kubeconfig")).env("HOME", cluster.working_dir());
     let said = Said::from(command.output_in_time().expect("Helm starts"));
     assert_eq!(said.code, Some(0), "{program} {arguments:?}: {said:#?}");
-    // Helm logs failed watches and requests, and goes on. Only the warnings of fields and kinds without an effect are expected.
-    assert!(said.stderr.lines().all(|line| line.contains("has no effect")), "{program} {arguments:?}: {}", said.stderr);
+    // Helm logs failed watches and requests, and goes on. Only the warnings of fields, kinds and images without an effect are expected.
+    let is_of_image = |line: &str| line.contains("image busybox is not loaded") && line.contains("--pull");
+    let is_expected = |line: &str| line.contains("has no effect") || is_of_image(line);
+    assert!(said.stderr.lines().all(is_expected), "{program} {arguments:?}: {}", said.stderr);
+    assert!(arguments[0] != "install" || said.stderr.lines().any(is_of_image), "{}", said.stderr);
     said.stdout
 }
 

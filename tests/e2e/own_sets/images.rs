@@ -118,6 +118,24 @@ fn the_volumes_and_the_stop_signal_of_an_image_apply_and_its_container_never_run
 }
 
 #[test]
+#[ignore = "needs root and python3"]
+fn a_container_that_fails_names_the_wrong_owners_of_its_image() {
+    needs::root();
+    needs::python();
+    let cluster = crate::sandbox::sandboxes_with(&SMALL);
+    make_image(&cluster, "shell.tar", &shell_image("shell:1", false));
+    ok(&cluster, "image load shell.tar");
+    // As if a user without subordinate ids had loaded it.
+    let path = std::fs::read_dir(cluster.working_dir().join("images/images")).unwrap().next().unwrap().unwrap().path();
+    let mut record: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    record["owners"] = "one user".into();
+    std::fs::write(path, record.to_string()).unwrap();
+
+    apply(&cluster, &set("db", 1, "      containers: [{name: main, image: 'shell:1', command: [sh, -c, 'exit 1']}]"));
+    cluster.wait("why names the cure", || cluster.run(&["why", "pod/db-0"]).stdout.contains("load it again"));
+}
+
+#[test]
 #[ignore = "needs root, user namespaces and python3"]
 fn a_pod_that_waits_for_its_image_names_the_store_and_starts_before_its_back_off_ends() {
     needs::python();

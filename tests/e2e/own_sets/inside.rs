@@ -102,7 +102,8 @@ spec:
   - {name: none, image: busybox, command: [sh, -c, 'echo text; exit 1']}";
     as_user_and_root(&SMALL, |cluster| {
         cluster.file("pod.yaml", POD);
-        assert_eq!(cluster.run(&["apply", "-f", "pod.yaml"]).stderr, "");
+        let warnings = cluster.run(&["apply", "-f", "pod.yaml"]).stderr;
+        assert!(warnings.lines().all(|line| line.contains("image busybox is not loaded")), "{warnings}");
         cluster.wait("it has ended", || {
             cluster.field("pod", "ends", "/status/phase").is_some_and(|phase| phase == "Failed")
         });
