@@ -105,9 +105,10 @@ def version_of_api():
     import ssl, urllib.request
     account = "/var/run/secrets/kubernetes.io/serviceaccount/"
     url = "https://{KUBERNETES_SERVICE_HOST}:{KUBERNETES_SERVICE_PORT}/version".format(**os.environ)
-    request = urllib.request.Request(url, headers={"Authorization": "Bearer " + open(account + "token").read()})
-    opener = urllib.request.build_opener(
-        urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=account + "ca.crt")))
+    with open(account + "token") as token:
+        request = urllib.request.Request(url, headers={"Authorization": "Bearer " + token.read()})
+    tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=account + "ca.crt"))
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), tls)
     print(opener.open(request, timeout=30).status)
 
 

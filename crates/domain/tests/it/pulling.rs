@@ -37,13 +37,13 @@ fn pod(name: &str, node: &str, pull_secrets: &str) -> Command {
 /// The secrets that n1 has after a command. It is told only the changes, as by a leader.
 fn secrets_after(story: &mut Story, command: Command) -> Vec<String> {
     let (node, before, mut touched) = ("n1".into(), story.draft.state().clone(), Touched::default());
-    let mut told = assignment(&before, &node).unwrap();
+    let mut told = assignment(&before, &node).expect("it is a member");
     let Outcome::Committed(batch) = story.ask(command) else { panic!("nothing has changed") };
     [&before, story.draft.state()].into_iter().for_each(|state| touched.note(state, &batch));
     for (_, touch) in touched.into_iter().filter(|(touched, _)| *touched == node) {
         let _sent = Assignments::of(story.draft.state()).change(&node, &mut told, &touch);
     }
-    assert_eq!(told.configs, assignment(story.draft.state(), &node).unwrap().configs);
+    assert_eq!(told.configs, assignment(story.draft.state(), &node).expect("it still is").configs);
     told.configs.iter().map(|one| one.config.name.to_string()).collect()
 }
 

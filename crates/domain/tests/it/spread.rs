@@ -27,7 +27,9 @@ fn put(story: &mut Story, node: &str, zone: &str) {
 fn constraint(changes: &Value) -> Value {
     let mut all = json!({"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
         "labelSelector": {"matchLabels": {"app": "web"}}});
-    all.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+    for (field, value) in changes.as_object().into_iter().flatten() {
+        all[field] = value.clone();
+    }
     all
 }
 
