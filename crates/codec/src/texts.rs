@@ -1,6 +1,7 @@
 //! Shares the allocations of equal texts while a snapshot or a large entry is decoded.
 
 use domain::id::ArcStr;
+use foldhash::fast::FixedState;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::hash::BuildHasher;
@@ -33,30 +34,32 @@ impl Texts {
 pub(super) struct RecentTexts<'a> {
     /// `None` for an entry of the log, in which equal texts are near each other, and most others occur once.
     all: Option<&'a Texts>,
-    hasher: foldhash::fast::RandomState,
-    /// Each text has one place, which its digest gives.
-    recent: RefCell<Vec<ArcStr>>,
+    /// Each text has one place, which its digest gives. A place has two texts, so that two frequent ones do not push each other out.
+    recent: RefCell<Vec<[ArcStr; 2]>>,
 }
 
 impl<'a> RecentTexts<'a> {
-    const PLACES_MAX: usize = 1 << 12;
+    const PLACES_MAX: usize = 1 << 11;
 
     /// A cache whose size fits the number of bytes to decode: small inputs have few texts and are decoded often.
     pub(super) fn new(all: Option<&'a Texts>, len_bytes: usize) -> Self {
-        let places = (len_bytes / 64).next_power_of_two().min(Self::PLACES_MAX);
-        let hasher = all.map(|all| all.hasher).unwrap_or_default();
-        Self { all, hasher, recent: RefCell::new(vec![ArcStr::new(); places]) }
+        let places = (len_bytes / 128).next_power_of_two().min(Self::PLACES_MAX);
+        Self { all, recent: RefCell::new(vec![[ArcStr::new(), ArcStr::new()]; places]) }
     }
 
     /// The shared copy of a text.
     pub(super) fn share(&self, text: &str) -> ArcStr {
-        let digest = self.hasher.hash_one(text);
+        // With a fixed seed, a log takes the same memory in every process.
+        let digest = self.all.map_or_else(|| FixedState::default().hash_one(text), |all| all.hasher.hash_one(text));
         let mut recent = self.recent.borrow_mut();
         let place = (digest >> 32) as usize % recent.len();
-        let known = &mut recent[place];
-        if known.as_str() != text {
-            *known = self.all.map_or_else(|| text.into(), |all| all.share(text, digest));
+        let [newer, older] = &mut recent[place];
+        if newer.as_str() != text {
+            std::mem::swap(newer, older);
+            if newer.as_str() != text {
+                *newer = self.all.map_or_else(|| text.into(), |all| all.share(text, digest));
+            }
         }
-        known.clone()
+        newer.clone()
     }
 }
