@@ -52,9 +52,11 @@ fn large_work_long_lists_many_services_and_elections_are_measured() {
 fn changes_are_acknowledged_one_by_one_and_in_streams_and_reads_answered() {
     let found = measured(&["commit", "--clients", "2", "--seconds", "1", "--tls"]);
     for row in 0..4 {
-        for rate in ["commit/{row}/per_second", "tls/{row}/tls_s"] {
-            let rate = found.pointer(&format!("/{}", rate.replace("{row}", &row.to_string()))).and_then(Value::as_u64);
-            assert!(rate.is_some_and(|rate| 0 < rate), "{found}");
+        // A latency shows that an answer has come. The rate of a slow machine may be rounded to 0.
+        for field in ["commit/{row}/p99_ms", "tls/{row}/tls_p99_ms"] {
+            let latency =
+                found.pointer(&format!("/{}", field.replace("{row}", &row.to_string()))).and_then(Value::as_f64);
+            assert!(latency.is_some_and(|ms| ms > 0.0), "{found}");
         }
     }
 }

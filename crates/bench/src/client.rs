@@ -54,6 +54,8 @@ pub(super) struct Client {
 pub(super) struct Done {
     pub(super) latencies: Latencies,
     pub(super) refused: Option<String>,
+    /// By how long its first answer came after the end of the time.
+    pub(super) overtime: Duration,
 }
 
 impl Client {
@@ -110,10 +112,15 @@ impl Client {
         }
     }
 
-    /// Records an answer. Returns whether to send another request.
+    /// Records an answer. Returns whether to send another request. If no answer has come in time, the late one counts, because
+    /// a rate of 0 would be wrong.
     pub(super) fn note(&self, done: &mut Done, began_at: Instant) -> bool {
         let now = Instant::now();
-        if self.counts_from <= now && now < self.until {
+        let is_first_and_late = now >= self.until && (done.latencies.count() == 0 || !done.overtime.is_zero());
+        if is_first_and_late {
+            done.overtime = now - self.until;
+        }
+        if is_first_and_late || (self.counts_from..self.until).contains(&now) {
             done.latencies.add(now - began_at);
         }
         now < self.until
@@ -203,4 +210,21 @@ impl Client {
 
 fn is_done(reply: &v1::CommitReply) -> Result<(), Status> {
     if reply.code == 0 { Ok(()) } else { Err(Status::unknown(reply.message.clone())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_answer_counts_only_if_it_is_the_first() {
+        let [timely, late] = [Duration::from_secs(600), Duration::ZERO].map(|long| Client::new(1, long).unwrap());
+        for (clients, is_overtime) in [(vec![&late], true), (vec![&timely, &late], false)] {
+            let mut done = Done::default();
+            for client in clients {
+                client.note(&mut done, Instant::now());
+            }
+            assert_eq!((done.latencies.count(), !done.overtime.is_zero()), (1, is_overtime));
+        }
+    }
 }

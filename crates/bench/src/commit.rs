@@ -114,7 +114,7 @@ pub(super) async fn run(args: &Commit, given: Option<&str>) -> Result<Report, Cl
 #[derive(Debug, Default)]
 struct Measured {
     latencies: Latencies,
-    seconds: u64,
+    time: Duration,
     cpu: Duration,
 }
 
@@ -122,12 +122,12 @@ impl Measured {
     /// Adds the results of another turn.
     fn extend(&mut self, other: &Self) {
         self.latencies.extend(&other.latencies);
-        self.seconds += other.seconds;
+        self.time += other.time;
         self.cpu += other.cpu;
     }
 
     fn rate(&self) -> f64 {
-        self.latencies.count() as f64 / self.seconds.max(1) as f64
+        self.latencies.count() as f64 / self.time.as_secs_f64().max(1.0)
     }
 
     /// The row with the ratio of the rates of Holdfast and etcd.
@@ -201,14 +201,16 @@ where
     tokio::time::sleep_until(until.into()).await;
     let cpu = cpu().saturating_sub(cpu_before);
     let mut latencies = Latencies::default();
+    let mut overtime = Duration::ZERO;
     while let Some(done) = clients.join_next().await {
         let done = done.map_err(|error| CliError::refused(format!("a client failed: {error}")))?;
         if let Some(why) = done.refused {
             return Err(CliError::refused(format!("a request failed: {why}")));
         }
         latencies.extend(&done.latencies);
+        overtime = overtime.max(done.overtime);
     }
-    Ok(Measured { latencies, seconds, cpu })
+    Ok(Measured { latencies, time: Duration::from_secs(seconds) + overtime, cpu })
 }
 
 fn mode_name(mode: Mode) -> String {
