@@ -181,7 +181,13 @@ fn links_break_one_way_and_between_servers_and_nothing_is_moved() {
 /// Agents listen to a silent leader for a while, and the next one has never heard them.
 #[test]
 fn a_leader_that_is_cut_off_or_stands_still_makes_no_node_unreachable() {
-    let cluster = Cluster::up();
+    // Four times the usual times, which leave an agent only a second to find the next leader. The simulator has those.
+    let cluster = Cluster::up_with(&[
+        "--server-argument=--heartbeat=4s",
+        "--server-argument=--lease=8s",
+        "--server-argument=--grace=2s",
+        "--agent-argument=--heartbeat=4s",
+    ]);
     for (begin, end) in [("partition", "heal"), ("pause", "resume")] {
         let (leader, others) = cluster.leader();
         cluster.ok(&["fault", begin, leader]);
