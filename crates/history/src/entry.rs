@@ -50,6 +50,19 @@ pub enum Function {
     Cas,
 }
 
+impl Function {
+    /// Its name in a history.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Add => "add",
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Cas => "cas",
+        }
+    }
+}
+
 /// An operation begins or ends.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Entry {

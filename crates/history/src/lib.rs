@@ -4,16 +4,18 @@
 //! A [`History`] is read from [`Entry`]s. [`judge`] gives it to the checker of its [`Model`].
 
 mod clients;
+mod coverage;
 mod entry;
 pub mod order;
 mod reading;
 mod register;
 mod set;
+mod stale_read;
 mod verdict;
 
 pub use entry::{Entry, Function, Kind, Model};
 pub use reading::{History, Operation, ReadError};
-pub use verdict::{Conclusion, Verdict};
+pub use verdict::{Conclusion, ProofStep, Verdict};
 
 /// Judges a history. Times in the sentences count from `origin_ns`.
 #[must_use]
@@ -23,6 +25,9 @@ pub fn judge(history: &History, origin_ns: u64) -> Verdict {
         Model::Set => set::judge(&words),
         Model::Register => register::judge(&words),
     };
+    if verdict.conclusion == Conclusion::Right {
+        verdict = coverage::qualify(&words, verdict);
+    }
     verdict.clients = clients::describe(&words);
     verdict
 }

@@ -1,5 +1,6 @@
 //! Pairs the entries of a history into operations, and refuses those that do not fit the model.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{BufRead, Read as _};
 
@@ -32,7 +33,9 @@ pub struct History {
     pub(crate) has_times: bool,
     /// The first reason for which an operation was not acknowledged.
     pub(crate) first_error: Option<String>,
-    /// The last one for which a read was not.
+    /// The first such reason for each function.
+    pub(crate) first_errors: BTreeMap<Function, String>,
+    /// The last reason for which a read was not acknowledged.
     pub(crate) last_read_error: Option<String>,
     texts: Vec<String>,
 }
@@ -160,6 +163,7 @@ impl Reader {
             operations: Vec::new(),
             has_times: false,
             first_error: None,
+            first_errors: BTreeMap::new(),
             last_read_error: None,
             texts: Vec::new(),
         };
@@ -254,6 +258,7 @@ impl Reader {
         if entry.kind != Kind::Ok && !entry.error.is_null() {
             let error = shorten(&entry.error.to_string(), 200);
             self.history.first_error.get_or_insert_with(|| error.clone());
+            self.history.first_errors.entry(function).or_insert_with(|| error.clone());
             if function == Function::Read {
                 self.history.last_read_error = Some(error);
             }

@@ -7,6 +7,7 @@ use foldhash::HashSet;
 use crate::entry::{Function, Kind};
 use crate::order::{self, Call, Found, Goal};
 use crate::reading::{Moment, NULL, Operation, Symbol};
+use crate::stale_read;
 use crate::verdict::{Conclusion, Verdict, Words};
 
 /// The search for one key gives up after so many states. They take about 300 MB.
@@ -68,7 +69,11 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
         }
     }
     match (first, undecided.first()) {
-        (Some((operation, values)), _) => unexplained(words, operation, &values, &keys[&operation.key]),
+        (Some((operation, values)), _) => {
+            let others = &keys[&operation.key];
+            stale_read::verdict(words, operation, others)
+                .unwrap_or_else(|| unexplained(words, operation, &values, others))
+        }
         (None, Some(key)) => {
             let sentence = format!("undecided: too many operations{} overlap to try all orders", words.at_key(*key));
             Verdict::new(Conclusion::Undecided, sentence)
@@ -132,16 +137,11 @@ fn unexplained(words: &Words<'_>, operation: &Operation, values: &[Symbol], othe
     near.sort_by_key(|one| std::cmp::Reverse(one.last()));
     // The last write before it usually shows what is wrong, however many reads have come since.
     let last_write = near.iter().position(|one| one.is_acknowledged_write() && one.last() < operation.began);
-    let mut shown: Vec<_> = near
-        .iter()
-        .enumerate()
-        .filter(|(at, _)| *at < NEIGHBOURS_MAX || Some(*at) == last_write)
-        .map(|(_, one)| one)
-        .collect();
-    shown.sort_by_key(|one| one.began);
+    let is_shown = |(at, _): &(usize, _)| *at < NEIGHBOURS_MAX || Some(*at) == last_write;
+    let shown: Vec<&Operation> = near.iter().enumerate().filter(is_shown).map(|(_, one)| **one).collect();
     let values: Vec<_> = values.iter().take(NEIGHBOURS_MAX).map(|value| words.history.text(*value)).collect();
-    let mut evidence = vec![format!("the operations that were answered before it leave {}", values.join(" or "))];
-    evidence.extend(shown.into_iter().map(|one| words.operation(one)));
     let sentence = format!("not linearizable: no order explains that {}", words.operation(operation));
-    Verdict { evidence, blamed: vec![operation.began.1], ..Verdict::new(Conclusion::Wrong, sentence) }
+    let mut verdict = words.blame(sentence, operation, &shown);
+    verdict.evidence.insert(0, format!("the operations that were answered before it leave {}", values.join(" or ")));
+    verdict
 }

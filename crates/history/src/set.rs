@@ -1,9 +1,10 @@
 //! The checker of sets: the last read has each value that was acknowledged before it, and no read has a value that nobody added.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use foldhash::{HashMap, HashSet};
 
+use crate::coverage::silent_clients;
 use crate::entry::{Function, Kind};
 use crate::reading::{Operation, Symbol};
 use crate::verdict::{Conclusion, Verdict, Words, length};
@@ -30,12 +31,27 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
     let (lost, unread): (Vec<_>, Vec<_>) =
         missing.into_iter().partition(|add| last.iter().any(|read| add.last() < read.began));
     let (strange, total) = (strange_values(words, &reads), acknowledged.len());
-    let behind: Vec<_> = last.iter().filter_map(|read| lag(words, read, &kept)).take(CLIENTS_SHOWN).collect();
+    let behind: Vec<_> = last.iter().filter_map(|read| lag(words, read, &kept)).collect();
+    // A replica that is only behind has a part of what another one has.
+    let is_split = behind.len() == last.len() && last.len() > 1 && last.iter().all(|read| read.is_final);
+    let behind: Vec<_> = behind.into_iter().take(CLIENTS_SHOWN).collect();
+    let gained: Vec<Symbol> = last.iter().flat_map(|read| gained(read, &reads)).collect();
+    let previous = last.iter().filter_map(|read| earlier_finals(read, &reads).next());
+    let known: HashSet<Symbol> = previous.flat_map(|read| read.values.iter().copied()).collect();
+    let is_growing = gained.iter().any(|value| !known.contains(value));
     let mut verdict = match (lost.is_empty(), &strange) {
-        (false, _) => losses(words, &lost, total),
-        (true, Some((sentence, _))) => Verdict::new(Conclusion::Wrong, sentence.clone()),
+        (false, _) if !is_growing => losses(words, &lost, total),
+        (_, Some((sentence, _))) => Verdict::new(Conclusion::Wrong, sentence.clone()),
+        (false, None) => {
+            let count = lost.len();
+            let sentence = format!(
+                "undecided: {count} of {total} acknowledged writes are missing, but the final reads still grew"
+            );
+            return Verdict { evidence: behind, ..Verdict::new(Conclusion::Undecided, sentence) };
+        }
         _ if total == 0 => return words.undecided("no write was acknowledged"),
         _ if !is_read_in_the_end => return words.unread("the set"),
+        _ if is_split && gained.is_empty() => split_brain(&last, &kept, total),
         _ if !unread.is_empty() => {
             return words.undecided(&format!("no read has followed {} of {total} acknowledged writes", unread.len()));
         }
@@ -43,9 +59,13 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
         _ => Verdict::new(Conclusion::Right, format!("all {total} acknowledged writes are kept")),
     };
     verdict.evidence.extend(behind);
-    verdict.evidence.extend(silent_clients(words, &last).filter(|_| !lost.is_empty()));
+    let is_lost = !lost.is_empty() && !is_growing;
+    if is_lost || is_split {
+        verdict.evidence.extend(steadiness(words, &last, &reads));
+        verdict.evidence.extend(silent_clients(words));
+    }
     if let Some((sentence, line)) = strange {
-        verdict.evidence.extend((!lost.is_empty()).then_some(sentence));
+        verdict.evidence.extend(is_lost.then_some(sentence));
         verdict.blamed.push(line);
     }
     let unknown = operations.iter().filter(|one| one.function == Function::Add && one.outcome == Kind::Info);
@@ -81,13 +101,45 @@ fn last_reads<'a>(operations: &'a [Operation], reads: &[&'a Operation]) -> (Vec<
     (overlapping, !has_marks && !was_tried_again)
 }
 
-/// A sentence about the clients whose final reads have all failed: they may have what the others lack.
-fn silent_clients(words: &Words<'_>, last: &[&Operation]) -> Option<String> {
-    let finals = words.history.operations.iter().filter(|one| one.is_final);
-    let silent = finals.filter(|one| last.iter().all(|read| read.client != one.client));
-    let silent: BTreeSet<String> = silent.map(|one| words.history.client(one)).collect();
-    let names = silent.into_iter().take(CLIENTS_SHOWN).collect::<Vec<_>>().join(", ");
-    (!names.is_empty()).then(|| format!("no final read has succeeded for {names}"))
+/// The successful final reads that the client of a final read has made before it, the latest first.
+fn earlier_finals<'a>(read: &'a Operation, reads: &'a [&'a Operation]) -> impl Iterator<Item = &'a Operation> {
+    let is_earlier = |one: &&Operation| one.is_final && one.client == read.client && one.began < read.began;
+    reads.iter().rev().copied().filter(is_earlier)
+}
+
+/// The values of a final read that the previous final read of its client lacked.
+fn gained(read: &Operation, reads: &[&Operation]) -> Vec<Symbol> {
+    let Some(previous) = earlier_finals(read, reads).next() else { return Vec::new() };
+    let known: HashSet<Symbol> = previous.values.iter().copied().collect();
+    read.values.iter().copied().filter(|value| !known.contains(value)).collect()
+}
+
+/// A sentence about the time for which no final read has changed.
+fn steadiness(words: &Words<'_>, last: &[&Operation], reads: &[&Operation]) -> Option<String> {
+    let steady_ns = |read: &&Operation| {
+        let own: HashSet<Symbol> = read.values.iter().copied().collect();
+        let is_same = |one: &&Operation| {
+            one.values.len() == read.values.len() && one.values.iter().all(|value| own.contains(value))
+        };
+        earlier_finals(read, reads).take_while(is_same).last().map_or(0, |first| read.began.0 - first.began.0)
+    };
+    let steady_ns = last.iter().map(steady_ns).min().filter(|ns| *ns > 0 && words.history.has_times)?;
+    Some(format!("the final reads have stayed the same for {}", length(steady_ns)))
+}
+
+/// The verdict on replicas of which each has acknowledged writes that another one lacks.
+fn split_brain(last: &[&Operation], kept: &[&Operation], total: usize) -> Verdict {
+    let sets: Vec<HashSet<Symbol>> = last.iter().map(|read| read.values.iter().copied().collect()).collect();
+    let lacks = |add: &Operation, (read, set): (&&Operation, &HashSet<Symbol>)| {
+        add.last() < read.began && !set.contains(&add.values[0])
+    };
+    let apart = kept.iter().filter(|add| last.iter().zip(&sets).any(|replica| lacks(add, replica)));
+    let blamed: Vec<usize> = apart.map(|add| add.began.1).collect();
+    let sentence = format!(
+        "split brain: no replica has all {total} acknowledged writes, and {} of them are only at some replicas",
+        blamed.len()
+    );
+    Verdict { blamed, ..Verdict::new(Conclusion::Wrong, sentence) }
 }
 
 /// A sentence about the values that one of the last reads lacks, and another one has.

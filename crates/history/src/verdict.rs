@@ -27,12 +27,31 @@ pub struct Verdict {
     pub blamed: Vec<usize>,
     /// Counts, outages and latencies: of all clients, and of each.
     pub clients: Vec<String>,
+    /// For a register that is wrong: the operations that show it, in the order of their beginnings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub proof: Vec<ProofStep>,
+}
+
+/// An operation of a proof, for a drawing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProofStep {
+    pub client: String,
+    pub function: Function,
+    /// Such as `read 7`.
+    pub text: String,
+    /// The time since the origin of the verdict.
+    pub began_ns: i64,
+    /// `None` if its outcome is unknown.
+    pub ended_ns: Option<i64>,
+    /// Whether it is the operation that is wrong.
+    pub is_blamed: bool,
 }
 
 impl Verdict {
     #[must_use]
     pub const fn new(conclusion: Conclusion, sentence: String) -> Self {
-        Self { conclusion, sentence, evidence: Vec::new(), blamed: Vec::new(), clients: Vec::new() }
+        Self { conclusion, sentence, evidence: Vec::new(), blamed: Vec::new(), clients: Vec::new(), proof: Vec::new() }
     }
 }
 
@@ -51,22 +70,47 @@ impl Words<'_> {
         format!("{}{:.3}s", if at_ns < self.origin_ns { '-' } else { '+' }, at_ns.abs_diff(self.origin_ns) as f64 / 1e9)
     }
 
-    /// What an operation on a register did, with its client and its time.
-    pub(crate) fn operation(&self, operation: &Operation) -> String {
-        let history = self.history;
-        let value = |index: usize| operation.values.get(index).map_or_else(String::new, |value| history.text(*value));
-        let what = match operation.function {
+    /// What an operation on a register did: `read 7`.
+    fn action(&self, operation: &Operation) -> String {
+        let value = |index: usize| operation.values.get(index).map_or_else(String::new, |one| self.history.text(*one));
+        match operation.function {
             Function::Read => format!("read {}", value(0)),
             Function::Add | Function::Write => format!("wrote {}", value(0)),
             Function::Cas => format!("changed {} to {}", value(0), value(1)),
-        };
+        }
+    }
+
+    /// What an operation on a register did, with its client and its time.
+    pub(crate) fn operation(&self, operation: &Operation) -> String {
+        let history = self.history;
         let key = self.at_key(operation.key);
         let time = match operation.outcome {
             Kind::Ok => format!("from {} to {}", self.moment(operation.began), self.moment(operation.last())),
             _ => format!("perhaps, at {} or later", self.moment(operation.began)),
         };
         let line = if history.has_times { format!(" (line {})", operation.began.1) } else { String::new() };
-        format!("{} {what}{key} {time}{line}", history.client(operation))
+        format!("{} {}{key} {time}{line}", history.client(operation), self.action(operation))
+    }
+
+    /// The verdict that blames one operation on a register. `others` show why.
+    pub(crate) fn blame(&self, sentence: String, blamed: &Operation, others: &[&Operation]) -> Verdict {
+        let since_origin = |at_ns: u64| at_ns.wrapping_sub(self.origin_ns).cast_signed();
+        let step = |operation: &Operation| ProofStep {
+            client: self.history.client(operation),
+            function: operation.function,
+            text: self.action(operation),
+            began_ns: since_origin(operation.began.0),
+            ended_ns: (operation.outcome == Kind::Ok).then(|| since_origin(operation.last().0)),
+            is_blamed: operation.began == blamed.began,
+        };
+        let mut all = [others, &[blamed]].concat();
+        all.sort_by_key(|one| one.began);
+        Verdict {
+            evidence: all.iter().map(|one| self.operation(one)).collect(),
+            blamed: vec![blamed.began.1],
+            proof: all.into_iter().map(step).collect(),
+            ..Verdict::new(Conclusion::Wrong, sentence)
+        }
     }
 
     /// The verdict on a history that lacks what a proof needs.

@@ -59,7 +59,7 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
         ("1 invoke read; 1 ok read [1]; 1 invoke read; 1 fail read", Undecided, "the set could not be read in the end"),
         ("1 invoke read; 1 ok read []; 1 invoke read; 1 fail read", Wrong, "is lost"),
         ("1 invoke read; 1 ok read [1]; 1 final read; 1 fail read", Undecided, "could not be read in the end"),
-        ("1 final read; 1 ok read [1]; 2 final read; 2 fail read", Right, ""),
+        ("1 final read; 1 ok read [1]; 2 final read; 2 fail read", Right, "no final read has succeeded for process 2"),
         ("1 final read; 1 ok read [1]; 2 final read; 2 ok read []", Undecided, "process 2 does not see 1 writes"),
         ("2 final read; 2 ok read []; 1 final read; 1 ok read [1]", Undecided, "process 2 does not see 1 writes"),
         ("2 final read; 2 ok read []; 1 final read; 1 ok read [1]; 2 final read; 2 ok read [1]", Right, ""),
@@ -80,12 +80,75 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
 }
 
 #[test]
+fn final_reads_that_still_change_show_neither_a_loss_nor_a_split_brain() {
+    use Conclusion::{Undecided, Wrong};
+    let adds: Vec<_> = (1..=3).map(|value| format!("0 invoke add {value}; 0 ok add {value}")).collect();
+    // Each final read is `PROCESS VALUES`.
+    for (reads, conclusion, words) in [
+        ("1 [1,2]; 2 [1,3]", Wrong, "split brain: no replica has all 3 acknowledged writes, and 2 of them"),
+        ("1 [1,2]; 2 [1,3]; 1 [2,1]; 2 [1,3]", Wrong, "have stayed the same for 4.0s"),
+        ("1 [1,2]; 2 [1,3]; 3 [1,2,3]", Undecided, "disagree"),
+        ("1 [1,2]; 2 [3]; 1 [1,2]; 2 [1,3]", Undecided, "disagree"),
+        ("1 [1]; 1 [1,2]", Undecided, "1 of 3 acknowledged writes are missing, but the final reads still grew"),
+        ("1 [1]; 1 [1,2]; 1 [1,2]", Wrong, "1 of 3 acknowledged writes is lost"),
+        ("1 [1,2]; 2 [1]; 1 [1,2]; 2 [1,2]", Wrong, "is lost"),
+        ("1 [1]; 1 [1,9]", Wrong, "which nobody had written"),
+    ] {
+        let read = |read: &str| read.trim().replace(' ', &format!(" final read; {} ok read ", &read.trim()[..1]));
+        let steps: Vec<_> = adds.iter().cloned().chain(reads.split(';').map(read)).collect();
+        assert_verdicts(Model::Set, &[(&steps.join(";"), conclusion, words)]);
+    }
+}
+
+#[test]
+fn an_operation_that_is_tried_often_and_never_succeeds_leaves_a_history_undecided() {
+    let begin = "0 invoke write 1; 0 ok write 1; 0 invoke read; 0 ok read 1";
+    let broken = format!("{begin}{}", "; 0 invoke cas [1,2]; 0 fail cas [1,2]".repeat(20));
+    let mended = format!("{broken}; 0 invoke cas [1,2]; 0 ok cas [1,2]");
+    let wrong = format!("{broken}; 0 invoke read; 0 ok read 5");
+    assert_verdicts(
+        Model::Register,
+        &[
+            (&broken, Conclusion::Undecided, "none of 20 operations `cas` has succeeded"),
+            (&mended, Conclusion::Right, ""),
+            (&wrong, Conclusion::Wrong, ""),
+        ],
+    );
+}
+
+#[test]
+fn a_stale_read_is_named_and_has_only_the_operations_that_prove_it() {
+    // Each operation is `OUTCOME F VALUE`, and ends before the next begins.
+    for (operations, proof) in [
+        ("ok write 1; ok read 1; ok write 2; ok read 2; ok write 3; ok read 1", Some("wrote 1, wrote 2, read 1")),
+        ("ok write 1; ok read 1; ok read null", Some("wrote 1, read null")),
+        ("ok write 1; info write 2; ok read 2; ok read 1", Some("wrote 1, read 2, read 1")),
+        ("info write 1; ok read 1; ok cas [1,2]; ok read 1", Some("read 1, changed 1 to 2, read 1")),
+        ("ok write 1; ok write 2; ok write 1; ok write 3; ok read 1", Some("wrote 1, wrote 3, read 1")),
+        ("ok write 1; ok read 5", None),
+        ("ok write 1; ok write 2; ok cas [1,3]", None),
+    ] {
+        let pair = |operation: &str| {
+            let (outcome, rest) = operation.trim().split_once(' ').unwrap();
+            format!("0 invoke {rest}; 0 {outcome} {rest}")
+        };
+        let steps: Vec<_> = operations.split(';').map(pair).collect();
+        let verdict = judge(&History::read(Model::Register, lines(&steps.join(";")).as_bytes()).unwrap(), 0);
+        let texts: Vec<&str> = verdict.proof.iter().map(|step| step.text.as_str()).collect();
+        let found = verdict.sentence.contains("a stale read").then(|| texts.join(", "));
+        assert_eq!((verdict.conclusion, found.as_deref()), (Conclusion::Wrong, proof), "{operations}");
+        assert!(verdict.proof.last().unwrap().is_blamed, "{operations}");
+    }
+}
+
+#[test]
 fn a_register_has_one_order() {
     use Conclusion::{Right, Undecided, Wrong};
     let table = [
         ("1 invoke read; 1 ok read 1", Right, "all 2 acknowledged operations are linearizable"),
         ("1 invoke read; 1 ok read null", Wrong, "process 1 read null from +2.000s to +3.000s (line 3)"),
-        ("1 invoke read; 1 ok read null", Wrong, "leave 1\nprocess 0 wrote 1 from +0.000s"),
+        ("1 invoke read; 1 ok read 7", Wrong, "leave 1\nprocess 0 wrote 1 from +0.000s"),
+        ("1 invoke read; 1 ok read 1; 1 invoke cas [7,8]; 1 fail cas [7,8]", Right, "none of 1 operations `cas` has"),
         ("0 invoke write 2; 1 invoke read; 1 ok read 2; 1 invoke read; 1 ok read 1", Wrong, "(line 6)"),
         ("0 invoke write 2; 0 info write 2; 1 invoke read; 1 ok read 1; 1 invoke read; 1 ok read 2", Right, ""),
         ("0 invoke write 2; 0 fail write 2; 1 invoke read; 1 ok read 2", Wrong, "read 2"),
@@ -97,7 +160,7 @@ fn a_register_has_one_order() {
         ("1 invoke read [7,null]; 1 ok read [7,null]", Undecided, "no value was read"),
         ("1 final read; 1 ok read 1; 0 invoke write 2; 0 ok write 2", Undecided, "could not be read in the end"),
         ("1 invoke read; 1 ok read 1; 1 final read; 1 fail read", Undecided, "the value could not be read in the end"),
-        ("1 final read; 1 ok read 1; 2 final read; 2 fail read", Right, ""),
+        ("1 final read; 1 ok read 1; 2 final read; 2 fail read", Right, "no final read has succeeded for process 2"),
     ];
     for (steps, conclusion, words) in table {
         assert_verdicts(Model::Register, &[(&format!("0 invoke write 1; 0 ok write 1; {steps}"), conclusion, words)]);

@@ -1,0 +1,57 @@
+//! Recognises a stale read, and finds the few operations that prove it.
+//!
+//! A read is stale if its value was in the register, and another operation then found or left another one, all before the read
+//! began. No write that could have brought the value back may be left.
+
+use crate::entry::{Function, Kind};
+use crate::reading::{NULL, Operation, Symbol};
+use crate::verdict::{Verdict, Words, length};
+
+/// The value that the register has right after an operation.
+fn value_after(operation: &Operation) -> Option<Symbol> {
+    operation.values.last().copied()
+}
+
+/// The verdict on an operation that no order explains, if it is a stale read. `others` are the operations on its key that have
+/// not failed.
+pub(crate) fn verdict(words: &Words<'_>, read: &Operation, others: &[&Operation]) -> Option<Verdict> {
+    let value = value_after(read).filter(|_| read.function == Function::Read)?;
+    let acknowledged = || others.iter().copied().filter(|one| one.outcome == Kind::Ok);
+    let is_writer =
+        |one: &&Operation| one.function != Function::Read && value_after(one) == Some(value) && one.began < read.last();
+    let writers: Vec<&Operation> = others.iter().copied().filter(is_writer).collect();
+    // By the end of this operation, the value has been written for the last time.
+    let source = match writers[..] {
+        [] if value == NULL => None,
+        [] => return None,
+        [_] if value != NULL => {
+            Some(acknowledged().filter(|one| value_after(one) == Some(value)).min_by_key(|one| one.last())?)
+        }
+        _ if writers.iter().all(|one| one.outcome == Kind::Ok) => writers.iter().copied().max_by_key(|one| one.last()),
+        _ => return None,
+    };
+    let replaces = |one: &&Operation| {
+        value_after(one) != Some(value)
+            && source.is_none_or(|source| source.last() < one.began)
+            && one.last() < read.began
+    };
+    // A write is easier to follow than a read that has seen one.
+    let witness = acknowledged().filter(replaces).min_by_key(|one| (one.function == Function::Read, one.last()))?;
+
+    let history = words.history;
+    let age = match history.has_times {
+        true => format!("{} earlier", length(read.began.0 - witness.last().0)),
+        false => "before".to_owned(),
+    };
+    let newer = history.text(value_after(witness)?);
+    let known = if witness.function == Function::Read { "read" } else { "acknowledged" };
+    let sentence = format!(
+        "not linearizable, a stale read: at {}, {} read {}{}, although the newer value {newer} was {known} {age}",
+        words.moment(read.began),
+        history.client(read),
+        history.text(value),
+        words.at_key(read.key),
+    );
+    let proof: Vec<&Operation> = source.into_iter().chain([witness]).collect();
+    Some(words.blame(sentence, read, &proof))
+}
