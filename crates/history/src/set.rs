@@ -39,14 +39,17 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
     let previous = last.iter().filter_map(|read| earlier_finals(read, &reads).next());
     let known: HashSet<Symbol> = previous.flat_map(|read| read.values.iter().copied()).collect();
     let is_growing = gained.iter().any(|value| !known.contains(value));
+    let keeper = hanging_keeper(operations, &reads, &lost);
+    let is_lost = !lost.is_empty() && !is_growing && keeper.is_none();
     let mut verdict = match (lost.is_empty(), &strange) {
-        (false, _) if !is_growing => losses(words, &lost, total),
+        _ if is_lost => losses(words, &lost, total),
         (_, Some((sentence, _))) => Verdict::new(Conclusion::Wrong, sentence.clone()),
         (false, None) => {
-            let count = lost.len();
-            let sentence = format!(
-                "undecided: {count} of {total} acknowledged writes are missing, but the final reads still grew"
+            let doubt = keeper.map_or_else(
+                || "the final reads still grew".to_owned(),
+                |read| format!("{} had them at its last read, and has not answered since", words.history.client(read)),
             );
+            let sentence = format!("undecided: {} of {total} acknowledged writes are missing, but {doubt}", lost.len());
             return Verdict { evidence: behind, ..Verdict::new(Conclusion::Undecided, sentence) };
         }
         _ if total == 0 => return words.undecided("no write was acknowledged"),
@@ -59,7 +62,6 @@ pub(crate) fn judge(words: &Words<'_>) -> Verdict {
         _ => Verdict::new(Conclusion::Right, format!("all {total} acknowledged writes are kept")),
     };
     verdict.evidence.extend(behind);
-    let is_lost = !lost.is_empty() && !is_growing;
     if is_lost || is_split {
         verdict.evidence.extend(steadiness(words, &last, &reads));
         verdict.evidence.extend(silent_clients(words));
@@ -99,6 +101,25 @@ fn last_reads<'a>(operations: &'a [Operation], reads: &[&'a Operation]) -> (Vec<
         |one: &Operation| one.function == Function::Read && overlapping.iter().all(|read| read.last() < one.began);
     let was_tried_again = operations.iter().any(is_later);
     (overlapping, !has_marks && !was_tried_again)
+}
+
+/// The last successful read of a client whose final reads all got no answer, if that has each missing value which was acknowledged
+/// before it. A client that refuses its final reads, as a former primary does, is no keeper.
+fn hanging_keeper<'a>(
+    operations: &[Operation],
+    reads: &[&'a Operation],
+    missing: &[&Operation],
+) -> Option<&'a Operation> {
+    let latest: BTreeMap<Symbol, &Operation> = reads.iter().map(|read| (read.client, *read)).collect();
+    latest.into_values().find(|read| {
+        let mut finals = operations.iter().filter(|one| one.is_final && one.client == read.client).peekable();
+        let mut earlier = missing.iter().filter(|add| add.last() < read.began).peekable();
+        let own: HashSet<Symbol> = read.values.iter().copied().collect();
+        finals.peek().is_some()
+            && finals.all(|one| one.outcome == Kind::Info)
+            && earlier.peek().is_some()
+            && earlier.all(|add| own.contains(&add.values[0]))
+    })
 }
 
 /// The successful final reads that the client of a final read has made before it, the latest first.

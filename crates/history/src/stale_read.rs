@@ -43,10 +43,21 @@ pub(crate) fn verdict(words: &Words<'_>, read: &Operation, others: &[&Operation]
         true => format!("{} earlier", length(read.began.0 - witness.last().0)),
         false => "before".to_owned(),
     };
-    let newer = history.text(value_after(witness)?);
-    let known = if witness.function == Function::Read { "read" } else { "acknowledged" };
+    let other = history.text(value_after(witness)?);
+    // If the two values were written at the same time, either can be the newer one.
+    let wrote_other = |one: &&&Operation| one.function != Function::Read && value_after(one) == value_after(witness);
+    let is_newer = witness.function != Function::Read
+        || source.is_none_or(|source| others.iter().filter(wrote_other).all(|one| source.last() < one.began));
+    let reason = match witness.function {
+        Function::Read if is_newer => format!("although the newer value {other} was read {age}"),
+        Function::Read => format!(
+            "although {other} was read {age}, after the write of {}. One of the two reads is stale",
+            history.text(value)
+        ),
+        _ => format!("although the newer value {other} was acknowledged {age}"),
+    };
     let sentence = format!(
-        "not linearizable, a stale read: at {}, {} read {}{}, although the newer value {newer} was {known} {age}",
+        "not linearizable, a stale read: at {}, {} read {}{}, {reason}",
         words.moment(read.began),
         history.client(read),
         history.text(value),

@@ -65,6 +65,13 @@ fn a_set_keeps_what_was_acknowledged_and_has_nothing_else() {
         ("2 final read; 2 ok read []; 1 final read; 1 ok read [1]; 2 final read; 2 ok read [1]", Right, ""),
         ("2 final read; 2 ok read []; 1 final read; 1 ok read []", Wrong, "is lost"),
         ("2 final read; 2 ok read []; 1 final read; 1 fail read", Wrong, "no final read has succeeded for process 1"),
+        ("1 invoke read; 1 ok read [1]; 2 final read; 2 ok read []; 1 final read; 1 fail read", Wrong, "is lost"),
+        ("1 invoke read; 1 ok read []; 2 final read; 2 ok read []; 1 final read; 1 info read", Wrong, "is lost"),
+        (
+            "1 invoke read; 1 ok read [1]; 2 final read; 2 ok read []; 1 final read; 1 info read",
+            Undecided,
+            "process 1 had them",
+        ),
         ("2 final read; 2 ok read []; 2 final read; 2 fail read; 1 final read; 1 ok read [1]", Undecided, "disagree"),
         ("1 invoke read; 2 invoke read; 1 ok read []; 2 ok read [1]", Undecided, "disagree"),
         ("2 invoke read; 1 invoke read; 1 ok read []; 2 ok read [1]", Undecided, "disagree"),
@@ -139,6 +146,20 @@ fn a_stale_read_is_named_and_has_only_the_operations_that_prove_it() {
         assert_eq!((verdict.conclusion, found.as_deref()), (Conclusion::Wrong, proof), "{operations}");
         assert!(verdict.proof.last().unwrap().is_blamed, "{operations}");
     }
+}
+
+#[test]
+fn a_value_is_called_newer_only_if_it_was_written_later() {
+    let reads = "2 invoke read; 2 ok read 2; 2 invoke read; 2 ok read 1";
+    let in_turn = format!("0 invoke write 1; 0 ok write 1; 1 invoke write 2; {reads}");
+    let at_once = format!("0 invoke write 1; 1 invoke write 2; 1 ok write 2; 0 ok write 1; {reads}");
+    assert_verdicts(
+        Model::Register,
+        &[
+            (&in_turn, Conclusion::Wrong, "although the newer value 2 was read"),
+            (&at_once, Conclusion::Wrong, "after the write of 1. One of the two reads is stale"),
+        ],
+    );
 }
 
 #[test]
