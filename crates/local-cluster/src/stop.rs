@@ -92,6 +92,12 @@ pub fn down(data_dir: &Path, purge: bool) -> BoxFuture<'_, anyhow::Result<Stoppe
 /// Ends and removes what is left after somebody has removed the data directory, or the part that was theirs. `None` if nothing is.
 fn down_without_description(root: &Path, purge: bool) -> anyhow::Result<Option<Stopped>> {
     let stopped = end_orphans(root)?.then_some(Stopped::WithoutLauncher);
+    // A launcher starts this daemon first, and may have been killed right afterwards.
+    if let Some(layout) = Layout::open(root).ok().filter(|layout| purge && layout.network().exists())
+        && let Some(_lock) = layout.try_lock()?
+    {
+        end_network_daemon(&layout)?;
+    }
     if !(purge && Layout::open(root).is_ok_and(|layout| neighbours::is_half_removed(&layout))) {
         return Ok(stopped);
     }
