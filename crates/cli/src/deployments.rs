@@ -104,6 +104,11 @@ impl Deployment<'_> {
     }
 }
 
+/// Whether the rollout of a Deployment or a DaemonSet is complete.
+pub fn is_rolled_out(workload: &Value) -> bool {
+    progress(workload) == Progress::Done
+}
+
 fn progress(deployment: &Value) -> Progress {
     let status = &deployment["status"];
     let [observed, all, updated, available] =

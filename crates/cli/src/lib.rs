@@ -14,7 +14,7 @@ pub mod commands;
 mod conflicts;
 pub mod daemon;
 mod deletion;
-mod deployments;
+pub mod deployments;
 pub mod error;
 mod fault_objects;
 pub mod globals;

@@ -68,6 +68,19 @@ impl Manifest {
         }
     }
 
+    /// Its object as JSON.
+    pub fn to_json(&self) -> Result<Value, CliError> {
+        Ok(match &self.body {
+            Body::Typed(document) => serde_json::to_value(&document.object)?,
+            Body::Untyped(document) => document.json.clone(),
+        })
+    }
+
+    /// Whether its kind is none of Kubernetes' own, and so needs a definition.
+    pub fn is_custom(&self) -> bool {
+        matches!(&self.body, Body::Untyped(one) if resources::Resource::of_kind(one.api_version(), one.kind()).is_none())
+    }
+
     /// The image of each container that will run, and whether the container has a command.
     pub(crate) fn images(&self) -> Vec<(&str, bool)> {
         match &self.body {

@@ -70,6 +70,13 @@ impl Targets<Kind> {
     }
 }
 
+impl Targets<String> {
+    /// Parses words without a cluster. Each kind stays the word that names it.
+    pub fn parse_words(words: &[String]) -> Result<Self, CliError> {
+        Self::parse_with(words, &ALL.map(|kind| kind.word().to_owned()), |word| Ok(word.to_ascii_lowercase()))
+    }
+}
+
 impl Targets {
     /// Parses words that name kinds with a message.
     pub fn parse(words: &[String]) -> Result<Self, CliError> {

@@ -15,6 +15,7 @@ use crate::commands::compare::{self, Compare};
 use crate::commands::judge::{self, Judge};
 use crate::commands::list;
 use crate::commands::page::{self, Page};
+use crate::commands::share::{self, Share};
 use crate::scenario::{built_in, random, run};
 use crate::sim::{self, Simulate};
 
@@ -87,6 +88,11 @@ pub enum Experiment {
     List,
     /// Check a kept run, a local cluster's log, or a client history.
     Judge(Judge),
+    /// Pack a kept run into one archive, to send it to others.
+    ///
+    /// The archive has the report, the client histories, the logs of the containers, and the scenario with the files that it
+    /// names. It has no volumes and no values of Secrets. The Secrets of the scenario get new values, so that it can be run again.
+    Share(Share),
     /// Show what has changed between two moments of the past.
     Changes(Changes),
     /// Show when other schedulers would have started a second copy.
@@ -142,6 +148,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
     let address = match verb {
         // These need no cluster, so an unusable one must not stop them.
         Experiment::Scenarios(_) | Experiment::Simulate(_) | Experiment::List => globals.exact_cluster()?,
+        Experiment::Share(_) => client::ClusterAddress::parse(None),
         Experiment::Run(_) | Experiment::Random(_) => globals.find_cluster()?,
         _ => globals.find_cluster_unless_past()?,
     };
@@ -157,6 +164,7 @@ async fn run_experiment(verb: &Experiment, globals: &Globals) -> Result<(), CliE
         Experiment::Random(args) => Box::pin(random::run(&address, args, is_named)).await,
         Experiment::List => list::run(),
         Experiment::Judge(args) => judge::run(&dir(args.dir.as_ref())?),
+        Experiment::Share(args) => tokio::task::block_in_place(|| share::run(args, globals.past.as_deref())),
         Experiment::Changes(args) => changes::run(&dir(None)?, args),
         Experiment::Compare(args) => compare::run(&dir(args.dir.as_ref())?, args),
         Experiment::Page(args) => {

@@ -1,6 +1,6 @@
 //! The laboratory: experiments with faults, on local clusters and in the simulator.
 //!
-//! * `experiment.rs` lists the verbs, and `commands/` has `list`, `page`, `judge` and `compare`.
+//! * `experiment.rs` lists the verbs, and `commands/` has `list`, `page`, `judge`, `share` and `compare`.
 //! * `scenario/` reads scenarios, and runs them on a local cluster. Their steps are mostly verbs of the crate `cli`.
 //! * `sim/` is the front end of the simulator, which runs the same files.
 //! * `report/` writes the report of a run.

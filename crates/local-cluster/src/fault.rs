@@ -90,6 +90,19 @@ pub enum Damage {
     End,
 }
 
+/// The faults of links that apply to the traffic of pods. That depends on the network of the cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PodLinks {
+    /// Each pod has a network of its own.
+    #[default]
+    All,
+    /// Each node has a network of its own.
+    CutsOfNodes,
+    /// Pods share the network of the machine.
+    None,
+}
+
 /// The kinds of faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -311,6 +324,39 @@ impl FaultKind {
                 *target == node && (others.is_empty() || others.iter().any(is_server))
             },
         )
+    }
+
+    /// The pods and nodes whose pods have the fault. Most faults of a node are those of its agent, and leave its pods alone.
+    pub fn ends_with_pods(&self) -> Vec<Endpoint> {
+        let has_pods = |end: &Endpoint| !matches!(end.process(), Some(ProcessName::Server(_)));
+        let on_links = self.on_links();
+        if on_links.is_empty() {
+            let is_of_machine =
+                matches!(self, Self::PowerLoss { .. } | Self::Shutdown { .. } | Self::Restart { new_boot: true, .. });
+            let is_hit = |end: &Endpoint| has_pods(end) && (is_of_machine || end.process().is_none());
+            return self.targets().into_iter().filter(is_hit).collect();
+        }
+        let mut ends = Vec::new();
+        for links in on_links.into_iter().filter(|links| has_pods(&links.target)) {
+            if links.others.is_empty() || links.others.iter().any(has_pods) {
+                ends.push(links.target);
+                ends.extend(links.others.into_iter().filter(has_pods));
+            }
+        }
+        ends
+    }
+
+    /// Whether the fault is meant for the traffic of pods, and leaves that alone in such a network.
+    pub fn spares_pods(&self, links: PodLinks) -> bool {
+        let ends = self.ends_with_pods();
+        let Some(harm) = self.on_links().first().map(|links| links.harm).filter(|_| !ends.is_empty()) else {
+            return false;
+        };
+        match links {
+            PodLinks::All => false,
+            PodLinks::CutsOfNodes => harm != Harm::Cut || ends.iter().any(|end| end.process().is_none()),
+            PodLinks::None => true,
+        }
     }
 
     /// Whether this fault takes the place of an older one that is still active.

@@ -16,6 +16,7 @@ use journal::{DirLock, DirLockError};
 use pod_network::addresses::Addresses;
 use serde::{Deserialize, Serialize};
 
+use crate::fault::PodLinks;
 use crate::network::PodNetwork;
 use crate::{Refused, access, kubeconfig, process, shell_word};
 
@@ -493,6 +494,15 @@ impl ClusterFile {
     /// Every name of the cluster: servers, then nodes.
     pub fn names(&self) -> Vec<ProcessName> {
         self.servers.keys().map(|&id| ProcessName::Server(id)).chain(self.nodes.keys().copied()).collect()
+    }
+
+    /// The faults of links that apply to the traffic of its pods.
+    pub const fn pod_links(&self) -> PodLinks {
+        match (&self.pod_networks, &self.network) {
+            (Some(_), _) => PodLinks::All,
+            (None, Some(_)) => PodLinks::CutsOfNodes,
+            (None, None) => PodLinks::None,
+        }
     }
 
     /// The servers that the control plane was founded with, including those that were removed.

@@ -48,7 +48,7 @@ pub use container_runtime::processes::Identity;
 
 pub use control::{Control, ProcessState, ProcessStatus, Request, Response, Status};
 pub use data_loss::last_state;
-pub use fault::{Damage, Direction, Endpoint, Fault, FaultKind, VolumeFault};
+pub use fault::{Damage, Direction, Endpoint, Fault, FaultKind, PodLinks, VolumeFault};
 pub use faults::{Begun, Faults};
 pub use held_port::HeldPort;
 pub use layout::{ClusterFile, Layout, NodeRecord, ProcessName};

@@ -25,7 +25,8 @@ macro_rules! passing {
             let listed = crate::harness::without_cluster(&["fault", "scenarios"]).stdout;
             let names = listed.lines().skip(1).filter_map(|line| line.split(' ').next());
             let others: Vec<_> = names.filter(|name| ![$(stringify!($name)),*].contains(&name.replace('-', "_").as_str())).collect();
-            let has_test = |name: &&str| include_str!("programs.rs").contains(&format!("has_verdict(\"{name}\""));
+            let tests = [include_str!("programs.rs"), include_str!("findings.rs"), include_str!("operators.rs")].concat();
+            let has_test = |name: &&str| tests.contains(&format!("has_verdict(\"{name}\""));
             assert_eq!(others.into_iter().filter(|name| !has_test(name)).collect::<Vec<_>>(), ["two-writers", "careless-force"]);
         }
     };
@@ -67,7 +68,7 @@ fn two_writers_leaves_a_report_and_a_past_that_can_be_asked() {
         "tickets-0 runs twice",
         "changes, client 1",
         "Swarm",
-        "programs of this machine ran in place of busybox;",
+        "Programs of this machine ran in place of busybox;",
     ] {
         assert!(page.contains(text), "{text}");
     }

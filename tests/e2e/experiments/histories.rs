@@ -4,7 +4,7 @@ use super::*;
 use time_limit::CommandInTime as _;
 
 /// A set with two pods and a volume each, which its steps and loads use as a database.
-const STORE: &str = "
+pub(super) const STORE: &str = "
 cluster: {servers: 1, nodes: 2}
 apply:
 - {apiVersion: v1, kind: ConfigMap, metadata: {name: words}, data: {of-verdicts: acknowledged}}
@@ -30,12 +30,12 @@ apply:
       spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 16Mi}}}
 rest: 0s
 ";
-const FIRST_POD: &str = "in: pods -l statefulset.kubernetes.io/pod-name=store-0";
+pub(super) const FIRST_POD: &str = "in: pods -l statefulset.kubernetes.io/pod-name=store-0";
 
-fn run(rest: &str) -> (Cluster, Said) {
+pub(super) fn run(rest: &str) -> (Cluster, Said) {
     let place = Cluster::prepared(&[]);
     place.file("mine.yaml", &format!("{STORE}{rest}"));
-    let said = alone(&place, "experiment run mine.yaml");
+    let said = alone(&place, "experiment run mine.yaml --junit results.xml");
     (place, said)
 }
 
@@ -51,12 +51,14 @@ load:
   read: cat $HOLDFAST_MOUNT_DATA/honest
 - name: forgetful
   model: set
+  settle: 1s
   {FIRST_POD}
   add: cd $HOLDFAST_MOUNT_DATA; [ $VALUE = 2 ] || echo $VALUE >> forgetful
   read: cat $HOLDFAST_MOUNT_DATA/forgetful
 - {{name: broken, model: set, image: unknown, add: 'echo no table >&2; exit 1', read: 'true'}}
 - name: destroyed
   model: set
+  settle: 1s
   {FIRST_POD}
   add: cd $HOLDFAST_MOUNT_DATA; [ ! -e was-listed ] && echo $VALUE >> destroyed
   read: cd $HOLDFAST_MOUNT_DATA; [ ! -e was-listed ] && cat destroyed && touch was-listed
@@ -96,6 +98,16 @@ steps:
         assert!(said.stdout.contains(words), "{words}: {said:#?}");
     }
     assert!(said.stderr.contains("image unknown is not loaded"), "{said:#?}");
+    let page = read(&place, "holdfast-runs/mine-1/report.html");
+    let headline = page.split("<p class='verdict bad'>").nth(1).unwrap();
+    assert!(headline.starts_with("Failed: forgetful: 1 of "), "{headline}");
+    for words in
+        ["a stale read", "class=proof", "class='ok read'", "|| echo $VALUE &gt;&gt; forgetful", "says $((6 * 7))"]
+    {
+        assert!(page.contains(words), "{words}");
+    }
+    let junit = read(&place, "results.xml");
+    assert!(junit.contains(r#"<testsuites tests="8" failures="2" errors="2">"#), "{junit}");
     assert!(read(&place, "holdfast-runs/mine-1/data/history-broken.jsonl").contains("client on n2"));
     let again = alone(&place, "judge holdfast-runs/mine-1");
     assert!(again.code == Some(1) && again.stdout.contains("The first is 2, by store-0"), "{again:#?}");
@@ -181,18 +193,6 @@ fn the_exit_code_of_judge_is_the_verdict() {
 }
 
 #[test]
-fn a_partition_that_cannot_cut_the_clients_is_announced() {
-    let place = Cluster::prepared(&[]);
-    let load = format!(
-        "load: [{{name: w, model: set, {FIRST_POD}, add: 'echo $VALUE >> $HOLDFAST_MOUNT_DATA/w', read: cat $HOLDFAST_MOUNT_DATA/w}}]"
-    );
-    let store = STORE.replace("nodes: 2}", "nodes: 2, network: host}");
-    place.file("mine.yaml", &format!("{store}{load}\nsteps: [{{do: fault partition n1 --for 100ms}}]"));
-    let said = alone(&place, "experiment run mine.yaml");
-    assert!(said.stderr.contains("faults of links leave their traffic alone"), "{said:#?}");
-}
-
-#[test]
 fn a_slow_client_writes_a_paused_pod_does_not_and_one_failed_final_read_loses_nothing() {
     let (place, said) = run(&format!(
         r#"
@@ -213,6 +213,7 @@ load:
   model: set
   in: pods -l app=store
   every: 1h
+  settle: 3s
   add: test $POD_NAME = store-0 && echo $VALUE >> $HOLDFAST_MOUNT_DATA/lagging
   read: cd $HOLDFAST_MOUNT_DATA; test $POD_NAME = store-1 || {{ ! mkdir hiccup && cat lagging && touch was-read; }}; test -e was-read -o $POD_NAME = store-1
   failsWith: [1]
@@ -226,12 +227,6 @@ expect:
     let findings = result(&place, "mine-1")["expectations"].take();
     assert!(findings[0]["isMet"] == true && findings[1]["isMet"] == true, "{said:#?}");
     assert!(said.stdout.contains("lagging: undecided: the last reads disagree"), "{said:#?}");
-}
-
-#[test]
-fn a_run_that_cannot_begin_shows_the_ends_of_its_logs() {
-    let (_place, said) = run("setup: [{do: exec store-0 -- false}]\nsteps: [{do: get pods}]");
-    assert!(said.code == Some(1) && said.stderr.contains("store-0 says 42"), "{said:#?}");
 }
 
 #[test]
@@ -256,4 +251,6 @@ expect: [{{never: two-at-once}}]
     }
     let page = read(&place, "holdfast-runs/mine-1/report.html");
     assert!(page.contains("the run broke off") && !page.contains('✓'), "{page}");
+    let result = result(&place, "mine-1");
+    assert_eq!([&result["verdict"], &result["conclusion"]], ["failed", "undecided"]);
 }

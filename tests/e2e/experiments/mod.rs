@@ -2,13 +2,18 @@
 
 mod built_in;
 mod faults;
+mod findings;
 mod histories;
+mod kept;
+mod operators;
 mod page;
 mod past;
 mod pod_faults;
 mod power_loss;
 mod programs;
 mod runs;
+mod sharing;
+mod verdicts;
 mod volume_faults;
 mod writers;
 
@@ -24,11 +29,26 @@ fn ok(cluster: &Cluster, line: &str) -> String {
     cluster.ok(&line.split(' ').collect::<Vec<_>>())
 }
 
-/// The same in a directory without a cluster. Clusters that it makes are in that directory, too.
-fn alone(place: &Cluster, line: &str) -> Said {
-    let mut command = place.command(&line.split(' ').collect::<Vec<_>>());
+/// A command in a directory without a cluster. Clusters that it makes are in that directory, too. Single quotes join words.
+fn command_alone(place: &Cluster, line: &str) -> std::process::Command {
+    let parts = line.split('\'').enumerate();
+    let words =
+        parts.flat_map(|(index, part)| if index % 2 == 0 { part.split_whitespace().collect() } else { vec![part] });
+    let mut command = place.command(&words.collect::<Vec<_>>());
     command.env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir());
-    command.output_in_time().expect("the binary starts").into()
+    command
+}
+
+fn alone(place: &Cluster, line: &str) -> Said {
+    command_alone(place, line).output_in_time().expect("the binary starts").into()
+}
+
+/// The names in the directory of a test, in order.
+fn names_in(place: &Cluster) -> Vec<String> {
+    let entries = std::fs::read_dir(place.working_dir()).expect("it is there").flatten();
+    let mut names: Vec<_> = entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+    names.sort();
+    names
 }
 
 fn read(place: &Cluster, file: &str) -> String {

@@ -2,14 +2,14 @@
 
 use super::*;
 
-const LOST: &str = "acknowledged writes are lost";
-const KEPT: &str = "acknowledged writes are kept";
+pub(super) const LOST: &str = "acknowledged writes are lost";
+pub(super) const KEPT: &str = "acknowledged writes are kept";
 
 /// Runs a scenario, and checks the exit code and the verdict on its load. Returns the place of the run.
 #[track_caller]
-fn has_verdict(line: &str, code: i32, words: &str) -> Cluster {
+pub(super) fn has_verdict(line: &str, code: i32, words: &str) -> Cluster {
     let place = Cluster::prepared(&[]);
-    let said = alone(&place, &format!("fault run {line}"));
+    let said = alone(&place, &format!("fault run {line} --keep-volumes=never"));
     assert!(said.code == Some(code) && said.stdout.replace("writes is", "writes are").contains(words), "{said:#?}");
     let result = result(&place, &format!("{}-1", line.split(' ').next().expect("it has a name")));
     assert!(result["failure"].is_null() && result["checkers"]["isMet"] == true, "{said:#?}");
@@ -23,6 +23,8 @@ fn sentinel_loses_what_the_old_primary_has_acknowledged() {
     let result = result(&place, "redis-sentinel-1");
     let evidence = result["expectations"][0]["history"]["evidence"][0].as_str().unwrap();
     assert!(evidence.starts_with("the client redis-0 got "), "{evidence}");
+    let lanes = result["lanes"].as_array().unwrap().iter();
+    assert!(lanes.filter(|lane| lane["group"] == "Picked pods").count() >= 2, "another pod has become the primary");
     let file = "holdfast-runs/redis-sentinel-1/data/history-writes.jsonl";
     assert_eq!(alone(&place, &format!("judge --history {file} --model set")).code, Some(1));
 }
@@ -51,7 +53,7 @@ fn patroni_keeps_all_rows_only_in_its_strict_synchronous_mode() {
 #[test]
 #[ignore = "needs etcd and user namespaces"]
 fn serializable_reads_of_etcd_are_stale_and_the_others_are_not() {
-    has_verdict("etcd-reads", 1, "not linearizable");
+    has_verdict("etcd-reads", 1, "not linearizable, a stale read");
     has_verdict("etcd-reads --with consistency=l", 0, "operations are linearizable");
 }
 

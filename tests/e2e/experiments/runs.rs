@@ -84,16 +84,16 @@ fn a_cluster_that_is_not_steady_gives_no_verdict_and_gets_no_fault() {
 }
 
 #[test]
-fn an_interrupted_run_removes_its_cluster() {
+fn an_interrupted_run_is_kept_and_removes_its_cluster() {
     let place = Cluster::prepared(&[]);
     place.file("long.yaml", "{cluster: {servers: 1, nodes: 1}, steps: [{do: fault partition n1 --for 1h}]}");
-    let mut command = place.command(&["fault", "run", "long.yaml"]);
-    command.env_remove("HOLDFAST_CLUSTER").env("TMPDIR", place.working_dir());
+    let mut command = command_alone(&place, "fault run long.yaml");
     let mut run = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::null()).spawn().unwrap();
     std::io::Read::read_exact(run.stdout.as_mut().unwrap(), &mut [0; 17]).unwrap();
     rustix::process::kill_process(rustix::process::Pid::from_child(&run), rustix::process::Signal::INT).unwrap();
     assert_eq!(run.wait_in_time().unwrap().code(), Some(1));
-    assert_eq!(std::fs::read_dir(place.working_dir()).unwrap().count(), 1);
+    assert_eq!(names_in(&place), ["holdfast-runs", "long.yaml"]);
+    assert_eq!(result(&place, "long-1")["conclusion"], "undecided");
 }
 
 #[test]

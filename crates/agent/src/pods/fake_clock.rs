@@ -84,7 +84,8 @@ pub(crate) fn add(
     Ok(())
 }
 
-fn find_library() -> Option<PathBuf> {
+/// The file of libfaketime on this machine.
+pub fn find_library() -> Option<PathBuf> {
     let of_debian = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
     let dirs = [&of_debian, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
     dirs.into_iter().map(|dir| Path::new(dir).join("faketime").join(LIBRARY)).find(|path| path.is_file())

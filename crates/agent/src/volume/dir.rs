@@ -25,7 +25,8 @@ impl DirDriver {
         Self { shelf: Shelf::new(root) }
     }
 
-    fn data_dir(&self, handle: &str) -> Result<PathBuf, VolumeError> {
+    /// The directory with the content of a volume.
+    pub fn data_dir(&self, handle: &str) -> Result<PathBuf, VolumeError> {
         // Pods need an absolute path, which does not depend on the agent's working directory.
         fs::canonicalize(self.shelf.volume_dir(handle)?.join(DATA_DIR)).map_err(|source| match source.kind() {
             io::ErrorKind::NotFound => VolumeError::NotAttached { handle: handle.to_owned() },

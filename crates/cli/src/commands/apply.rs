@@ -123,7 +123,7 @@ async fn follow_rollout(deployment: &Deployment<'_>, within_ms: u64) -> Result<(
 }
 
 /// Waits for the rollouts of the Deployments in manifests that were applied. One that fails is only warned of: earlier releases skip
-/// Deployments, and go on.
+/// Deployments, and go on. Returns the names of those.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -131,10 +131,11 @@ pub fn wait_for_deployments<'a>(
     client: &'a Client,
     given: &'a [Manifest],
     within_ms: u64,
-) -> BoxFuture<'a, Result<(), CliError>> {
+) -> BoxFuture<'a, Result<Vec<String>, CliError>> {
     Box::pin(async move {
         let is_deployment = |given: &&Manifest| matches!(&given.body, Body::Untyped(one) if one.kind() == "Deployment");
         let served = Served::find(client, given.iter().filter(is_deployment)).await?;
+        let mut unready = Vec::new();
         for deployment in deployments_among(client, &served.entries) {
             if deployment.is_paused().await? {
                 print::note(format!(
@@ -146,11 +147,12 @@ pub fn wait_for_deployments<'a>(
             match follow_rollout(&deployment, within_ms).await {
                 Err(error) if error.is_refusal() => {
                     print::note(format!("warning: {}; see: {}", error.message, deployment.why_command()));
+                    unready.push(deployment.name.to_owned());
                 }
                 followed => followed?,
             }
         }
-        Ok(())
+        Ok(unready)
     })
 }
 

@@ -72,15 +72,29 @@ impl WaitFor {
         Ok(Self::Field { path: Path::parse(path).map_err(CliError::usage)?, value })
     }
 
+    /// Whether an object has the condition or the field at all, with any value.
+    pub fn is_known_to(&self, object: &Value) -> bool {
+        match self {
+            Self::Deletion => true,
+            Self::Condition { name, .. } => condition_of(object, name).is_some(),
+            Self::Field { path, .. } => !path.values(object).is_empty(),
+        }
+    }
+
+    /// The value that an object has at the path of a JSONPath.
+    pub fn value_in(&self, object: &Value) -> Option<String> {
+        let Self::Field { path, .. } = self else { return None };
+        Some(path.texts(object).join(" ")).filter(|text| !text.is_empty())
+    }
+
     pub fn is_met(&self, object: &Value) -> bool {
         match self {
             Self::Deletion => false,
             Self::Condition { name, value } => {
-                let conditions = object.pointer("/status/conditions").and_then(Value::as_array);
-                let text = |condition: &Value, field: &str| condition[field].as_str().unwrap_or_default().to_owned();
-                let found = conditions.into_iter().flatten().find(|c| text(c, "type").eq_ignore_ascii_case(name));
                 // A condition that an object does not have is false.
-                found.map_or_else(|| "False".to_owned(), |c| text(c, "status")).eq_ignore_ascii_case(value)
+                let status =
+                    condition_of(object, name).map_or("False", |one| one["status"].as_str().unwrap_or_default());
+                status.eq_ignore_ascii_case(value)
             }
             Self::Field { path, value } => {
                 let texts = path.texts(object);
@@ -91,6 +105,11 @@ impl WaitFor {
             }
         }
     }
+}
+
+fn condition_of<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
+    let conditions = object["status"]["conditions"].as_array()?;
+    conditions.iter().find(|one| one["type"].as_str().is_some_and(|own| own.eq_ignore_ascii_case(name)))
 }
 
 /// Waits until every object meets the condition.

@@ -24,7 +24,7 @@ const RUN_FILE: &str = "run.json";
 const FORMAT: u32 = 1;
 
 /// A run that is over.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
     pub source: Source,
@@ -35,9 +35,53 @@ pub struct Run {
     pub facts: Facts,
     /// Why the steps ended early.
     pub failure: Option<String>,
+    /// Whether it has failed before its load and its steps began.
+    #[serde(default)]
+    pub never_began: bool,
+    #[serde(default)]
+    pub inputs: Inputs,
     /// The log of each server, for the time of the run.
     #[serde(skip)]
     pub logs: Vec<(u64, Recording)>,
+}
+
+/// The surroundings of a run, for those who read or repeat it elsewhere.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Inputs {
+    /// The objects that the scenario has applied.
+    pub manifests: Vec<serde_json::Value>,
+    /// The files and directories that the scenario names.
+    pub files: Vec<NamedFiles>,
+    /// The values that Secrets had before the kept log begins.
+    pub earlier_secrets: Vec<SecretValue>,
+    /// The directories of the machine that messages may name.
+    pub directories: Vec<PathBuf>,
+    /// The version of Holdfast and the machine. Both are empty in the runs of earlier versions.
+    pub version: String,
+    pub machine: String,
+}
+
+/// A file or a directory that a scenario names.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NamedFiles {
+    /// The path as the scenario has it.
+    pub named: String,
+    /// Each text with its path below the directory. That path is empty for a single file.
+    pub texts: BTreeMap<String, String>,
+    /// The files that are not kept, each with the reason.
+    pub left_out: Vec<String>,
+}
+
+/// One value of a Secret.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SecretValue {
+    /// The name of the Secret, as people read it.
+    pub secret: String,
+    pub key: String,
+    pub bytes: Vec<u8>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -64,7 +108,8 @@ impl Run {
             log.batches.iter().for_each(|batch| entry.push(batch));
             fs::write(data.join(format!("s{server}.batches")), entry.take().unwrap_or_default())?;
         }
-        for entry in logs.map(fs::read_dir).transpose()?.into_iter().flatten() {
+        // A cluster that could not start may have no logs.
+        for entry in logs.filter(|logs| logs.exists()).map(fs::read_dir).transpose()?.into_iter().flatten() {
             let entry = entry?;
             if entry.file_type()?.is_file() {
                 fs::copy(entry.path(), data.join(entry.file_name()))?;

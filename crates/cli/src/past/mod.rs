@@ -3,6 +3,7 @@
 pub mod kept;
 pub mod logs;
 pub(crate) mod moment;
+pub mod objects;
 mod rivals;
 pub mod runs;
 pub mod source;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use domain::Event;
 use domain::event::RemovalCause;
+use domain::id::{Key, Uid};
+use domain::{Event, ObjectKind};
 
 use super::trace::Trace;
 
@@ -17,7 +18,7 @@ pub struct Hold {
     pub node: String,
     pub span: Span,
     /// What ended it; `None` if nothing did.
-    pub exit: Option<&'static str>,
+    pub exit: Option<String>,
 }
 
 /// The servers did not hear from a node, for longer than its lease.
@@ -66,12 +67,32 @@ pub fn short(pod: &str) -> &str {
     pod.strip_prefix("default/").unwrap_or(pod)
 }
 
-pub(crate) const fn exit_of(cause: &RemovalCause) -> &'static str {
+/// `KIND/NAME`, with the namespace unless that is the default.
+pub fn object_name(kind: ObjectKind, key: &Key) -> String {
+    let name = if kind.is_namespaced() { short(&key.to_string()).to_owned() } else { key.name.to_string() };
+    format!("{}/{name}", kind.word())
+}
+
+/// The service account among the callers of batches, as people read it.
+pub fn account_of(caller: &str) -> Option<&str> {
+    caller.strip_prefix("account/").map(short)
+}
+
+/// The caller of a batch as the subject of a sentence.
+pub fn caller_in_words(caller: &str) -> String {
+    match (account_of(caller), caller.strip_prefix("token/")) {
+        (Some(account), _) => format!("the account {account}"),
+        (None, Some(token)) => format!("the holder of the token {token}"),
+        (None, None) => "a person".to_owned(),
+    }
+}
+
+fn exit_of(cause: &RemovalCause, caller: &str) -> String {
     match cause {
-        RemovalCause::ForceDeleted => "a person force-deleted it",
-        RemovalCause::NodeRemoved => "a person removed its node",
-        RemovalCause::NodeRestarted { .. } => "its node restarted",
-        RemovalCause::Stopped | RemovalCause::NeverPlaced => "it stopped",
+        RemovalCause::ForceDeleted => format!("{} force-deleted it", caller_in_words(caller)),
+        RemovalCause::NodeRemoved => format!("{} removed its node", caller_in_words(caller)),
+        RemovalCause::NodeRestarted { .. } => "its node restarted".to_owned(),
+        RemovalCause::Stopped | RemovalCause::NeverPlaced => "it stopped".to_owned(),
     }
 }
 
@@ -87,7 +108,33 @@ impl Overlap {
 }
 
 impl Trace {
+    /// The caller that has declared each pod dead: by a force-delete, which may take effect later, or by removing its node.
+    pub fn forcing_callers(&self) -> BTreeMap<Uid, &str> {
+        let mut callers = BTreeMap::new();
+        for (_, batch) in self.batches() {
+            for event in &batch.events {
+                match event {
+                    Event::PodDeletionRequested { uid, is_forced: true, .. } => {
+                        callers.insert(*uid, batch.caller.as_str());
+                    }
+                    Event::PodRemoved { uid, cause, .. } | Event::PodEnded { uid, cause, .. } => match cause {
+                        RemovalCause::NodeRemoved => {
+                            callers.insert(*uid, batch.caller.as_str());
+                        }
+                        RemovalCause::ForceDeleted => {
+                            callers.entry(*uid).or_insert(batch.caller.as_str());
+                        }
+                        _ => {}
+                    },
+                    _ => {}
+                }
+            }
+        }
+        callers
+    }
+
     pub fn holds(&self) -> Vec<Hold> {
+        let callers = self.forcing_callers();
         let (mut holds, mut open) = (Vec::new(), BTreeMap::new());
         let hold = |pod: &dyn ToString, node: &dyn ToString, at_ms| Hold {
             pod: short(&pod.to_string()).to_owned(),
@@ -108,8 +155,10 @@ impl Trace {
                     holds.push(hold(pod, node, at_ms));
                     continue;
                 }
-                Event::PodResumed { uid, .. } => (uid, "its node came back"),
-                Event::PodRemoved { uid, cause, .. } | Event::PodEnded { uid, cause, .. } => (uid, exit_of(cause)),
+                Event::PodResumed { uid, .. } => (uid, "its node came back".to_owned()),
+                Event::PodRemoved { uid, cause, .. } | Event::PodEnded { uid, cause, .. } => {
+                    (uid, exit_of(cause, callers.get(uid).copied().unwrap_or_default()))
+                }
                 _ => continue,
             };
             if let Some(index) = open.remove(uid) {
@@ -231,6 +280,7 @@ mod tests {
             uid,
             node: node.into(),
             container: String::new(),
+            attempt: None,
             since_ms,
             until_ms,
         };

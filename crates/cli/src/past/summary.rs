@@ -11,11 +11,21 @@ use domain::workload::{Workload, WorkloadKind};
 use domain::{DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
 use serde::Serialize;
 
-use super::spans::short;
+use super::objects::{Renderer, changed_fields};
+use super::spans::{object_name, short};
 use crate::output::columns;
 
 /// The fields of an object, each with its value.
 type Fields = Vec<(&'static str, String)>;
+
+/// An object at one moment.
+struct Summary {
+    /// The revision of its last change.
+    revision: u64,
+    fields: Fields,
+    /// The kind and key of an object that is stored as JSON. All of its fields are compared.
+    stored: Option<(ObjectKind, Key)>,
+}
 
 /// An object at two moments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -37,23 +47,31 @@ impl Compared {
 
 /// Every object that one of the states has.
 pub fn compare(before: &State, after: &State) -> Vec<Compared> {
-    let (before, after) = (summarise(before), summarise(after));
-    let text = |(_, fields): &(u64, Fields)| {
+    let states = [before, after];
+    let [before, after] = states.map(summarise);
+    let text = |Summary { fields, .. }: &Summary| {
         let shown = fields.iter().filter(|(_, value)| !value.is_empty());
         shown.map(|(name, value)| format!("{name} {value}").trim_start().to_owned()).collect::<Vec<_>>().join(", ")
     };
+    let renderer = Renderer::default();
     let compared = |object: &String| {
         let (old, new) = (before.get(object), after.get(object));
         let mut changes = Vec::new();
-        if let (Some((old_revision, old)), Some((new_revision, new))) = (old, new) {
+        if let (Some(old), Some(new)) = (old, new) {
             let or_none = |value: &String| if value.is_empty() { "none".to_owned() } else { value.clone() };
-            let differing = old.iter().zip(new).filter(|(old, new)| old != new);
+            let differing = old.fields.iter().zip(&new.fields).filter(|(old, new)| old != new);
             let change = |((name, old), (_, new)): (&(&str, String), &(&str, String))| {
                 format!("{name} {} → {}", or_none(old), or_none(new)).trim_start().to_owned()
             };
             changes.extend(differing.map(change));
-            if changes.is_empty() && old_revision != new_revision {
-                changes.push(format!("changed last at revision {new_revision}"));
+            if old.revision != new.revision
+                && let Some((kind, key)) = &new.stored
+                && let [Some(old), Some(new)] = states.map(|state| renderer.object(state, *kind, key))
+            {
+                changes.extend(changed_fields(&old, &new).iter().map(ToString::to_string));
+            }
+            if changes.is_empty() && old.revision != new.revision {
+                changes.push(format!("changed last at revision {}", new.revision));
             }
         }
         Compared { object: object.clone(), before: old.map(text), after: new.map(text), changes }
@@ -70,11 +88,11 @@ fn is_routine(kind: StoredKind, key: &Key) -> bool {
     }
 }
 
-/// Each object with the revision of its last change, and its fields.
-fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
+/// Each object, by `KIND/NAME`.
+fn summarise(state: &State) -> BTreeMap<String, Summary> {
     let mut all = BTreeMap::new();
     let mut add = |kind: &str, name: &str, meta: &domain::object::Meta, fields: Fields| {
-        all.insert(format!("{kind}/{name}"), (meta.modified.0, fields));
+        all.insert(format!("{kind}/{name}"), Summary { revision: meta.modified.0, fields, stored: None });
     };
     let name = |key: &Key| short(&key.to_string()).to_owned();
     // A new kind does not compile until it is summarised here, or left out.
@@ -116,11 +134,6 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
             add(word, &name(key), meta, fields);
         }
     }
-    for ((kind, key), stored) in stored.iter().filter(|((kind, key), _)| !is_routine(*kind, key)) {
-        let kind = ObjectKind::Stored(*kind);
-        let name = if kind.is_namespaced() { name(key) } else { key.name.to_string() };
-        add(kind.word(), &name, &stored.meta, Vec::new());
-    }
     for (key, pod) in pods {
         let restarts: u32 = pod.status.containers.iter().map(|container| container.restart_count).sum();
         let fields = vec![
@@ -157,5 +170,11 @@ fn summarise(state: &State) -> BTreeMap<String, (u64, Fields)> {
         .for_each(|(key, service)| add("svc", &name(key), &service.meta, Vec::new()));
     budgets.iter().for_each(|(key, budget)| add("pdb", &name(key), &budget.meta, Vec::new()));
     classes.iter().for_each(|(key, class)| add("sc", key.as_str(), &class.meta, Vec::new()));
+    for ((kind, key), stored) in stored.iter().filter(|((kind, key), _)| !is_routine(*kind, key)) {
+        let kind = ObjectKind::Stored(*kind);
+        let summary =
+            Summary { revision: stored.meta.modified.0, fields: Vec::new(), stored: Some((kind, key.clone())) };
+        all.insert(object_name(kind, key), summary);
+    }
     all
 }

@@ -1,7 +1,7 @@
 //! Everything that is known of a period of a real or a simulated cluster: its log, and the facts that no log has. Expectations,
 //! reports and questions about the past read nothing else, so they are the same for both.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use domain::id::Revision;
 use domain::{Batch, Event, State};
 use instruments::{FACTS, Observation};
-use local_cluster::{ClusterFile, Fault, FaultKind, Identity, Layout};
+use local_cluster::{ClusterFile, Fault, FaultKind, Identity, Layout, PodLinks};
 use serde::{Deserialize, Serialize};
 use sim::recording::Recording;
 
@@ -42,6 +42,28 @@ pub struct Facts {
     pub histories: Vec<LoadHistory>,
     #[serde(default)]
     pub container_logs: Vec<ContainerLog>,
+    #[serde(default)]
+    pub pod_links: PodLinks,
+    #[serde(default)]
+    pub roles: Vec<Role>,
+    /// Whether the servers had dropped the first batches of the period before they were read.
+    #[serde(default)]
+    pub lacks_first_batches: bool,
+    /// When the loads were stopped, if that was before the end.
+    #[serde(default)]
+    pub loads_ended_ms: Option<u64>,
+}
+
+/// A period in which a pod has fitted a pick, such as `primary`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Role {
+    pub pick: String,
+    /// `NAMESPACE/NAME`.
+    pub pod: String,
+    /// The first and the last time at which it was seen to fit.
+    pub since_ms: u64,
+    pub until_ms: u64,
 }
 
 /// The operations of a load with a model.
@@ -52,6 +74,9 @@ pub struct LoadHistory {
     pub model: history::Model,
     /// The time from which those of its entries count.
     pub began_ms: u64,
+    /// `NAMESPACE/NAME` of the pods in which its clients ran. Empty if they had pods of their own.
+    #[serde(default)]
+    pub pods: BTreeSet<String>,
     /// They have a file of their own.
     #[serde(skip)]
     pub entries: Arc<[history::Entry]>,
@@ -73,6 +98,9 @@ pub struct ContainerLog {
     pub container: String,
     pub node: String,
     pub since_ms: u64,
+    /// The file that its first process has run last, if that was seen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<String>,
     /// It has a file of its own, which is not read again.
     #[serde(skip)]
     pub text: Arc<[u8]>,
@@ -108,6 +136,9 @@ pub struct Process {
     pub uid: u64,
     pub node: String,
     pub container: String,
+    /// How often the container had been started in this pod before, if that is known.
+    #[serde(default)]
+    pub attempt: Option<u32>,
     pub since_ms: u64,
     pub until_ms: Option<u64>,
 }
@@ -168,8 +199,9 @@ impl Trace {
         let ends = ends.chain(facts.processes.iter().filter_map(|process| process.until_ms));
         let last_ms = ends.chain(facts.commits.last().copied()).fold(facts.began_ms, u64::max);
         // The file of a copy is refused.
-        let is_running =
-            ClusterFile::read(&layout).ok().flatten().and_then(|file| file.launcher).is_some_and(Identity::is_alive);
+        let file = ClusterFile::read(&layout).ok().flatten();
+        facts.pod_links = file.as_ref().map(ClusterFile::pod_links).unwrap_or_default();
+        let is_running = file.and_then(|file| file.launcher).is_some_and(Identity::is_alive);
         facts.ended_ms = if is_running { last_ms.max(instruments::true_ms()) } else { last_ms };
         Ok(Self { log, facts })
     }
@@ -222,11 +254,16 @@ impl Trace {
     /// Each state with the time of its beginning, which is 0 for the first. Changes of config maps and secrets alone begin no
     /// new one, because a load makes thousands of them.
     pub fn states(&self) -> Vec<(u64, State)> {
+        self.states_after(|event| !is_of_config(event) && !event.is_routine())
+    }
+
+    /// The first state, and that after each batch with such an event.
+    pub fn states_after(&self, matters: impl Fn(&Event) -> bool) -> Vec<(u64, State)> {
         let mut state = State::clone(&self.log.start);
         let mut states = vec![(0, state.clone())];
         for (at_ms, batch) in self.batches() {
             state.apply_batch(batch);
-            if !batch.events.iter().all(|event| is_of_config(event) || event.is_routine()) {
+            if batch.events.iter().any(&matters) {
                 states.push((at_ms, state.clone()));
             }
         }
@@ -321,6 +358,7 @@ fn processes(observations: &[Observation]) -> Vec<Process> {
             uid: *uid,
             node: node.clone(),
             container: container.clone(),
+            attempt: dir.file_name().and_then(|name| name.to_str()?.parse().ok()),
             since_ms: *at_ms,
             until_ms,
         })
@@ -398,6 +436,7 @@ mod tests {
             uid: 1,
             node: node.into(),
             container: "main".into(),
+            attempt: None,
             since_ms,
             until_ms,
         };

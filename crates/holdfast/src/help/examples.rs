@@ -63,6 +63,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("experiment scenarios", "experiment scenarios two-writers", "Print one, as a start for your own"),
     ("experiment run", "experiment run redis-sentinel", "See Redis lose acknowledged writes"),
     ("experiment run", "experiment run mine.yaml --times 10", "Run your own scenario ten times"),
+    ("experiment run", "experiment run mine.yaml --junit results.xml", "Also write the results for CI"),
     ("experiment simulate", "experiment simulate hold-until-heal --seeds 200", "Try 200 orders of events"),
     (
         "experiment simulate",
@@ -74,6 +75,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
         "experiment random --seed 7 --for 1m --save found.yaml",
         "Run a minute of faults, and save them as a scenario",
     ),
+    ("experiment share", "experiment share last", "Pack the latest run into an archive without its secrets"),
     ("experiment judge", "experiment judge --run last", "Check the latest run again"),
     (
         "experiment judge",

@@ -23,6 +23,7 @@ const USED: &[(&[&str], &[&str])] = &[
     (&[CLUSTER, TOKEN, RUN], &["experiment page"]),
     (&[CLUSTER, RUN], &["experiment"]),
     (&[CLUSTER], &["down", "recover", "backup restore"]),
+    (&[RUN], &["experiment share"]),
     (&[TOKEN], &["server", "agent"]),
     (&[], &["experiment scenarios", "experiment simulate", "experiment list"]),
     (&[], &["clusters", "kustomize", "example", "image", "bench", "sim", "completion", "man"]),

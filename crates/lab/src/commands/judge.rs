@@ -12,12 +12,11 @@ use cli::past::kept;
 use cli::past::logs::read_logs;
 use domain::id::Revision;
 use history::{Conclusion, History, Model};
-use sim::recording::judge_except;
 
 use crate::report::Outcome;
 use crate::scenario::Scenario;
+use crate::scenario::checks::{Checked, Checks};
 use crate::scenario::expectation::Expectation;
-use crate::scenario::run::verdict;
 
 #[derive(Debug, Args)]
 pub struct Judge {
@@ -68,16 +67,22 @@ pub(crate) fn run(dir: &Path) -> Result<(), CliError> {
                 dir.display()
             )));
         }
-        let judged = judge_except(&logs, &[]).map_err(|violation| CliError::refused(violation.to_string()))?;
-        print::sentence(&verdict(&judged, Revision(0)));
+        let checks =
+            Checks::of_logs(&logs, &[], Revision(0)).map_err(|violation| CliError::refused(violation.to_string()))?;
+        print::sentence(&checks.sentence);
         return Ok(());
     };
-    let scenario = Scenario::parse(&run.source, "", &run.picked).map_err(|error| run.source.refusal(error))?;
-    let began = run.trace().log.start.revision;
-    let checked =
-        judge_except(&run.logs, &Expectation::excused(&scenario.expectations)).map(|judged| verdict(&judged, began));
+    let (scenario, checked) = check(&run)?;
     let outcome = Outcome::of(&run, &scenario, &checked, "");
     outcome.print_findings();
     outcome.print_checkers(&checked);
     outcome.error().map_or(Ok(()), Err)
+}
+
+/// The scenario of a kept run, and the result of the checkers on its log.
+pub(super) fn check(run: &kept::Run) -> Result<(Scenario, Checked), CliError> {
+    let scenario = Scenario::parse(&run.source, "", &run.picked).map_err(|error| run.source.refusal(error))?;
+    let checked =
+        Checks::of_logs(&run.logs, &Expectation::excused(&scenario.expectations), run.trace().log.start.revision);
+    Ok((scenario, checked))
 }

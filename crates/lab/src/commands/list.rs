@@ -16,6 +16,8 @@ use crate::report::{PAGE_FILE, RESULT_FILE};
 struct Summary {
     verdict: String,
     simulated: bool,
+    /// Earlier versions have not written it.
+    conclusion: Option<String>,
 }
 
 pub(crate) fn run() -> Result<(), CliError> {
@@ -24,17 +26,20 @@ pub(crate) fn run() -> Result<(), CliError> {
         print::note("no run is kept here; `holdfast experiment run SCENARIO` makes one");
         return Ok(());
     }
-    let mut table = Table::new(["RUN", "VERDICT", "CLUSTER", "REPORT"]);
+    let mut table = Table::new(["RUN", "VERDICT", "CLUSTER", "REPORT", "CONCLUSION"]);
     for run in runs {
         let path = run.dir.join(RESULT_FILE);
-        let (verdict, cluster) = match read(&path) {
-            Ok(Summary { verdict, simulated }) => (verdict, if simulated { "simulated" } else { "real" }),
+        let [verdict, cluster, conclusion] = match read(&path) {
+            Ok(Summary { verdict, simulated, conclusion }) => {
+                let cluster = if simulated { "simulated" } else { "real" };
+                [verdict, cluster.to_owned(), conclusion.unwrap_or_else(|| print::NONE.to_owned())]
+            }
             Err(error) => {
                 print::note(format!("warning: cannot read {}: {error}", path.display()));
-                ("<unknown>".to_owned(), "<unknown>")
+                ["<unknown>"; 3].map(str::to_owned)
             }
         };
-        table.row(vec![run.name, verdict, cluster.to_owned(), run.dir.join(PAGE_FILE).display().to_string()]);
+        table.row(vec![run.name, verdict, cluster, run.dir.join(PAGE_FILE).display().to_string(), conclusion]);
     }
     table.print();
     Ok(())

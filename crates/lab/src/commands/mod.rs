@@ -4,3 +4,4 @@ pub(crate) mod compare;
 pub(crate) mod judge;
 pub(crate) mod list;
 pub(crate) mod page;
+pub(crate) mod share;

@@ -1,7 +1,7 @@
 //! The changes and operations of all clients, each with its outcome.
 
 use cli::past::trace::{self, LoadHistory, Trace};
-use history::{History, Kind, Operation};
+use history::{Function, History, Kind, Operation};
 use serde::Serialize;
 
 use super::relative;
@@ -16,7 +16,8 @@ pub(super) struct Change {
     pub(super) name: String,
     pub(super) at_ms: i64,
     pub(super) took_ms: u64,
-    is_done: bool,
+    pub(super) is_done: bool,
+    pub(super) is_read: bool,
     pub(super) outcome: Outcome,
 }
 
@@ -40,6 +41,7 @@ pub(super) fn of(trace: &Trace, findings: &[Finding]) -> Vec<Change> {
         at_ms: relative(trace, change.at_ms),
         took_ms: change.took_ms,
         is_done: change.is_done,
+        is_read: false,
         outcome: if change.is_done { Outcome::Ok } else { Outcome::Failed },
     };
     let has_history = |load: &str| facts.histories.iter().any(|history| history.load == load);
@@ -67,6 +69,7 @@ fn operations(trace: &Trace, recorded: &LoadHistory, history: &History, blamed: 
             at_ms: relative(trace, recorded.began_ms + began_ns / NS_PER_MS),
             took_ms: operation.ended.map_or(0, |(ended_ns, _)| (ended_ns - began_ns) / NS_PER_MS),
             is_done: operation.outcome == Kind::Ok,
+            is_read: operation.function == Function::Read,
             outcome: match operation.outcome {
                 Kind::Ok if blamed.binary_search(&line).is_ok() => Outcome::Wrong,
                 Kind::Ok => Outcome::Ok,

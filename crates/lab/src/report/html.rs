@@ -1,8 +1,14 @@
 //! The report as one page, without scripts and without anything from elsewhere. Every text passes [`escape`].
 
+mod subject;
+
+use cli::output::print::some_names;
+use cli::past::summary::Compared;
 use cli::past::trace::seconds;
 
-use super::{Outcome, Verdict, others, time_line};
+use super::faults::{Acknowledged, Counts, FaultEffect};
+use super::story::capitalised;
+use super::{Conclusion, Outcome, others, proof, time_line};
 use crate::scenario::evaluation::Finding;
 
 /// A table, a list or a group of lanes shows at most so many rows; `result.json` has all.
@@ -10,13 +16,14 @@ const ROWS_MAX: usize = 300;
 /// The same for the comparisons with other schedulers.
 const COMPARISONS_MAX: usize = 6;
 
-const GLOSSARY: &str = "<p class=aside>Holdfast runs programs that keep data. Such a program is a <b>pod</b>; it runs on a machine, its \
-    <b>node</b> (n1, n2, …), and writes to a <b>volume</b>. The <b>servers</b> (s1, s2, …) decide where pods run, and one of them is their \
-    <b>leader</b>. When a node falls silent, nobody knows whether its pods still write. Holdfast then <b>holds</b> them: it starts no second \
-    copy until the node is back or has restarted, or a person declares the pod or the node dead. <b>Clients</b> are programs that \
-    make changes meanwhile.</p>";
+const GLOSSARY: &str = "<p class=aside>Holdfast runs programs as Kubernetes does, and injects faults. A program is a <b>pod</b>; it runs \
+    on a <b>node</b> (n1, n2, …), and may write to a <b>volume</b>. The <b>servers</b> (s1, s2, …) decide where pods run, and one of them is \
+    their <b>leader</b>. When a node falls silent, nobody knows whether its pods still write. Holdfast then <b>holds</b> them: they count as \
+    alive until the node is back or has restarted, or somebody declares the pod or the node dead. Kubernetes likewise \
+    replaces no pod of a StatefulSet then, but has no condition <code>Held</code>. <b>Clients</b> are programs that write and read \
+    meanwhile. Times count from the end of the setup.</p>";
 
-pub(super) fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
 }
 
@@ -75,56 +82,76 @@ fn table(columns: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Strin
     }
 }
 
-pub(super) fn page(outcome: &Outcome) -> String {
-    let sections = [
+/// Those with a content.
+fn sections(all: impl IntoIterator<Item = (&'static str, String)>) -> String {
+    let all = all.into_iter().filter(|(_, content)| !content.is_empty());
+    all.map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n")).collect()
+}
+
+/// The part about Holdfast itself. It is folded away unless the run was about that.
+fn own_side(outcome: &Outcome) -> String {
+    let own = sections([("Holds", holds(outcome)), ("How would others have decided?", comparisons(outcome))]);
+    if outcome.is_about_holdfast {
+        return own;
+    }
+    let checkers = findings(outcome, |one| one.is_met && one.place.is_empty());
+    let lanes = time_line::draw_own(outcome);
+    format!(
+        "<details class=own><summary>Holdfast itself: servers, nodes and holds</summary>{checkers}{lanes}{own}</details>\n"
+    )
+}
+
+pub(crate) fn page(outcome: &Outcome) -> String {
+    let is_other =
+        |one: &Finding| one.is_met && one.history.is_none() && (outcome.is_about_holdfast || !one.place.is_empty());
+    let sections = sections([
         ("Time line", time_line::draw(outcome) + GLOSSARY),
-        ("Other expectations", findings(outcome, |one| one.is_met && one.history.is_none())),
+        ("Faults", faults(outcome)),
+        ("Other expectations", findings(outcome, is_other)),
         ("What happened", story(outcome)),
-        ("Steps", steps(outcome)),
-        ("Images", images(outcome)),
+        ("Clients", subject::clients(&outcome.subject)),
+        ("Programs", subject::programs(&outcome.subject)),
+        ("Manifests", subject::manifests(&outcome.subject)),
+        ("Steps", subject::picks(&outcome.subject) + &steps(outcome)),
         ("Logs of containers", logs(outcome)),
-        ("Holds", holds(outcome)),
-        ("How would others have decided?", comparisons(outcome)),
         ("Before and after", state(outcome)),
         ("To run it again", again(outcome)),
-    ];
-    let sections: String = sections
-        .iter()
-        .filter(|(_, content)| !content.is_empty())
-        .map(|(title, content)| format!("<section><h2>{title}</h2>\n{content}</section>\n"))
-        .collect();
-    let warning = super::images::warning(&outcome.images).map(|text| format!("<p>Warning: {}.</p>", escape(&text)));
-    let verdict = verdict(outcome) + &warning.unwrap_or_default();
+    ]) + &own_side(outcome);
+    let verdict = verdict(outcome);
     let (name, about, style) = (escape(&outcome.name), prose(&outcome.about), include_str!("style.css"));
-    let world = if outcome.simulated { "in the simulator" } else { "on a real cluster" };
+    let world = if outcome.simulated { "in the simulator" } else { "with real processes on one machine" };
     format!(
         "<!doctype html>\n<html lang=en><head><meta charset=utf-8><meta name=viewport content='width=device-width,initial-scale=1'>\n\
          <meta http-equiv=Content-Security-Policy content=\"default-src 'none'; style-src 'unsafe-inline'\">\n\
          <title>{name}: a Holdfast experiment</title><style>\n{style}</style></head>\n<body><main>\n\
-         <p class=aside>A Holdfast experiment {world}</p><h1>{name}</h1><p class=about>{about}</p>\n\
-         {verdict}\n{sections}</main></body></html>\n"
+         <p class=aside>A Holdfast experiment {world}</p><h1>{name}</h1>\n\
+         {verdict}\n<p class=about>{about}</p>\n{sections}</main></body></html>\n"
     )
 }
 
-/// What the reader has come for: everything that was missed, and each verdict on a history.
+/// What the reader has come for: the finding, everything else that was missed, and each verdict on a history.
 fn verdict(outcome: &Outcome) -> String {
-    let (count, missed) = (outcome.expectations.len(), outcome.expectations.iter().filter(|one| !one.is_met).count());
-    let (class, words) = match (outcome.verdict, &outcome.failure) {
-        (Verdict::Passed, _) => ("good", "Passed: everything was as expected.".to_owned()),
-        (Verdict::None, _) => ("bad", "No verdict: the cluster was not steady before the first step.".to_owned()),
-        (Verdict::Failed, Some(failure)) => ("bad", format!("Failed: {}", escape(failure))),
-        (Verdict::Failed, None) if !outcome.checkers.is_met => {
-            ("bad", "Failed: Holdfast has broken a promise.".to_owned())
-        }
-        (Verdict::Failed, None) if outcome.expectations.iter().all(|one| one.is_met || one.is_undecided) => {
-            ("bad", "Undecided: the client history proves nothing.".to_owned())
-        }
-        (Verdict::Failed, None) => ("bad", format!("Failed: {missed} of {count} expectations are not met.")),
+    let class = match outcome.conclusion {
+        Conclusion::Passed => "good",
+        Conclusion::Wrong => "bad",
+        Conclusion::Undecided | Conclusion::NotStarted => "unknown",
     };
-    format!("<p class='verdict {class}'>{words}</p>\n{}", findings(outcome, |one| !one.is_met || one.history.is_some()))
+    let (count, missed) = (outcome.expectations.len(), outcome.expectations.iter().filter(|one| !one.is_met).count());
+    let mut notes = Vec::new();
+    if outcome.conclusion == Conclusion::Wrong {
+        notes.extend(outcome.failure.iter().map(|failure| format!("the run broke off: {failure}")));
+        notes.extend((count > 1 && missed > 0).then(|| format!("{missed} of {count} expectations are not met")));
+    }
+    let note = |note: &String| format!("<p>{}.</p>", escape(capitalised(note).trim_end_matches('.')));
+    format!(
+        "<p class='verdict {class}'>{}</p>\n{}{}",
+        escape(&outcome.headline),
+        findings(outcome, |one| outcome.has_begun() && (!one.is_met || one.history.is_some())),
+        notes.iter().chain(&outcome.notes).map(note).collect::<String>()
+    )
 }
 
-fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
+fn findings(outcome: &Outcome, is_shown: impl Fn(&Finding) -> bool) -> String {
     let mut all: Vec<_> = outcome.expectations.iter().chain([&outcome.checkers]).collect();
     all.retain(|one| outcome.shows(one) && is_shown(one));
     if all.is_empty() {
@@ -139,32 +166,76 @@ fn findings(outcome: &Outcome, is_shown: fn(&Finding) -> bool) -> String {
             (false, false) => "bad",
         };
         let mark = one.mark();
+        let list = |lines: &[String]| lines.iter().map(|line| format!("<div class=aside>{}</div>", escape(line))).collect::<String>();
         let details = one.history.as_ref().map(|judged| {
-            let list = |lines: &[String]| lines.iter().map(|line| format!("<div class=aside>{}</div>", escape(line))).collect::<String>();
-            let (evidence, clients, file) = (list(&judged.verdict.evidence), list(&judged.verdict.clients), escape(&judged.file));
-            format!("{evidence}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The client history</a></details>")
+            let (proof, clients, file) = (proof::draw(&judged.verdict.proof), list(&judged.verdict.clients), escape(&judged.file));
+            format!("{proof}<details><summary>Outages and latencies</summary>{clients}<a href='{file}'>The client history</a></details>")
         });
-        // The verdict on a history quotes the values of a program, which must stay exact.
-        let sentence = if one.history.is_some() { escape(&one.sentence) } else { prose(&one.sentence) };
-        format!("<li><b class={class}>{mark}</b><div>{sentence}{}</div></li>", details.unwrap_or_default())
+        let sentence = match &one.history {
+            // The headline has its verdict.
+            Some(judged) if outcome.headline.ends_with(&one.sentence) && !judged.verdict.evidence.is_empty() => {
+                format!("Expected: {}", prose(&one.text))
+            }
+            // The verdict on a history quotes the values of a program, which must stay exact.
+            Some(_) => escape(&one.sentence),
+            None if outcome.headline.ends_with(&one.sentence) && !one.place.is_empty() => {
+                format!("Expected: {} ({})", prose(&one.text), escape(&one.place))
+            }
+            None => prose(&one.sentence),
+        };
+        format!("<li><b class={class}>{mark}</b><div>{sentence}{}{}</div></li>", list(&one.evidence()), details.unwrap_or_default())
     }));
     format!("<ul class=findings>{items}</ul>{more}")
 }
 
-fn images(outcome: &Outcome) -> String {
-    table(&["Image", "What ran"], outcome.images.iter().map(|one| vec![escape(&one.image), escape(&one.runs)]))
+fn faults(outcome: &Outcome) -> String {
+    if outcome.faults.is_empty() {
+        return String::new();
+    }
+    let row = |one: &FaultEffect| {
+        let counts = |of: fn(&Acknowledged) -> Counts| {
+            let line = |(load, acknowledged): (&String, &Acknowledged)| {
+                let Counts { writes, reads } = of(acknowledged);
+                let load = if one.acknowledged.len() > 1 { format!("{}: ", escape(load)) } else { String::new() };
+                let has_reads = acknowledged.before.reads + acknowledged.during.reads + acknowledged.after.reads > 0;
+                let reads = if has_reads { format!(", {reads}&nbsp;reads") } else { String::new() };
+                format!("<div>{load}{writes}&nbsp;writes{reads}</div>")
+            };
+            one.acknowledged.iter().map(line).collect::<String>()
+        };
+        vec![
+            escape(&one.fault),
+            format!("{} to {}", time(one.since_ms), time(one.until_ms)),
+            if one.pods.is_empty() { "none".to_owned() } else { escape(&some_names(&one.pods)) },
+            counts(|one| one.before),
+            counts(|one| one.during),
+            counts(|one| one.after),
+        ]
+    };
+    let columns = ["Fault", "Time", "Pods touched", "Acknowledged before", "During", "After"];
+    let shown = if outcome.changes.is_empty() { &columns[..3] } else { &columns[..] };
+    format!("<div class=long>{}</div>", table(shown, outcome.faults.iter().map(row)))
 }
 
 fn logs(outcome: &Outcome) -> String {
     let row = |log: &super::Log| {
         let link = format!("<a href='{}'>{}</a>", escape(&log.file), escape(&log.pod));
-        vec![link, escape(&log.container), escape(&log.node), time(log.since_ms)]
+        let ending = outcome
+            .endings
+            .iter()
+            .find(|one| (&one.pod, &one.container, one.since_ms) == (&log.pod, &log.container, log.since_ms));
+        let ended = ending.map(|one| format!("{}: {}", time(one.at_ms), escape(&one.reason)));
+        let program = log.program.as_deref().map(code).unwrap_or_default();
+        vec![link, escape(&log.container), program, escape(&log.node), time(log.since_ms), ended.unwrap_or_default()]
     };
-    table(&["Pod", "Container", "Node", "Started"], outcome.logs.iter().map(row))
+    let table = table(&["Pod", "Container", "Program", "Node", "Started", "Ended"], outcome.logs.iter().map(row));
+    let zero = outcome.began_at.iter().map(|at| format!("<p class=aside>In the logs, +0.0s is {}.</p>", escape(at)));
+    table + &zero.collect::<String>()
 }
 
 fn story(outcome: &Outcome) -> String {
-    let (items, more) = limited(outcome.story.iter().map(|line| {
+    let lines = outcome.story.iter().filter(|line| outcome.is_about_holdfast || !line.is_of_servers);
+    let (items, more) = limited(lines.map(|line| {
         let program = if line.is_tool { "" } else { "holdfast " };
         let text = if line.is_step { code(&format!("$ {program}{}", line.text)) } else { escape(&line.text) };
         format!(
@@ -210,7 +281,7 @@ fn holds(outcome: &Outcome) -> String {
             escape(&hold.node),
             time(hold.since_ms),
             lasted,
-            hold.exit.unwrap_or("it has not ended").to_owned(),
+            escape(hold.exit.as_deref().unwrap_or("it has not ended")),
         ]
     };
     table(&["Pod", "Node", "Since", "For", "Ended because"], outcome.holds.iter().map(row))
@@ -241,20 +312,28 @@ fn comparisons(outcome: &Outcome) -> String {
     let more = more.map(|more| format!(" result.json has {more} more.")).unwrap_or_default();
     let tables: String = outcome.others.iter().take(COMPARISONS_MAX).map(one).collect();
     format!(
-        "{tables}<p class=aside>Worked out from the default timeouts of each scheduler; none of them was run. “Away” is the time \
+        "{tables}<p class=aside>Worked out from the default timeouts of each scheduler; none of them was run. The rules \
+         hold only while nobody intervenes: a force-delete starts a second copy on Kubernetes, too. “Away” is the time \
          without a copy on a node that the servers could reach.{more}</p>"
     )
 }
 
 fn state(outcome: &Outcome) -> String {
-    let (same, changed): (Vec<_>, Vec<_>) = outcome.state.iter().partition(|one| one.before == one.after);
-    let text = |text: &Option<String>| {
-        text.as_deref().map_or_else(|| "<span class=aside>did not exist</span>".to_owned(), escape)
+    let (same, changed): (Vec<_>, Vec<_>) = outcome.state.iter().partition(|one| one.is_same());
+    let change = |one: &Compared| match (&one.before, &one.after) {
+        (None, after) => escape(format!("new: {}", after.as_deref().unwrap_or_default()).trim_end_matches([':', ' '])),
+        (Some(_), None) => "deleted".to_owned(),
+        (Some(_), Some(_)) => one.changes.iter().map(|change| format!("<div>{}</div>", escape(change))).collect(),
     };
-    let changed = changed.into_iter().map(|one| vec![code(&one.object), text(&one.before), text(&one.after)]);
-    let (count, same) = (same.len(), same.into_iter().map(|one| vec![code(&one.object), text(&one.after)]));
-    let (changed, same) =
-        (table(&["Changed object", "Before", "After"], changed), table(&["Object", "Before and after"], same));
+    let changed = match changed.is_empty() {
+        true => "<p class=aside>No object has changed.</p>".to_owned(),
+        false => {
+            table(&["Changed object", "Change"], changed.into_iter().map(|one| vec![code(&one.object), change(one)]))
+        }
+    };
+    let count = same.len();
+    let same = same.into_iter().map(|one| vec![code(&one.object), escape(one.after.as_deref().unwrap_or_default())]);
+    let same = table(&["Object", "Before and after"], same);
     format!("{changed}<details><summary>{count} objects look as they did</summary>{same}</details>")
 }
 
@@ -262,7 +341,7 @@ fn again(outcome: &Outcome) -> String {
     format!(
         "<pre>{}</pre><p class=aside>Holdfast {}, {}</p>",
         escape(&outcome.again),
-        outcome.version,
+        escape(&outcome.version),
         escape(&outcome.machine)
     )
 }

@@ -26,8 +26,8 @@ pub(super) fn of(trace: &Trace) -> Vec<ImageUse> {
     uses.into_iter().collect()
 }
 
-/// The warning for a run in which programs of the machine have taken the place of images.
-pub(super) fn warning(uses: &[ImageUse]) -> Option<String> {
+/// The note for a run in which programs of the machine have taken the place of images.
+pub(super) fn note(uses: &[ImageUse]) -> Option<String> {
     let images: BTreeSet<&str> = uses.iter().filter(|one| one.on_machine).map(|one| one.image.as_str()).collect();
     let names = Vec::from_iter(images).join(", ");
     (!names.is_empty()).then(|| format!("programs of this machine ran in place of {names}; {PULL_ADVICE}"))

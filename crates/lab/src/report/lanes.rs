@@ -1,4 +1,4 @@
-//! The lanes of the time line: faults, leaders, nodes, and the processes of pods as they truly ran.
+//! The lanes of the time line: faults, leaders, nodes, the processes of pods as they truly ran, picked pods, and what operators did.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,10 @@ use local_cluster::{Endpoint, FaultKind};
 use serde::Serialize;
 
 use super::relative;
+use super::writes::{Activity, Verb};
+
+/// The groups that are about Holdfast itself.
+pub(super) const OWN_GROUPS: [&str; 2] = ["Servers", "Nodes"];
 
 #[derive(Debug, Serialize)]
 pub(super) struct Lane {
@@ -38,10 +42,19 @@ pub(super) enum Kind {
     NotReady,
     Held,
     TwoAtOnce,
+    /// The pod fits a pick.
+    Picked,
+    Holder,
+    Status,
+    // The writes of an account, which take no time.
+    Create,
+    Change,
+    Delete,
+    ForceDelete,
 }
 
 /// Bars that began before `first_ms` begin then.
-pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
+pub(super) fn of(trace: &Trace, activity: &Activity, first_ms: i64) -> Vec<Lane> {
     let (facts, end_ms) = (&trace.facts, trace.facts.ended_ms);
     let bar = |kind, text: String, span: Span| Bar {
         kind,
@@ -86,7 +99,45 @@ pub(super) fn of(trace: &Trace, first_ms: i64) -> Vec<Lane> {
         }
     }
     bars_of_pods(trace, first_ms, bar).into_iter().for_each(|(_, name, bar)| add("Pods", name, bar));
+    let mut roles: Vec<_> = facts.roles.iter().collect();
+    roles.sort_by_key(|role| (&role.pick, role.pod.len(), &role.pod));
+    for role in roles {
+        let name = format!("{}: {}", role.pick, short(&role.pod));
+        add("Picked pods", name, bar(Kind::Picked, role.pick.clone(), role.since_ms..role.until_ms));
+    }
+    bars_of_operators(activity, first_ms, bar).into_iter().for_each(|(group, name, bar)| add(group, name, bar));
     lanes
+}
+
+/// Each bar with its group and the name of its lane.
+fn bars_of_operators(
+    activity: &Activity,
+    first_ms: i64,
+    bar: impl Fn(Kind, String, Span) -> Bar,
+) -> Vec<(&'static str, String, Bar)> {
+    let mut bars = Vec::new();
+    for write in activity.writes.iter().filter(|write| write.at_ms >= first_ms) {
+        let kind = match write.verb {
+            Verb::Create => Kind::Create,
+            Verb::Change => Kind::Change,
+            Verb::Delete => Kind::Delete,
+            Verb::ForceDelete => Kind::ForceDelete,
+        };
+        let mark = Bar { kind, text: write.sentence(), since_ms: write.at_ms, until_ms: write.at_ms };
+        bars.extend(write.account().map(|account| ("Writes of accounts", account.to_owned(), mark)));
+    }
+    for (group, kind, lanes) in
+        [("Leases", Kind::Holder, &activity.holders), ("Custom objects", Kind::Status, &activity.statuses)]
+    {
+        for (object, phases) in lanes {
+            for (index, (since_ms, text)) in phases.iter().enumerate().filter(|(_, (_, text))| !text.is_empty()) {
+                let until_ms = phases.get(index + 1).map_or(u64::MAX, |next| next.0);
+                let phase = bar(kind, text.clone(), *since_ms..until_ms);
+                bars.extend((phase.until_ms >= first_ms).then(|| (group, object.clone(), phase)));
+            }
+        }
+    }
+    bars
 }
 
 /// Each bar with its pod and the name of its lane. The lanes of one pod stand together.
@@ -185,6 +236,7 @@ mod tests {
             uid: 1,
             node: "n1".into(),
             container: "main".into(),
+            attempt: None,
             since_ms: 10,
             until_ms: None,
         };

@@ -1,38 +1,43 @@
 //! The report of a run: its outcome as data, which is written as JSON and as one page of HTML.
 
 mod changes;
-mod html;
+mod endings;
+mod faults;
+pub(crate) mod html;
 mod images;
+pub(crate) mod junit;
 mod lanes;
 pub(crate) mod others;
-mod secrets;
+mod proof;
+pub(crate) mod secrets;
 mod story;
+mod subject;
+mod summary;
 mod time_line;
+mod writes;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cli::error::CliError;
 use cli::output::print;
 use cli::past::kept::{self, Run};
 use cli::past::spans::short;
-use cli::past::summary::{self, Compared};
+use cli::past::summary::{Compared, compare};
 use cli::past::trace::{ContainerLog, StepDone, Trace};
 use local_cluster::shell_word;
 use serde::Serialize;
-use sim::checker::Violation;
 
 use self::changes::Change;
 use self::lanes::Lane;
 use self::others::Comparison;
 use self::secrets::Secrets;
+use self::summary::{Conclusion, Summary, Verdict};
 use crate::scenario::Scenario;
+use crate::scenario::checks::Checked;
 use crate::scenario::evaluation::{Finding, evaluate};
 
 pub(crate) const PAGE_FILE: &str = "report.html";
 pub(crate) const RESULT_FILE: &str = "result.json";
-
-/// The result of the checkers: a sentence, or the promise that was broken.
-pub(crate) type Checked = Result<String, Violation>;
 
 /// Everything that a report shows. Times are milliseconds since the first step was due.
 #[derive(Debug, Serialize)]
@@ -41,18 +46,32 @@ pub(crate) struct Outcome {
     name: String,
     about: String,
     verdict: Verdict,
+    conclusion: Conclusion,
+    /// The finding in one sentence.
+    pub(crate) headline: String,
+    /// What else the reader must know to trust it.
+    notes: Vec<String>,
     /// Why the steps ended early.
     failure: Option<String>,
     #[serde(skip)]
     is_broken_off: bool,
+    /// Whether the run has judged neither a program nor an operator, or Holdfast has broken a promise.
+    #[serde(skip)]
+    is_about_holdfast: bool,
     expectations: Vec<Finding>,
     checkers: Finding,
+    /// The time of day at which the first step was due, which the logs of containers have. `None` in the simulator.
+    began_at: Option<String>,
     /// The time that the report covers.
     since_ms: i64,
     until_ms: i64,
     story: Vec<story::Line>,
     lanes: Vec<Lane>,
     changes: Vec<Change>,
+    faults: Vec<faults::FaultEffect>,
+    writes: Vec<writes::Write>,
+    endings: Vec<endings::Ending>,
+    subject: subject::Subject,
     logs: Vec<Log>,
     steps: Vec<Step>,
     images: Vec<images::ImageUse>,
@@ -60,20 +79,11 @@ pub(crate) struct Outcome {
     others: Vec<Comparison>,
     state: Vec<Compared>,
     /// The command that runs it again.
-    again: String,
+    pub(crate) again: String,
     simulated: bool,
     seed: u64,
-    version: &'static str,
+    version: String,
     machine: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-enum Verdict {
-    Passed,
-    Failed,
-    /// The cluster was not steady before the first step.
-    None,
 }
 
 /// The log of a container, in a file beside the report.
@@ -84,6 +94,8 @@ struct Log {
     container: String,
     node: String,
     since_ms: i64,
+    /// The file that it has run.
+    program: Option<String>,
     file: String,
 }
 
@@ -111,7 +123,7 @@ struct Hold {
     since_ms: i64,
     until_ms: i64,
     /// `None`: it was still held at the end.
-    exit: Option<&'static str>,
+    exit: Option<String>,
 }
 
 /// A true time as the report has it.
@@ -123,38 +135,40 @@ impl Outcome {
     /// `cluster` is the flag that names the cluster of the run, if it needs one.
     pub(crate) fn of(run: &Run, scenario: &Scenario, checked: &Checked, cluster: &str) -> Self {
         let trace = run.trace();
-        let secrets = Secrets::of(&trace, scenario);
-        let findings = evaluate(&scenario.expectations, &trace, checked.as_ref().err());
-        let mut expectations: Vec<Finding> = findings.into_iter().map(|finding| secrets.hide_in(finding)).collect();
+        let facts = &trace.facts;
+        let secret_values = secrets::secret_values(run, &trace, scenario);
+        let secret_values = || secret_values.iter().map(|value| value.bytes.as_slice());
+        let of_secrets = Secrets::of(secret_values());
+        let secrets =
+            Secrets::of(secret_values().chain(secrets::config_values(&trace, scenario).iter().map(Vec::as_slice)));
         // The simulator stops at the first violation.
         let is_broken_off = run.failure.is_some() || (run.is_simulated && checked.is_err());
-        if is_broken_off {
-            expectations.iter_mut().for_each(Finding::withdraw_unless_final);
-        }
+        let finding = |mut finding: Finding| {
+            if run.never_began {
+                finding.withdraw("the run did not begin");
+            } else if is_broken_off {
+                finding.withdraw_unless_final();
+            }
+            secrets.hide_in(finding)
+        };
+        let expectations: Vec<Finding> = evaluate(scenario, &trace, checked).into_iter().map(finding).collect();
         let checkers = secrets.hide_in(finding_of_checkers(checked));
-        let verdict = if expectations.iter().any(|one| one.is_premise && !one.is_met) && checkers.is_met {
-            Verdict::None
-        } else if run.failure.is_none() && checkers.is_met && expectations.iter().all(|one| one.is_met) {
-            Verdict::Passed
-        } else {
-            Verdict::Failed
-        };
-        let (facts, steps) = (&trace.facts, steps(&trace, scenario, &secrets));
+        let failure = run.failure.as_deref().map(|failure| secrets.hide(failure));
+        let Summary { verdict, conclusion, headline } =
+            Summary::of(&expectations, &checkers, failure.as_deref(), run.never_began);
+        let steps = steps(&trace, scenario, &secrets);
+        let activity = writes::of(&trace, &of_secrets);
+        let endings = endings::of(&trace, &secrets);
+        let changes = changes::of(&trace, &expectations);
+        let story = story::tell(&trace, &steps, &activity.writes, &endings, &changes);
+        let images = if run.is_simulated { Vec::new() } else { images::of(&trace) };
+        let mut notes: Vec<_> =
+            summary::notes(&trace, scenario, run.never_began).iter().map(|note| secrets.hide(note)).collect();
+        notes.extend(images::note(&images));
+        let has_program = scenario.loads.iter().any(|load| load.model.is_some())
+            || !activity.statuses.is_empty()
+            || activity.writes.iter().any(|write| write.account().is_some());
         let time = |at_ms| relative(&trace, at_ms);
-        let log = |(index, log): (usize, &ContainerLog)| Log {
-            pod: short(&log.pod).to_owned(),
-            container: log.container.clone(),
-            node: log.node.clone(),
-            since_ms: time(log.since_ms),
-            file: log.file(index),
-        };
-        let hold = |hold: cli::past::spans::Hold| Hold {
-            pod: hold.pod,
-            node: hold.node,
-            since_ms: time(hold.span.start),
-            until_ms: time(hold.span.end),
-            exit: hold.exit,
-        };
         let verb = if run.is_simulated { "experiment simulate" } else { "experiment run" };
         let (file, with) = (shell_word(&run.source.path), secrets.hide(&run.source.flags()));
         let until_ms = time(facts.ended_ms).max(1);
@@ -164,27 +178,45 @@ impl Outcome {
             name: run.source.name(),
             about: secrets.hide(&scenario.about),
             verdict,
-            failure: run.failure.as_deref().map(|failure| secrets.hide(failure)),
+            conclusion,
+            headline,
+            notes,
+            failure,
             is_broken_off,
-            changes: changes::of(&trace, &expectations),
+            is_about_holdfast: !has_program || checked.is_err(),
+            faults: faults::of(&trace, &changes),
+            changes,
             expectations,
             checkers,
+            began_at: (!run.is_simulated).then(|| api::time::format_with_ms(facts.began_ms)),
             since_ms,
             until_ms,
-            story: story::tell(&trace, &steps),
-            lanes: lanes::of(&trace, since_ms),
-            logs: facts.container_logs.iter().enumerate().map(log).collect(),
+            story,
+            lanes: lanes::of(&trace, &activity, since_ms),
+            writes: activity.writes,
+            endings,
+            subject: subject::of(run, &trace, scenario, &of_secrets),
+            logs: logs(&trace),
             steps,
-            images: if run.is_simulated { Vec::new() } else { images::of(&trace) },
-            holds: trace.holds().into_iter().map(hold).collect(),
+            images,
+            holds: holds(&trace),
             others: others::compare(&trace, &others::built_in()),
-            state: summary::compare(&trace.state_at(facts.began_ms.saturating_sub(1)), &trace.state_at(facts.ended_ms)),
+            state: states(&trace, &of_secrets),
             again: format!("holdfast {verb} {file}{with} --seed {}{cluster}", run.seed),
             simulated: run.is_simulated,
             seed: run.seed,
-            version: env!("CARGO_PKG_VERSION"),
-            machine: machine(),
+            version: Some(&*run.inputs.version)
+                .filter(|text| !text.is_empty())
+                .unwrap_or(env!("CARGO_PKG_VERSION"))
+                .to_owned(),
+            machine: if run.inputs.machine.is_empty() { machine() } else { run.inputs.machine.clone() },
         }
+    }
+
+    /// Whether the run has got as far as its steady state.
+    fn has_begun(&self) -> bool {
+        self.conclusion != Conclusion::NotStarted
+            || self.expectations.iter().any(|one| one.is_premise && !one.is_undecided)
     }
 
     /// Whether people get to see a finding. A run that broke off shows no success.
@@ -194,22 +226,21 @@ impl Outcome {
 
     /// Prints that the checkers found no violation. A violation is the [error](Self::error) of the run.
     pub(crate) fn print_checkers(&self, checked: &Checked) {
-        if let Ok(sentence) = checked
+        if let Ok(checks) = checked
             && !self.is_broken_off
         {
-            print::sentence(sentence);
+            print::sentence(&checks.sentence);
         }
     }
 
     /// Prints one line for each expectation.
     pub(crate) fn print_findings(&self) {
-        images::warning(&self.images).into_iter().for_each(|warning| print::note(format!("warning: {warning}")));
-        for finding @ Finding { sentence, history, .. } in self.expectations.iter().filter(|one| self.shows(one)) {
-            print::sentence(&format!("{} {sentence}", finding.mark()));
-            let details =
-                history.iter().flat_map(|judged| judged.verdict.evidence.iter().chain(judged.verdict.clients.first()));
-            details.for_each(|detail| print::sentence(&format!("    {detail}")));
+        for finding in self.expectations.iter().filter(|one| self.has_begun() && self.shows(one)) {
+            print::sentence(&format!("{} {}", finding.mark(), finding.sentence));
+            let clients = finding.history.iter().filter_map(|judged| judged.verdict.clients.first());
+            finding.evidence().iter().chain(clients).for_each(|detail| print::sentence(&format!("    {detail}")));
         }
+        self.notes.iter().for_each(|note| print::note(format!("note: {note}")));
     }
 
     /// The error of a run that has not passed.
@@ -235,7 +266,7 @@ impl Outcome {
 
 fn finding_of_checkers(checked: &Checked) -> Finding {
     let text = "Holdfast keeps its promises";
-    let seen = checked.as_ref().map_or_else(ToString::to_string, Clone::clone);
+    let seen = checked.as_ref().map_or_else(ToString::to_string, |checks| checks.sentence.clone());
     Finding {
         place: String::new(),
         text: text.to_owned(),
@@ -243,13 +274,45 @@ fn finding_of_checkers(checked: &Checked) -> Finding {
         is_undecided: false,
         sentence: format!("{} ({seen})", if checked.is_ok() { text } else { "Holdfast has broken a promise" }),
         seen,
+        not_covered: Vec::new(),
         history: None,
         is_premise: false,
         is_refuted: checked.is_err(),
     }
 }
 
-fn machine() -> String {
+fn logs(trace: &Trace) -> Vec<Log> {
+    let log = |(index, log): (usize, &ContainerLog)| Log {
+        pod: short(&log.pod).to_owned(),
+        container: log.container.clone(),
+        node: log.node.clone(),
+        since_ms: relative(trace, log.since_ms),
+        program: log.program.clone(),
+        file: log.file(index),
+    };
+    trace.facts.container_logs.iter().enumerate().map(log).collect()
+}
+
+fn holds(trace: &Trace) -> Vec<Hold> {
+    let hold = |hold: cli::past::spans::Hold| Hold {
+        pod: hold.pod,
+        node: hold.node,
+        since_ms: relative(trace, hold.span.start),
+        until_ms: relative(trace, hold.span.end),
+        exit: hold.exit,
+    };
+    trace.holds().into_iter().map(hold).collect()
+}
+
+/// The objects before the first step, and in the end.
+fn states(trace: &Trace, secrets: &Secrets) -> Vec<Compared> {
+    let mut all =
+        compare(&trace.state_at(trace.facts.began_ms.saturating_sub(1)), &trace.state_at(trace.facts.ended_ms));
+    all.iter_mut().flat_map(|one| &mut one.changes).for_each(|change| *change = secrets.hide(change));
+    all
+}
+
+pub(crate) fn machine() -> String {
     let (system, processors) = (rustix::system::uname(), std::thread::available_parallelism().map_or(1, usize::from));
     format!(
         "Linux {} on {}, {processors} processors",
@@ -285,17 +348,19 @@ fn steps(trace: &Trace, scenario: &Scenario, secrets: &Secrets) -> Vec<Step> {
 }
 
 /// Keeps a run with its report, and says where. The verdict does not depend on that, so a failure is a warning.
-pub(crate) fn keep(run: &Run, outcome: &Outcome, below: Option<&Path>, logs: Option<&Path>) {
+pub(crate) fn keep(run: &Run, outcome: &Outcome, below: Option<&Path>, logs: Option<&Path>) -> Option<PathBuf> {
     let write = || -> std::io::Result<_> {
         let dir = kept::create_dir(below, &outcome.name)?;
         std::fs::write(dir.join(PAGE_FILE), html::page(outcome))?;
         std::fs::write(dir.join(RESULT_FILE), serde_json::to_vec(outcome)?)?;
         run.write(&dir, logs).map(|()| dir)
     };
-    match write() {
+    let written = write();
+    match &written {
         Ok(dir) => print::command(format!("report: {}", dir.join(PAGE_FILE).display())),
         Err(error) => print::note(format!(
             "warning: the run and its report could not be kept: {error}; --out names another directory"
         )),
     }
+    written.ok()
 }

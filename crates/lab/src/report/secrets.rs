@@ -1,102 +1,132 @@
-//! Keeps the values of secrets and config maps out of a report. They can get there only by the texts of the scenario, by the
-//! output of its commands, and by messages that quote either, so only those are searched.
+//! Finds the values of Secrets in texts, in any spelling, and hides them. A report also hides those of ConfigMaps in the commands of
+//! steps, in their output, and in messages.
 
 mod spelling;
+mod values;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 
 use base64::Engine as _;
-use cli::past::trace::Trace;
-use cli::targets::Targets;
-use cli::verb::Verb;
-use client::Resource;
-use domain::Event;
-use domain::config::ConfigSpec;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use local_cluster::shell_word;
 
 use self::spelling::Plain;
+use self::values::assigned;
+pub(crate) use self::values::{config_values, secret_values, values_in_log, values_in_manifest};
+use crate::scenario::Step;
 use crate::scenario::evaluation::Finding;
-use crate::scenario::{Scenario, Step};
 
-const HIDDEN: &str = "‹hidden›";
-const LITERAL: &str = "--from-literal";
+pub(crate) const HIDDEN: &str = "‹hidden›";
 /// A shorter value is hidden only where it is assigned, because such letters are part of any text.
-const VALUE_BYTES_MIN: usize = 4;
+pub(crate) const VALUE_BYTES_MIN: usize = 4;
 /// A longer value is searched line by line, and in base64.
 const VALUE_BYTES_MAX: usize = 4_096;
+/// A shorter piece of base64 could be that of another value.
+const PIECE_CHARS_MIN: usize = 6;
+/// The lengths of the lines of `base64` and of `openssl base64`.
+const BASE64_WIDTHS: [usize; 2] = [76, 64];
+/// Stands wherever Holdfast has cut a text, so that the rest of a value beside it is recognised.
+pub(crate) const CUT: char = '…';
+/// These are words of JSON and YAML, and no secrets.
+pub(crate) const KEYWORDS: [&str; 3] = ["true", "false", "null"];
 
-#[derive(Debug)]
-pub(super) struct Secrets {
+/// What a place in a text spells.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Found {
+    /// A value, or one of its lines.
+    Text(String),
+    /// A value in base64.
+    Base64(Vec<u8>),
+    /// A value within the base64 of a longer text, a line of its own base64, or what a cut has left of it.
+    Piece,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Secrets {
     /// The values as they are, and as messages and command lines quote them.
-    values: BTreeSet<String>,
+    exact: BTreeMap<String, Found>,
     /// Their [`Plain`] forms, which are the same in every other spelling.
-    plain: BTreeSet<String>,
+    plain: BTreeMap<String, Found>,
 }
 
 impl Secrets {
-    pub(super) fn of(trace: &Trace, scenario: &Scenario) -> Self {
-        let applied = trace.events().filter_map(|(_, event)| match event {
-            Event::ConfigApplied { config, spec, .. } => Some((config, spec)),
-            _ => None,
-        });
-        let present = trace.log.start.configs.iter().map(|((_, key), config)| (key, &config.spec));
-        // The maps of the built-in load have only its counters.
-        let is_of_load = |name: &str, spec: &ConfigSpec| {
-            name.starts_with("load-")
-                && !scenario.loads.is_empty()
-                && spec.data.keys().all(|key| ["count", "at"].contains(&key.as_str()))
-        };
-        let mut values = BTreeSet::new();
-        for (_, spec) in present.chain(applied).filter(|(key, spec)| !is_of_load(key.name.as_str(), spec)) {
-            for blob in spec.data.values().chain(spec.binary_data.values()) {
-                let text = String::from_utf8_lossy(&blob.0);
-                values.extend(text.lines().map(|line| line.trim().to_owned()));
-                values.insert(base64::engine::general_purpose::STANDARD.encode(&blob.0));
-                values.extend((text.len() <= VALUE_BYTES_MAX).then(|| text.into_owned()));
+    pub(crate) fn of<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Self {
+        let mut secrets = Self::default();
+        for bytes in values.into_iter().collect::<BTreeSet<_>>() {
+            let text = String::from_utf8_lossy(bytes);
+            let whole = (text.len() <= VALUE_BYTES_MAX).then_some(&*text);
+            for part in text.lines().chain(whole).map(str::trim).filter(|part| !KEYWORDS.contains(part)) {
+                secrets.add(part, &Found::Text(part.to_owned()));
+            }
+            if !bytes.is_empty() {
+                secrets.add(&STANDARD.encode(bytes), &Found::Base64(bytes.to_vec()));
+            }
+            for piece in whole.into_iter().flat_map(|_| [pieces_of_base64(bytes), lines_of_base64(bytes)].concat()) {
+                secrets.add(&piece, &Found::Piece);
             }
         }
-        // A step that has failed has left nothing in the log.
-        values.extend(
-            scenario
-                .steps
-                .iter()
-                .chain(&scenario.setup)
-                .flat_map(|step| (0..step.words.len()).filter_map(|index| Some(assigned(step, index)?.1.to_owned()))),
-        );
-        Self::of_values(values)
+        secrets
     }
 
-    fn of_values(mut values: BTreeSet<String>) -> Self {
-        values.retain(|value| value.len() >= VALUE_BYTES_MIN);
-        let plain = values.iter().map(|value| Plain::of(value).text.trim().to_owned());
-        let plain = plain.filter(|value| value.len() >= VALUE_BYTES_MIN).collect();
-        let quoted = |value: &String| [value.replace('\'', r"'\''"), value.escape_debug().to_string(), value.clone()];
-        Self { values: values.iter().flat_map(quoted).collect(), plain }
+    fn add(&mut self, value: &str, found: &Found) {
+        if value.len() < VALUE_BYTES_MIN {
+            return;
+        }
+        for quoted in [value.replace('\'', r"'\''"), value.escape_debug().to_string(), value.to_owned()] {
+            self.exact.entry(quoted).or_insert_with(|| found.clone());
+        }
+        let plain = Plain::of(value).text.trim().to_owned();
+        if plain.len() >= VALUE_BYTES_MIN {
+            self.plain.entry(plain).or_insert_with(|| found.clone());
+        }
     }
 
-    pub(super) fn hide(&self, text: &str) -> String {
+    /// Replaces each value. Values that overlap are replaced once, as the first and longest of them.
+    pub(crate) fn replace(&self, text: &str, mut by: impl FnMut(&Found, &str) -> String) -> String {
+        if self.exact.is_empty() {
+            return text.to_owned();
+        }
         let plain = Plain::of(text);
-        let exact = self.values.iter().flat_map(|value| text.match_indices(value).map(|(at, _)| at..at + value.len()));
-        let mut places: Vec<_> = exact.chain(self.plain.iter().flat_map(|value| plain.places_of(value))).collect();
-        places.sort_by_key(|place| place.start);
-        let mut hidden = String::new();
+        let mut places: Vec<(Range<usize>, &Found)> = Vec::new();
+        for (value, found) in &self.exact {
+            places.extend(text.match_indices(value).map(|(at, _)| (at..at + value.len(), found)));
+        }
+        for (value, found) in &self.plain {
+            places.extend(plain.places_of(value).map(|place| (place, found)));
+        }
+        if text.contains(CUT) {
+            places.extend(
+                self.plain.keys().flat_map(|value| plain.cut_places_of(value)).map(|place| (place, &Found::Piece)),
+            );
+        }
+        places.sort_by_key(|(place, _)| (place.start, std::cmp::Reverse(place.end)));
+        let mut replaced = String::new();
         let mut end = 0;
-        for place in places {
-            // Values that overlap become one mark.
+        for (place, found) in places {
             if place.start >= end {
-                hidden.extend([&text[end..place.start], HIDDEN]);
+                replaced.push_str(&text[end..place.start]);
+                replaced.push_str(&by(found, &text[place.clone()]));
             }
             end = end.max(place.end);
         }
-        hidden + &text[end..]
+        replaced + &text[end..]
+    }
+
+    pub(crate) fn hide(&self, text: &str) -> String {
+        self.replace(text, |_, _| HIDDEN.to_owned())
     }
 
     pub(super) fn hide_in(&self, mut finding: Finding) -> Finding {
-        finding.text = self.hide(&finding.text);
+        for text in finding.not_covered.iter_mut().chain([&mut finding.text]) {
+            *text = self.hide(text);
+        }
         let is_of_history = finding.history.is_some();
-        let of_history = finding.history.iter_mut().map(|judged| &mut judged.verdict);
-        let of_history = of_history.flat_map(|verdict| verdict.evidence.iter_mut().chain([&mut verdict.sentence]));
+        let of_history = finding.history.iter_mut().map(|judged| &mut judged.verdict).flat_map(|verdict| {
+            let proof = verdict.proof.iter_mut().map(|step| &mut step.text);
+            verdict.evidence.iter_mut().chain([&mut verdict.sentence]).chain(proof)
+        });
         for text in of_history.chain([&mut finding.seen, &mut finding.sentence]) {
             // The verdict on a history has the words of programs only in quotes.
             let start = if is_of_history { text.find('"').unwrap_or(text.len()) } else { 0 };
@@ -115,25 +145,33 @@ impl Secrets {
     }
 }
 
-/// If a word of a step gives a secret or a config map its content: the part before the content, and the content.
-fn assigned(step: &Step, index: usize) -> Option<(&str, &str)> {
-    let word = &step.words[index];
-    let former = index.checked_sub(1).map_or("", |index| &step.words[index]);
-    let start = match step.command.cluster_verb() {
-        _ if former == LITERAL => word.find('=').map_or(0, |at| at + 1),
-        _ if word.starts_with(LITERAL) => word.match_indices('=').take(2).last()?.0 + 1,
-        Some(Verb::Patch(args))
-            if matches!(Targets::parse_one(&args.target), Ok((Resource::Secret | Resource::ConfigMap, _))) =>
-        {
-            if ["-p", "--patch"].contains(&former) {
-                0
-            } else {
-                word.len() - word.strip_prefix("--patch=").or(word.strip_prefix("-p"))?.len()
-            }
+/// The characters that a value alone decides in the base64 of a longer text, for each of its three positions in a group of bytes.
+fn pieces_of_base64(value: &[u8]) -> Vec<String> {
+    let mut pieces = Vec::new();
+    for offset in 0..3_usize {
+        let shifted = [&[0; 2][..offset], value].concat();
+        for engine in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
+            let piece = engine.encode(&shifted).get((offset * 8).div_ceil(6)..shifted.len() * 8 / 6).map(str::to_owned);
+            pieces.extend(piece.filter(|piece| piece.len() >= PIECE_CHARS_MIN));
         }
-        _ => return None,
-    };
-    Some(word.split_at(start)).filter(|(_, value)| !value.is_empty())
+    }
+    pieces
+}
+
+/// The lines of a long value in base64, also after `echo` has added a newline. A log has a time before each.
+fn lines_of_base64(value: &[u8]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for encoded in [STANDARD.encode(value), STANDARD.encode([value, b"\n"].concat())] {
+        for width in BASE64_WIDTHS.into_iter().filter(|width| *width < encoded.len()) {
+            lines.extend(encoded.as_bytes().chunks(width).map(|line| String::from_utf8_lossy(line).into_owned()));
+        }
+    }
+    lines
+}
+
+/// The beginning of a text, with a mark if that is not all.
+pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
+    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}{CUT}", &text[..end]))
 }
 
 #[cfg(test)]
@@ -153,14 +191,35 @@ mod tests {
             ("grüß 🔑 dich", r"gr\xfc\u00df \ud83d\udd11 dich, gr\u{fc}ß \U0001F511 dich", "…, …"),
             ("esc\u{1b}ape", r"esc\eape esc\u001bape", "… …"),
             ("a/b/c", r"a\/b\/c", "…"),
+            ("p@ss wörd/1", "db://u:p%40ss%20w%C3%b6rd%2F1@db ?p%2540ss+w%25C3%25B6rd%252F1&a", "db://u:…@db ?…&a"),
+            ("100%41", "100%41 100%2541", "… …"),
+            ("swordfish", "c3dvcmRmaXNo dTpzd29yZGZpc2g= YWJjOnN3b3JkZmlzaA==", "… dTp…g= YWJjOn…A=="),
+            ("true", "ready: true", "ready: true"),
             ("sword&fish", r"sword fish \u00 \u{ \ud83d \", r"sword fish \u00 \u{ \ud83d \"),
         ];
         for (value, output, expected) in table {
-            let secrets = Secrets::of_values([value.to_owned()].into());
+            let secrets = Secrets::of([value.as_bytes()]);
             assert_eq!(secrets.hide(output).replace(HIDDEN, "…"), expected, "{value}");
         }
-        let nested = Secrets::of_values(["sword", "sword&fish"].map(str::to_owned).into());
+        let nested = Secrets::of(["sword", "sword&fish"].map(str::as_bytes));
         assert_eq!(nested.hide(r"sword\u0026fish"), HIDDEN, "one value is a part of the other");
+    }
+
+    #[test]
+    fn what_a_cut_or_a_line_break_leaves_of_a_value_is_hidden() {
+        let secrets = Secrets::of(["sword&fish-soup".as_bytes()]);
+        for (output, expected) in [
+            (r#""db://u:sword\u0026fi…" and sword"#, r#""db://u:*…" and sword"#),
+            ("…h-soup@db", "…*@db"),
+            ("error: …d&fish… twice", "error: …*… twice"),
+            ("a swo… fish-soup", "a swo… fish-soup"),
+        ] {
+            assert_eq!(secrets.hide(output).replace(HIDDEN, "*"), expected);
+        }
+        let token: String = (100..150).map(|number| number.to_string()).collect();
+        let encoded = STANDARD.encode(format!("{token}\n"));
+        let log = format!("1 {}\n2 {}\n3 {}\n", &encoded[..76], &encoded[76..152], &encoded[152..]);
+        assert_eq!(Secrets::of([token.as_bytes()]).hide(&log).replace(HIDDEN, "*"), "1 *\n2 *\n3 *\n");
     }
 
     #[test]
@@ -174,7 +233,8 @@ steps:
 - {do: [patch, sts/a, -p, '{}']}
 "#;
         let scenario = crate::scenario::parse(text, "data").unwrap();
-        let secrets = Secrets::of(&Trace::default(), &scenario);
+        let values = config_values(&cli::past::trace::Trace::default(), &scenario);
+        let secrets = Secrets::of(values.iter().map(Vec::as_slice));
         let shown: Vec<String> = scenario.steps.iter().map(|step| secrets.command(step).replace(HIDDEN, "…")).collect();
         let expected = [
             "create secret generic a --from-literal=pin=… --from-literal word=…",

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::changes::{self, Change};
 use super::html::{escape, limited, time};
-use super::lanes::{Bar, Kind};
+use super::lanes::{Bar, Kind, Lane, OWN_GROUPS};
 use super::{Outcome, Step};
 
 /// The changes of one client are drawn on a grid with so many columns: those that fall on the same point are drawn once.
@@ -15,77 +15,142 @@ const BANDS_MAX: usize = 50;
 /// The width of the mark of a step without its digits, and that of a digit, in a lane on a phone.
 const MARK_PERCENT: f64 = 4.0;
 const DIGIT_PERCENT: f64 = 3.0;
-/// Each with its class and its words, in the order in which they are drawn.
-const OUTCOMES: [(changes::Outcome, &str, &str); 4] = [
-    (changes::Outcome::Wrong, "wrong", "acknowledged here, and lost or wrong"),
-    (changes::Outcome::Failed, "failed", "failed"),
-    (changes::Outcome::Unknown, "unknown", "unknown"),
-    (changes::Outcome::Ok, "ok", "acknowledged"),
+/// A lane shows at most so many bars.
+const BARS_MAX: usize = 2_000;
+/// Of a longer word in the name of a lane, a wide page shows only so many of the first and of the last characters.
+const WORD_ENDS: [usize; 2] = [10, 14];
+/// Each with whether it is a read, its class and its words, in the order in which they are drawn.
+const OUTCOMES: [(changes::Outcome, bool, &str, &str); 7] = [
+    (changes::Outcome::Wrong, false, "wrong", "write that is lost or wrong"),
+    (changes::Outcome::Wrong, true, "wrong read", "read that is wrong"),
+    (changes::Outcome::Failed, false, "failed", "failed write"),
+    (changes::Outcome::Failed, true, "failed read", "failed read"),
+    (changes::Outcome::Unknown, false, "unknown", "write with an unknown outcome"),
+    (changes::Outcome::Ok, false, "ok", "acknowledged write"),
+    (changes::Outcome::Ok, true, "ok read", "read"),
+];
+const WRITES: [(Kind, &str, &str); 4] = [
+    (Kind::Create, "create", "creates"),
+    (Kind::Change, "change", "changes"),
+    (Kind::Delete, "delete", "deletes"),
+    (Kind::ForceDelete, "force", "force-deletes"),
 ];
 
+/// The whole time line, or that of the user's program.
 pub(super) fn draw(outcome: &Outcome) -> String {
-    Axis::of(outcome).time_line(outcome)
+    let is_shown = |lane: &Lane| outcome.is_about_holdfast || !OWN_GROUPS.contains(&lane.group);
+    let axis = Axis::of(outcome);
+    format!("<div class=timeline>{}{}</div>", axis.lanes(outcome, is_shown), axis.clients(outcome))
+}
+
+/// The lanes of Holdfast itself.
+pub(super) fn draw_own(outcome: &Outcome) -> String {
+    format!("<div class=timeline>{}</div>", Axis::of(outcome).lanes(outcome, |lane| OWN_GROUPS.contains(&lane.group)))
+}
+
+/// The name of a lane. The middle of each long word is marked, so that it can be left out.
+pub(super) fn lane_name(name: &str) -> String {
+    let word = |word: &str| {
+        let characters: Vec<char> = word.chars().collect();
+        let [first, last] = WORD_ENDS;
+        if characters.len() <= first + last + 2 {
+            return escape(word);
+        }
+        let end = characters.len() - last;
+        let [first, middle, last] = [&characters[..first], &characters[first..end], &characters[end..]]
+            .map(|part| escape(&String::from_iter(part)));
+        format!("{first}<s><span>{middle}</span></s>{last}")
+    };
+    format!(
+        "<div class=name title='{}'>{}</div>",
+        escape(name),
+        name.split(' ').map(word).collect::<Vec<_>>().join(" ")
+    )
 }
 
 /// The time of the report, from the left edge of a lane to its right.
 struct Axis {
     since_ms: i64,
     length_ms: i64,
+    /// The background of each lane.
+    grid: String,
 }
 
 impl Axis {
-    const fn of(outcome: &Outcome) -> Self {
-        Self { since_ms: outcome.since_ms, length_ms: outcome.until_ms - outcome.since_ms }
+    fn of(outcome: &Outcome) -> Self {
+        let axis =
+            Self { since_ms: outcome.since_ms, length_ms: outcome.until_ms - outcome.since_ms, grid: String::new() };
+        let lines: String =
+            axis.ticks().map(|at_ms| format!("<i style='left:{:.2}%'></i>", axis.percent(at_ms))).collect();
+        Self { grid: lines + &axis.bands(outcome), ..axis }
     }
 
     fn percent(&self, at_ms: i64) -> f64 {
         (100.0 * (at_ms - self.since_ms) as f64 / self.length_ms as f64).clamp(0.0, 100.0)
     }
 
-    fn time_line(&self, outcome: &Outcome) -> String {
+    fn ticks(&self) -> impl Iterator<Item = i64> {
         let steps = (0..7).flat_map(|power| [1, 2, 5].map(|digit| digit * 100 * 10_i64.pow(power)));
         let step_ms = steps.into_iter().find(|step_ms| self.length_ms / step_ms < 8).unwrap_or(self.length_ms);
-        let ticks: Vec<i64> =
-            (0..).map(|number| number * step_ms).take_while(|at_ms| self.percent(*at_ms) < 96.0).collect();
-        let each = |write: &dyn Fn(f64, i64) -> String| {
-            ticks.iter().map(|at_ms| write(self.percent(*at_ms), *at_ms)).collect::<String>()
+        (0..).map(move |number| number * step_ms).take_while(|at_ms| self.percent(*at_ms) < 96.0)
+    }
+
+    fn ruler(&self) -> String {
+        let label =
+            |at_ms| format!("<span style='left:{:.2}%'>{}s</span>", self.percent(at_ms), at_ms as f64 / 1_000.0);
+        format!(
+            "<div class=lane><div></div><div class=ruler>{}</div></div>",
+            self.ticks().map(label).collect::<String>()
+        )
+    }
+
+    fn lane(&self, name: &str, content: &str) -> String {
+        format!("<div class=lane>{}<div class=track>{}{content}</div></div>\n", lane_name(name), self.grid)
+    }
+
+    fn lanes(&self, outcome: &Outcome, is_shown: impl Fn(&Lane) -> bool) -> String {
+        let mut text = self.ruler() + &self.lane("steps", &self.steps(outcome));
+        let lane = |one: &Lane| {
+            self.lane(&one.name, &one.bars.iter().take(BARS_MAX).map(|bar| self.bar(bar)).collect::<String>())
         };
-        let labels = each(&|left, at_ms| format!("<span style='left:{left:.2}%'>{}s</span>", at_ms as f64 / 1_000.0));
-        let grid = each(&|left, _| format!("<i style='left:{left:.2}%'></i>")) + &self.bands(outcome);
-        let lane = |name: &str, content: String| {
-            format!(
-                "<div class=lane><div class=name>{}</div><div class=track>{grid}{content}</div></div>\n",
-                escape(name)
-            )
-        };
-        let ruler = format!("<div class=lane><div></div><div class=ruler>{labels}</div></div>");
-        let mut text = ruler + &lane("steps", self.steps(outcome));
-        for group in outcome.lanes.chunk_by(|one, other| one.group == other.group) {
-            let (lanes, more) =
-                limited(group.iter().map(|one| lane(&one.name, one.bars.iter().map(|bar| self.bar(bar)).collect())));
+        for group in outcome.lanes.chunk_by(|one, other| one.group == other.group).filter(|group| is_shown(&group[0])) {
+            let (lanes, more) = limited(group.iter().map(lane));
             text += &format!("<h3>{}</h3>{lanes}{more}", group[0].group);
+            let is_used =
+                |(kind, ..): &&(Kind, &str, &str)| group.iter().flat_map(|one| &one.bars).any(|bar| bar.kind == *kind);
+            let key = |(_, class, words): &(Kind, &str, &str)| format!("<span class='key {class}'>{words}</span> ");
+            let legend: String = WRITES.iter().filter(is_used).map(key).collect();
+            if !legend.is_empty() {
+                text += &format!(
+                    "<p class=aside>{legend}“What happened” has those after the setup. Renewals are left out.</p>"
+                );
+            }
+            if group.iter().flat_map(|one| &one.bars).any(|bar| bar.kind == Kind::Picked) {
+                text += "<p class=aside>Each pod is asked every few seconds, so a role may have begun earlier and ended later.</p>";
+            }
         }
+        text
+    }
+
+    fn clients(&self, outcome: &Outcome) -> String {
         let mut clients = BTreeMap::<_, Vec<&Change>>::new();
         outcome.changes.iter().for_each(|change| clients.entry((&change.load, &change.name)).or_default().push(change));
-        if !clients.is_empty() {
-            let (lanes, more) = limited(
-                clients
-                    .iter()
-                    .map(|((load, client), changes)| lane(&format!("{load}, {client}"), self.changes(changes))),
-            );
-            let is_used =
-                |one: &&(changes::Outcome, &str, &str)| outcome.changes.iter().any(|change| change.outcome == one.0);
-            let legend: String = OUTCOMES
-                .iter()
-                .filter(is_used)
-                .map(|(_, class, words)| format!("<span class='key {class}'>{words}</span>"))
-                .collect();
-            text += &format!(
-                "<h3>Clients</h3>{lanes}{more}<p class=aside>{legend}<br>One mark for each operation, as wide as it lasted, and the \
-                 higher the longer it took.</p>"
-            );
+        if clients.is_empty() {
+            return String::new();
         }
-        format!("<div class=timeline>{text}</div>")
+        let lane = |((load, client), changes): (&(&String, &String), &Vec<&Change>)| {
+            self.lane(&format!("{load}, {client}"), &self.changes(changes))
+        };
+        let (lanes, more) = limited(clients.iter().map(lane));
+        let used: BTreeSet<_> = outcome.changes.iter().map(|change| (change.outcome, change.is_read)).collect();
+        let keys = OUTCOMES.iter().filter(|(outcome, is_read, ..)| used.contains(&(*outcome, *is_read)));
+        let legend: String =
+            keys.map(|(.., class, words)| format!("<span class='key {class}'>{words}</span> ")).collect();
+        format!(
+            "<h3>Clients</h3>{lanes}{more}{}<p class=aside>{legend}<br>One mark for each operation, as wide as it lasted, and the \
+             higher the longer it took. A lost write is marked where it was acknowledged.</p>",
+            self.ruler()
+        )
     }
 
     fn bar(&self, bar: &Bar) -> String {
@@ -99,6 +164,9 @@ impl Axis {
             Kind::NotReady => "unready",
             Kind::Held => "held",
             Kind::TwoAtOnce => "twice",
+            Kind::Picked | Kind::Holder => "leader",
+            Kind::Status => "status",
+            Kind::Create | Kind::Change | Kind::Delete | Kind::ForceDelete => return self.write(bar),
         };
         let (left, text) = (self.percent(bar.since_ms), escape(&bar.text));
         let (width, times) =
@@ -108,21 +176,29 @@ impl Axis {
         )
     }
 
+    fn write(&self, bar: &Bar) -> String {
+        let class = WRITES.iter().find(|(kind, ..)| *kind == bar.kind).map_or("", |(_, class, _)| class);
+        let (left, at) = (self.percent(bar.since_ms), time(bar.since_ms));
+        format!("<div class='write {class}' style='left:{left:.2}%' title='{at} {}'></div>", escape(&bar.text))
+    }
+
     fn changes(&self, changes: &[&Change]) -> String {
         let mark = |change: &&Change| {
             let column = |at_ms: i64| (self.percent(at_ms) * COLUMNS / 100.0) as u32;
             let (from, to) = (column(change.at_ms), column(change.at_ms + change.took_ms.cast_signed()));
             let height = ((change.took_ms.max(1) as f64).log10() * 12.0).min(48.0) as u32;
-            (change.outcome, from, to - from, 56 - height)
+            ((change.outcome, change.is_read), from, to - from, 56 - height)
         };
         let marks: BTreeSet<_> = changes.iter().map(mark).collect();
-        let path = |(outcome, class, _): (changes::Outcome, &str, &str)| {
-            let line = |(_, x, width, y): &(changes::Outcome, u32, u32, u32)| match outcome {
+        let path = |(outcome, is_read, class, _): (changes::Outcome, bool, &str, &str)| {
+            let line = |(_, x, width, y): &(_, u32, u32, u32)| match outcome {
                 changes::Outcome::Wrong => format!("M{} 2V62", x + width),
+                // A read is a thin line with a tick at its beginning.
+                _ if is_read => format!("M{x} {}v8m0 -4h{width}", y - 4),
                 _ => format!("M{x} {y}h{width}"),
             };
-            let lines: String = marks.iter().filter(|mark| mark.0 == outcome).map(line).collect();
-            format!("<path class={class} d='{lines}'/>")
+            let lines: String = marks.iter().filter(|mark| mark.0 == (outcome, is_read)).map(line).collect();
+            format!("<path class='{class}' d='{lines}'/>")
         };
         let paths: String = OUTCOMES.into_iter().map(path).collect();
         format!(

@@ -52,7 +52,12 @@ const WITH_PROGRAMS: &[(&str, &str)] = scenarios![
     "postgresql-power-loss",
     "patroni",
     "etcd-reads",
+    "mongodb-write-concern",
+    "galera-reads",
+    "nats-power-loss",
+    "nats-one-power-loss",
     "tickets-sold-twice",
+    "hasty-operator",
 ];
 
 /// The flags of `experiment scenarios`.

@@ -2,25 +2,22 @@
 
 use std::time::Duration;
 
-use api::convert::{claim_to_wire, node_to_wire, pod_to_wire, set_to_wire, volume_to_wire};
-use api::manifest::Object;
-use api::selector::Selector;
 use cli::commands::rollout::Rollout;
 use cli::commands::wait::WaitFor;
 use cli::error::CliError;
 use cli::output::print;
-use cli::targets::{Selection, Targets};
+use cli::targets::{Selection, Targets, name_of_set};
 use cli::verb::Verb;
 use client::{Client, Resource};
-use domain::id::{Key, Name, NodeName, VolumeName};
-use domain::{ObjectKind, State};
+use domain::State;
+use domain::id::Key;
 use tokio::time::Instant;
 
 use super::command::StepCommand;
+pub(crate) use super::objects::Objects;
+use super::objects::Target;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-const RESOURCES: [Resource; 5] =
-    [Resource::StatefulSet, Resource::Pod, Resource::Claim, Resource::Volume, Resource::Node];
 
 /// The end of a step.
 #[derive(Clone, Debug)]
@@ -39,14 +36,8 @@ pub(crate) enum Condition {
     Gone(Objects),
     /// The rollout of a set is complete.
     RolledOut(Key),
-}
-
-/// The objects of a command line.
-#[derive(Clone, Debug)]
-pub(crate) struct Objects {
-    pub(crate) words: Vec<String>,
-    pub(crate) selection: Selection,
-    pub(crate) namespace: String,
+    /// The rollout of a Deployment or a DaemonSet is complete.
+    WorkloadRolledOut(Objects),
 }
 
 /// A command line that is a condition.
@@ -91,8 +82,7 @@ impl Awaited {
         let namespace = command.globals.namespace().to_owned();
         Ok(match command.cluster_verb() {
             Some(Verb::Wait(args)) => {
-                let objects = Objects { words: args.targets.clone(), selection: args.selection.clone(), namespace };
-                objects.check()?;
+                let objects = Objects::parse(&args.targets, &args.selection, &namespace)?;
                 let condition = match WaitFor::parse(&args.wanted).map_err(|error| error.to_string())? {
                     WaitFor::Deletion => Condition::Gone(objects),
                     wanted => Condition::Met { objects, wanted, text: args.wanted.clone() },
@@ -100,8 +90,7 @@ impl Awaited {
                 Some(Self { condition, timeout_ms: Some(args.timeout) })
             }
             Some(Verb::Rollout(Rollout::Status { target, watch: true, timeout })) => {
-                let set = Targets::parse_set(target).map_err(|error| error.to_string())?;
-                Some(Self { condition: Condition::RolledOut(Key::new(&namespace, &set)), timeout_ms: *timeout })
+                Some(Self { condition: Condition::of_rollout(target, &namespace)?, timeout_ms: *timeout })
             }
             _ => None,
         })
@@ -109,10 +98,35 @@ impl Awaited {
 }
 
 impl Condition {
-    fn namespace(&self) -> &str {
+    fn of_rollout(words: &[String], namespace: &str) -> Result<Self, String> {
+        let (kind, name) = match Targets::parse_words(words).map_err(|error| error.to_string())? {
+            Targets::Objects(mut objects) if objects.len() == 1 => objects.remove(0),
+            _ => return Err("expected one object: KIND NAME or KIND/NAME".to_owned()),
+        };
+        if let Some(resource) = Resource::of_word(&kind) {
+            let set = name_of_set((resource, name)).map_err(|error| error.to_string())?;
+            return Ok(Self::RolledOut(Key::new(namespace, &set)));
+        }
+        let row = cli::kinds::built_in_rows().find(|row| row.names().contains(&kind));
+        if !row.is_some_and(|row| ["DaemonSet", "Deployment"].contains(&&*row.kind)) {
+            return Err(format!("expected a statefulset, a deployment or a daemonset, not {kind:?}"));
+        }
+        Objects::parse(words, &Selection::default(), namespace).map(Self::WorkloadRolledOut)
+    }
+
+    /// The objects that it is about, unless that is a set.
+    pub(crate) const fn objects(&self) -> Option<&Objects> {
         match self {
-            Self::Met { objects, .. } | Self::Gone(objects) => &objects.namespace,
-            Self::RolledOut(set) => set.namespace.as_str(),
+            Self::Met { objects, .. } | Self::Gone(objects) | Self::WorkloadRolledOut(objects) => Some(objects),
+            Self::RolledOut(_) => None,
+        }
+    }
+
+    /// Whether a state has one of its objects.
+    pub(crate) fn has_object_in(&self, state: &State) -> bool {
+        match self {
+            Self::RolledOut(set) => state.sets.contains_key(set),
+            _ => self.objects().is_some_and(|objects| objects.find(state).iter().any(|target| target.uid.is_some())),
         }
     }
 }
@@ -121,49 +135,8 @@ impl Condition {
 #[derive(Debug)]
 pub(crate) struct Waiting<'a> {
     condition: &'a Condition,
-    /// The objects that have not met it, each with its uid.
-    left: Vec<(Resource, String, String)>,
-}
-
-impl Objects {
-    /// Checks that conditions know such objects.
-    pub(crate) fn check(&self) -> Result<(), String> {
-        let kinds = match Targets::parse(&self.words).map_err(|error| error.to_string())? {
-            Targets::Kinds(_) if !self.selection.is_given() => return Err("expected names, --all or -l".to_owned()),
-            Targets::Kinds(kinds) => kinds,
-            Targets::Objects(objects) => objects.into_iter().map(|(resource, _)| resource).collect(),
-        };
-        match kinds.into_iter().find(|kind| !RESOURCES.contains(kind)) {
-            Some(unknown) => {
-                Err(format!("conditions know only sets, pods, claims, volumes and nodes, and no {}", unknown.word()))
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// The present objects, with their uids. One that was named and does not exist has none.
-    fn find(&self, state: &State) -> Vec<(Resource, String, String)> {
-        let (selector, namespace) = (Selector::parse(&self.selection.selector).unwrap_or_default(), &self.namespace);
-        match Targets::parse(&self.words) {
-            Ok(Targets::Objects(objects)) => {
-                let uid = |resource, name: &str| {
-                    find(state, resource, namespace, name).map(|object| uid_of(&object)).unwrap_or_default()
-                };
-                objects.into_iter().map(|(resource, name)| (resource, name.clone(), uid(resource, &name))).collect()
-            }
-            Ok(Targets::Kinds(kinds)) => {
-                let all = kinds
-                    .into_iter()
-                    .flat_map(|resource| list(state, resource, namespace).into_iter().map(move |o| (resource, o)));
-                let selected = all.filter(|(_, object)| {
-                    let labels = object.metadata().into_iter().flat_map(|metadata| &metadata.labels);
-                    selector.selects(&labels.map(|(key, value)| (Name::new(key), Name::new(value))).collect())
-                });
-                selected.map(|(resource, object)| (resource, object.name().to_owned(), uid_of(&object))).collect()
-            }
-            Err(_) => Vec::new(),
-        }
-    }
+    /// The objects that have not met it.
+    left: Vec<Target>,
 }
 
 impl<'a> Waiting<'a> {
@@ -173,33 +146,35 @@ impl<'a> Waiting<'a> {
     /// There is nothing to wait for.
     pub(crate) fn begin(condition: &'a Condition, state: &State) -> Result<Self, String> {
         let left = match condition {
-            Condition::Met { objects, .. } => {
+            Condition::Met { objects, .. } | Condition::WorkloadRolledOut(objects) => {
                 let found = objects.find(state);
-                if let Some((resource, name, _)) = found.iter().find(|(_, _, uid)| uid.is_empty()) {
-                    return Err(format!("{} {name:?} not found", resource.word()));
+                if let Some(missing) = found.iter().find(|target| target.uid.is_none()) {
+                    return Err(format!("{} {:?} not found", missing.kind, missing.key.name.as_str()));
                 }
                 if found.is_empty() {
                     return Err("no matching objects found".to_owned());
                 }
                 found
             }
-            Condition::Gone(objects) => objects.find(state).into_iter().filter(|(_, _, uid)| !uid.is_empty()).collect(),
-            Condition::RolledOut(set) => vec![(Resource::StatefulSet, set.name.to_string(), String::new())],
+            Condition::Gone(objects) => objects.find(state).into_iter().filter(|target| target.uid.is_some()).collect(),
+            Condition::RolledOut(set) => vec![Target::of_set(set)],
         };
         Ok(Self { condition, left })
     }
 
     /// Looks at a newer state. Returns whether nothing is left to wait for.
     pub(crate) fn is_over(&mut self, state: &State) -> bool {
-        while let Some((resource, name, uid)) = self.left.first() {
-            let object = find(state, *resource, self.condition.namespace(), name);
+        while let Some(target) = self.left.first() {
             let is_met = match self.condition {
-                Condition::Met { wanted, .. } => object
-                    .and_then(|object| serde_json::to_value(&object).ok())
-                    .is_some_and(|value| wanted.is_met(&value)),
-                Condition::Gone(_) => object.is_none_or(|object| uid_of(&object) != *uid),
+                Condition::Met { objects, wanted, .. } => {
+                    objects.json(state, target).is_some_and(|object| wanted.is_met(&object))
+                }
+                Condition::Gone(objects) => objects.uid(state, target) != target.uid,
                 Condition::RolledOut(key) => {
                     state.sets.get(key).is_some_and(|set| server::rollout_of(state, key, set).done)
+                }
+                Condition::WorkloadRolledOut(objects) => {
+                    objects.json(state, target).is_some_and(|object| cli::deployments::is_rolled_out(&object))
                 }
             };
             if !is_met {
@@ -212,55 +187,25 @@ impl<'a> Waiting<'a> {
 
     /// Why it is not over: the condition, and the reason for the state of the object.
     pub(crate) fn obstacle(&self, state: &State) -> String {
-        let Some((resource, name, _)) = self.left.first() else { return String::new() };
-        let target = format!("{}/{name}", resource.word());
-        let failed = match self.condition {
-            Condition::Met { text, .. } => format!("{target} does not meet --for={text}"),
-            Condition::Gone(_) => format!("{target} is not deleted yet"),
-            Condition::RolledOut(_) => format!("the rollout of {name} is not complete"),
+        let Some(target) = self.left.first() else { return String::new() };
+        let Target { kind, key: Key { name, .. }, .. } = target;
+        let (failed, object_kind) = match self.condition {
+            Condition::Met { objects, wanted, text } => {
+                let found = objects.json(state, target).and_then(|object| wanted.value_in(&object));
+                let found = found.map(|value| format!(" (it is {value})")).unwrap_or_default();
+                (format!("{kind}/{name} does not meet --for={text}{found}"), objects.kind_of(state, target))
+            }
+            Condition::Gone(objects) => (format!("{kind}/{name} is not deleted yet"), objects.kind_of(state, target)),
+            Condition::RolledOut(_) => {
+                (format!("the rollout of {name} is not complete"), Some(domain::ObjectKind::StatefulSet))
+            }
+            Condition::WorkloadRolledOut(objects) => {
+                (format!("the rollout of {name} is not complete"), objects.kind_of(state, target))
+            }
         };
-        let kind = ObjectKind::ALL.iter().find(|kind| kind.as_str() == resource.kind());
-        let namespace = if resource.is_namespaced() { self.condition.namespace() } else { "" };
-        let explanation = kind.and_then(|kind| domain::explain(state, *kind, &Key::new(namespace, name)));
-        match explanation {
+        match object_kind.and_then(|kind| domain::explain(state, kind, &target.key)) {
             Some(explanation) => format!("{failed}; {}", explanation.sentence),
             None => failed,
         }
     }
-}
-
-fn uid_of(object: &Object) -> String {
-    object.metadata().map(|metadata| metadata.uid.clone()).unwrap_or_default()
-}
-
-/// An object, as the servers show it.
-fn find(state: &State, resource: Resource, namespace: &str, name: &str) -> Option<Object> {
-    let key = Key::new(namespace, name);
-    Some(match resource {
-        Resource::StatefulSet => set_to_wire(state, &key, state.sets.get(&key)?).into(),
-        Resource::Pod => pod_to_wire(state, &key, state.pods.get(&key)?).into(),
-        Resource::Claim => claim_to_wire(state, &key, state.claims.get(&key)?).into(),
-        Resource::Volume => {
-            let name = VolumeName::new(name);
-            volume_to_wire(state, &name, state.volumes.get(&name)?).into()
-        }
-        Resource::Node => {
-            let name = NodeName::new(name);
-            node_to_wire(state, &name, state.nodes.get(&name)?).into()
-        }
-        _ => return None,
-    })
-}
-
-fn list(state: &State, resource: Resource, namespace: &str) -> Vec<Object> {
-    let names: Vec<String> = match resource {
-        Resource::StatefulSet => state.sets.keys().map(|key| key.name.to_string()).collect(),
-        Resource::Pod => state.pods.keys().map(|key| key.name.to_string()).collect(),
-        Resource::Claim => state.claims.keys().map(|key| key.name.to_string()).collect(),
-        Resource::Volume => state.volumes.keys().map(ToString::to_string).collect(),
-        Resource::Node => state.nodes.keys().map(ToString::to_string).collect(),
-        _ => Vec::new(),
-    };
-    let names = names.into_iter().collect::<std::collections::BTreeSet<_>>();
-    names.iter().filter_map(|name| find(state, resource, namespace, name)).collect()
 }

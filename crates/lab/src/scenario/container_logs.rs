@@ -17,8 +17,9 @@ use super::containers::{Container, Containers};
 
 /// The logs of further containers are not kept.
 const CONTAINERS_MAX: usize = 256;
-/// Of each log, so many of the last bytes are kept.
-const BYTES_MAX: usize = 1 << 20;
+/// Of each log, so many of the first bytes are kept, and so many of the last. The cause of a failed start is often among the first.
+const FIRST_BYTES_MAX: usize = 128 << 10;
+const LAST_BYTES_MAX: usize = 1 << 20;
 /// How many batches of one log are read in a turn, so that an endless one leaves time for the others.
 const BATCHES_MAX: usize = 64;
 /// Of a run that could not begin, so many lines of so many logs are shown.
@@ -37,12 +38,14 @@ struct Followed {
     container: Container,
     /// `None` when the log has ended.
     follower: Option<LogFollower>,
+    program: Option<String>,
+    first: Vec<u8>,
     last: VecDeque<u8>,
     is_cut: bool,
 }
 
 impl Collector {
-    /// Follows the containers that run, and those that have begun since `since_ms`.
+    /// Follows all containers of the pods that run, earlier ones included, and those that have begun since `since_ms`.
     pub(super) fn start(containers: Arc<Containers>, since_ms: u64) -> Self {
         let (must_stop, mut stop) = oneshot::channel();
         let task = tokio::spawn(async move {
@@ -76,11 +79,19 @@ fn take_turn(
 ) -> anyhow::Result<()> {
     let new = containers.all()?.split_off(*count);
     *count += new.len();
+    let running: Vec<u64> = new.iter().filter(|one| one.is_alive()).map(|one| one.uid).collect();
     let of_users = new.into_iter().filter(|one| is_of_user(&one.name));
-    for container in of_users.filter(|one| since_ms <= one.since_ms || one.is_alive()) {
+    for container in of_users.filter(|one| one.since_ms >= since_ms || running.contains(&one.uid)) {
         if logs.len() < CONTAINERS_MAX {
             let opened = LogFollower::open(&log_path(&container.dir), LogQuery::default());
-            let mut log = Followed { container, follower: None, last: VecDeque::new(), is_cut: false };
+            let mut log = Followed {
+                container,
+                follower: None,
+                program: None,
+                first: Vec::new(),
+                last: VecDeque::new(),
+                is_cut: false,
+            };
             match opened {
                 Ok(follower) => log.follower = Some(follower),
                 Err(error) => log.give_up(&error),
@@ -92,12 +103,13 @@ fn take_turn(
         }
     }
     for log in logs {
+        log.program = log.container.program().or(log.program.take());
         log.read().unwrap_or_else(|error| log.give_up(&error));
     }
     Ok(())
 }
 
-/// Shows the ends of the logs of a run that could not begin, because nothing else is kept of it.
+/// Shows the ends of the logs of a run that could not begin.
 pub(super) fn print_ends(logs: &[ContainerLog]) {
     // The attempts of a container that crashes all say the same.
     let mut seen = std::collections::BTreeSet::new();
@@ -130,15 +142,23 @@ impl Followed {
             for line in batch.lines {
                 self.last.extend(format!("{} ", line.at).bytes().chain(line.text).chain([b'\n']));
             }
-            self.is_cut |= BYTES_MAX < self.last.len();
-            self.last.drain(..self.last.len().saturating_sub(BYTES_MAX));
+            // Lines stay whole, because a part of a secret could not be recognised.
+            while self.last.len() > LAST_BYTES_MAX {
+                let length = self.last.iter().position(|byte| *byte == b'\n').map_or(self.last.len(), |end| end + 1);
+                self.is_cut |= self.first.len() + length > FIRST_BYTES_MAX;
+                let line = self.last.drain(..length);
+                if !self.is_cut {
+                    self.first.extend(line);
+                }
+            }
         }
         Ok(())
     }
 
     fn finish(self) -> ContainerLog {
         let Container { pod, name, node, since_ms, .. } = self.container;
-        let note = if self.is_cut { "(the beginning is missing)\n" } else { "" };
-        ContainerLog { pod, container: name, node, since_ms, text: note.bytes().chain(self.last).collect() }
+        let note = if self.is_cut { "(lines are missing here)\n" } else { "" };
+        let text = self.first.into_iter().chain(note.bytes()).chain(self.last).collect();
+        ContainerLog { pod, container: name, node, since_ms, program: self.program, text }
     }
 }

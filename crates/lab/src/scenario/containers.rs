@@ -15,6 +15,7 @@ use instruments::{FACTS, Observation};
 use local_cluster::{ClusterFile, Layout};
 
 use super::enter;
+use crate::report::secrets::{CUT, shortened};
 
 /// A command that prints more has failed.
 pub(super) const OUTPUT_BYTES_MAX: usize = 16 << 20;
@@ -83,10 +84,6 @@ impl Containers {
         Ok(Self { records: layout.records(), boot_id, way_in: Arc::new(way_in), known: Mutex::default() })
     }
 
-    pub(super) fn have_networks(&self) -> bool {
-        !self.way_in.network.as_os_str().is_empty()
-    }
-
     /// All whose files were there at one of these calls, in the order in which they were found.
     pub(super) fn all(&self) -> anyhow::Result<Vec<Container>> {
         let reading = |path: &Path| format!("reading {}", path.display());
@@ -112,6 +109,13 @@ impl Containers {
 impl Container {
     pub(super) fn is_alive(&self) -> bool {
         self.processes.container.is_alive()
+    }
+
+    /// The file that its first process runs now. `None` if it has ended, or is hidden from this user.
+    pub(super) fn program(&self) -> Option<String> {
+        let path = std::fs::read_link(format!("/proc/{}/exe", self.processes.container.pid)).ok()?;
+        let is_started = std::env::current_exe().is_ok_and(|own| own != path);
+        (is_started && self.is_alive()).then(|| path.display().to_string())
     }
 
     /// Whether its log is complete.
@@ -183,7 +187,9 @@ pub(super) async fn read_errors(source: Option<&Source>, last: &mut Vec<u8>) -> 
     while let Some(source) = source
         && read_more(source, last).await?
     {
-        last.drain(..last.len().saturating_sub(ERRORS_BYTES_MAX));
+        if let Some(surplus @ 1..) = last.len().checked_sub(ERRORS_BYTES_MAX) {
+            last.splice(..surplus, CUT.to_string().into_bytes());
+        }
     }
     Ok(())
 }
@@ -192,7 +198,7 @@ impl Output {
     /// The exit code, with the command's own words.
     pub(super) fn reason(&self) -> String {
         let said = if self.errors.is_empty() { &self.printed } else { &self.errors };
-        let said: String = said.chars().take(ERRORS_BYTES_MAX).collect();
+        let said = shortened(said, ERRORS_BYTES_MAX + 1);
         if said.is_empty() { format!("exit code {}", self.code) } else { format!("exit code {}: {said}", self.code) }
     }
 }

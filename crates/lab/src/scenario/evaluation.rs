@@ -1,17 +1,19 @@
 //! Decides the expectations of a scenario on the trace of a run, which is over by then.
 
+mod coverage;
+
 use std::collections::BTreeSet;
 
 use cli::past::spans::Span;
-use cli::past::trace::{Trace, seconds};
-use domain::State;
+use cli::past::trace::{StepDone, Trace, is_of_config, seconds};
+use domain::{Event, State};
 use history::{Conclusion, History, Verdict};
 use serde::Serialize;
-use sim::checker::Violation;
 
-use super::WARM_UP_MS;
+use super::checks::Checked;
 use super::condition::{Condition, Waiting};
 use super::expectation::{Claim, Expectation, Measure, Mode};
+use super::{Scenario, WARM_UP_MS, stakes};
 
 /// The result of one expectation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -26,6 +28,9 @@ pub(crate) struct Finding {
     pub(crate) seen: String,
     /// Both in one sentence that is true.
     pub(crate) sentence: String,
+    /// For an expectation that is met: the parts of it on which the run says nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) not_covered: Vec<String>,
     /// For a load with a model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) history: Option<Judged>,
@@ -43,9 +48,16 @@ impl Finding {
         if self.is_refuted || self.is_undecided || self.is_premise {
             return;
         }
+        self.withdraw("the run broke off");
+    }
+
+    /// Makes it undecided.
+    pub(crate) fn withdraw(&mut self, reason: &str) {
         self.is_met = false;
         self.is_undecided = true;
-        self.seen = "undecided: the run broke off".to_owned();
+        self.is_refuted = false;
+        self.seen = format!("undecided: {reason}");
+        self.not_covered.clear();
         if let Some(Judged { load, verdict, .. }) = &mut self.history {
             verdict.conclusion = Conclusion::Undecided;
             verdict.sentence.clone_from(&self.seen);
@@ -53,6 +65,12 @@ impl Finding {
         } else {
             self.sentence = format!("{} (expected: {})", self.seen, self.text);
         }
+    }
+
+    /// The lines below its sentence.
+    pub(crate) fn evidence(&self) -> Vec<String> {
+        let of_history = self.history.iter().flat_map(|judged| judged.verdict.evidence.iter().cloned());
+        of_history.chain(self.not_covered.iter().map(|part| format!("not covered: {part}"))).collect()
     }
 
     pub(crate) fn mark(&self) -> char {
@@ -73,10 +91,10 @@ pub(crate) struct Judged {
     pub(crate) verdict: Verdict,
 }
 
-/// Decides all expectations. `violation` is the one that the checkers have found.
-pub(crate) fn evaluate(expectations: &[Expectation], trace: &Trace, violation: Option<&Violation>) -> Vec<Finding> {
-    let has_states = expectations.iter().any(|one| matches!(one.claim, Claim::State(_)));
-    let run = Evaluator { trace, states: if has_states { trace.states() } else { Vec::new() }, violation };
+/// Decides all expectations.
+pub(crate) fn evaluate(scenario: &Scenario, trace: &Trace, checked: &Checked) -> Vec<Finding> {
+    let expectations = &scenario.expectations;
+    let run = Evaluator { scenario, trace, states: states_for(expectations, trace), checked };
     let finding = |one: &Expectation| {
         let history = if let Claim::History(load) = &one.claim { run.judge(load) } else { None };
         let (is_met, seen) = match &history {
@@ -87,19 +105,34 @@ pub(crate) fn evaluate(expectations: &[Expectation], trace: &Trace, violation: O
             Some(judged) => judged.verdict.conclusion == Conclusion::Wrong,
             None => !is_met && run.is_miss_final(one),
         };
-        Finding {
+        let mut finding = Finding {
             place: one.place.clone(),
             text: one.text.clone(),
             sentence: sentence(one, is_met, &seen),
             is_met,
             is_undecided: history.as_ref().is_some_and(|judged| judged.verdict.conclusion == Conclusion::Undecided),
             seen,
+            not_covered: Vec::new(),
             history,
             is_premise: one.mode == Mode::SteadyBefore,
             is_refuted,
-        }
+        };
+        run.qualify(one, &mut finding);
+        finding
     };
     expectations.iter().map(finding).collect()
+}
+
+/// The states in which a condition of the expectations may have changed.
+fn states_for(expectations: &[Expectation], trace: &Trace) -> Vec<(u64, State)> {
+    let conditions: Vec<_> = expectations.iter().filter_map(|one| one.awaited_in(&[one.mode])).collect();
+    if conditions.is_empty() {
+        return Vec::new();
+    }
+    let objects = conditions.iter().filter_map(|asked| asked.awaited.condition.objects());
+    let kinds: Vec<_> = objects.flat_map(|objects| objects.built_in_kinds()).collect();
+    let is_frequent = |event: &Event| is_of_config(event) || event.is_routine();
+    trace.states_after(|event| !is_frequent(event) || kinds.contains(&event.object().0))
 }
 
 /// An expectation that was missed is not true, so what has happened comes first.
@@ -115,9 +148,10 @@ fn sentence(expectation: &Expectation, is_met: bool, seen: &str) -> String {
 }
 
 struct Evaluator<'a> {
+    scenario: &'a Scenario,
     trace: &'a Trace,
     states: Vec<(u64, State)>,
-    violation: Option<&'a Violation>,
+    checked: &'a Checked,
 }
 
 /// From this time on, a claim is true or false, for this reason.
@@ -134,7 +168,7 @@ impl Evaluator<'_> {
         let recorded = self.trace.facts.histories.iter().find(|history| history.load == load)?;
         let origin_ns = self.trace.facts.began_ms.saturating_sub(recorded.began_ms) * 1_000_000;
         let verdict = match History::of(recorded.model, &recorded.entries) {
-            Ok(history) => history::judge(&history, origin_ns),
+            Ok(history) => stakes::qualify(history::judge(&history, origin_ns), recorded, self.scenario, self.trace),
             Err(error) => Verdict::new(Conclusion::Undecided, format!("undecided: {}: {error}", recorded.file())),
         };
         Some(Judged { load: load.to_owned(), file: recorded.file(), verdict })
@@ -145,7 +179,7 @@ impl Evaluator<'_> {
         let Some(origin_ms) = self.origin_ms(expectation) else {
             return (false, "its step was not carried out".to_owned());
         };
-        let (mode, windows) = (expectation.mode, self.windows(expectation.mode, origin_ms));
+        let (mode, windows) = (expectation.mode, self.windows(expectation, origin_ms));
         if windows.is_empty() {
             return (false, "the run has no such time".to_owned());
         }
@@ -155,13 +189,15 @@ impl Evaluator<'_> {
             }
             Claim::TwoAtOnce => self.over_time(mode, &windows, origin_ms, &self.phases_of_overlaps()),
             Claim::History(_) => (false, "undecided: the load did not begin".to_owned()),
-            Claim::Succeeded(index) => match facts.steps.iter().find(|step| step.index == *index) {
-                Some(step) => (
-                    step.error.is_none(),
-                    step.error.clone().unwrap_or_else(|| format!("at {}", self.trace.time(step.at_ms))),
-                ),
-                None => (false, "the step was not carried out".to_owned()),
-            },
+            Claim::Succeeded(index) => {
+                // A fault may be repeated.
+                let rounds = facts.steps.iter().filter(|step| step.index == *index);
+                match rounds.min_by_key(|step| step.error.is_none()) {
+                    Some(StepDone { error: Some(error), .. }) => (false, error.clone()),
+                    Some(step) => (true, format!("at {}", self.trace.time(step.at_ms))),
+                    None => (false, "the step was not carried out".to_owned()),
+                }
+            }
             Claim::Measure { measure, comparison, bound } => match self.measure(measure, &windows) {
                 Some((value, seen)) => (comparison.holds(value, *bound) != (mode == Mode::Never), seen),
                 None => (false, "the load made no change in that time".to_owned()),
@@ -171,10 +207,12 @@ impl Evaluator<'_> {
                 (kept == done && kept != 0, format!("{kept} of {done}"))
             }
             Claim::Checker { is_excused: true, .. } => (true, "excused".to_owned()),
-            Claim::Checker { name, .. } => match self.violation.filter(|violation| violation.checker == name) {
-                Some(violation) => (false, violation.message.clone()),
-                None => (true, "no violation".to_owned()),
-            },
+            Claim::Checker { name, .. } => {
+                match self.checked.as_ref().err().filter(|violation| violation.checker == name) {
+                    Some(violation) => (false, violation.message.clone()),
+                    None => (true, "no violation".to_owned()),
+                }
+            }
         }
     }
 
@@ -182,7 +220,7 @@ impl Evaluator<'_> {
     fn is_miss_final(&self, expectation: &Expectation) -> bool {
         let Some(origin_ms) = self.origin_ms(expectation) else { return false };
         let mode = expectation.mode;
-        let mut windows = self.windows(mode, origin_ms);
+        let mut windows = self.windows(expectation, origin_ms);
         let mut is_over = false;
         // A fixed period presumes the steps and faults that were planned for it.
         if matches!(mode, Mode::By(_) | Mode::During(..) | Mode::FromFirstFault(_)) {
@@ -246,10 +284,25 @@ impl Evaluator<'_> {
         (done.iter().filter(|change| logged.contains(&change.request)).count(), done.len())
     }
 
-    /// The periods that a mode is about, as far as the run has them.
-    fn windows(&self, mode: Mode, origin_ms: u64) -> Vec<Span> {
+    /// The periods that an expectation is about, as far as the run has them.
+    fn windows(&self, expectation: &Expectation, origin_ms: u64) -> Vec<Span> {
+        let end_ms = self.end_ms(expectation) + 1;
+        let planned = self.planned_windows(expectation.mode, origin_ms, end_ms).into_iter();
+        planned.map(|window| window.start..window.end.min(end_ms)).filter(|window| !window.is_empty()).collect()
+    }
+
+    /// The last moment at which the subject of an expectation was observed. The loads end before the final reads.
+    fn end_ms(&self, expectation: &Expectation) -> u64 {
         let facts = &self.trace.facts;
-        let end_ms = facts.ended_ms + 1;
+        match (&expectation.claim, facts.loads_ended_ms) {
+            (Claim::Measure { measure: Measure::Quantile { .. } | Measure::Count { .. }, .. }, Some(at_ms)) => at_ms,
+            _ => facts.ended_ms,
+        }
+    }
+
+    /// The periods of a mode in a run that lasts until `end_ms`. They may reach beyond that.
+    fn planned_windows(&self, mode: Mode, origin_ms: u64, end_ms: u64) -> Vec<Span> {
+        let facts = &self.trace.facts;
         let faults = facts.faults.iter().map(|fault| fault.since_ms.max(origin_ms)..fault.until_ms.unwrap_or(end_ms));
         let after = |ms: u64| origin_ms.saturating_add(ms);
         let window = match mode {
@@ -263,16 +316,18 @@ impl Evaluator<'_> {
                     facts.faults.iter().map(|fault| fault.since_ms).filter(|since_ms| origin_ms <= *since_ms).min();
                 first.map_or(0..0, |since_ms| since_ms..since_ms.saturating_add(ms))
             }
-            Mode::DuringFaults => return faults.filter(|span| !span.is_empty()).collect(),
+            Mode::DuringFaults => return faults.collect(),
         };
-        std::iter::once(window.start..window.end.min(end_ms)).filter(|span| !span.is_empty()).collect()
+        vec![window]
     }
 
     fn phases_of(&self, condition: &Condition, origin_ms: u64) -> Vec<Phase> {
         let at_origin = self.states.iter().rev().find(|(since_ms, _)| *since_ms < origin_ms).map(|(_, state)| state);
+        // The objects that have to be deleted are those of the beginning, if there were any: others may get their names.
+        let at_origin =
+            at_origin.filter(|state| matches!(condition, Condition::Gone(_)) && condition.has_object_in(state));
         let phase = |(since_ms, state): &(u64, State)| {
-            // The objects that have to be deleted are those of the beginning: others may get their names.
-            let first = at_origin.filter(|_| matches!(condition, Condition::Gone(_))).unwrap_or(state);
+            let first = at_origin.unwrap_or(state);
             let obstacle = Waiting::begin(condition, first)
                 .map(|mut waiting| (!waiting.is_over(state)).then(|| waiting.obstacle(state)));
             let obstacle = obstacle.unwrap_or_else(Some);
@@ -351,9 +406,7 @@ impl Evaluator<'_> {
     fn measure(&self, measure: &Measure, windows: &[Span]) -> Option<(u64, String)> {
         let facts = &self.trace.facts;
         let is_within = |at_ms: u64| windows.iter().any(|window| window.contains(&at_ms));
-        let changes = |load: &str| {
-            facts.changes.iter().filter(|change| change.load == load && is_within(change.at_ms)).collect::<Vec<_>>()
-        };
+        let changes = |load: &str| self.changes_within(load, windows);
         let (name, count) = match measure {
             Measure::Quantile { load, permille } => {
                 let mut changes = changes(load);
@@ -386,10 +439,11 @@ impl Evaluator<'_> {
 
 #[cfg(test)]
 mod tests {
-    use cli::past::trace::{Change, Facts, Lead, Process, StepDone};
+    use cli::past::trace::{Change, Facts, Lead, Process};
     use local_cluster::{Fault, FaultKind, ProcessName};
 
     use super::*;
+    use crate::scenario::checks::Checks;
 
     /// A run from 1 s to 11 s. Its step and its fault begin at +2s; two copies run from +4s to +6s.
     fn trace() -> Trace {
@@ -398,6 +452,7 @@ mod tests {
             uid,
             node: node.into(),
             container: "main".into(),
+            attempt: None,
             since_ms,
             until_ms,
         };
@@ -427,7 +482,8 @@ mod tests {
         let text = format!(
             "load: [{{name: w}}]\nsteps: [{{name: cut, do: fault clear}}, {{name: late, do: fault clear}}]\nexpect: [{{{expectation}}}]"
         );
-        evaluate(&crate::scenario::parse(&text, "data").unwrap().expectations, trace, None).remove(0)
+        let checks = Checks { idle: vec!["holds"], ..Checks::default() };
+        evaluate(&crate::scenario::parse(&text, "data").unwrap(), trace, &Ok(checks)).remove(0)
     }
 
     #[test]
@@ -459,6 +515,42 @@ mod tests {
         ] {
             let found = finding(expectation, &trace());
             assert!(found.is_met == is_met && found.seen.contains(seen), "{expectation}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn no_expectation_is_met_by_an_empty_observation_and_a_partial_one_says_so() {
+        let change: fn(&mut Facts) = |_| {};
+        for (expectation, change, mark, words) in [
+            ("never: wait --for=condition=Held pod/web-7", change, '?', "no such object existed"),
+            ("never: wait --for=condition=Held pods -l app=typo", change, '?', "no such object existed"),
+            ("never: wait --for=condition=Ready stors/a", change, '?', "has no kind \"stors\""),
+            ("end: wait --for=delete pod/web-7", change, '?', "no such object existed"),
+            ("during: 500ms, that: w failed = 0", change, '?', "no change in that time"),
+            ("during: 4s..6s, that: w done = 0", change, '?', "no change in that time"),
+            ("during: 3100ms..3200ms, that: w done = 0", change, '✓', ""),
+            ("during: faults, that: w max < 1s", change, '?', "none of its 1 changes"),
+            ("always: w max < 1s", change, '✓', "1 of 3 changes have failed"),
+            ("during: 7s..30s, that: w failed = 0", change, '✓', "the time after +10.0s"),
+            ("during: 20s..30s, that: two-at-once", change, '?', "no such time"),
+            ("after: late, never: two-at-once", change, '?', "not carried out"),
+            (
+                "after: cut, end: holds = 0",
+                |facts| facts.steps[0].error = Some("no".into()),
+                '✓',
+                "its step has failed",
+            ),
+            ("never: two-at-once", |facts| facts.processes.clear(), '✓', "no pod ran"),
+            ("end: holds = 0", |facts| facts.lacks_first_batches = true, '?', "had dropped"),
+            ("always: w, is: acknowledged-kept", |facts| facts.lacks_first_batches = true, '?', "had dropped"),
+            ("always: w, is: acknowledged-kept", |facts| facts.changes.clear(), '?', "no change was acknowledged"),
+            ("always: holds", change, '✓', "nothing to judge"),
+        ] {
+            let mut trace = trace();
+            change(&mut trace.facts);
+            let found = finding(expectation, &trace);
+            let text = [vec![found.seen.clone()], found.evidence()].concat().join("\n");
+            assert!(found.mark() == mark && text.contains(words), "{expectation}: {found:?}");
         }
     }
 

@@ -48,6 +48,8 @@ pub(crate) struct Scenario {
     pub(crate) sets: BTreeMap<String, u32>,
     /// The manifests that are applied first: files, examples and objects.
     pub(crate) apply: Vec<Value>,
+    /// How long its pods may take to become ready, if the file says so.
+    pub(crate) ready_ms: Option<u64>,
     /// The steps between the manifests and the picks.
     pub(crate) setup: Vec<Step>,
     pub(crate) picks: Picks,
@@ -91,6 +93,7 @@ struct File {
     steps: Vec<Spanned<FileStep>>,
     #[serde(default)]
     expect: Vec<Spanned<FileExpectation>>,
+    ready: Option<String>,
     rest: Option<String>,
     #[serde(default)]
     repeat: FileRepeat,
@@ -156,6 +159,14 @@ impl Scenario {
         })
     }
 
+    /// The conditions of its steps and expectations, each with its place.
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = (String, &Asked)> {
+        let steps = self.setup.iter().chain(&self.steps);
+        let of_steps = steps.flat_map(|step| step.when.iter().map(|asked| (format!("{}: when", step.place), asked)));
+        of_steps
+            .chain(self.expectations.iter().filter_map(|one| Some((one.place.clone(), one.awaited_in(&[one.mode])?))))
+    }
+
     fn parse_all(source: &Source, cluster: &str, picked: &BTreeMap<String, String>) -> Result<Self, String> {
         if source.text.len() as u64 > FILE_BYTES_MAX {
             return Err(format!("a scenario has at most {} KiB", FILE_BYTES_MAX / 1024));
@@ -203,6 +214,7 @@ impl Scenario {
             needs: file.needs,
             sets: file.sets,
             apply,
+            ready_ms: reader.time("ready", file.ready.as_ref())?,
             setup,
             picks,
             loads,
@@ -309,6 +321,10 @@ rest: 3s
             ("{steps: [], pick: {a: {pod: {label: a}}}}", "pick: a: unknown field `label`"),
             ("{steps: [], expect: [{succeeds: a}]}", "succeeds: no step is called \"a\""),
             ("{steps: [], load: [{name: a}], expect: [{always: a, is: linearizable}]}", "with `model: register`"),
+            ("{steps: [], pick: {a: {pod: {in: pods}}}}", "pick: a: `in` needs `where`"),
+            ("{steps: [], ready: soon}", "ready: invalid duration"),
+            ("{steps: [], steady: [rollout status job/a]}", "a deployment or a daemonset, not \"job\""),
+            ("{steps: [], steady: [wait --for=delete events --all]}", "events are none"),
             ("{steps: [], pick: {a: nobody}}", "pick: a: invalid name"),
             ("{steps: [], pick: {a: leader}, with: {a: b}}", "both in `with` and in `pick`"),
             ("{steps: [], repeat: {seeds: 9-1}}", "expected FIRST-LAST"),

@@ -10,13 +10,14 @@ use api::v1;
 use api::v1::tokens_client::TokensClient;
 use cli::commands::fault::sight;
 use cli::error::CliError;
-use cli::output::duration;
+use cli::output::{duration, print};
 use cli::past::source::Source;
 use cli::past::trace::{Change, LoadHistory};
 use cli::selectors::{Selector, Sort};
 use client::objects::{self, ApplyOptions, DeleteOptions};
 use client::{Client, ClusterAddress, Resource, change, new_request_id};
-use local_cluster::{ClusterFile, Control, Layout, ProcessName};
+use futures_util::future::join_all;
+use local_cluster::{ClusterFile, Control, Layout, ProcessName, shell_word};
 use rustix::process::{Pid, Signal};
 use serde::Deserialize;
 use tokio::process::Command;
@@ -54,7 +55,7 @@ pub(crate) struct Load {
     /// The server or node on whose side of a cut the clients are.
     pub(crate) at: Option<Selector>,
     /// It runs for each change, unless the load has a model.
-    program: Option<Vec<String>>,
+    pub(super) program: Option<Vec<String>>,
     pub(crate) model: Option<ModelLoad>,
     pub(super) timeout_ms: u64,
 }
@@ -63,6 +64,27 @@ impl Load {
     /// Whether each client counts up in a config map of its own.
     pub(crate) const fn is_built_in(&self) -> bool {
         self.program.is_none() && self.model.is_none()
+    }
+
+    /// What its clients do, where, and how often.
+    pub(crate) fn describe(&self) -> String {
+        let what = match &self.model {
+            Some(model) => model.describe(),
+            None if self.is_built_in() => "changes of ConfigMaps".to_owned(),
+            None => "a program beside the cluster".to_owned(),
+        };
+        let exactly = |ms: u64| if ms.is_multiple_of(1_000) { duration::format_ms(ms) } else { format!("{ms}ms") };
+        let [every, timeout] = [self.every_ms, self.timeout_ms].map(exactly);
+        let each = if self.model.is_some() { " in each pod" } else { "" };
+        format!("{what}; clients{each}: {}, every {every}, with a timeout of {timeout}", self.clients)
+    }
+
+    /// Its command lines, each with the name of its field.
+    pub(crate) fn commands(&self) -> Vec<(&'static str, String)> {
+        let line =
+            |words: &Vec<String>| words.iter().map(|word| shell_word(Path::new(word))).collect::<Vec<_>>().join(" ");
+        let program = self.program.iter().map(|words| ("run", line(words)));
+        program.chain(self.model.iter().flat_map(ModelLoad::commands)).collect()
     }
 }
 
@@ -80,6 +102,7 @@ pub(super) struct FileLoad {
     pub(super) within: Option<String>,
     pub(super) image: Option<String>,
     pub(super) keys: Option<String>,
+    pub(super) settle: Option<String>,
     pub(super) add: Option<String>,
     pub(super) read: Option<String>,
     pub(super) write: Option<String>,
@@ -170,12 +193,13 @@ impl Clients {
         containers: &Arc<Containers>,
         source: &Source,
         seed: u64,
+        ready_ms: Option<u64>,
     ) -> Result<(), CliError> {
         let client = Client::new(&ClusterAddress::Directory(dir.to_owned()));
         if let Some(model) = &load.model {
             self.with_pods.extend(model.image.as_ref().map(|_| load.name.clone()));
             self.with_models
-                .push(ModelClients::start((load, model), (client, dir), Arc::clone(containers), seed).await?);
+                .push(ModelClients::start((load, model), (client, dir), Arc::clone(containers), seed, ready_ms).await?);
             return Ok(());
         }
         let status = Control::connect(dir).await?.status().await?;
@@ -239,15 +263,21 @@ impl Clients {
         Ok(token)
     }
 
+    /// Waits until the program of each load with a model takes writes again, for a limited time.
+    pub(super) async fn wait_for_recovery(&self, healed_ms: u64) {
+        join_all(self.with_models.iter().map(|clients| clients.wait_for_recovery(healed_ms))).await;
+    }
+
     /// Ends all loads with a model, and reads their data for the last time.
     pub(super) async fn read_last(&mut self) -> Result<(), CliError> {
         self.must_stop.send_replace(true);
         self.with_models.iter().for_each(ModelClients::stop);
-        let mut outcome = Ok(());
-        for clients in &mut self.with_models {
-            outcome = outcome.and(clients.finish().await);
-        }
-        outcome
+        join_all(self.with_models.iter_mut().map(ModelClients::finish)).await.into_iter().collect()
+    }
+
+    /// Ends the clients without a model in the middle of their changes.
+    pub(super) async fn abort(&mut self) {
+        self.tasks.shutdown().await;
     }
 
     /// Lets each client finish its present change. Returns all changes and histories, and the error of a program that could not
@@ -333,6 +363,24 @@ async fn repeat(
     Ok(())
 }
 
+/// Kills a program with its children when it is dropped.
+struct ProcessGroup(Option<Pid>);
+
+impl ProcessGroup {
+    /// For a program that has been waited for. Its number may soon be that of another.
+    fn release(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        if let Some(Err(error)) = self.0.map(|group| rustix::process::kill_process_group(group, Signal::KILL)) {
+            print::note(format!("warning: ending the program of a load: {error}"));
+        }
+    }
+}
+
 impl Program {
     /// Lets the program reach the servers as a node does, and the pods, too, if they have networks of their own.
     fn move_beside(&mut self, layout: &Layout, node: ProcessName) -> anyhow::Result<()> {
@@ -365,12 +413,12 @@ impl Program {
         command.env("HOLDFAST_CLIENT", client.to_string()).env("HOLDFAST_NUMBER", number.to_string());
         let mut child =
             command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?).spawn()?;
+        let group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
         if let Ok(status) = tokio::time::timeout(Duration::from_millis(timeout_ms), child.wait()).await {
+            group.release();
             return Ok(status?.success());
         }
-        if let Some(group) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
-            rustix::process::kill_process_group(group, Signal::KILL)?;
-        }
+        drop(group);
         child.wait().await.map(|_| false)
     }
 }

@@ -9,7 +9,28 @@ use serde_json::{Value, json};
 use super::Scenario;
 use super::own_cluster::OwnOptions;
 
-const EXAMPLE: &str = "example:";
+pub(super) const EXAMPLE: &str = "example:";
+
+/// The manifests of a run on a real cluster.
+#[derive(Debug)]
+pub(super) struct Applied {
+    /// Those of custom objects come last.
+    pub(super) all: Vec<Manifest>,
+}
+
+impl Applied {
+    /// `is_own`: whether the cluster is made for the run.
+    pub(super) fn read(source: &Source, scenario: &Scenario, is_own: bool) -> Result<Self, CliError> {
+        let mut all = if is_own { of_sets(source, scenario)? } else { Vec::new() };
+        all.extend(read(source, scenario)?);
+        all.sort_by_key(Manifest::is_custom);
+        Ok(Self { all })
+    }
+
+    pub(super) fn built_in_and_custom(&self) -> (&[Manifest], &[Manifest]) {
+        self.all.split_at(self.all.partition_point(|given| !given.is_custom()))
+    }
+}
 
 /// Reads the manifests of `apply`. Files are relative to the scenario.
 pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
@@ -35,7 +56,7 @@ pub(crate) fn read(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>
 }
 
 /// The sets of `sets`, for a cluster that is made for the run.
-pub(super) fn of_sets(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
+fn of_sets(source: &Source, scenario: &Scenario) -> Result<Vec<Manifest>, CliError> {
     let name = format!("{}: sets", source.path.display());
     let pulls = scenario.own_cluster.as_ref().is_some_and(OwnOptions::pulls);
     let texts = scenario.sets.iter().map(|(set, replicas)| {

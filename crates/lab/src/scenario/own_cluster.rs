@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
 
 use clap::Parser;
 use cli::commands::up::{self, Up};
@@ -10,12 +12,20 @@ use cli::output::print;
 use client::{Client, ClusterAddress};
 use local_cluster::UpOptions;
 use serde_json::Value;
+use tokio::process::{Child, Command};
 
 use super::Scenario;
 use super::command::reason;
 
 /// Options of `up` that a run sets itself, or has another field for.
 const RESERVED: [&str; 5] = ["agents", "data-dir", "detach", "filename", "new-cluster"];
+
+/// How often the removal of a cluster is tried. Beside other clusters, its mounts can be busy for a moment.
+const REMOVALS_MAX: u32 = 5;
+const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
+/// Waits for the end of its input, and removes the cluster in `$1` with the program `$0`. That may be just starting,
+/// or have been killed before it had described itself.
+const GUARD: &str = r#"read -r _; for _ in 1 2 3; do "$0" down --purge --data-dir "$1" && exit; sleep 3; done; [ -e "$1/cluster.json" ] || rm -rf "$1""#;
 
 /// The field `cluster` of a scenario.
 #[derive(Debug, Parser)]
@@ -28,6 +38,9 @@ pub(crate) struct OwnOptions {
     /// The fields that are not about its size.
     #[arg(skip)]
     pub(crate) others: Vec<String>,
+    /// The file of `images`, as the scenario names it.
+    #[arg(skip)]
+    pub(super) catalogue: Option<String>,
 }
 
 impl OwnOptions {
@@ -55,8 +68,9 @@ impl OwnOptions {
                 });
             }
         }
+        let catalogue = given.get("images").and_then(|file| fill(file.clone()).as_str().map(str::to_owned));
         let others = given.into_keys().filter(|name| !["servers", "nodes"].contains(&name.as_str())).collect();
-        Ok(Self { others, ..Self::try_parse_from(words).map_err(|error| reason(&error))? })
+        Ok(Self { others, catalogue, ..Self::try_parse_from(words).map_err(|error| reason(&error))? })
     }
 
     pub(super) fn pulls(&self) -> bool {
@@ -72,6 +86,8 @@ impl OwnOptions {
 #[derive(Debug)]
 pub(super) struct OwnCluster {
     dir: PathBuf,
+    /// Removes the cluster if this process ends without having done that, for example because it is killed.
+    guard: Child,
 }
 
 impl OwnCluster {
@@ -80,7 +96,13 @@ impl OwnCluster {
         let name = client::new_request_id()?;
         let dir = std::env::temp_dir().join(format!("holdfast-run-{}", &name[name.len().saturating_sub(12)..]));
         std::fs::create_dir(&dir).map_err(|error| CliError::refused(format!("creating {}: {error}", dir.display())))?;
-        Ok(Self { dir })
+        let start_guard = || {
+            let mut shell = Command::new("/bin/sh");
+            shell.args(["-c", GUARD]).arg(std::env::current_exe()?).arg(&dir).process_group(0);
+            shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
+        };
+        let guard = start_guard().map_err(|error| CliError::refused(format!("starting /bin/sh: {error}")))?;
+        Ok(Self { dir, guard })
     }
 
     pub(super) fn dir(&self) -> &Path {
@@ -97,13 +119,32 @@ impl OwnCluster {
         up::create_classes(&Client::new(&ClusterAddress::Directory(self.dir.clone()))).await.map(drop)
     }
 
-    pub(super) async fn remove(self) {
-        let outcome = match self.dir.join(api::cluster_file::NAME).exists() {
-            true => cli::commands::down::purge(&self.dir).await.map(drop),
-            false => std::fs::remove_dir_all(&self.dir).map_err(|error| CliError::refused(error.to_string())),
-        };
+    pub(super) async fn remove(mut self) {
+        let mut outcome = self.try_to_remove().await;
+        for _ in 1..REMOVALS_MAX {
+            if outcome.is_err() {
+                tokio::time::sleep(REMOVAL_PAUSE).await;
+                outcome = self.try_to_remove().await;
+            }
+        }
         if let Err(error) = outcome {
-            print::note(format!("warning: the cluster in {} could not be removed: {error:#}", self.dir.display()));
+            let dir = self.dir.display();
+            print::note(format!("warning: the cluster in {dir} could not be removed: {error:#}"));
+            print::note(format!("hint: holdfast down --purge --data-dir {dir}"));
+        }
+        if let Err(error) = self.guard.kill().await {
+            print::note(format!("warning: ending the guard of the cluster: {error}"));
+        }
+    }
+
+    async fn try_to_remove(&self) -> Result<(), CliError> {
+        if self.dir.join(api::cluster_file::NAME).exists() {
+            cli::commands::down::purge(&self.dir).await?;
+        }
+        // `down` leaves files that are not the cluster's, but the whole directory belongs to this run.
+        match std::fs::remove_dir_all(&self.dir) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(CliError::refused(error.to_string())),
+            _ => Ok(()),
         }
     }
 }

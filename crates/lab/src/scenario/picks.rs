@@ -6,7 +6,8 @@ use cli::selectors::{Selector, Sight, Sort};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::pods::{PodPick, UNKNOWN_POD};
+use super::pod_pick::PodPick;
+use super::pods::UNKNOWN_POD;
 use super::source::Values;
 
 #[derive(Debug, Default)]
@@ -43,8 +44,8 @@ impl Picks {
                     example
                 }
                 FilePick::Pod { pod } => {
-                    let pod = PodPick::deserialize(pod).map_err(|error| format!("pick: {name}: {error}"))?;
-                    picks.pods.push((name.clone(), pod.filled(|text| parameters.fill(text))));
+                    let pod = PodPick::read(pod, |text| parameters.fill(text));
+                    picks.pods.push((name.clone(), pod.map_err(|error| format!("pick: {name}: {error}"))?));
                     UNKNOWN_POD.to_owned()
                 }
             };

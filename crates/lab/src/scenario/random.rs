@@ -16,7 +16,7 @@ use local_cluster::{Control, ProcessName};
 use serde_json::{Value, json};
 use sim::chance::{Chance, Stream};
 
-use super::run::{Options, Out, run_source};
+use super::run::{Options, Results, run_source};
 use super::writing;
 
 /// How long a fault lasts, and the pause after a round, in tenths of a second.
@@ -49,7 +49,7 @@ pub struct Random {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    out: Out,
+    results: Results,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -99,7 +99,7 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Random, is_named: bool)
         text,
         with: BTreeMap::new(),
     };
-    run_source(address, &source, Options { times: None, seed: None, out: &args.out, is_named }).await
+    run_source(address, &source, Options { times: None, seed: None, results: &args.results, is_named }).await
 }
 
 impl Shape {
@@ -215,9 +215,9 @@ pub(crate) mod tests {
 
     /// A scenario with all kinds of faults.
     pub(crate) fn example(seed: u64, at_most: u64, beyond_quorum: bool) -> String {
-        let (kinds, out) = (Kind::value_variants().to_vec(), Out { out: None });
+        let (kinds, results) = (Kind::value_variants().to_vec(), Results::default());
         let random =
-            Random { seed: None, for_ms: 30_000, kinds, at_most, beyond_quorum, save: None, dry_run: false, out };
+            Random { seed: None, for_ms: 30_000, kinds, at_most, beyond_quorum, save: None, dry_run: false, results };
         random.scenario(&Shape::own(), seed).unwrap()
     }
 

@@ -17,6 +17,7 @@ use cli::output::duration;
 use cli::output::print;
 use cli::past::source;
 
+use crate::scenario::checks::Checks;
 use crate::scenario::run::Out;
 use crate::scenario::{self, Parameters, writing};
 use clap::Args;
@@ -235,8 +236,7 @@ fn one(args: &Runs, source: &Source<'_>, seed: u64, keep: Option<&Out>) -> Resul
     if let (Some(run), Some((plan, _))) = (run, &played.file) {
         let broken =
             judged.ended.violation.clone().filter(|found| ![STEP_FAILED, NOT_AS_EXPECTED].contains(&found.checker));
-        let busy = judged.counts.iter().filter(|(_, count)| 0 < *count).count();
-        let checked = broken.map_or_else(|| Ok(format!("{busy} checkers found no violation")), Err);
+        let checked = broken.map_or_else(|| Ok(Checks::of_simulation(&judged.counts)), Err);
         let outcome = crate::report::Outcome::of(&run, &plan.scenario, &checked, "");
         outcome.print_findings();
         if let Some(Out { out }) = keep {

@@ -15,6 +15,7 @@ use super::quietly;
 use super::recorder::Recorder;
 use super::script::Plan;
 use crate::scenario::Place;
+use crate::scenario::checks::Checks;
 use crate::scenario::evaluation::evaluate;
 use crate::scenario::expectation::Expectation;
 
@@ -72,12 +73,12 @@ impl Played {
         let violation = &mut judged.ended.violation;
         *violation = violation.take().or(refusals.first).or_else(|| self.failure.clone());
         let mut run = recorder.map(Recorder::finish);
-        if let Some(run) = &mut run {
+        if let (Some(run), Some((plan, _))) = (&mut run, &self.file) {
             run.failure =
                 violation.as_ref().filter(|found| found.checker == STEP_FAILED).map(|found| found.message.clone());
             let missed = violation
                 .is_none()
-                .then(|| evaluate(expectations, &run.trace(), None))
+                .then(|| evaluate(&plan.scenario, &run.trace(), &Ok(Checks::default())))
                 .into_iter()
                 .flatten()
                 .find(|one| !one.is_met);

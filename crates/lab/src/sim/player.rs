@@ -66,15 +66,7 @@ impl Script {
         let Player { stage, plan, began_ms, picked, changes, done, .. } = player;
         let ended_ms = stage.scenario.steps.iter().map(|step| step.at_ms).fold(stage.now_ms, u64::max);
         let facts = Facts { began_ms, ended_ms, faults: stage.record.clone(), steps: done, ..Facts::default() };
-        let run = Run {
-            source: self.source.clone(),
-            picked,
-            is_simulated: true,
-            seed,
-            facts,
-            failure: None,
-            logs: Vec::new(),
-        };
+        let run = Run { source: self.source.clone(), picked, is_simulated: true, seed, facts, ..Run::default() };
         Played { scenario: stage.until(ended_ms), changes, failure, file: Some((plan, run)) }
     }
 }
@@ -321,9 +313,9 @@ impl Player {
         if pods.is_empty() {
             return Ok(());
         }
-        let words = pods.iter().map(|pod| format!("pod/{pod}")).collect();
+        let words: Vec<String> = pods.iter().map(|pod| format!("pod/{pod}")).collect();
         let condition =
-            Condition::Gone(Objects { words, selection: Selection::default(), namespace: NAMESPACE.to_owned() });
+            Condition::Gone(Objects::parse(&words, &Selection::default(), NAMESPACE).map_err(Failed::Step)?);
         let awaited = Awaited { condition, timeout_ms };
         let waiting = Waiting::begin(&awaited.condition, &state).map_err(Failed::Step)?;
         for pod in pods {

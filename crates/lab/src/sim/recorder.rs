@@ -58,6 +58,7 @@ impl Recorder {
                 uid: uid.0,
                 node: node.to_string(),
                 container: container.to_string(),
+                attempt: None,
                 since_ms: at_ms,
                 until_ms: None,
             }),

@@ -118,6 +118,10 @@ impl Plan {
         {
             return Err(format!("{}: the simulator has no `prints`, `retry` or `timeout`", step.place));
         }
+        for (place, asked) in scenario.conditions() {
+            let checked = asked.awaited.condition.objects().map_or(Ok(()), Objects::check_simulated);
+            checked.map_err(|reason| format!("{place}: {reason}"))?;
+        }
         if TIME_MS_MAX < scenario.rest_ms {
             return Err("rest: the simulator runs for 24 hours at most".to_owned());
         }
@@ -177,6 +181,7 @@ fn action(command: &StepCommand) -> Result<(Action, Option<Awaited>), String> {
         return Err("the simulator has only the namespace \"default\"".to_owned());
     }
     if let Some(awaited) = Awaited::of(command)? {
+        awaited.condition.objects().map_or(Ok(()), Objects::check_simulated)?;
         return Ok((Action::Look, Some(awaited)));
     }
     let operate = |operations| Ok((Action::Operate(operations), None));
@@ -316,8 +321,7 @@ fn deletions(args: &Delete) -> Result<(Action, Option<Awaited>), String> {
         other => Err(format!("the simulator has no {}", other.word())),
     };
     let operations = objects.into_iter().map(operation).collect::<Result<_, _>>()?;
-    let objects =
-        Objects { words: args.targets.clone(), selection: Selection::default(), namespace: NAMESPACE.to_owned() };
+    let objects = Objects::parse(&args.targets, &Selection::default(), NAMESPACE)?;
     let awaited = args.wait.then_some(Awaited { condition: Condition::Gone(objects), timeout_ms: Some(args.timeout) });
     Ok((Action::Operate(operations), awaited))
 }

@@ -371,14 +371,6 @@ impl Injection {
         names.filter(|name| !["heal", "resume", "clear"].contains(&name.as_str())).collect()
     }
 
-    /// Whether it is a fault of links.
-    pub const fn is_of_links(&self) -> bool {
-        matches!(
-            self,
-            Self::Partition(_) | Self::Split { .. } | Self::Delay { .. } | Self::Loss { .. } | Self::Bandwidth { .. }
-        )
-    }
-
     /// Whether it takes `--for`. The other commands are over at once.
     pub(crate) const fn may_last(&self) -> bool {
         matches!(self.schedule(), Schedule::Lasting(_))

@@ -9,30 +9,28 @@ use cli::error::CliError;
 use cli::past::spans::short;
 use cli::past::trace::{Change, LoadHistory};
 use client::Client;
+use history::Model;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::adapter::Adapter;
+use super::final_reads::{FinalReads, QUIET_IF_SLOW, Round};
 use super::recorder::{Answer, Caller, OPERATIONS_MAX, Recorder, Request};
 use super::{ModelLoad, client_pods};
 use crate::scenario::Load;
 use crate::scenario::containers::{Container, Containers};
+use crate::scenario::pods::Member;
 
 /// How often new containers are looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long the servers may take to list the pods while there may be faults.
 const LIST_WITHIN: Duration = Duration::from_secs(1);
-/// How long the pods of a load may take to run at its beginning.
-const PODS_WITHIN: Duration = Duration::from_secs(60);
-/// The pause before each round of last reads, in which replicas catch up.
+/// How long the pods of a load may take to run at its beginning, unless the scenario has `ready`.
+const PODS_MS_DEFAULT: u64 = 60_000;
+/// The pause before each round of final reads, in which replicas catch up.
 const LAST_READS_PAUSE: Duration = Duration::from_secs(1);
-/// How long the last reads are tried.
-const LAST_READS_WITHIN: Duration = Duration::from_secs(30);
-/// A container whose read has failed may have the values that the others lack. It gets so many rounds, and not all the time: replicas
-/// may refuse every read.
-const DOUBTFUL_ROUNDS_MAX: usize = 5;
 /// A load with more clients at a time is refused.
 const CLIENTS_MAX: usize = 256;
 
@@ -56,8 +54,8 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Members {
-    /// The pods that have had the labels, each with the name of its container. They stay, because the servers may be away.
-    pods: BTreeMap<String, String>,
+    /// The pods that have had the labels. They stay, because the servers may be away.
+    pods: BTreeMap<String, Member>,
     /// The first copy of each.
     first_uids: BTreeMap<String, u64>,
 }
@@ -73,6 +71,7 @@ impl ModelClients {
         (client, dir): (Client, &Path),
         containers: Arc<Containers>,
         seed: u64,
+        ready_ms: Option<u64>,
     ) -> Result<Self, CliError> {
         if let Some(image) = &model.image {
             client_pods::create(&client, dir, &load.name, image).await?;
@@ -80,10 +79,20 @@ impl ModelClients {
         let (recorder, members) = (Mutex::new(Recorder::new(&load.name, model, seed)), Mutex::default());
         let shared =
             Arc::new(Shared { load: load.clone(), model: model.clone(), client, containers, recorder, members });
-        shared.wait_for_pods().await?;
+        shared.wait_for_pods(ready_ms.unwrap_or(PODS_MS_DEFAULT)).await?;
         let (must_stop, mut supervisor) = (watch::Sender::new(false), JoinSet::new());
         supervisor.spawn(Arc::clone(&shared).supervise(must_stop.subscribe()));
         Ok(Self { shared, must_stop, supervisor })
+    }
+
+    /// Waits until a write is acknowledged that began after the faults had ended. Without one, the verdict says so.
+    pub(in crate::scenario) async fn wait_for_recovery(&self, healed_ms: u64) {
+        let within = self.shared.model.settle_ms.map_or(QUIET_IF_SLOW, Duration::from_millis);
+        let is_written = || lock(&self.shared.recorder).has_write_since(healed_ms);
+        let began = Instant::now();
+        while !is_written() && began.elapsed() < within && Duration::from_millis(self.shared.load.every_ms) < within {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
     }
 
     /// Lets no client begin another operation.
@@ -99,13 +108,17 @@ impl ModelClients {
     }
 
     pub(in crate::scenario) fn into_history(self) -> (LoadHistory, Vec<Change>) {
-        lock(&self.shared.recorder).take()
+        let pods = match self.shared.model.image {
+            Some(_) => BTreeSet::new(),
+            None => lock(&self.shared.members).first_uids.keys().cloned().collect(),
+        };
+        lock(&self.shared.recorder).take(pods)
     }
 }
 
 impl Shared {
-    async fn wait_for_pods(&self) -> Result<(), CliError> {
-        let until = Instant::now() + PODS_WITHIN;
+    async fn wait_for_pods(&self, within_ms: u64) -> Result<(), CliError> {
+        let began = Instant::now();
         loop {
             let mut pods = self.model.pods.list(&self.client).await?;
             lock(&self.members).pods.clone_from(&pods);
@@ -116,7 +129,7 @@ impl Shared {
                 None => CliError::refused(format!("there is no {}", self.model.pods)),
                 Some(pod) => CliError::refused(format!("{} does not run", short(pod))),
             };
-            if until <= Instant::now() {
+            if began.elapsed() >= Duration::from_millis(within_ms) {
                 return Err(error);
             }
             tokio::time::sleep(LOOK_EVERY).await;
@@ -126,7 +139,9 @@ impl Shared {
     /// The containers of the load that run, each with the name of its clients.
     fn running(&self) -> Result<Vec<(String, Container)>, CliError> {
         let (mut all, Members { pods, first_uids }) = (self.containers.all()?, &mut *lock(&self.members));
-        all.retain(|container| pods.get(&container.pod) == Some(&container.name) && container.is_alive());
+        let is_member =
+            |container: &Container| pods.get(&container.pod).is_some_and(|pod| pod.container == container.name);
+        all.retain(|container| is_member(container) && container.is_alive());
         let named = |container: Container| {
             let is_first = *first_uids.entry(container.pod.clone()).or_insert(container.uid) == container.uid;
             let name = match (&self.model.image, is_first) {
@@ -141,6 +156,7 @@ impl Shared {
 
     async fn supervise(self: Arc<Self>, must_stop: watch::Receiver<bool>) -> Result<(), CliError> {
         let (mut clients, mut served) = (JoinSet::new(), BTreeSet::<(PathBuf, u64)>::new());
+        let mut are_new = false;
         while !*must_stop.borrow() {
             while let Some(ended) = clients.try_join_next() {
                 ended.map_err(anyhow::Error::from)??;
@@ -150,12 +166,13 @@ impl Shared {
                     if served.insert((container.dir.clone(), container.since_ms)) { self.load.clients } else { 0 };
                 for number in 0..count {
                     let name = if count == 1 { name.clone() } else { format!("{name} #{}", number + 1) };
-                    clients.spawn(Arc::clone(&self).work(name, container.clone(), must_stop.clone()));
+                    clients.spawn(Arc::clone(&self).work(name, container.clone(), are_new, must_stop.clone()));
                 }
                 if CLIENTS_MAX < clients.len() {
                     return Err(CliError::refused(format!("a load has at most {CLIENTS_MAX} clients in all its pods")));
                 }
             }
+            are_new = true;
             tokio::time::sleep(LOOK_EVERY).await;
             // A fault may have taken the servers away. New pods get their clients when they are back.
             if let Ok(Ok(pods)) = tokio::time::timeout(LIST_WITHIN, self.model.pods.list(&self.client)).await {
@@ -165,15 +182,20 @@ impl Shared {
         clients.join_all().await.into_iter().collect()
     }
 
+    /// A container `is_new` if it has begun after the load. It may have lost a register, which a write would hide, so its clients
+    /// read each key first.
     async fn work(
         self: Arc<Self>,
         name: String,
         container: Container,
+        is_new: bool,
         mut must_stop: watch::Receiver<bool>,
     ) -> Result<(), CliError> {
         let (mut caller, mut adapter) = (lock(&self.recorder).add_caller(name), self.adapter(&container));
         let mut turns = tokio::time::interval(Duration::from_millis(self.load.every_ms));
         turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let must_read = is_new && self.model.model == Model::Register;
+        let mut first_reads = if must_read { lock(&self.recorder).all_reads(false) } else { Vec::new() };
         loop {
             tokio::select! {
                 biased;
@@ -183,9 +205,18 @@ impl Shared {
             if !container.is_alive() {
                 return Ok(());
             }
-            let full = || CliError::refused(format!("the clients have stopped after {OPERATIONS_MAX} operations"));
-            let request = lock(&self.recorder).choose(&mut caller).ok_or_else(full)?;
-            self.perform(&mut caller, &mut adapter, request).await;
+            if lock(&self.recorder).is_full() {
+                return Err(CliError::refused(format!("the clients have stopped after {OPERATIONS_MAX} operations")));
+            }
+            while let Some(read) = first_reads.last()
+                && self.perform(&mut caller, &mut adapter, read.clone()).await.is_some()
+            {
+                first_reads.pop();
+            }
+            if first_reads.is_empty() {
+                let request = lock(&self.recorder).choose(&mut caller);
+                self.perform(&mut caller, &mut adapter, request).await;
+            }
         }
     }
 
@@ -202,23 +233,25 @@ impl Shared {
         value
     }
 
-    /// Reads in each container, in rounds, until some have answered all reads, and agree on a set. Without that, the verdict
-    /// says what it lacks.
+    /// Reads in each container, in rounds, until the data is complete or has come to rest.
     async fn read_last(&self) -> Result<(), CliError> {
-        let (until, reads) = (Instant::now() + LAST_READS_WITHIN, lock(&self.recorder).last_reads());
-        let (mut is_read, mut has_tried, mut doubts) = (false, false, 0);
-        while !is_read && Instant::now() < until {
+        let reads = lock(&self.recorder).all_reads(true);
+        let acknowledged = lock(&self.recorder).added_values();
+        let mut rounds = FinalReads::new(acknowledged, self.model.settle_ms.map(Duration::from_millis));
+        let began = Instant::now();
+        let mut has_tried = false;
+        loop {
             tokio::time::sleep(LAST_READS_PAUSE).await;
-            let (mut sets, mut has_failure) = (BTreeSet::new(), false);
+            let mut round = Round::new();
             for (name, container) in self.running()? {
                 has_tried = true;
-                let set = self.read_all(name, &container, &reads).await;
-                has_failure |= set.is_none();
-                sets.extend(set);
+                if let Some(values) = self.read_all(name.clone(), &container, &reads).await {
+                    round.insert(name, values);
+                }
             }
-            let is_doubtful = has_failure && sets.iter().any(|set| lock(&self.recorder).is_any_missing(set));
-            doubts += usize::from(is_doubtful);
-            is_read = sets.len() == 1 && (!is_doubtful || DOUBTFUL_ROUNDS_MAX <= doubts);
+            if rounds.is_last(round, began.elapsed()) {
+                break;
+            }
         }
         if !has_tried {
             let mut recorder = lock(&self.recorder);

@@ -1,16 +1,17 @@
 //! Loads with a model: Holdfast chooses operations, a user's commands carry them out in pods, and their history is recorded.
 //!
 //! This file reads their fields. `clients.rs` keeps clients in the right containers, `recorder.rs` chooses and records their
-//! operations, and `adapter.rs` carries one out. `client_pods.rs` makes pods for a load that names an image.
+//! operations, and `adapter.rs` carries one out. `final_reads.rs` decides when the data has come to rest. `client_pods.rs` makes
+//! pods for a load that names an image.
 
 mod adapter;
 mod client_pods;
 mod clients;
+mod final_reads;
 mod recorder;
 
 use std::collections::BTreeMap;
 
-use clap::Parser;
 use history::{Function, Model};
 
 pub(super) use self::client_pods::remove as remove_client_pods;
@@ -32,6 +33,8 @@ pub(crate) struct ModelLoad {
     way: Way,
     functions: Vec<Function>,
     keys: u32,
+    /// How long the program may take to recover, and to show a write, if the file says so.
+    settle_ms: Option<u64>,
 }
 
 /// How an operation is carried out.
@@ -41,18 +44,6 @@ enum Way {
     Commands { lines: BTreeMap<Function, String>, fails_with: Vec<u8> },
     /// By a lasting program that answers lines of JSON.
     Program(Vec<String>),
-}
-
-/// The value of `in`.
-#[derive(Debug, Parser)]
-#[command(disable_help_flag = true)]
-struct In {
-    #[arg(short = 'l', long, default_value = "")]
-    selector: String,
-    #[arg(short, long, default_value = "default")]
-    namespace: String,
-    #[arg(short, long)]
-    container: Option<String>,
 }
 
 impl ModelLoad {
@@ -73,8 +64,8 @@ impl ModelLoad {
         let Some(model) = &given.model else {
             let has_place = given.within.is_some() || given.image.is_some();
             let has_others = given.keys.is_some() || given.fails_with.is_some() || given.operations.is_some();
-            if has_place || has_others || !lines.is_empty() {
-                return Err("`in`, `image`, `keys` and the fields for operations need `model`".to_owned());
+            if has_place || has_others || given.settle.is_some() || !lines.is_empty() {
+                return Err("`in`, `image`, `keys`, `settle` and the fields for operations need `model`".to_owned());
             }
             return Ok(None);
         };
@@ -91,7 +82,7 @@ impl ModelLoad {
         let keys =
             keys.filter(|keys| (1..=KEYS_MAX).contains(keys)).ok_or(format!("keys: expected 1 to {KEYS_MAX}"))?;
         let pods = match (&given.within, &given.image) {
-            (Some(text), None) => read_pods(reader.words(text).map_err(|error| format!("in: {error}"))?)?,
+            (Some(text), None) => Pods::parse(reader.words(text).map_err(|error| format!("in: {error}"))?)?,
             (None, Some(_)) => client_pods::pods(&given.name),
             _ => return Err("a load with a model needs one of `in` and `image`".to_owned()),
         };
@@ -102,7 +93,30 @@ impl ModelLoad {
             way,
             functions,
             keys,
+            settle_ms: reader.time("settle", given.settle.as_ref())?,
         }))
+    }
+
+    /// The model, and where its clients run.
+    pub(super) fn describe(&self) -> String {
+        let model = match self.model {
+            Model::Set => "adds of unique numbers to a set, and reads of it".to_owned(),
+            Model::Register => format!("operations on registers (keys: {})", self.keys),
+        };
+        match &self.image {
+            Some(image) => format!("{model}, in a pod of the image {image} on each node"),
+            None => format!("{model}, in each {}", self.pods),
+        }
+    }
+
+    /// The command line for each function. A lasting program has none.
+    pub(super) fn commands(&self) -> Vec<(&'static str, String)> {
+        let Way::Commands { lines, fails_with } = &self.way else { return Vec::new() };
+        let mut commands: Vec<_> = lines.iter().map(|(function, line)| (function.as_str(), line.clone())).collect();
+        if !fails_with.is_empty() {
+            commands.push(("failsWith", format!("{fails_with:?}")));
+        }
+        commands
     }
 }
 
@@ -144,14 +158,6 @@ fn read_way(
         return Err(expected.to_owned());
     }
     Ok((way, functions))
-}
-
-fn read_pods(words: Vec<String>) -> Result<Pods, String> {
-    let is_of_pods = words.first().is_some_and(|kind| ["pods", "pod", "po"].contains(&kind.as_str()));
-    match In::try_parse_from(words) {
-        Ok(In { selector, namespace, container }) if is_of_pods => Ok(Pods { namespace, selector, container }),
-        _ => Err("in: expected `pods -l LABELS`, which may have `-n NAMESPACE` and `-c CONTAINER`".to_owned()),
-    }
 }
 
 #[cfg(test)]

@@ -39,6 +39,8 @@ pub(super) enum Answer {
     Done(Value),
     Failed(String),
     Unknown(String),
+    /// No answer came in time.
+    Silent(String),
 }
 
 /// One client, as the history knows it.
@@ -110,16 +112,20 @@ impl Recorder {
         self.processes - 1
     }
 
-    /// `None` if the history is full. Each value is written once, so that a read shows which write it has seen.
-    pub(super) fn choose(&mut self, caller: &mut Caller) -> Option<Request> {
-        if OPERATIONS_MAX <= self.entries.len() / 2 {
-            return None;
-        }
+    pub(super) const fn is_full(&self) -> bool {
+        self.entries.len() / 2 >= OPERATIONS_MAX
+    }
+
+    /// Each value is written once, so that a read shows which write it has seen.
+    pub(super) fn choose(&mut self, caller: &mut Caller) -> Request {
         let is_read_due = caller.has_written && SET_READ_EVERY <= caller.read_at.elapsed();
         let (function, key) = match self.model {
             Model::Set if is_read_due && self.read_values < READ_VALUES_MAX => (Function::Read, Value::Null),
             Model::Set => (Function::Add, Value::Null),
-            Model::Register => (*self.chance.pick(&self.functions)?, self.chance.between(1..=self.keys.into()).into()),
+            Model::Register => {
+                let function = *self.chance.pick(&self.functions).expect("invariant: a register has operations");
+                (function, self.chance.between(1..=self.keys.into()).into())
+            }
         };
         caller.has_written = function != Function::Read;
         self.values += u64::from(function != Function::Read);
@@ -129,22 +135,27 @@ impl Recorder {
             (Function::Cas, None) => (Function::Write, json!(self.values)),
             (Function::Add | Function::Write, _) => (function, json!(self.values)),
         };
-        Some(Request { function, key, value, is_final: false })
+        Request { function, key, value, is_final: false }
     }
 
     /// The reads that see all the data.
-    pub(super) fn last_reads(&self) -> Vec<Request> {
-        let read = |key| Request { function: Function::Read, key, value: Value::Null, is_final: true };
+    pub(super) fn all_reads(&self, is_final: bool) -> Vec<Request> {
+        let read = |key| Request { function: Function::Read, key, value: Value::Null, is_final };
         match self.model {
             Model::Set => vec![read(Value::Null)],
             Model::Register => (1..=self.keys).map(|key| read(key.into())).collect(),
         }
     }
 
-    /// Whether these values of a set lack one that was acknowledged.
-    pub(super) fn is_any_missing(&self, values: &BTreeSet<String>) -> bool {
-        let mut added = self.entries.iter().filter(|entry| (entry.kind, entry.function) == (Kind::Ok, Function::Add));
-        added.any(|entry| !values.contains(&entry.value.to_string()))
+    /// The acknowledged values of a set, the newest last.
+    pub(super) fn added_values(&self) -> Vec<String> {
+        let added = self.entries.iter().filter(|entry| (entry.kind, entry.function) == (Kind::Ok, Function::Add));
+        added.map(|entry| entry.value.to_string()).collect()
+    }
+
+    /// Whether a write was acknowledged that began at this time or later.
+    pub(super) fn has_write_since(&self, since_ms: u64) -> bool {
+        self.changes.iter().rev().any(|change| change.is_done && change.at_ms >= since_ms)
     }
 
     /// Returns the time of the beginning, for [`Self::end`].
@@ -162,8 +173,10 @@ impl Recorder {
                 self.latest.extend(left.map(|value| (request.key.to_string(), value)));
                 (Kind::Ok, Value::Null)
             }
-            Answer::Unknown(reason) if !is_read => (Kind::Info, reason.into()),
-            Answer::Failed(reason) | Answer::Unknown(reason) => (Kind::Fail, reason.into()),
+            Answer::Unknown(reason) | Answer::Silent(reason) if !is_read => (Kind::Info, reason.into()),
+            // A replica that hangs in the end may have what the others lack.
+            Answer::Silent(reason) if request.is_final => (Kind::Info, reason.into()),
+            Answer::Failed(reason) | Answer::Unknown(reason) | Answer::Silent(reason) => (Kind::Fail, reason.into()),
         };
         let ended = self.push(caller, kind, request, error);
         if kind == Kind::Info {
@@ -205,9 +218,10 @@ impl Recorder {
         now
     }
 
-    pub(super) fn take(&mut self) -> (LoadHistory, Vec<Change>) {
+    pub(super) fn take(&mut self, pods: BTreeSet<String>) -> (LoadHistory, Vec<Change>) {
         let entries = std::mem::take(&mut self.entries).into();
-        let history = LoadHistory { load: self.load.clone(), model: self.model, began_ms: self.began_ms, entries };
+        let history =
+            LoadHistory { load: self.load.clone(), model: self.model, began_ms: self.began_ms, pods, entries };
         (history, std::mem::take(&mut self.changes))
     }
 }

@@ -1,0 +1,170 @@
+//! The objects of a state as JSON, of any kind, and the fields in which two versions of an object differ.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use domain::id::Key;
+use domain::record::Record;
+use domain::{ObjectKind, State};
+use resources::{Definitions, Form, Item, Resource, View};
+use serde_json::Value;
+
+/// A longer value is replaced by its length. It is never cut off, because a part of a secret could not be recognised.
+const VALUE_BYTES_MAX: usize = 200;
+/// The fields of `metadata` that change with every write, or repeat the object.
+const BOOKKEEPING: [&str; 4] = [
+    "metadata.generation",
+    "metadata.managedFields",
+    "metadata.resourceVersion",
+    "metadata.annotations.kubectl.kubernetes.io/last-applied-configuration",
+];
+
+/// Renders objects as the Kubernetes API does. It caches the definitions of one cluster.
+#[derive(Debug, Default)]
+pub struct Renderer(Definitions);
+
+impl Renderer {
+    /// The kind that a word of a command line names, such as `deploy` or `stores.example.com`.
+    pub fn kind_named(&self, state: &State, word: &str) -> Option<Arc<Resource>> {
+        let word = word.to_ascii_lowercase();
+        let is_named = |resource: &Arc<Resource>| {
+            let row = &resource.row;
+            let version = row.api_version.rsplit('/').next().unwrap_or_default();
+            let is_meant = |name: &String| {
+                *name == word || row.qualify(name) == word || row.qualify(&format!("{name}.{version}")) == word
+            };
+            row.names().iter().any(is_meant)
+        };
+        self.0.all(state).into_iter().find(is_named)
+    }
+
+    /// An object of a resource.
+    pub fn render(state: &State, resource: &Arc<Resource>, record: Record) -> Value {
+        let item = Item::Record(record);
+        View::new(resource, Form::Object, &state.cluster).single(&item, item.version(), state.at_ms)
+    }
+
+    /// The object with this key, if it exists.
+    pub fn object(&self, state: &State, kind: ObjectKind, key: &Key) -> Option<Value> {
+        let resource = self.0.all(state).into_iter().find(|resource| resource.kind == Some(kind))?;
+        Some(Self::render(state, &resource, resource.row.store.find(state, key)?))
+    }
+}
+
+/// A field that differs between two versions of an object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FieldChange {
+    /// Such as `status.conditions[Ready].status`.
+    pub path: String,
+    /// `None` if the field was not there.
+    pub before: Option<String>,
+    pub after: Option<String>,
+    is_long: bool,
+}
+
+impl FieldChange {
+    /// Whether the new value is too long to be shown.
+    pub const fn is_long(&self) -> bool {
+        self.is_long
+    }
+
+    /// The same change with other texts for its values.
+    #[must_use]
+    pub fn map_values(&self, text: impl Fn(&str) -> String) -> Self {
+        Self { before: self.before.as_deref().map(&text), after: self.after.as_deref().map(&text), ..self.clone() }
+    }
+}
+
+impl fmt::Display for FieldChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [before, after] = [&self.before, &self.after].map(|value| value.as_deref().unwrap_or("none"));
+        write!(f, "{} {before} → {after}", self.path)
+    }
+}
+
+/// The fields that differ, in the order of their paths.
+pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
+    let [before, after] = [before, after].map(|object| {
+        let mut fields = BTreeMap::new();
+        flatten(String::new(), object, &mut fields);
+        fields
+    });
+    let text = |value: &&Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let change = |path: &String| {
+        let [before, after] = [&before, &after].map(|fields| fields.get(path).map(text));
+        let is_long = after.as_ref().is_some_and(|text| text.len() > VALUE_BYTES_MAX);
+        FieldChange { path: path.clone(), before, after, is_long }.map_values(|text| {
+            if text.len() > VALUE_BYTES_MAX { format!("({} bytes)", text.len()) } else { text.to_owned() }
+        })
+    };
+    let paths: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    paths.into_iter().filter(|path| before.get(*path) != after.get(*path)).map(change).collect()
+}
+
+fn flatten<'a>(path: String, value: &'a Value, fields: &mut BTreeMap<String, &'a Value>) {
+    match value {
+        Value::Null => {}
+        _ if BOOKKEEPING.contains(&path.as_str()) => {}
+        Value::Object(map) => {
+            let dot = if path.is_empty() { "" } else { "." };
+            for (name, field) in map {
+                flatten(format!("{path}{dot}{name}"), field, fields);
+            }
+        }
+        Value::Array(items) if items.iter().all(Value::is_object) => {
+            // Elements with names keep their paths when others are added.
+            let are_names = |field: &&str| {
+                items.iter().filter_map(|item| item[*field].as_str()).collect::<BTreeSet<_>>().len() == items.len()
+            };
+            let naming = ["name", "type"].into_iter().find(are_names);
+            for (index, item) in items.iter().enumerate() {
+                match naming.and_then(|field| Some((field, item[field].as_str()?))) {
+                    Some((field, name)) => {
+                        flatten(format!("{path}[{name}]"), item, fields);
+                        // The path has the name already.
+                        if item.as_object().is_some_and(|item| item.len() > 1) {
+                            fields.remove(&format!("{path}[{name}].{field}"));
+                        }
+                    }
+                    None => flatten(format!("{path}[{index}]"), item, fields),
+                }
+            }
+        }
+        _ => {
+            fields.insert(path, value);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_change_names_its_field_and_both_values() {
+        let ready = |status| json!({"type": "Ready", "status": status});
+        let before = json!({
+            "metadata": {"resourceVersion": "1"},
+            "spec": {"size": 3, "zones": ["a"], "gone": true},
+            "status": {"conditions": [ready("True")]},
+        });
+        let after = json!({
+            "metadata": {"resourceVersion": "2"},
+            "spec": {"size": 5, "zones": ["a", "b"], "note": "x".repeat(300)},
+            "status": {"conditions": [{"type": "Late", "status": "True"}, ready("False")]},
+        });
+        let changes: Vec<String> = changed_fields(&before, &after).iter().map(ToString::to_string).collect();
+        let expected = [
+            "spec.gone true → none",
+            "spec.note none → (300 bytes)",
+            "spec.size 3 → 5",
+            r#"spec.zones ["a"] → ["a","b"]"#,
+            "status.conditions[Late].status none → True",
+            "status.conditions[Ready].status True → False",
+        ];
+        assert_eq!(changes, expected);
+    }
+}

@@ -1,0 +1,132 @@
+//! `experiment share`: packs a kept run into one archive that is safe to send, and from which it can be repeated.
+
+mod redaction;
+mod renewal;
+mod scenario_files;
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::Args;
+use cli::error::CliError;
+use cli::output::{duration, print};
+use cli::past::{kept, runs};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use self::redaction::Redaction;
+use self::scenario_files::ScenarioFiles;
+use super::judge;
+use crate::report::{self, Outcome, PAGE_FILE, RESULT_FILE, secrets};
+use crate::scenario::Scenario;
+
+#[derive(Debug, Args)]
+pub struct Share {
+    /// The run: its name, the name of its scenario, `last`, or its directory [default: that of --run, or last].
+    #[arg(value_name = "RUN")]
+    run: Option<PathBuf>,
+    /// The archive [default: RUN.tar.gz].
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    /// Keep the values that Secrets have under this key, such as `username`; can be repeated.
+    #[arg(long, value_name = "KEY")]
+    public: Vec<String>,
+}
+
+/// `past` is the value of `--run`.
+pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
+    let dir = runs::find(args.run.as_deref().or(past).unwrap_or(Path::new("last")))?;
+    let missing = || CliError::refused(format!("{} is no kept run", dir.display())).hint("holdfast experiment list");
+    let run = kept::read(&dir)?.ok_or_else(missing)?;
+    let (scenario, checked) = judge::check(&run)?;
+    let mut values = secrets::secret_values(&run, &run.trace(), &scenario);
+    if let Some(key) = args.public.iter().find(|key| values.iter().all(|value| value.key != **key)) {
+        return Err(CliError::usage(format!("--public {key}: no Secret of this run has such a key")));
+    }
+    values.retain(|value| !args.public.contains(&value.key));
+    values.extend(renewal::parameters_within(&run.source, &values));
+
+    let scenario_files = ScenarioFiles::of(&run, &values)?;
+    let mut outcome = Outcome::of(&run, &scenario, &checked, "");
+    outcome.again.clone_from(&scenario_files.again);
+    let redaction = Redaction::new(&values, &run.inputs.directories);
+    let mut files = vec![
+        ("README.txt".to_owned(), readme(&outcome, &scenario, &scenario_files, &redaction)),
+        (PAGE_FILE.to_owned(), redaction.html(&report::html::page(&outcome))),
+        (RESULT_FILE.to_owned(), redaction.json(serde_json::to_value(&outcome)?).to_string()),
+    ];
+    for history in &run.facts.histories {
+        let lines = history.entries.iter().map(|entry| Ok(format!("{}\n", redaction.entry(entry)?)));
+        files.push((redaction.text(&history.file()), lines.collect::<Result<_, CliError>>()?));
+    }
+    for (index, log) in run.facts.container_logs.iter().enumerate() {
+        let path = dir.join(log.file(index));
+        let bytes = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
+        files.push((redaction.text(&log.file(index)), redaction.text(&String::from_utf8_lossy(&bytes))));
+    }
+    if let Some((name, _)) = files.iter().find(|(name, _)| scenario_files.texts.contains_key(name)) {
+        return Err(CliError::refused(format!("the scenario has a file {name}, and the archive needs that name")));
+    }
+    files.extend(scenario_files.texts);
+
+    let name = fs::canonicalize(&dir).ok().and_then(|dir| Some(dir.file_name()?.to_string_lossy().into_owned()));
+    let name = name.unwrap_or_else(|| run.source.name());
+    let archive = args.output.clone().unwrap_or_else(|| format!("{name}.tar.gz").into());
+    let top = if redaction.text(&name) == name { name.as_str() } else { "run" };
+    write_archive(&archive, top, &files).with_context(|| format!("writing {}", archive.display()))?;
+    scenario_files.warnings.iter().for_each(|warning| print::note(format!("warning: {warning}")));
+    print::note("only the values of Secrets are removed: look for other confidential data before you send it");
+    print::line(archive.display().to_string());
+    Ok(())
+}
+
+fn readme(outcome: &Outcome, scenario: &Scenario, files: &ScenarioFiles, redaction: &Redaction) -> String {
+    let mut text = format!(
+        "{}
+
+This is the evidence of one run of a fault-injection experiment with Holdfast, which runs Kubernetes manifests on one machine.
+
+{PAGE_FILE}: what was tested, and what happened. Open it in a browser; it needs no network.
+{RESULT_FILE}: the same as data.
+data/: the log of each container; and each operation of the clients, if it had any, in the words of Jepsen.
+{}: the scenario. Any other files are those that it names.
+
+To run it again, with Holdfast installed on Linux, type in this directory:
+
+    {}
+
+If the scenario has Secrets, they have new values. In all other files, {} stands for a value of a Secret or a ConfigMap.
+",
+        redaction.text(&outcome.headline),
+        files.scenario,
+        files.again,
+        secrets::HIDDEN,
+    );
+    let needs =
+        scenario.needs.iter().map(|(program, package)| format!("it needs {program}, from the package {package}"));
+    let cluster = scenario
+        .own_cluster
+        .is_none()
+        .then(|| "it needs a running cluster that has the objects of the report".to_owned());
+    for note in needs.chain(cluster).chain(files.warnings.iter().cloned()) {
+        text += &format!("\nNote: {}.", redaction.text(&note));
+    }
+    text.trim_end().to_owned() + "\n"
+}
+
+/// All files are below the directory `top`, and have no owner.
+fn write_archive(path: &Path, top: &str, files: &[(String, String)]) -> io::Result<()> {
+    let mut archive = tar::Builder::new(GzEncoder::new(File::create(path)?, Compression::default()));
+    for (name, text) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(text.len() as u64);
+        header.set_mode(if text.starts_with("#!") { 0o755 } else { 0o644 });
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(duration::now_ms() / 1_000);
+        archive.append_data(&mut header, Path::new(top).join(name), text.as_bytes())?;
+    }
+    archive.into_inner()?.finish().map(drop)
+}

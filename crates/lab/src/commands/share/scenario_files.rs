@@ -1,0 +1,131 @@
+//! The scenario of a run and the files that it names, as an archive has them: side by side, and with new values in their Secrets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path};
+
+use cli::error::CliError;
+use cli::manifests::Manifests;
+use cli::past::kept::{NamedFiles, Run, SecretValue};
+use cli::past::source::Source;
+use local_cluster::shell_word;
+
+use super::renewal::Renewal;
+use crate::report::secrets::Secrets;
+use crate::scenario::Scenario;
+
+pub(super) struct ScenarioFiles {
+    /// The name of the scenario's own file.
+    pub(super) scenario: String,
+    /// By their paths in the archive.
+    pub(super) texts: BTreeMap<String, String>,
+    /// The command that runs it.
+    pub(super) again: String,
+    /// The reasons for which that may not give the same run.
+    pub(super) warnings: Vec<String>,
+}
+
+impl ScenarioFiles {
+    pub(super) fn of(run: &Run, values: &BTreeSet<SecretValue>) -> Result<Self, CliError> {
+        let renewal = Renewal::new(values);
+        let mut source =
+            Source { path: format!("{}.yaml", renewal.text(&run.source.name())).into(), ..run.source.clone() };
+        let mut texts = BTreeMap::new();
+        let mut warnings = Vec::new();
+        // A path may be the beginning of a longer one.
+        let mut files: Vec<_> = run.inputs.files.iter().enumerate().collect();
+        files.sort_by_key(|(_, file)| std::cmp::Reverse(file.named.len()));
+        for (index, file) in files {
+            let place = place_of(file, index);
+            for text in source.with.values_mut().chain([&mut source.text]) {
+                *text = text.replace(&file.named, &place);
+            }
+            if place != file.named && !source.with.values().chain([&source.text]).any(|text| text.contains(&place)) {
+                warnings.push(format!("a path in the scenario must be changed to {place}"));
+            }
+            for (below, text) in &file.texts {
+                let path: std::path::PathBuf =
+                    Path::new(&place).join(below).components().filter(|part| *part != Component::CurDir).collect();
+                texts.insert(renewal.text(&path.to_string_lossy()), renewal.file(text)?);
+            }
+            warnings.extend(file.left_out.iter().map(|reason| format!("a file is left out: {reason}")));
+        }
+        if run.inputs.version.is_empty() && !run.is_simulated {
+            warnings.push("an earlier version has kept this run, without the files that its scenario names".to_owned());
+        }
+        source.text = renewal.file(&source.text)?;
+        source.with.values_mut().for_each(|value| *value = renewal.text(value));
+        while texts.contains_key(&source.path.display().to_string()) {
+            source.path = format!("scenario-{}", source.path.display()).into();
+        }
+        let scenario = source.path.display().to_string();
+        texts.insert(scenario.clone(), source.text.clone());
+
+        let doubts = doubts(run, values);
+        if let Err(reason) = check(&source, &texts) {
+            let error =
+                CliError::refused(format!("the scenario is not valid with new values in its Secrets: {reason}"));
+            return Err(CliError { details: doubts, ..error }
+                .hint("--public KEY keeps the values of a key that are no secrets"));
+        }
+        warnings.extend(doubts);
+        let verb = if run.is_simulated { "simulate" } else { "run" };
+        let again =
+            format!("holdfast experiment {verb} {}{} --seed {}", shell_word(&source.path), source.flags(), run.seed);
+        Ok(Self { scenario, texts, again, warnings })
+    }
+}
+
+/// The path of a file in the archive. One from outside of the scenario's directory gets a new one.
+fn place_of(file: &NamedFiles, index: usize) -> String {
+    let path = Path::new(&file.named);
+    if path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+        return file.named.clone();
+    }
+    format!("files/{}/{}", index + 1, path.file_name().map_or("directory".into(), |name| name.to_string_lossy()))
+}
+
+/// Reads the scenario and its manifests as a run would.
+fn check(source: &Source, texts: &BTreeMap<String, String>) -> Result<(), String> {
+    let scenario = Scenario::parse(source, "", &BTreeMap::new())?;
+    for entry in &scenario.apply {
+        let is_named = |path: &&String| {
+            entry.as_str().is_some_and(|named| Path::new(path).starts_with(named.trim_start_matches("./")))
+        };
+        let of_files = texts.iter().filter(|(path, _)| is_named(path) && Path::new(path) != source.path);
+        let inline = entry.is_object().then(|| ("apply".to_owned(), entry.to_string()));
+        let all = of_files.map(|(path, text)| (path.clone(), text.clone())).chain(inline);
+        Manifests::of(all.map(Ok), None).map_err(|error| error.details.first().cloned().unwrap_or(error.message))?;
+    }
+    Ok(())
+}
+
+/// A sentence for each value whose replacement may change the run.
+fn doubts(run: &Run, values: &BTreeSet<SecretValue>) -> Vec<String> {
+    let files = || {
+        run.inputs
+            .files
+            .iter()
+            .flat_map(|file| file.texts.values())
+            .chain(run.source.with.values())
+            .chain([&run.source.text])
+    };
+    let mut doubts = BTreeSet::new();
+    for SecretValue { secret, key, bytes } in values {
+        let own = Secrets::of([bytes.as_slice()]);
+        let mut count = 0;
+        for text in files() {
+            own.replace(text, |_, _| {
+                count += 1;
+                String::new()
+            });
+        }
+        let is_structured = !str::from_utf8(bytes)
+            .is_ok_and(|text| !text.trim().contains(char::is_whitespace) && !text.contains("://"));
+        if count > 0 && is_structured {
+            doubts.insert(format!("the key {key} of the Secret {secret} has random letters now; if it was a file, a certificate or a URL, make a new one"));
+        } else if count > 1 {
+            doubts.insert(format!("the value of the key {key} of the Secret {secret} is replaced in {count} places; `--public {key}` keeps it if it is no secret"));
+        }
+    }
+    doubts.into_iter().collect()
+}

@@ -1,0 +1,134 @@
+//! Why each container has ended: by a fault, with its pod, or by itself.
+
+use std::collections::BTreeMap;
+
+use cli::past::spans::{caller_in_words, is_of_user, short};
+use cli::past::trace::{Process, Trace};
+use domain::Event;
+use domain::object::{ContainerStatus, PodStatus};
+use local_cluster::{Endpoint, Fault, FaultKind};
+use serde::Serialize;
+
+use super::relative;
+use super::secrets::Secrets;
+
+/// The records of a fault, of a batch and of the end that they cause may be so far apart.
+const APART_MS_MAX: u64 = 1_000;
+/// A node is recorded as restarted only when it is up again.
+const RESTART_MS_MAX: u64 = 5_000;
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Ending {
+    pub(super) pod: String,
+    pub(super) container: String,
+    pub(super) node: String,
+    pub(super) since_ms: i64,
+    pub(super) at_ms: i64,
+    pub(super) reason: String,
+}
+
+/// What the log has about one pod.
+#[derive(Default)]
+struct Logged<'a> {
+    reports: Vec<&'a PodStatus>,
+    /// When its deletion began, and who asked for that.
+    deletion: Option<(u64, String)>,
+}
+
+pub(super) fn of(trace: &Trace, secrets: &Secrets) -> Vec<Ending> {
+    let mut pods = BTreeMap::<u64, Logged<'_>>::new();
+    for (at_ms, batch) in trace.batches() {
+        for (index, event) in batch.events.iter().enumerate() {
+            let is_asked = batch.decided_by(index) == domain::event::USER;
+            let by =
+                || if is_asked { caller_in_words(batch.caller.as_str()) } else { format!("the {}", event.planner()) };
+            let (uid, deletion) = match event {
+                Event::PodReported { uid, status, .. } => {
+                    pods.entry(uid.0).or_default().reports.push(status);
+                    continue;
+                }
+                Event::PodDeletionRequested { uid, .. } => (uid, format!("{} has deleted its pod", by())),
+                Event::PodRemoved { uid, cause, .. } | Event::PodEnded { uid, cause, .. } if cause.is_assertion() => {
+                    (uid, "its pod had been declared dead".to_owned())
+                }
+                _ => continue,
+            };
+            pods.entry(uid.0).or_default().deletion.get_or_insert((at_ms, deletion));
+        }
+    }
+    let ending = |process: &Process| {
+        let at_ms =
+            process.until_ms.filter(|at_ms| *at_ms <= trace.facts.ended_ms && is_of_user(&process.container))?;
+        let logged = pods.get(&process.uid);
+        let fault = trace.facts.faults.iter().rev().find(|fault| has_killed(fault, process, at_ms));
+        let deletion =
+            logged.and_then(|pod| pod.deletion.as_ref()).filter(|(since_ms, _)| *since_ms <= at_ms + APART_MS_MAX);
+        let cause = fault.map(|fault| format!("a fault ({})", fault.kind)).or_else(|| Some(deletion?.1.clone()));
+        let exit = logged.and_then(|pod| exit(process, &pod.reports, cause.is_none()));
+        let parts: Vec<String> = cause.into_iter().chain(exit).collect();
+        Some(Ending {
+            pod: short(&process.pod).to_owned(),
+            container: process.container.clone(),
+            node: process.node.clone(),
+            since_ms: relative(trace, process.since_ms),
+            at_ms: relative(trace, at_ms),
+            reason: if parts.is_empty() {
+                "its node has not reported why".to_owned()
+            } else {
+                secrets.hide(&parts.join("; "))
+            },
+        })
+    };
+    trace.facts.processes.iter().filter_map(ending).collect()
+}
+
+/// Whether a fault explains the end of a process at this time.
+fn has_killed(fault: &Fault, process: &Process, at_ms: u64) -> bool {
+    let is_its_pod = |target: &Endpoint| matches!(target, Endpoint::Pod { namespace, name } if process.pod == format!("{namespace}/{name}"));
+    let is_within = |before_ms: u64, until_ms: u64| {
+        process.since_ms <= until_ms
+            && fault.since_ms <= at_ms + before_ms
+            && at_ms <= until_ms.saturating_add(APART_MS_MAX)
+    };
+    let until_ms = fault.until_ms.unwrap_or(u64::MAX);
+    match &fault.kind {
+        FaultKind::Crash { target, container } => {
+            is_its_pod(target)
+                && container.as_ref().is_none_or(|name| *name == process.container)
+                && is_within(APART_MS_MAX, until_ms)
+        }
+        FaultKind::Memory { target, .. } | FaultKind::Volume { target, .. } => {
+            is_its_pod(target) && is_within(0, until_ms)
+        }
+        FaultKind::PowerLoss { target } => target.to_string() == process.node && is_within(0, fault.since_ms),
+        FaultKind::Shutdown { target } => target.to_string() == process.node && is_within(0, until_ms),
+        FaultKind::Restart { target, new_boot: true } => {
+            target.to_string() == process.node && is_within(RESTART_MS_MAX, until_ms)
+        }
+        _ => false,
+    }
+}
+
+/// The exit of a process as its agent has reported it. The message of the pod names a probe that has failed.
+fn exit(process: &Process, reports: &[&PodStatus], with_message: bool) -> Option<String> {
+    let attempt = process.attempt?;
+    let follows = |status: &&ContainerStatus| {
+        status.name.as_str() == process.container
+            && status.last_exit.is_some()
+            && status.restart_count == attempt + u32::from(status.is_running)
+    };
+    let (pod, status) =
+        reports.iter().find_map(|pod| Some((pod, pod.init_containers.iter().chain(&pod.containers).find(follows)?)))?;
+    let mut text = format!("exit code {}", status.last_exit?);
+    if status.was_out_of_memory {
+        text += ", out of memory";
+    }
+    if let Some(line) = status.exit_message.as_str().trim().lines().next_back() {
+        text += &format!(", with the message {line:?}");
+    }
+    if with_message && !pod.message.as_str().is_empty() {
+        text += &format!(" (the pod then said: {})", pod.message);
+    }
+    Some(text)
+}

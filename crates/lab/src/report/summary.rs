@@ -1,0 +1,110 @@
+//! The result of a whole run: in one word, in one sentence, and the notes that limit it.
+
+use cli::output::print::some_names;
+use cli::past::spans::short;
+use cli::past::trace::Trace;
+use domain::ObjectKind;
+use serde::{Serialize, Serializer};
+
+use crate::scenario::Scenario;
+use crate::scenario::evaluation::Finding;
+use crate::scenario::stakes::failed_faults;
+
+/// How many pods that are not ready are explained.
+const EXPLAINED_MAX: usize = 5;
+
+/// The released form of the result. `Failed` includes the undecided runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Verdict {
+    Passed,
+    Failed,
+    /// No step was carried out.
+    None,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Conclusion {
+    Passed,
+    /// An expectation is refuted, or Holdfast has broken a promise.
+    Wrong,
+    /// Nothing is wrong, but the run proves too little, or has broken off.
+    Undecided,
+    NotStarted,
+}
+
+impl Conclusion {
+    pub(super) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Wrong => "wrong",
+            Self::Undecided => "undecided",
+            Self::NotStarted => "notStarted",
+        }
+    }
+}
+
+impl Serialize for Conclusion {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
+    }
+}
+
+pub(super) struct Summary {
+    pub(super) verdict: Verdict,
+    pub(super) conclusion: Conclusion,
+    pub(super) headline: String,
+}
+
+impl Summary {
+    pub(super) fn of(expectations: &[Finding], checkers: &Finding, failure: Option<&str>, never_began: bool) -> Self {
+        let is_unsteady = expectations.iter().any(|one| one.is_premise && !one.is_met);
+        // The verdict on a history says most about a program.
+        let first = |fits: fn(&Finding) -> bool| {
+            expectations.iter().filter(|one| fits(one)).min_by_key(|one| one.history.is_none())
+        };
+        let (verdict, conclusion, headline) = if !checkers.is_met {
+            (Verdict::Failed, Conclusion::Wrong, format!("Failed: {}", checkers.sentence))
+        } else if never_began || is_unsteady {
+            let reason = failure.unwrap_or("the cluster was not steady before the first step");
+            (Verdict::None, Conclusion::NotStarted, format!("Not started: {reason}"))
+        } else if let Some(wrong) = first(|one| !one.is_met && !one.is_undecided) {
+            (Verdict::Failed, Conclusion::Wrong, format!("Failed: {}", wrong.sentence))
+        } else if let Some(failure) = failure {
+            (Verdict::Failed, Conclusion::Undecided, format!("The run broke off: {failure}"))
+        } else if let Some(undecided) = first(|one| !one.is_met) {
+            (
+                Verdict::Failed,
+                Conclusion::Undecided,
+                format!("Undecided: {}", undecided.sentence.replacen("undecided: ", "", 1)),
+            )
+        } else {
+            let words = match first(|one| one.history.is_some()) {
+                Some(right) => &right.sentence,
+                None if expectations.is_empty() => "all steps have succeeded, and the scenario expects nothing else",
+                None => "everything was as expected",
+            };
+            (Verdict::Passed, Conclusion::Passed, format!("Passed: {words}"))
+        };
+        Self { verdict, conclusion, headline }
+    }
+}
+
+/// The faults that did not take effect, and the pods that were not ready at the first step, or when the run gave up.
+pub(super) fn notes(trace: &Trace, scenario: &Scenario, never_began: bool) -> Vec<String> {
+    let failed = failed_faults(scenario, &trace.facts).into_iter();
+    let mut notes: Vec<String> =
+        failed.map(|step| format!("the fault of line {} did not take effect", step.place.line)).collect();
+    let state = trace.state_at(if never_began { trace.facts.ended_ms } else { trace.facts.began_ms });
+    let unready = state.pods.iter().filter(|(_, pod)| !pod.is_ready() && !pod.has_finished()).map(|(key, _)| key);
+    if never_began {
+        let explained = unready.filter_map(|key| domain::explain(&state, ObjectKind::Pod, key));
+        notes.extend(explained.take(EXPLAINED_MAX).map(|explanation| explanation.sentence));
+    } else {
+        let names: Vec<String> = unready.map(|key| short(&key.to_string()).to_owned()).collect();
+        notes.extend(
+            (!names.is_empty()).then(|| format!("these pods were not ready at the first step: {}", some_names(names))),
+        );
+    }
+    notes
+}

@@ -1,0 +1,186 @@
+//! Asks of each finding whether an empty or a partial observation has led to it. The first makes it undecided, and the second is
+//! named in its evidence.
+
+use cli::commands::wait::WaitFor;
+use cli::past::spans::Span;
+use cli::past::trace::Change;
+
+use super::{Evaluator, Finding};
+use crate::scenario::condition::Condition;
+use crate::scenario::expectation::{Claim, Expectation, Measure, Mode};
+use crate::scenario::objects::Target;
+
+const LOG_DROPPED: &str = "the servers had dropped the first events of the run";
+const NO_CHANGE: &str = "the load made no change in that time";
+
+impl Evaluator<'_> {
+    pub(super) fn qualify(&self, expectation: &Expectation, finding: &mut Finding) {
+        if finding.history.is_some() {
+            return;
+        }
+        let Some(origin_ms) = self.origin_ms(expectation) else {
+            return finding.withdraw("its step was not carried out");
+        };
+        let windows = self.windows(expectation, origin_ms);
+        if let Some(reason) = self.lack(expectation, finding.is_met, &windows) {
+            finding.withdraw(&reason);
+        } else if finding.is_met {
+            finding.not_covered = self.not_covered(expectation, origin_ms, &windows);
+        }
+    }
+
+    /// Why the run says nothing about an expectation.
+    fn lack(&self, expectation: &Expectation, is_met: bool, windows: &[Span]) -> Option<String> {
+        let lacks_log = self.trace.facts.lacks_first_batches;
+        let is_steady = matches!(expectation.mode, Mode::SteadyBefore | Mode::SteadyAfter);
+        let reason = match &expectation.claim {
+            _ if windows.is_empty() => "the run has no such time",
+            Claim::History(_) => "the load did not begin",
+            Claim::State(_) if lacks_log && !matches!(expectation.mode, Mode::End | Mode::SteadyAfter) => LOG_DROPPED,
+            Claim::Kept(_) | Claim::Measure { measure: Measure::Holds, .. } if lacks_log => LOG_DROPPED,
+            Claim::State(asked) if is_met => return self.lack_of_objects(&asked.awaited.condition, is_steady),
+            Claim::Kept(load) if self.kept_of_done(load).1 == 0 => "no change was acknowledged",
+            Claim::Measure { measure: Measure::Quantile { load, .. }, .. } => {
+                let changes = self.changes_within(load, windows);
+                if changes.is_empty() {
+                    NO_CHANGE
+                } else if is_met && changes.iter().all(|change| !change.is_done) {
+                    return Some(format!("none of its {} changes was acknowledged", changes.len()));
+                } else {
+                    return None;
+                }
+            }
+            Claim::Measure { measure: Measure::Count { load, is_done }, .. } if is_met => {
+                // A client that waits all the time shows that nothing is done, but not that nothing fails.
+                let is_waiting = |change: &Change| {
+                    let lasts = |window: &Span| (change.at_ms..=change.at_ms + change.took_ms).contains(&window.start);
+                    *is_done && change.load == *load && windows.iter().any(lasts)
+                };
+                if !self.changes_within(load, windows).is_empty() || self.trace.facts.changes.iter().any(is_waiting) {
+                    return None;
+                }
+                NO_CHANGE
+            }
+            Claim::Checker { is_excused: false, .. } if is_met && self.checked.is_err() => {
+                "the check has ended at the violation that another checker has found"
+            }
+            _ => return None,
+        };
+        Some(reason.to_owned())
+    }
+
+    fn lack_of_objects(&self, condition: &Condition, is_steady: bool) -> Option<String> {
+        if self.states.iter().any(|(_, state)| condition.has_object_in(state)) {
+            return self.absent_object(condition).filter(|_| !is_steady);
+        }
+        let last = self.states.last().map(|(_, state)| state);
+        match condition.objects().zip(last).and_then(|(objects, state)| objects.unknown_kind(state)) {
+            Some(word) => Some(format!("the cluster has no kind {word:?}")),
+            // The setup may have deleted it.
+            None if is_steady => None,
+            None => Some("no such object existed during the run".to_owned()),
+        }
+    }
+
+    /// A sentence about an object that is named beside others, and never existed. The condition could not become true then.
+    fn absent_object(&self, condition: &Condition) -> Option<String> {
+        let Condition::Met { objects, .. } = condition else { return None };
+        let named = objects.find(&self.states.last()?.1).into_iter().filter(|target| target.uid.is_none());
+        let is_absent = |target: &Target| {
+            let is_it = |other: &Target| {
+                other.uid.is_some() && (&other.kind, &other.key.name) == (&target.kind, &target.key.name)
+            };
+            !self.states.iter().any(|(_, state)| objects.find(state).iter().any(is_it))
+        };
+        let Target { kind, key, .. } = named.into_iter().find(is_absent)?;
+        Some(format!("{kind}/{} did not exist during the run", key.name))
+    }
+
+    /// A sentence about an object that has met a condition alone, when it was expected that all of them never would.
+    fn lone_object(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
+        let Condition::Met { objects, wanted, .. } = condition else { return None };
+        let ends = self.states.iter().skip(1).map(|(at_ms, _)| *at_ms).chain([u64::MAX]);
+        let mut states = self.states.iter().zip(ends).filter(|((since_ms, _), until_ms)| {
+            windows.iter().any(|window| *since_ms < window.end && window.start < *until_ms)
+        });
+        let Target { kind, key, .. } = states.find_map(|((_, state), _)| {
+            let meets = |target: &Target| objects.json(state, target).is_some_and(|object| wanted.is_met(&object));
+            Some(objects.find(state)).filter(|all| all.len() > 1)?.into_iter().find(meets)
+        })?;
+        Some(format!("the condition is about all its objects at once, and {kind}/{} has met it alone", key.name))
+    }
+
+    /// The parts of an expectation that is met on which the run says nothing.
+    fn not_covered(&self, expectation: &Expectation, origin_ms: u64, windows: &[Span]) -> Vec<String> {
+        let facts = &self.trace.facts;
+        let mut parts = Vec::new();
+        let end_ms = self.end_ms(expectation);
+        let is_found =
+            matches!((&expectation.claim, expectation.mode), (Claim::State(_) | Claim::TwoAtOnce, Mode::By(_)));
+        let is_cut_short = |window: &Span| window.end > end_ms + 1;
+        if expectation.mode != Mode::DuringFaults
+            && !is_found
+            && self.planned_windows(expectation.mode, origin_ms, end_ms + 1).iter().any(is_cut_short)
+        {
+            parts.push(format!("the time after {}, when the run ended", self.trace.time(end_ms)));
+        }
+        if facts.steps.iter().any(|step| Some(step.index) == expectation.after && step.error.is_some()) {
+            parts.push("its step has failed".to_owned());
+        }
+        if let (Claim::State(asked), Mode::Never) = (&expectation.claim, expectation.mode) {
+            parts.extend(self.lone_object(&asked.awaited.condition, windows));
+        }
+        parts.extend(match &expectation.claim {
+            Claim::State(asked) => self.absent_field(&asked.awaited.condition),
+            Claim::TwoAtOnce
+            | Claim::Measure { measure: Measure::TwoAtOnce | Measure::Holds | Measure::Starts, .. } => {
+                facts.processes.is_empty().then(|| "no pod ran".to_owned())
+            }
+            Claim::Measure { measure: Measure::Quantile { load, .. }, .. } => {
+                let changes = self.changes_within(load, windows);
+                let failed = changes.iter().filter(|change| !change.is_done).count();
+                (failed > 0)
+                    .then(|| format!("{failed} of {} changes have failed, and their times count", changes.len()))
+            }
+            Claim::Kept(load) => {
+                let first_ms = facts.faults.iter().map(|fault| fault.since_ms).min();
+                let is_later =
+                    |change: &Change| change.load == *load && change.is_done && Some(change.at_ms) >= first_ms;
+                (!facts.changes.iter().any(is_later))
+                    .then(|| "no change was acknowledged from the first fault on".to_owned())
+            }
+            Claim::Checker { name, is_excused: false } => {
+                let is_idle = self.checked.as_ref().is_ok_and(|checks| checks.idle.contains(&name.as_str()));
+                is_idle.then(|| "this checker had nothing to judge".to_owned())
+            }
+            _ => None,
+        });
+        parts
+    }
+
+    /// A sentence about a condition or a field that no object has ever had. Its name may have a mistake.
+    fn absent_field(&self, condition: &Condition) -> Option<String> {
+        let Condition::Met { objects, wanted, .. } = condition else { return None };
+        let what = match wanted {
+            // A pod has this condition only while it is held.
+            WaitFor::Condition { name, .. } if name.eq_ignore_ascii_case("Held") => return None,
+            WaitFor::Condition { name, .. } => format!("the condition {name}"),
+            WaitFor::Field { .. } | WaitFor::Deletion => "a field at that path".to_owned(),
+        };
+        let is_known = self.states.iter().any(|(_, state)| {
+            objects
+                .find(state)
+                .iter()
+                .filter_map(|target| objects.json(state, target))
+                .any(|one| wanted.is_known_to(&one))
+        });
+        (!is_known).then(|| format!("no object has ever had {what}"))
+    }
+
+    /// The changes of a load that began in these periods.
+    pub(super) fn changes_within(&self, load: &str, windows: &[Span]) -> Vec<&Change> {
+        let is_within =
+            |change: &&Change| change.load == load && windows.iter().any(|window| window.contains(&change.at_ms));
+        self.trace.facts.changes.iter().filter(is_within).collect()
+    }
+}

@@ -1,0 +1,316 @@
+//! One run of a scenario on a local cluster: it is carried out, recorded, judged and kept, however far it gets.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cli::error::CliError;
+use cli::output::{duration, print};
+use cli::past::kept::{self, Inputs};
+use cli::past::logs::{newest_state, read_logs};
+use cli::past::source::Source;
+use cli::past::trace::{Facts, Trace};
+use client::{Client, ClusterAddress};
+use domain::State;
+use domain::id::Revision;
+use instruments::Observation;
+use local_cluster::Layout;
+use sim::recording::Recording;
+use tokio::task::block_in_place;
+use tokio::time::Instant;
+
+use super::checks::{Checked, Checks};
+use super::container_logs::{self, Collector};
+use super::containers::Containers;
+use super::expectation::{Expectation, Mode};
+use super::kept_volumes::{self, KeepVolumes};
+use super::load::Clients;
+use super::manifests::Applied;
+use super::own_cluster::OwnCluster;
+use super::preparation::Preparation;
+use super::roles::RoleWatcher;
+use super::run::{Results, TIMEOUT_MS_DEFAULT};
+use super::steps::{Before, Steps};
+use super::{Scenario, WARM_UP_MS};
+use crate::report::junit::Suite;
+use crate::report::{self, Outcome, secrets};
+
+/// Ends when a signal asks this process to end. It must not be polled after that.
+pub(super) type Interrupt<'a> = Pin<&'a mut dyn Future<Output = u8>>;
+
+pub(super) struct Experiment<'a> {
+    pub(super) source: &'a Source,
+    pub(super) dir: PathBuf,
+    pub(super) own: Option<&'a OwnCluster>,
+    pub(super) applied: &'a Applied,
+    pub(super) inputs: &'a Inputs,
+    pub(super) seed: u64,
+    pub(super) results: &'a Results,
+}
+
+/// A run that is kept.
+pub(super) struct Ended {
+    /// Why it has not passed.
+    pub(super) error: Option<CliError>,
+    /// Whether it could not be carried out, so that further runs are pointless.
+    pub(super) is_aborted: bool,
+    pub(super) suite: Suite,
+}
+
+/// What is known of a run without the files of its cluster.
+#[derive(Default)]
+struct Course {
+    picked: BTreeMap<String, String>,
+    /// The beginning of the time that is kept.
+    since_ms: u64,
+    /// The state at that time, once the setup is over.
+    known: Option<Arc<State>>,
+    /// The last revision before the first step; `None` if the run has not got so far.
+    began_after: Option<Revision>,
+    facts: Facts,
+    /// A step or a load has failed.
+    failure: Option<CliError>,
+    /// The run could not be carried out.
+    abort: Option<CliError>,
+}
+
+async fn unless_interrupted<T>(
+    interrupt: &mut Interrupt<'_>,
+    work: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    tokio::select! {
+        biased;
+        _ = interrupt => Err(CliError::refused("interrupted; the faults of the scenario are ended")),
+        outcome = Box::pin(work) => outcome,
+    }
+}
+
+impl Experiment<'_> {
+    /// An error means that the scenario is refused, and nothing was changed.
+    pub(super) async fn run(&self, plan: &Scenario, interrupt: &mut Interrupt<'_>) -> Result<Ended, CliError> {
+        // From here on, signals are caught. A cluster is not left half started, so they are noticed afterwards.
+        unless_interrupted(interrupt, async { Ok(()) }).await?;
+        let mut course = Course { since_ms: duration::now_ms(), ..Course::default() };
+        course.facts.began_ms = course.since_ms;
+        if let Some(own) = self.own
+            && let Err(error) = own.start(plan).await
+        {
+            course.abort = Some(error);
+            return self.conclude(course, None).await;
+        }
+        let client = Client::new(&ClusterAddress::Directory(self.dir.clone()));
+        let containers = Arc::new(Containers::of(&self.dir)?);
+        let mut steps = Steps {
+            client,
+            dir: self.dir.clone(),
+            source: self.source.clone(),
+            seed: self.seed,
+            began: Instant::now(),
+            done: Arc::default(),
+        };
+        let preparation = Preparation { experiment: self, plan, steps: &steps, containers: &containers };
+        let before = unless_interrupted(interrupt, preparation.check()).await?;
+        let collector = Collector::start(Arc::clone(&containers), duration::now_ms());
+        let prepared = unless_interrupted(interrupt, preparation.run(&mut course.picked)).await;
+        course.facts.setup = steps.take_done();
+        course.abort = match prepared {
+            Ok(()) => self.play(&mut steps, &containers, &before, &mut course, interrupt).await.err(),
+            Err(error) => Some(error),
+        };
+        course.facts.ended_ms = duration::now_ms();
+        course.facts.container_logs = collector.finish().await?;
+        if course.abort.is_some() {
+            container_logs::print_ends(&course.facts.container_logs);
+        }
+        self.conclude(course, Some(&containers)).await
+    }
+
+    pub(super) fn parse(&self, picked: &BTreeMap<String, String>) -> Result<Scenario, CliError> {
+        Scenario::parse(self.source, &self.dir.display().to_string(), picked)
+            .map_err(|error| self.source.refusal(error))
+    }
+
+    pub(super) fn layout(&self) -> Result<Layout, CliError> {
+        Ok(Layout::open(&self.dir).map_err(anyhow::Error::from)?)
+    }
+
+    pub(super) fn in_file(&self, error: CliError) -> CliError {
+        CliError { message: format!("{}: {}", self.source.path.display(), error.message), ..error }
+    }
+
+    /// Runs the load and the steps, ends the faults, and reads the data for the last time.
+    async fn play(
+        &self,
+        steps: &mut Steps,
+        containers: &Arc<Containers>,
+        before: &Before,
+        course: &mut Course,
+        interrupt: &mut Interrupt<'_>,
+    ) -> Result<(), CliError> {
+        let client = steps.client.clone();
+        let scenario = self.parse(&course.picked)?;
+        course.known = Some(block_in_place(|| newest_state(&self.dir))?);
+        let prepared_ms = duration::now_ms();
+        let mut clients = Clients::default();
+        let roles = RoleWatcher::start(&scenario.picks.pods, &client, containers);
+        let outcome = unless_interrupted(interrupt, async {
+            let steady = self.begin(&client, containers, &scenario, &mut clients).await?;
+            course.began_after = Some(block_in_place(|| newest_state(&self.dir))?.revision);
+            course.since_ms = prepared_ms;
+            course.facts.began_ms = duration::now_ms();
+            steps.began = Instant::now();
+            local_cluster::record::note(&self.layout()?, &Observation::RunBegan { at_ms: course.facts.began_ms });
+            let done = if steady.is_ok() { steps.run(self.parse(&course.picked)?.steps).await } else { steady };
+            if done.is_ok() {
+                before.wait_for_ends(&self.dir).await?;
+            }
+            Ok(done)
+        })
+        .await;
+        let outcome = match before.end_others(&self.dir).await.and(outcome) {
+            Ok(Ok(())) => unless_interrupted(interrupt, self.rest(&client, &scenario, &clients)).await.map(Ok),
+            outcome => outcome,
+        };
+        course.facts.loads_ended_ms = Some(duration::now_ms());
+        let outcome = match outcome {
+            Ok(done) => unless_interrupted(interrupt, async { Ok(done.and(clients.read_last().await)) }).await,
+            Err(error) => Err(error),
+        };
+        if outcome.is_err() {
+            clients.abort().await;
+        }
+        let (changes, histories, load_failure) = clients.stop().await;
+        course.facts.changes = changes;
+        course.facts.histories = histories;
+        course.facts.roles = roles.finish().await;
+        course.facts.steps = steps.take_done();
+        if self.own.is_none()
+            && let Err(error) = clients.clean_up(&client).await
+        {
+            print::note(format!("warning: removing the load: {error}"));
+        }
+        course.failure = outcome?.err().or(load_failure);
+        Ok(())
+    }
+
+    /// Waits for the steady state, and starts the load. The inner error means that the cluster is not steady.
+    async fn begin(
+        &self,
+        client: &Client,
+        containers: &Arc<Containers>,
+        scenario: &Scenario,
+        clients: &mut Clients,
+    ) -> Result<Result<(), CliError>, CliError> {
+        if let Err(error) = wait_for(client, scenario, &[Mode::SteadyBefore], scenario.ready_ms).await {
+            return Ok(Err(CliError::refused(format!(
+                "the cluster is not steady, so no step was carried out: {error}"
+            ))));
+        }
+        for load in &scenario.loads {
+            let started = clients.start(load, &self.dir, containers, self.source, self.seed, scenario.ready_ms).await;
+            started.map_err(|error| self.source.refusal(format!("{}: {error}", load.place)))?;
+        }
+        // Otherwise the time of the last change could be that of the first step.
+        tokio::time::sleep(Duration::from_millis(if scenario.loads.is_empty() { 2 } else { WARM_UP_MS })).await;
+        Ok(Ok(()))
+    }
+
+    async fn rest(&self, client: &Client, scenario: &Scenario, clients: &Clients) -> Result<(), CliError> {
+        let healed_ms = duration::now_ms();
+        print::note(format!(
+            "the faults of the scenario are ended; waiting {} before the check",
+            duration::format_ms(scenario.rest_ms)
+        ));
+        tokio::time::sleep(Duration::from_millis(scenario.rest_ms)).await;
+        // A condition that stays false is reported with the other expectations.
+        let _ = wait_for(client, scenario, &[Mode::SteadyAfter, Mode::End], None).await;
+        if !local_cluster::record::recorded_faults(&self.layout()?).map_err(anyhow::Error::from)?.is_empty() {
+            clients.wait_for_recovery(healed_ms).await;
+        }
+        Ok(())
+    }
+
+    /// Adds the files of the cluster to what is known of a run. Without them, the run is aborted.
+    fn record(&self, course: &mut Course, excused: &[String]) -> (kept::Run, Checked) {
+        let mut run = kept::Run {
+            source: self.source.clone(),
+            picked: course.picked.clone(),
+            seed: self.seed,
+            facts: std::mem::take(&mut course.facts),
+            never_began: course.began_after.is_none(),
+            inputs: self.inputs.clone(),
+            ..kept::Run::default()
+        };
+        run.inputs.directories.extend(std::fs::canonicalize(&self.dir));
+        run.facts.ended_ms = run.facts.ended_ms.max(run.facts.began_ms);
+        let read = read_logs(&self.dir, course.known.as_ref());
+        let checked = match read.and_then(|logs| Ok((Trace::of_cluster(&self.dir, &logs)?, logs))) {
+            Ok((mut trace, logs)) => {
+                run.inputs.earlier_secrets = secrets::values_in_log(&trace).into_iter().collect();
+                if let Some(revision) = course.began_after {
+                    run.facts.lacks_first_batches = trace.log.start.revision > revision;
+                    trace = trace.with_commit_before(revision, run.facts.began_ms);
+                }
+                let Trace { log, facts } = trace.since(course.since_ms);
+                let Facts { commits, faults, leads, processes, pod_links, .. } = facts;
+                run.facts = Facts { commits, faults, leads, processes, pod_links, ..run.facts };
+                run.facts.end_at(run.facts.ended_ms);
+                run.logs = logs_after(&logs, log.start.revision);
+                Checks::of_logs(
+                    &logs,
+                    excused,
+                    course.known.as_ref().map_or(log.start.revision, |known| known.revision),
+                )
+            }
+            Err(error) => {
+                course.abort.get_or_insert(error.into());
+                Ok(Checks::default())
+            }
+        };
+        let failure = course.abort.as_ref().or(course.failure.as_ref());
+        run.failure = failure.map(|error| [std::slice::from_ref(&error.message), &error.details].concat().join("; "));
+        (run, checked)
+    }
+
+    /// Judges a run, and keeps it. It has no containers if its cluster has not started.
+    async fn conclude(&self, mut course: Course, containers: Option<&Containers>) -> Result<Ended, CliError> {
+        let scenario = self.parse(&course.picked)?;
+        let (run, checked) = block_in_place(|| self.record(&mut course, &Expectation::excused(&scenario.expectations)));
+        let cluster = if self.own.is_some() { String::new() } else { cli::local::cluster_flag(&self.dir, "--cluster") };
+        let outcome = Outcome::of(&run, &scenario, &checked, &cluster);
+        outcome.print_findings();
+        let logs = self.layout().ok().map(|layout| layout.logs());
+        let kept = report::keep(&run, &outcome, self.results.out.out.as_deref(), logs.as_deref());
+        let is_aborted = course.abort.is_some();
+        let error = course.abort.or_else(|| Some(self.in_file(course.failure.or_else(|| outcome.error())?)));
+        let keeps_volumes = match self.results.keep_volumes.unwrap_or(KeepVolumes::Failed) {
+            KeepVolumes::Failed => error.is_some(),
+            KeepVolumes::Always => true,
+            KeepVolumes::Never => false,
+        };
+        if let (Some(kept), Some(containers), true) = (&kept, containers, keeps_volumes && self.own.is_some())
+            && let Err(error) = kept_volumes::keep(&self.dir, containers, kept).await
+        {
+            print::note(format!("warning: the volumes could not be kept: {error:#}"));
+        }
+        outcome.print_checkers(&checked);
+        Ok(Ended { error, is_aborted, suite: Suite::of(&outcome, kept.as_deref()) })
+    }
+}
+
+/// The part of each server's log that follows a revision, if the server has reached it.
+fn logs_after(logs: &[(u64, Recording)], revision: Revision) -> Vec<(u64, Recording)> {
+    let parts = logs.iter().map(|(server, log)| (*server, log.after(revision)));
+    parts.filter(|(_, log)| revision <= log.start.revision).collect()
+}
+
+/// Waits for the conditions of these modes, each as long as its timeout says, but at least `least_ms`.
+async fn wait_for(client: &Client, scenario: &Scenario, modes: &[Mode], least_ms: Option<u64>) -> Result<(), CliError> {
+    for asked in scenario.expectations.iter().filter_map(|one| one.awaited_in(modes)) {
+        let within_ms = asked.awaited.timeout_ms.max(least_ms).unwrap_or(TIMEOUT_MS_DEFAULT);
+        asked.wait(client, Instant::now() + Duration::from_millis(within_ms)).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,128 @@
+//! Scenarios with custom objects, and what their reports say of operators.
+
+use super::histories::run;
+use super::programs::has_verdict;
+use super::*;
+
+const STORES: &str = "
+cluster: {servers: 1, nodes: 1}
+apply:
+- {apiVersion: example.com/v1, kind: Store, metadata: {name: orders, labels: {tier: gold}}, spec: {size: 3}}
+- apiVersion: apiextensions.k8s.io/v1
+  kind: CustomResourceDefinition
+  metadata: {name: stores.example.com}
+  spec:
+    group: example.com
+    scope: Namespaced
+    names: {kind: Store, plural: stores, shortNames: [st]}
+    versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+- {apiVersion: v1, kind: ConfigMap, metadata: {name: settings}, data: {mode: a}}
+- apiVersion: apps/v1
+  kind: Deployment
+  metadata: {name: front}
+  spec:
+    selector: {matchLabels: {app: front}}
+    template: {metadata: {labels: {app: front}}, spec: {containers: [{name: main, image: busybox, command: [sleep, '1000']}]}}
+rest: 0s
+";
+
+fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+    list.as_array().expect("a list").iter().filter_map(|one| one[field].as_str()).collect()
+}
+
+/// The texts of the bars in the first lane of a group.
+fn bars<'a>(result: &'a Value, group: &str) -> Vec<&'a str> {
+    let lane = result["lanes"].as_array().expect("a list").iter().find(|lane| lane["group"] == group);
+    texts(&lane.unwrap_or_else(|| panic!("no lane of {group}: {}", result["lanes"]))["bars"], "text")
+}
+
+#[test]
+fn a_definition_and_its_object_are_applied_together_and_conditions_know_every_kind() {
+    let place = Cluster::prepared(&[]);
+    let steps = r#"
+steady: [rollout status deploy/front]
+steps:
+- {do: [patch, stores/orders, --type=merge, -p, '{"spec": {"size": 5}, "status": {"state": "QuorumMissing"}}']}
+- {do: [patch, cm/settings, -p, '{"data": {"mode": "b"}}']}
+- {when: 'wait --for=jsonpath={.data.mode}=b cm/settings', do: [patch, cm/settings, -p, '{"data": {"mode": "c"}}']}
+- {when: 'wait --for=jsonpath={.spec.size}=5 st/orders', do: [patch, stores/orders, --type=merge, -p, '{"status": {"state": "Serving"}}']}
+expect:
+- {ever: 'wait --for=jsonpath={.status.state}=QuorumMissing stores.example.com -l tier=gold'}
+- {end: 'wait --for=jsonpath={.status.state}=Serving store/orders'}
+- {ever: 'wait --for=jsonpath={.data.mode}=b configmap/settings'}
+- {always: wait --for=condition=Available deployment/front}
+- {never: 'wait --for=jsonpath={.status.stat}=Broken stores/orders'}
+- {always: 'wait --for=jsonpath={.spec.size}=3 stores/orders'}
+- {never: 'wait --for=jsonpath={.status.state}=Broken stores/odrers'}
+- {never: 'wait --for=jsonpath={.status.state}=Serving stores/orders stores/odrers'}
+- {never: 'wait --for=jsonpath={.data.mode}=b cm/settings cm/kube-root-ca.crt'}
+"#;
+    place.file("mine.yaml", &format!("{STORES}{steps}"));
+    let said = alone(&place, "experiment run mine.yaml");
+    let marks: String =
+        said.stdout.lines().filter_map(|line| line.chars().next()).filter(|mark| "✓✗?".contains(*mark)).collect();
+    assert_eq!(marks, "✓✓✓✓✓✓✓✗??✓", "{said:#?}");
+    assert!(said.stdout.contains("configmap/settings has met it alone"), "{said:#?}");
+    assert!(
+        said.stdout.contains("no object has ever had a field at that path") && said.stdout.contains("(it is 5)"),
+        "{said:#?}"
+    );
+
+    let result = result(&place, "mine-1");
+    assert_eq!(bars(&result, "Custom objects"), ["no status", "QuorumMissing", "Serving"]);
+    let told = "A person changes store.example.com/orders: status.state QuorumMissing → Serving.";
+    assert!(texts(&result["story"], "text").contains(&told), "{}", result["story"]);
+    let page = read(&place, "holdfast-runs/mine-1/report.html");
+    let changed = page.split("Changed object</th>").nth(1).and_then(|rest| rest.split("</table>").next()).unwrap();
+    assert!(changed.contains("spec.size 3 → 5"), "{changed}");
+}
+
+#[test]
+fn a_pod_is_picked_by_a_command_in_another_one_and_its_role_is_followed() {
+    let (place, said) = run(r#"
+setup: [{do: "exec store-0 -- sh -c 'echo store-1 > $HOLDFAST_MOUNT_DATA/leader'"}]
+pick:
+  leader:
+    pod:
+      selector: app=store
+      in: pods -l statefulset.kubernetes.io/pod-name=store-0
+      where: cd $HOLDFAST_MOUNT_DATA && test -n "$CANDIDATE_IP" && grep -qx $CANDIDATE_NAME leader && echo >> $CANDIDATE_NAME
+  plain: {pod: {where: [test, $(CANDIDATE_NAME), =, store-0]}}
+steps:
+- {do: "exec {plain} -- sh -c 'cd $HOLDFAST_MOUNT_DATA; [ $(wc -l < {leader}) -gt 2 ] && echo store-0 > leader'", retry: 60s}
+- {do: "exec {plain} -- sh -c '[ $(wc -l < $HOLDFAST_MOUNT_DATA/store-0) -gt 1 ]'", retry: 60s}
+"#);
+    assert!(said.code == Some(0) && said.stderr.contains("leader is store-1"), "{said:#?}");
+    let result = result(&place, "mine-1");
+    let lanes = texts(&result["lanes"], "name");
+    assert!(
+        ["leader: store-0", "leader: store-1", "plain: store-0"].iter().all(|name| lanes.contains(name)),
+        "{lanes:?}"
+    );
+    assert!(!lanes.contains(&"plain: store-1"), "{lanes:?}");
+}
+
+#[test]
+#[ignore = "needs python3 and user namespaces"]
+fn the_report_names_the_operator_that_has_force_deleted_a_held_pod() {
+    let place = has_verdict("hasty-operator", 1, "two copies of orders-0");
+    let result = result(&place, "hasty-operator-1");
+    assert_eq!(result["holds"][0]["exit"], "the account store-operator force-deleted it");
+    let story = texts(&result["story"], "text").join("\n");
+    assert!(
+        story.contains("The account store-operator force-deletes orders-0") && !story.contains("person"),
+        "{story}"
+    );
+    let writes = bars(&result, "Writes of accounts");
+    assert!(
+        writes.contains(&"the account store-operator force-deletes pod/orders-0") && writes.len() < 10,
+        "{writes:?}"
+    );
+    assert_eq!(bars(&result, "Custom objects")[..2], ["Ready", "Unreachable"]);
+    assert!(bars(&result, "Leases")[0].starts_with("store-operator-"));
+    let page = read(&place, "holdfast-runs/hasty-operator-1/report.html");
+    assert!(page.contains("<details class=own>") && page.contains("def reconcile(store)"));
+    let programs = texts(&result["logs"], "program");
+    assert!(programs.iter().any(|path| path.starts_with("/usr/bin/python3")), "{programs:?}");
+    has_verdict("hasty-operator --with force=no", 0, "✓ The database never runs twice.");
+}
