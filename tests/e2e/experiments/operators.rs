@@ -118,7 +118,9 @@ fn the_report_names_the_operator_that_has_force_deleted_a_held_pod() {
         writes.contains(&"the account store-operator force-deletes pod/orders-0") && writes.len() < 10,
         "{writes:?}"
     );
-    assert_eq!(bars(&result, "Custom objects")[..2], ["Ready", "Unreachable"]);
+    // The lane begins a little before the first step, when the store may still be starting.
+    let states = bars(&result, "Custom objects");
+    assert!(states.windows(2).any(|pair| pair == ["Ready", "Unreachable"]), "{states:?}");
     assert!(bars(&result, "Leases")[0].starts_with("store-operator-"));
     let page = read(&place, "holdfast-runs/hasty-operator-1/report.html");
     assert!(page.contains("<details class=own>") && page.contains("def reconcile(store)"));
