@@ -78,6 +78,9 @@ fn the_scenario_of_the_guide_passes_without_and_with_its_fault() {
         let said = alone(&place, "experiment run mine.yaml");
         assert!(said.code == Some(0) && said.stdout.contains(KEPT), "{said:#?}");
     }
+    assert!(guide.contains("    holdfast experiment share last\n"));
+    let shared = alone(&place, "experiment share last");
+    assert_eq!((shared.code, shared.stdout.as_str()), (Some(0), "mine-2.tar.gz\n"), "{shared:#?}");
 }
 
 #[test]

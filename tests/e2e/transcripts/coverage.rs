@@ -10,12 +10,13 @@ const REASONS: [&str; 5] =
     ["needs other machines", "needs the internet", "needs Docker", "needs grpcurl", "needs the reader's own code"];
 
 /// The sections whose commands other tests run: the guide, the start of their headings, and the file of those tests.
-const RUN_ELSEWHERE: [(&str, &str, &str); 8] = [
+const RUN_ELSEWHERE: [(&str, &str, &str); 9] = [
     ("ceph", "Fail over without a person", "tests/e2e/ceph/mod.rs"),
     ("locked-out", "", "tests/e2e/machines.rs"),
     ("machines", "", "tests/e2e/machines.rs"),
     ("own-program", "Does your program lose writes?", "tests/e2e/experiments/programs.rs"),
     ("own-program", "2. Say how to write and read", "tests/e2e/experiments/programs.rs"),
+    ("own-program", "5. Send it to the authors", "tests/e2e/experiments/programs.rs"),
     ("rust", "A client in Rust", "tests/clients/test_documents.py"),
     ("upgrading", "Upgrading the ", "tests/e2e/machines.rs"),
     ("upgrading", "The end of an upgrade", "tests/e2e/machines.rs"),
