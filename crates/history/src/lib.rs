@@ -14,7 +14,7 @@ mod stale_read;
 mod verdict;
 
 pub use entry::{Entry, Function, Kind, Model};
-pub use reading::{History, Operation, ReadError};
+pub use reading::{CUT, History, Operation, ReadError, shorten};
 pub use verdict::{Conclusion, ProofStep, Verdict};
 
 /// Judges a history. Times in the sentences count from `origin_ns`.

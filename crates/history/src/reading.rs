@@ -131,8 +131,13 @@ impl History {
     }
 }
 
-fn shorten(text: &str, chars_max: usize) -> String {
-    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+/// Stands wherever Holdfast has cut a text of a program, so that the rest of a Secret's value beside it can be recognised.
+pub const CUT: char = '…';
+
+/// The beginning of a text, with a mark if that is not all.
+#[must_use]
+pub fn shorten(text: &str, chars_max: usize) -> String {
+    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}{CUT}", &text[..end]))
 }
 
 /// `None` for an empty line, and for one about faults.

@@ -4,7 +4,7 @@
 //! line of this program. So every function that takes text writes each line with its control characters [visible]. Only
 //! [`data`] and [`error_data`] pass bytes on as they are: for programs that read them, and for the output of containers.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io::{self, Write as _};
 use std::os::fd::AsFd;
 use std::sync::OnceLock;
@@ -35,13 +35,18 @@ tokio::task_local! {
 struct Record {
     bytes: RefCell<Vec<u8>>,
     bytes_max: usize,
+    is_cut: Cell<bool>,
     is_shown: bool,
 }
 
-/// Carries out a command, and also returns the last bytes that it has written.
-pub async fn recording<T>(command: impl Future<Output = T>, bytes_max: usize, is_shown: bool) -> (T, Vec<u8>) {
-    let recorded = async { (command.await, RECORD.with(|record| record.bytes.take())) };
-    RECORD.scope(Record { bytes: RefCell::default(), bytes_max, is_shown }, recorded).await
+/// Carries out a command, and also returns the end of what it has written, with a mark if that is not all.
+pub async fn recording<T>(command: impl Future<Output = T>, bytes_max: usize, is_shown: bool) -> (T, String) {
+    let text = |record: &Record| {
+        let mark = record.is_cut.get().then_some(history::CUT);
+        mark.into_iter().chain(String::from_utf8_lossy(&record.bytes.borrow()).chars()).collect()
+    };
+    let recorded = async { (command.await, RECORD.with(text)) };
+    RECORD.scope(Record { bytes: RefCell::default(), bytes_max, is_cut: Cell::new(false), is_shown }, recorded).await
 }
 
 /// Adds bytes to the record, if there is one. Returns whether they are to be shown.
@@ -51,6 +56,7 @@ fn record(bytes: &[u8]) -> bool {
         kept.extend(bytes);
         let surplus = kept.len().saturating_sub(record.bytes_max);
         kept.drain(..surplus);
+        record.is_cut.update(|is_cut| is_cut || surplus > 0);
         record.is_shown
     };
     RECORD.try_with(add).unwrap_or(true)

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use history::CUT;
 use local_cluster::shell_word;
 
 use self::spelling::Plain;
@@ -27,8 +28,6 @@ const VALUE_BYTES_MAX: usize = 4_096;
 const PIECE_CHARS_MIN: usize = 6;
 /// The lengths of the lines of `base64` and of `openssl base64`.
 const BASE64_WIDTHS: [usize; 2] = [76, 64];
-/// Stands wherever Holdfast has cut a text, so that the rest of a value beside it is recognised.
-pub(crate) const CUT: char = '…';
 /// These are words of JSON and YAML, and no secrets.
 pub(crate) const KEYWORDS: [&str; 3] = ["true", "false", "null"];
 
@@ -167,11 +166,6 @@ fn lines_of_base64(value: &[u8]) -> Vec<String> {
         }
     }
     lines
-}
-
-/// The beginning of a text, with a mark if that is not all.
-pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
-    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}{CUT}", &text[..end]))
 }
 
 #[cfg(test)]

@@ -15,7 +15,6 @@ use instruments::{FACTS, Observation};
 use local_cluster::{ClusterFile, Layout};
 
 use super::enter;
-use crate::report::secrets::{CUT, shortened};
 
 /// A command that prints more has failed.
 pub(super) const OUTPUT_BYTES_MAX: usize = 16 << 20;
@@ -188,7 +187,7 @@ pub(super) async fn read_errors(source: Option<&Source>, last: &mut Vec<u8>) -> 
         && read_more(source, last).await?
     {
         if let Some(surplus @ 1..) = last.len().checked_sub(ERRORS_BYTES_MAX) {
-            last.splice(..surplus, CUT.to_string().into_bytes());
+            last.splice(..surplus, history::CUT.to_string().into_bytes());
         }
     }
     Ok(())
@@ -198,7 +197,7 @@ impl Output {
     /// The exit code, with the command's own words.
     pub(super) fn reason(&self) -> String {
         let said = if self.errors.is_empty() { &self.printed } else { &self.errors };
-        let said = shortened(said, ERRORS_BYTES_MAX + 1);
+        let said = history::shorten(said, ERRORS_BYTES_MAX + 1);
         if said.is_empty() { format!("exit code {}", self.code) } else { format!("exit code {}: {said}", self.code) }
     }
 }

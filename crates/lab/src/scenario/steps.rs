@@ -21,7 +21,6 @@ use super::command::StepCommand;
 use super::explanation::Explained;
 use super::step::SETUP;
 use super::{Place, Step};
-use crate::report::secrets::CUT;
 
 /// A step that begins so much later than planned says when it was planned.
 const LATE_MS: u64 = 1_000;
@@ -125,8 +124,6 @@ impl Steps {
             let running = Box::pin(command.run(&step.words, (&self.dir, self.source.dir())));
             let running = within(step.timeout_ms.or(step.retry_ms), running);
             let (code, output) = print::recording(running, OUTPUT_BYTES_MAX, step.retry_ms.is_none()).await;
-            let cut = (output.len() == OUTPUT_BYTES_MAX).then_some(CUT);
-            let output: String = cut.into_iter().chain(String::from_utf8_lossy(&output).chars()).collect();
             let outcome = code.and_then(|code| match (code, &step.prints) {
                 (1.., _) => Err(CliError::refused(format!("the command ended with exit code {code}"))),
                 (0, Some(text)) if !output.contains(text) => {

@@ -10,7 +10,6 @@ use serde_json::Value;
 
 use super::recorder::{Answer, Request};
 use super::{ModelLoad, Way};
-use crate::report::secrets::shortened;
 use crate::scenario::containers::{Container, Output, Running, read_errors, read_more};
 
 /// How much of an answer that cannot be understood is quoted.
@@ -157,14 +156,14 @@ fn of_output(model: Model, output: &Output, fails_with: &[u8]) -> Answer {
 
 fn of_reply(model: Model, function: Function, line: &str) -> Result<Answer, String> {
     let wrong = |expected: &str| {
-        let quoted = shortened(line.trim(), QUOTED_CHARS_MAX);
+        let quoted = history::shorten(line.trim(), QUOTED_CHARS_MAX);
         format!("the program has printed `{quoted}`: expected {expected}")
     };
     let reply = serde_json::from_str::<Reply>(line).ok().filter(|reply| reply.kind != Kind::Invoke);
     let reply = reply.ok_or_else(|| wrong("a JSON object whose `type` is ok, fail or info"))?;
     let reason = || match &reply.error {
         Value::Null => "the program has given no reason".to_owned(),
-        error => shortened(&error.as_str().map_or_else(|| error.to_string(), str::to_owned), QUOTED_CHARS_MAX),
+        error => history::shorten(&error.as_str().map_or_else(|| error.to_string(), str::to_owned), QUOTED_CHARS_MAX),
     };
     let scalar = |value: &Value| match value {
         Value::Array(_) | Value::Object(_) => Err(wrong("a number, a string or null as a value")),
