@@ -20,12 +20,13 @@ const BARS_MAX: usize = 2_000;
 /// Of a longer word in the name of a lane, a wide page shows only so many of the first and of the last characters.
 const WORD_ENDS: [usize; 2] = [10, 14];
 /// Each with whether it is a read, its class and its words, in the order in which they are drawn.
-const OUTCOMES: [(changes::Outcome, bool, &str, &str); 7] = [
+const OUTCOMES: [(changes::Outcome, bool, &str, &str); 8] = [
     (changes::Outcome::Wrong, false, "wrong", "write that is lost or wrong"),
     (changes::Outcome::Wrong, true, "wrong read", "read that is wrong"),
     (changes::Outcome::Failed, false, "failed", "failed write"),
     (changes::Outcome::Failed, true, "failed read", "failed read"),
     (changes::Outcome::Unknown, false, "unknown", "write with an unknown outcome"),
+    (changes::Outcome::Unknown, true, "unknown read", "read without an answer"),
     (changes::Outcome::Ok, false, "ok", "acknowledged write"),
     (changes::Outcome::Ok, true, "ok read", "read"),
 ];
@@ -267,6 +268,14 @@ fn in_rows(labels: impl IntoIterator<Item = (Range<f64>, String)>) -> Vec<String
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_and_writes_of_every_outcome_are_drawn() {
+        use changes::Outcome::{Failed, Ok, Unknown, Wrong};
+        for wanted in [Ok, Failed, Unknown, Wrong].into_iter().flat_map(|outcome| [(outcome, false), (outcome, true)]) {
+            assert!(OUTCOMES.iter().any(|(outcome, is_read, ..)| (*outcome, *is_read) == wanted), "{wanted:?}");
+        }
+    }
 
     #[test]
     fn labels_that_would_cover_each_other_get_different_rows() {
