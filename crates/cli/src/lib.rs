@@ -20,7 +20,7 @@ mod fault_objects;
 pub mod globals;
 pub mod kinds;
 mod kubeconfig;
-mod kustomize;
+pub mod kustomize;
 pub mod local;
 pub mod local_images;
 pub mod manifests;

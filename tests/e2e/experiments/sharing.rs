@@ -60,6 +60,22 @@ fn files_below(dir: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
 }
 
+fn unpack(place: &Cluster, run: &str) {
+    let mut tar = Command::new("tar");
+    tar.args(["-xzf", &format!("{run}.tar.gz")]).current_dir(place.working_dir());
+    let unpacked = tar.output_in_time().expect("tar starts");
+    assert!(unpacked.status.success(), "{unpacked:?}");
+}
+
+/// Types the command of the README of an unpacked archive.
+fn repeat(place: &Cluster, run: &str) -> Said {
+    let readme = read(place, &format!("{run}/README.txt"));
+    let line = readme.lines().find_map(|line| line.strip_prefix("    ")).expect("it has a command");
+    let (dir, line) = line.strip_prefix("cd ").and_then(|rest| rest.split_once(" && ")).unwrap_or((".", line));
+    let mut command = command_alone(place, line.trim_start_matches("holdfast "));
+    command.current_dir(place.working_dir().join(run).join(dir)).output_in_time().expect("the binary starts").into()
+}
+
 #[test]
 fn an_archive_has_no_secret_no_volume_and_no_path_and_repeats_its_run() {
     let place = Cluster::prepared(&[]);
@@ -75,8 +91,7 @@ fn an_archive_has_no_secret_no_volume_and_no_path_and_repeats_its_run() {
     let shared = alone(&place, "experiment share mine --public username");
     assert_eq!((shared.code, shared.stdout.as_str()), (Some(0), "mine-1.tar.gz\n"), "{shared:#?}");
 
-    let unpacked = Command::new("tar").args(["-xzf", "mine-1.tar.gz"]).current_dir(&own_dir).output_in_time().unwrap();
-    assert!(unpacked.status.success(), "{unpacked:?}");
+    unpack(&place, "mine-1");
     for path in files_below(&place.working_dir().join("mine-1")) {
         let text = std::fs::read_to_string(&path).unwrap();
         for secret in SPELLINGS.into_iter().chain([own_dir.as_str(), "ByZC88MT"]) {
@@ -89,9 +104,38 @@ fn an_archive_has_no_secret_no_volume_and_no_path_and_repeats_its_run() {
     assert!(history.stdout.contains("The first is 1, by db-0"), "{history:#?}");
 
     std::fs::remove_file(place.working_dir().join("db.yaml")).unwrap();
-    let readme = read(&place, "mine-1/README.txt");
-    let line = readme.lines().find_map(|line| line.strip_prefix("    holdfast ")).unwrap();
-    let mut command = command_alone(&place, line);
-    let again = Said::from(command.current_dir(place.working_dir().join("mine-1")).output_in_time().unwrap());
+    let again = repeat(&place, "mine-1");
     assert!(again.code == Some(1) && again.stdout.contains("The first is 1, by db-0"), "{again:#?}");
+}
+
+#[test]
+fn an_archive_repeats_an_overlay_with_its_base_and_a_manifest_named_as_the_scenario() {
+    let place = Cluster::prepared(&[]);
+    for dir in ["mine", "base", "unused"] {
+        std::fs::create_dir(place.working_dir().join(dir)).unwrap();
+    }
+    let generator = "secretGenerator: [{name: db, envs: [.env], options: {disableNameSuffixHash: true}}]";
+    place.file("mine/kustomization.yaml", &format!("resources: [../base]\n{generator}"));
+    place.file("mine/.env", "word=first-sesame");
+    place.file(
+        "base/kustomization.yaml",
+        "configMapGenerator: [{name: of-base, options: {disableNameSuffixHash: true}}]",
+    );
+    place.file("unused/kustomization.yaml", &format!("resources: [missing.yaml]\n{generator}"));
+    place.file("unused/.env", "word=other-sesame");
+    place.file("mine/db.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: of-manifest}}");
+    let steps = "[{do: apply -k .}, {do: get cm of-base of-manifest}, {do: get secret db}, {do: apply -k ../unused}]";
+    place.file("mine/db.yml", &format!("{{cluster: {{servers: 1, nodes: 1}}, apply: [db.yaml], steps: {steps}}}"));
+    let mut command = command_alone(&place, "experiment run db.yml --out ../holdfast-runs");
+    let first = Said::from(command.current_dir(place.working_dir().join("mine")).output_in_time().unwrap());
+    assert!(first.stderr.contains("steps[3]"), "{first:#?}");
+    let shared = alone(&place, "experiment share last");
+    assert!(shared.code == Some(0) && !shared.stderr.contains("warning"), "{shared:#?}");
+
+    unpack(&place, "db-1");
+    for path in files_below(&place.working_dir().join("db-1")) {
+        assert!(!std::fs::read_to_string(&path).unwrap().contains("sesame"), "{}", path.display());
+    }
+    let again = repeat(&place, "db-1");
+    assert!(again.stdout.contains("of-manifest") && again.stderr.contains("steps[3]"), "{again:#?}");
 }

@@ -21,7 +21,7 @@ use resource::{Resource, refuse_duplicates};
 
 use crate::manifests::read_file;
 
-const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+pub const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 /// The kind of a directory that changes its own objects, and of one that changes those of the directory that names it.
 const KUSTOMIZATION: &str = "Kustomization";
 const COMPONENT: &str = "Component";
@@ -34,6 +34,12 @@ const OBJECTS_MAX: usize = 10_000;
 const SCALED: [&str; 4] = ["StatefulSet", "Deployment", "ReplicaSet", "ReplicationController"];
 /// The way for kustomizations that need more than this module does.
 const ADVICE: &str = "use `kustomize build DIR | holdfast apply -f -`";
+
+/// The kustomization of a directory.
+#[must_use]
+pub fn file_in(dir: &Path) -> Option<PathBuf> {
+    FILE_NAMES.iter().map(|name| dir.join(name)).find(|file| file.is_file())
+}
 
 /// The objects of a directory, as YAML.
 pub(crate) fn build(dir: &Path) -> anyhow::Result<String> {
@@ -92,8 +98,7 @@ impl Directory<'_> {
             depth < DEPTH_MAX && *count <= DIRECTORIES_MAX,
             "kustomizations name each other in a circle, or too often"
         );
-        let file = FILE_NAMES.iter().map(|name| path.join(name)).find(|file| file.is_file());
-        let file = file.with_context(|| format!("{} has no kustomization.yaml", path.display()))?;
+        let file = file_in(path).with_context(|| format!("{} has no kustomization.yaml", path.display()))?;
         let mut build = || {
             let mut fields =
                 read_values(&file)?.pop().and_then(|value| value.as_object().cloned()).context("expected a map")?;

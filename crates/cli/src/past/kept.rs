@@ -68,7 +68,7 @@ pub struct Inputs {
 pub struct NamedFiles {
     /// The path as the scenario has it.
     pub named: String,
-    /// Each text with its path below the directory. That path is empty for a single file.
+    /// Each text with its path from the directory, which a kustomization may leave. That path is empty for a single file.
     pub texts: BTreeMap<String, String>,
     /// The files that are not kept, each with the reason.
     pub left_out: Vec<String>,

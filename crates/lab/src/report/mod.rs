@@ -16,11 +16,12 @@ mod summary;
 mod time_line;
 mod writes;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cli::error::CliError;
 use cli::output::print;
-use cli::past::kept::{self, Run};
+use cli::past::kept::{self, Run, SecretValue};
 use cli::past::spans::short;
 use cli::past::summary::{Compared, compare};
 use cli::past::trace::{ContainerLog, StepDone, Trace};
@@ -84,6 +85,9 @@ pub(crate) struct Outcome {
     seed: u64,
     version: String,
     machine: String,
+    /// The values of Secrets that are hidden in it.
+    #[serde(skip)]
+    pub(crate) secret_values: BTreeSet<SecretValue>,
 }
 
 /// The log of a container, in a file beside the report.
@@ -137,10 +141,10 @@ impl Outcome {
         let trace = run.trace();
         let facts = &trace.facts;
         let secret_values = secrets::secret_values(run, &trace, scenario);
-        let secret_values = || secret_values.iter().map(|value| value.bytes.as_slice());
-        let of_secrets = Secrets::of(secret_values());
+        let secret_bytes = || secret_values.iter().map(|value| value.bytes.as_slice());
+        let of_secrets = Secrets::of(secret_bytes());
         let secrets =
-            Secrets::of(secret_values().chain(secrets::config_values(&trace, scenario).iter().map(Vec::as_slice)));
+            Secrets::of(secret_bytes().chain(secrets::config_values(&trace, scenario).iter().map(Vec::as_slice)));
         // The simulator stops at the first violation.
         let is_broken_off = run.failure.is_some() || (run.is_simulated && checked.is_err());
         let finding = |mut finding: Finding| {
@@ -210,6 +214,7 @@ impl Outcome {
                 .unwrap_or(env!("CARGO_PKG_VERSION"))
                 .to_owned(),
             machine: if run.inputs.machine.is_empty() { machine() } else { run.inputs.machine.clone() },
+            secret_values,
         }
     }
 

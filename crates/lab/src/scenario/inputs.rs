@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use cli::error::CliError;
 use cli::manifests::Manifest;
@@ -11,7 +11,7 @@ use cli::past::source::Source;
 use cli::verb::Verb;
 
 use super::manifests::{Applied, EXAMPLE};
-use super::{Scenario, Step};
+use super::{Scenario, Step, kustomization};
 
 /// Further files are left out.
 const BYTES_MAX: u64 = 32 << 20;
@@ -29,15 +29,13 @@ const FILE_FLAGS: [&str; 9] = [
     "--set-file",
 ];
 
-const KUSTOMIZATION: &str = "kustomization.yaml";
-/// A directory with one of these files is kept whole. Of others, which have manifests beside anything else, only those are.
-const WHOLE_WITH: [&str; 2] = ["Chart.yaml", KUSTOMIZATION];
-
 pub(super) fn gather(source: &Source, scenario: &Scenario, applied: &Applied) -> Result<Inputs, CliError> {
     let mut budget = Budget { bytes: BYTES_MAX, files: FILES_MAX };
     let copied: Vec<&str> = scenario.setup.iter().chain(&scenario.steps).filter_map(copied_path).collect();
     let read = |(named, path): (String, PathBuf)| {
-        let is_whole = copied.contains(&named.as_str()) || WHOLE_WITH.iter().any(|name| path.join(name).exists());
+        // Of another directory, which has manifests beside anything else, only those are kept.
+        let is_whole =
+            copied.contains(&named.as_str()) || path.join("Chart.yaml").exists() || kustomization::is_in(&path);
         budget.read(named, &path, is_whole)
     };
     let files = named_paths(source, scenario).into_iter().map(read).collect();
@@ -92,12 +90,6 @@ fn copied_path(step: &Step) -> Option<&str> {
     own.windows(2).find(is_copy_in).map(|pair| pair[0].as_str())
 }
 
-/// The paths of a kustomization that are outside of its directory, or hidden.
-fn paths_apart(text: &str) -> impl Iterator<Item = &str> {
-    let words = text.split(|one: char| one.is_whitespace() || "[],=\"'".contains(one));
-    words.filter(|word| word.trim_start_matches("./").starts_with('.') && *word != ".")
-}
-
 /// The room that is left.
 struct Budget {
     bytes: u64,
@@ -107,14 +99,25 @@ struct Budget {
 impl Budget {
     fn read(&mut self, named: String, top: &Path, is_whole: bool) -> NamedFiles {
         let mut read = NamedFiles { named, ..NamedFiles::default() };
+        // Each path as it leads from `top`, through links and `..`.
         let mut paths = vec![PathBuf::new()];
-        while let Some(below) = paths.pop() {
-            let is_top = below.as_os_str().is_empty();
-            let path = if is_top { top.to_owned() } else { top.join(&below) };
+        let mut seen = BTreeSet::new();
+        while let Some(way) = paths.pop() {
+            let below = without_dots(&way);
+            if !seen.insert(below.clone()) {
+                continue;
+            }
+            let is_top = way.as_os_str().is_empty();
+            let path = if is_top { top.to_owned() } else { top.join(&way) };
             let is_manifest =
                 path.extension().is_some_and(|found| ["yaml", "yml", "json"].iter().any(|one| found == *one));
-            let done = if path.is_dir() && (is_top || is_whole && !path.is_symlink()) {
-                list(&path).map(|names| paths.extend(names.into_iter().map(|name| below.join(name))))
+            let done = if way.is_absolute() {
+                Err(anyhow::anyhow!("a kustomization names it by an absolute path"))
+            } else if path.is_dir() && (is_top || is_whole && (!path.is_symlink() || kustomization::is_in(&path))) {
+                list(&path).map(|names| {
+                    let named = if is_whole { kustomization::named_paths(&path) } else { Vec::new() };
+                    paths.extend(names.into_iter().chain(named).map(|name| way.join(name)));
+                })
             } else if is_top || is_whole || is_manifest {
                 self.read_text(&path).map(|text| drop(read.texts.insert(below.to_string_lossy().into_owned(), text)))
             } else {
@@ -129,9 +132,6 @@ impl Budget {
                 break;
             }
         }
-        let apart = read.texts.get(KUSTOMIZATION).into_iter().flat_map(|text| paths_apart(text));
-        read.left_out
-            .extend(apart.map(|path| format!("{}: {path} is hidden, or outside of that directory", read.named)));
         read
     }
 
@@ -147,6 +147,19 @@ impl Budget {
     }
 }
 
+/// The same path without `.`, and with `..` only at its beginning.
+pub(crate) fn without_dots(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::CurDir => {}
+            Component::ParentDir if plain.file_name().is_some() => drop(plain.pop()),
+            other => plain.push(other),
+        }
+    }
+    plain
+}
+
 /// The names in a directory, without hidden ones such as `.git`.
 fn list(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let names =
@@ -159,16 +172,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copied_files_are_named_and_so_is_what_a_kustomization_lacks() {
+    fn copied_files_are_named() {
         let text = "steps: [{do: 'kubectl -n db cp schema.sql db-0:/tmp/a'}, {do: 'kubectl cp db-0:/tmp/a b'}, {do: 'exec db-0 -- cp a b:c'}]";
         let scenario = crate::scenario::parse(text, "data").unwrap();
         assert_eq!(scenario.steps.iter().filter_map(copied_path).collect::<Vec<_>>(), ["schema.sql"]);
+    }
 
+    #[test]
+    fn a_kustomization_is_kept_with_its_bases_and_its_hidden_files() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(KUSTOMIZATION), "resources: [../base, ./own.yaml]\nsecretGenerator:\n- envs: [.env]")
-            .unwrap();
-        let read = Budget { bytes: BYTES_MAX, files: FILES_MAX }.read("overlay".to_owned(), dir.path(), true);
-        let lacking: Vec<_> = read.left_out.iter().filter_map(|reason| reason.split(' ').nth(1)).collect();
-        assert_eq!(lacking, ["../base", ".env"]);
+        for (name, text) in [
+            (
+                "all/overlay/kustomization.yaml",
+                "{resources: [../../base/], namespace: .., secretGenerator: [{envs: [.env]}]}",
+            ),
+            ("all/overlay/.env", "a=b"),
+            ("all/overlay/.git/config", ""),
+            ("all/other.yaml", ""),
+            ("base/kustomization.yml", "{components: [../base], configMapGenerator: [{files: [key=.conf]}]}"),
+            ("base/.conf", ""),
+        ] {
+            fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let mut budget = Budget { bytes: BYTES_MAX, files: FILES_MAX };
+        let read = budget.read("overlay".to_owned(), &dir.path().join("all/overlay"), true);
+        let names: Vec<_> = read.texts.keys().collect();
+        assert_eq!(names, ["../../base/.conf", "../../base/kustomization.yml", ".env", "kustomization.yaml"]);
+        assert_eq!(read.left_out, [""; 0]);
     }
 }

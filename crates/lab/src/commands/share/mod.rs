@@ -41,7 +41,8 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     let missing = || CliError::refused(format!("{} is no kept run", dir.display())).hint("holdfast experiment list");
     let run = kept::read(&dir)?.ok_or_else(missing)?;
     let (scenario, checked) = judge::check(&run)?;
-    let mut values = secrets::secret_values(&run, &run.trace(), &scenario);
+    let mut outcome = Outcome::of(&run, &scenario, &checked, "");
+    let mut values = std::mem::take(&mut outcome.secret_values);
     if let Some(key) = args.public.iter().find(|key| values.iter().all(|value| value.key != **key)) {
         return Err(CliError::usage(format!("--public {key}: no Secret of this run has such a key")));
     }
@@ -49,7 +50,6 @@ pub(crate) fn run(args: &Share, past: Option<&Path>) -> Result<(), CliError> {
     values.extend(renewal::parameters_within(&run.source, &values));
 
     let scenario_files = ScenarioFiles::of(&run, &values)?;
-    let mut outcome = Outcome::of(&run, &scenario, &checked, "");
     outcome.again.clone_from(&scenario_files.again);
     let redaction = Redaction::new(&values, &run.inputs.directories);
     let mut files = vec![

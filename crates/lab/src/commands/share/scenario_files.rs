@@ -1,7 +1,7 @@
-//! The scenario of a run and the files that it names, as an archive has them: side by side, and with new values in their Secrets.
+//! The scenario of a run and the files that it names, as an archive has them: with new values in their Secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use cli::error::CliError;
 use cli::manifests::Manifests;
@@ -12,9 +12,13 @@ use local_cluster::shell_word;
 use super::renewal::Renewal;
 use crate::report::secrets::Secrets;
 use crate::scenario::Scenario;
+use crate::scenario::inputs::without_dots;
+
+/// The name of a directory that is only there so that `..` does not lead out of the archive.
+const STEP_DOWN: &str = "scenario";
 
 pub(super) struct ScenarioFiles {
-    /// The name of the scenario's own file.
+    /// The path of the scenario's own file.
     pub(super) scenario: String,
     /// By their paths in the archive.
     pub(super) texts: BTreeMap<String, String>,
@@ -43,8 +47,7 @@ impl ScenarioFiles {
                 warnings.push(format!("a path in the scenario must be changed to {place}"));
             }
             for (below, text) in &file.texts {
-                let path: std::path::PathBuf =
-                    Path::new(&place).join(below).components().filter(|part| *part != Component::CurDir).collect();
+                let path = without_dots(&Path::new(&place).join(below));
                 texts.insert(renewal.text(&path.to_string_lossy()), renewal.file(text)?);
             }
             warnings.extend(file.left_out.iter().map(|reason| format!("a file is left out: {reason}")));
@@ -57,8 +60,7 @@ impl ScenarioFiles {
         while texts.contains_key(&source.path.display().to_string()) {
             source.path = format!("scenario-{}", source.path.display()).into();
         }
-        let scenario = source.path.display().to_string();
-        texts.insert(scenario.clone(), source.text.clone());
+        texts.insert(source.path.display().to_string(), source.text.clone());
 
         let doubts = doubts(run, values);
         if let Err(reason) = check(&source, &texts) {
@@ -71,26 +73,40 @@ impl ScenarioFiles {
         let verb = if run.is_simulated { "simulate" } else { "run" };
         let again =
             format!("holdfast experiment {verb} {}{} --seed {}", shell_word(&source.path), source.flags(), run.seed);
-        Ok(Self { scenario, texts, again, warnings })
+        let dir = dir_for(texts.keys());
+        let in_archive = |path: &Path| without_dots(&dir.join(path)).display().to_string();
+        Ok(Self {
+            scenario: in_archive(&source.path),
+            texts: texts.into_iter().map(|(path, text)| (in_archive(Path::new(&path)), text)).collect(),
+            again: if dir.as_os_str().is_empty() { again } else { format!("cd {} && {again}", dir.display()) },
+            warnings,
+        })
     }
 }
 
-/// The path of a file in the archive. One from outside of the scenario's directory gets a new one.
+/// A directory that is so deep that no path leads out of its top.
+fn dir_for<'a>(paths: impl Iterator<Item = &'a String>) -> PathBuf {
+    let depth = |path: &String| Path::new(path).components().take_while(|part| *part == Component::ParentDir).count();
+    std::iter::repeat_n(STEP_DOWN, paths.map(depth).max().unwrap_or(0)).collect()
+}
+
+/// The path by which the scenario of the archive names a file. An absolute one is replaced.
 fn place_of(file: &NamedFiles, index: usize) -> String {
     let path = Path::new(&file.named);
-    if path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+    if path.is_relative() {
         return file.named.clone();
     }
-    format!("files/{}/{}", index + 1, path.file_name().map_or("directory".into(), |name| name.to_string_lossy()))
+    let dir = Path::new("files").join((index + 1).to_string()).join(dir_for(file.texts.keys()));
+    dir.join(path.file_name().unwrap_or("directory".as_ref())).display().to_string()
 }
 
 /// Reads the scenario and its manifests as a run would.
 fn check(source: &Source, texts: &BTreeMap<String, String>) -> Result<(), String> {
     let scenario = Scenario::parse(source, "", &BTreeMap::new())?;
     for entry in &scenario.apply {
-        let is_named = |path: &&String| {
-            entry.as_str().is_some_and(|named| Path::new(path).starts_with(named.trim_start_matches("./")))
-        };
+        let named =
+            entry.as_str().map(|named| without_dots(Path::new(named))).filter(|named| named.file_name().is_some());
+        let is_named = |path: &&String| named.as_ref().is_some_and(|named| Path::new(path).starts_with(named));
         let of_files = texts.iter().filter(|(path, _)| is_named(path) && Path::new(path) != source.path);
         let inline = entry.is_object().then(|| ("apply".to_owned(), entry.to_string()));
         let all = of_files.map(|(path, text)| (path.clone(), text.clone())).chain(inline);

@@ -1,6 +1,7 @@
 //! Gathers the values of the Secrets and ConfigMaps of a run.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,6 +17,7 @@ use domain::id::Key;
 use serde_json::Value;
 
 use super::{KEYWORDS, VALUE_BYTES_MIN};
+use crate::scenario::inputs::without_dots;
 use crate::scenario::{Scenario, Step};
 
 const LITERAL: &str = "--from-literal";
@@ -104,13 +106,45 @@ fn values_in_step(step: &Step, run: &Run) -> Vec<SecretValue> {
             LITERAL => values.push(value(key, rest)),
             "--from-file" => values.extend(files(rest).into_iter().map(|text| value(key, text))),
             "--from-env-file" => {
-                let pairs =
-                    files(given).into_iter().flat_map(|text| text.lines()).filter_map(|line| line.split_once('='));
-                values.extend(pairs.map(|(key, text)| value(key, text)));
+                values.extend(
+                    files(given).into_iter().flat_map(|text| variables_in(text)).map(|(key, text)| value(key, text)),
+                );
             }
             "-p" | "--patch" => values.extend(of_patch(given)),
             "--patch-file" => values.extend(files(given).into_iter().flat_map(|text| of_patch(text))),
             _ => {}
+        }
+    }
+    values
+}
+
+fn variables_in(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.lines().filter_map(|line| line.split_once('='))
+}
+
+/// The values that the kustomizations of a directory give to Secrets. If they were not applied, the log does not have them.
+fn values_of_generators(files: &NamedFiles) -> Vec<SecretValue> {
+    let mut values = Vec::new();
+    for (path, text) in &files.texts {
+        let path = Path::new(path);
+        if !cli::kustomize::FILE_NAMES.iter().any(|name| path.ends_with(name)) {
+            continue;
+        }
+        let beside = |name: &str| files.texts.get(without_dots(&path.with_file_name(name)).to_str()?);
+        let fields = api::manifest::parse_value("", text).unwrap_or_default();
+        for generator in fields["secretGenerator"].as_array().into_iter().flatten() {
+            let list = |field: &str| generator[field].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let literals = list("literals").filter_map(|literal| literal.split_once('='));
+            let literals = literals.map(|(key, text)| (key, text.trim_matches(['"', '\''])));
+            let variables =
+                list("envs").chain(generator["env"].as_str()).filter_map(beside).flat_map(|text| variables_in(text));
+            let whole = list("files").map(|file| file.split_once('=').unwrap_or((file, file)));
+            let whole = whole.filter_map(|(key, file)| Some((key, beside(file)?.as_str())));
+            values.extend(literals.chain(variables).chain(whole).map(|(key, text)| SecretValue {
+                secret: generator["name"].as_str().unwrap_or_default().to_owned(),
+                key: key.to_owned(),
+                bytes: text.into(),
+            }));
         }
     }
     values
@@ -162,7 +196,8 @@ pub(crate) fn secret_values(run: &Run, trace: &Trace, scenario: &Scenario) -> BT
         .iter()
         .chain(&scenario.steps)
         .flat_map(|step| [values_in_step(step, run), values_for_helm(step, run)].concat());
-    values.extend(of_steps.filter(|value| known.insert(value.bytes.clone())));
+    let generated = run.inputs.files.iter().flat_map(values_of_generators);
+    values.extend(of_steps.chain(generated).filter(|value| known.insert(value.bytes.clone())));
     let parts = |value: &SecretValue| {
         let passwords = passwords_in(str::from_utf8(&value.bytes).unwrap_or_default()).into_iter();
         passwords.map(|text| SecretValue { bytes: text.into(), ..value.clone() }).collect::<Vec<_>>()
