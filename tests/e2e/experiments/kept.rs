@@ -3,11 +3,26 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 
+use rustix::process::{Pid, Signal, kill_process};
 use time_limit::ChildInTime as _;
 
 use super::histories::{STORE, run};
 use super::*;
 use crate::harness::{PATIENCE, eventually};
+
+/// Starts a run of `long.yaml`, and returns once a condition holds.
+fn start_until(place: &Cluster, scenario: &str, condition: impl FnMut() -> bool) -> std::process::Child {
+    place.file("long.yaml", scenario);
+    let mut command = command_alone(place, "experiment run long.yaml");
+    let run = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the binary starts");
+    assert!(eventually(PATIENCE, condition));
+    run
+}
+
+/// Whether a run has a cluster whose launcher was started.
+fn has_cluster(place: &Cluster) -> bool {
+    names_in(place).iter().any(|name| place.working_dir().join(name).join("logs/launcher.log").exists())
+}
 
 #[test]
 fn a_run_whose_setup_fails_keeps_its_logs_and_its_volumes() {
@@ -78,19 +93,59 @@ fn a_run_that_is_killed_leaves_no_cluster_and_no_earlier_results() {
 }
 
 #[test]
-fn a_signal_ends_the_program_of_a_load_with_its_children() {
+fn a_run_that_is_killed_while_its_cluster_starts_leaves_nothing() {
     let place = Cluster::prepared(&[]);
-    let load = "{name: slow, run: \"sh -c 'sleep 1000 & echo $! > new; mv new child; wait'\", timeout: 1h}";
-    place.file(
-        "long.yaml",
-        &format!("{{cluster: {{servers: 1, nodes: 1}}, load: [{load}], steps: [{{at: 1h, do: get pods}}]}}"),
-    );
-    let mut command = command_alone(&place, "experiment run long.yaml");
-    let mut run = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    assert!(eventually(PATIENCE, || place.working_dir().join("child").exists()));
-    rustix::process::kill_process(rustix::process::Pid::from_child(&run), rustix::process::Signal::TERM).unwrap();
+    let mut run = start_until(&place, "{cluster: {}, steps: [{at: 1h, do: get pods}]}", || has_cluster(&place));
+    run.kill().unwrap();
+    run.wait_in_time().unwrap();
+    let has_process = || {
+        let lines =
+            std::fs::read_dir("/proc").unwrap().flatten().flat_map(|dir| std::fs::read(dir.path().join("cmdline")));
+        lines.into_iter().any(|line| String::from_utf8_lossy(&line).contains(place.working_dir().to_str().unwrap()))
+    };
+    assert!(eventually(PATIENCE, || names_in(&place) == ["long.yaml"] && !has_process()), "{:?}", names_in(&place));
+}
+
+#[test]
+fn a_run_that_is_interrupted_while_its_cluster_starts_is_kept() {
+    let place = Cluster::prepared(&[]);
+    let mut run = start_until(&place, "{cluster: {}, steps: [{at: 1h, do: get pods}]}", || has_cluster(&place));
+    kill_process(Pid::from_child(&run), Signal::INT).unwrap();
     assert_eq!(run.wait_in_time().unwrap().code(), Some(1));
-    let line = format!("/proc/{}/cmdline", read(&place, "child").trim());
-    assert!(eventually(PATIENCE, || std::fs::read(&line).unwrap_or_default().is_empty()));
     assert!(result(&place, "long-1")["failure"].as_str().unwrap().contains("interrupted"));
+    assert_eq!(names_in(&place), ["holdfast-runs", "long.yaml"]);
+}
+
+#[test]
+fn a_signal_ends_the_program_of_a_load_with_its_children() {
+    for (signal, code) in [(Signal::TERM, Some(1)), (Signal::KILL, None)] {
+        let place = Cluster::prepared(&[]);
+        let load = "{name: slow, run: \"sh -c 'sleep 1000 & echo $! > new; mv new child; wait'\", timeout: 1h}";
+        let scenario =
+            format!("{{cluster: {{servers: 1, nodes: 1}}, load: [{load}], steps: [{{at: 1h, do: get pods}}]}}");
+        let mut run = start_until(&place, &scenario, || place.working_dir().join("child").exists());
+        kill_process(Pid::from_child(&run), signal).unwrap();
+        assert_eq!(run.wait_in_time().unwrap().code(), code);
+        let line = format!("/proc/{}/cmdline", read(&place, "child").trim());
+        assert!(eventually(PATIENCE, || std::fs::read(&line).unwrap_or_default().is_empty()));
+        assert!(eventually(PATIENCE, || !has_cluster(&place)));
+        if code.is_some() {
+            assert!(result(&place, "long-1")["failure"].as_str().unwrap().contains("interrupted"));
+        }
+    }
+}
+
+#[test]
+fn the_results_of_a_scenario_that_cannot_be_read_quote_no_secret() {
+    let place = Cluster::prepared(&[]);
+    for mistake in [
+        "apply: [{apiVersion: v1, kind: Secret, metadata: {name: a}, stringData: swordfish}], steps: [{do: get pods}]",
+        "steps: [{do: create secret generic a --from-literal=a=b --swordfish}]",
+    ] {
+        place.file("mine.yaml", &format!("{{cluster: {{}}, {mistake}}}"));
+        let said = alone(&place, "experiment run mine.yaml --junit results.xml");
+        assert!(said.code == Some(1) && said.stderr.contains("swordfish"), "{said:#?}");
+        let results = read(&place, "results.xml");
+        assert!(results.contains(r#"<error type="notStarted""#) && !results.contains("swordfish"), "{results}");
+    }
 }

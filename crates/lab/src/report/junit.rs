@@ -70,6 +70,12 @@ impl Suite {
         Self { name: name.to_owned(), seconds: 0.0, properties, cases: vec![case] }
     }
 
+    /// For a scenario with a mistake in its files. The reason quotes them, and their Secrets are not known.
+    pub(crate) fn unreadable(name: &str) -> Self {
+        let text = "the scenario or one of its manifests cannot be read; standard error has the place and the reason";
+        Self::not_started(name, &CliError::refused(text))
+    }
+
     pub(crate) fn has_passed(&self) -> bool {
         self.cases.iter().all(|case| case.conclusion == Conclusion::Passed)
     }

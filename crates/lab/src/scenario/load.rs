@@ -10,7 +10,7 @@ use api::v1;
 use api::v1::tokens_client::TokensClient;
 use cli::commands::fault::sight;
 use cli::error::CliError;
-use cli::output::{duration, print};
+use cli::output::duration;
 use cli::past::source::Source;
 use cli::past::trace::{Change, LoadHistory};
 use cli::selectors::{Selector, Sort};
@@ -18,7 +18,6 @@ use client::objects::{self, ApplyOptions, DeleteOptions};
 use client::{Client, ClusterAddress, Resource, change, new_request_id};
 use futures_util::future::join_all;
 use local_cluster::{ClusterFile, Control, Layout, ProcessName, shell_word};
-use rustix::process::{Pid, Signal};
 use serde::Deserialize;
 use tokio::process::Command;
 use tokio::sync::watch;
@@ -30,6 +29,7 @@ use super::containers::Containers;
 use super::expectation::RESERVED;
 use super::file::Reader;
 use super::model_load::{ModelClients, ModelLoad, remove_client_pods};
+use super::process_group::ProcessGroup;
 
 pub(super) const LOADS_MAX: usize = 16;
 const CLIENTS_MAX: u32 = 64;
@@ -73,8 +73,7 @@ impl Load {
             None if self.is_built_in() => "changes of ConfigMaps".to_owned(),
             None => "a program beside the cluster".to_owned(),
         };
-        let exactly = |ms: u64| if ms.is_multiple_of(1_000) { duration::format_ms(ms) } else { format!("{ms}ms") };
-        let [every, timeout] = [self.every_ms, self.timeout_ms].map(exactly);
+        let [every, timeout] = [self.every_ms, self.timeout_ms].map(super::writing::time);
         let each = if self.model.is_some() { " in each pod" } else { "" };
         format!("{what}; clients{each}: {}, every {every}, with a timeout of {timeout}", self.clients)
     }
@@ -324,6 +323,7 @@ async fn repeat(
     let every = Duration::from_millis(load.every_ms);
     let mut turns = tokio::time::interval_at(Instant::now() + every * client / load.clients, every);
     turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut group = None;
     for number in 1_u64.. {
         tokio::select! {
             biased;
@@ -346,7 +346,7 @@ async fn repeat(
                 .await
                 .is_ok()
             }
-            Work::Run(program) => program.run(client, number, load.timeout_ms).await.map_err(|error| {
+            Work::Run(program) => program.run(&mut group, client, number, load.timeout_ms).await.map_err(|error| {
                 CliError::refused(format!("{}: run: starting {}: {error}", load.place, program.words[0].display()))
             })?,
         };
@@ -361,24 +361,6 @@ async fn repeat(
         changes.push(Change { load: load.name.clone(), client, at_ms, took_ms, is_done, request });
     }
     Ok(())
-}
-
-/// Kills a program with its children when it is dropped.
-struct ProcessGroup(Option<Pid>);
-
-impl ProcessGroup {
-    /// For a program that has been waited for. Its number may soon be that of another.
-    fn release(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for ProcessGroup {
-    fn drop(&mut self) {
-        if let Some(Err(error)) = self.0.map(|group| rustix::process::kill_process_group(group, Signal::KILL)) {
-            print::note(format!("warning: ending the program of a load: {error}"));
-        }
-    }
 }
 
 impl Program {
@@ -403,22 +385,29 @@ impl Program {
         Ok(())
     }
 
-    /// Returns whether it has succeeded in time.
-    async fn run(&self, client: u32, number: u64, timeout_ms: u64) -> std::io::Result<bool> {
+    /// Returns whether it has succeeded in time. `kept` has the group of the client's earlier programs, unless a timeout has ended it.
+    async fn run(
+        &self,
+        kept: &mut Option<ProcessGroup>,
+        client: u32,
+        number: u64,
+        timeout_ms: u64,
+    ) -> std::io::Result<bool> {
         let mut command = Command::new(&self.words[0]);
-        command.args(&self.words[1..]).current_dir(&self.dir).process_group(0).kill_on_drop(true);
+        command.args(&self.words[1..]).current_dir(&self.dir);
         command
             .env(client::CLUSTER_VARIABLE, &self.cluster)
             .envs(self.token.iter().map(|token| ("HOLDFAST_TOKEN", token)));
         command.env("HOLDFAST_CLIENT", client.to_string()).env("HOLDFAST_NUMBER", number.to_string());
+        let group = kept.take().map_or_else(ProcessGroup::new, Ok)?;
         let mut child =
-            command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?).spawn()?;
-        let group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+            group.spawn(command.stdin(Stdio::null()).stdout(self.log.try_clone()?).stderr(self.log.try_clone()?))?;
         if let Ok(status) = tokio::time::timeout(Duration::from_millis(timeout_ms), child.wait()).await {
-            group.release();
+            *kept = Some(group);
             return Ok(status?.success());
         }
         drop(group);
-        child.wait().await.map(|_| false)
+        // It may have left the group.
+        child.kill().await.map(|()| false)
     }
 }

@@ -29,6 +29,7 @@ mod picks;
 mod pod_pick;
 mod pods;
 mod preparation;
+mod process_group;
 pub(crate) mod random;
 mod requirements;
 mod roles;

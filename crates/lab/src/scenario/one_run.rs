@@ -111,7 +111,10 @@ impl Experiment<'_> {
             done: Arc::default(),
         };
         let preparation = Preparation { experiment: self, plan, steps: &steps, containers: &containers };
-        let before = unless_interrupted(interrupt, preparation.check()).await?;
+        let before = match unless_interrupted(interrupt, async { Ok(preparation.check().await) }).await {
+            Ok(checked) => checked?,
+            Err(interrupted) => return self.conclude(Course { abort: Some(interrupted), ..course }, None).await,
+        };
         let collector = Collector::start(Arc::clone(&containers), duration::now_ms());
         let prepared = unless_interrupted(interrupt, preparation.run(&mut course.picked)).await;
         course.facts.setup = steps.take_done();
@@ -274,7 +277,7 @@ impl Experiment<'_> {
         (run, checked)
     }
 
-    /// Judges a run, and keeps it. It has no containers if its cluster has not started.
+    /// Judges a run, and keeps it. It has no containers if it has not got past the checks of its cluster.
     async fn conclude(&self, mut course: Course, containers: Option<&Containers>) -> Result<Ended, CliError> {
         let scenario = self.parse(&course.picked)?;
         let (run, checked) = block_in_place(|| self.record(&mut course, &Expectation::excused(&scenario.expectations)));

@@ -114,7 +114,12 @@ impl OwnCluster {
         print::note(format!("starting a cluster for this run (servers: {servers}, nodes: {agents})"));
         let given = scenario.own_cluster.as_ref().expect("invariant: only such a scenario gets a cluster");
         let options = UpOptions { servers: Some(servers), agents: Some(agents), ..given.up.options(&self.dir) };
-        let status = local_cluster::up_detached(options, |_| (), up::READY_MS_MAX).await?;
+        let started = local_cluster::up_detached(options, |_| (), up::READY_MS_MAX).await;
+        let status = started.map_err(CliError::from).map_err(|mut error| {
+            // The directory is removed, and the kept run has its logs.
+            error.hint.take_if(|hint| hint.contains(&*self.dir.to_string_lossy()));
+            error
+        })?;
         status.network_note.iter().for_each(print::note);
         up::create_classes(&Client::new(&ClusterAddress::Directory(self.dir.clone()))).await.map(drop)
     }

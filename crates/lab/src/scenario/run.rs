@@ -74,7 +74,7 @@ pub(crate) async fn run(address: &ClusterAddress, args: &Run, is_named: bool) ->
         Ok(source) => run_source(address, &source, options).await,
         Err(error) => {
             let name = Source { path: args.file.clone(), ..Source::default() }.name();
-            write_junit(&args.results, &[Suite::not_started(&name, &error)])?;
+            write_junit(&args.results, &[Suite::unreadable(&name)])?;
             Err(error)
         }
     }
@@ -119,7 +119,9 @@ async fn run_rounds(
     options: &Options<'_>,
     suites: &mut Vec<Suite>,
 ) -> Result<(), CliError> {
-    let scenario = Scenario::parse(source, "", &BTreeMap::new()).map_err(|error| source.refusal(error))?;
+    let mut note_unreadable = |_: &CliError| suites.push(Suite::unreadable(&source.name()));
+    let scenario = Scenario::parse(source, "", &BTreeMap::new());
+    let scenario = scenario.map_err(|error| source.refusal(error)).inspect_err(&mut note_unreadable)?;
     let is_own = scenario.own_cluster.is_some() && !options.is_named;
     let times = options.times.unwrap_or(scenario.times);
     needs::check(&scenario).map_err(|error| source.refusal(error))?;
@@ -134,7 +136,7 @@ async fn run_rounds(
             "--keep-volumes is for a run with a cluster of its own: this cluster keeps its volumes",
         ));
     }
-    let applied = Applied::read(source, &scenario, is_own)?;
+    let applied = Applied::read(source, &scenario, is_own).inspect_err(note_unreadable)?;
     let inputs = inputs::gather(source, &scenario, &applied)?;
     let first_seed = options.seed.or(scenario.seed).map_or_else(draw_seed, Ok)?;
     // From here on a signal does not end this process by itself: the faults must be ended first.

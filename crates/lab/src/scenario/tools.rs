@@ -7,18 +7,21 @@ use anyhow::Context as _;
 use cli::output::print;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
+use super::process_group::ProcessGroup;
+
 pub(super) const NAMES: [&str; 2] = ["kubectl", "helm"];
 
 /// Runs a command line in `dir`, and returns its exit code.
 pub(super) async fn run(words: &[String], dir: &Path, kubeconfig: &Path) -> anyhow::Result<u8> {
     let mut command = tokio::process::Command::new(&words[0]);
-    command.args(&words[1..]).current_dir(dir).env("KUBECONFIG", std::path::absolute(kubeconfig)?).kill_on_drop(true);
+    command.args(&words[1..]).current_dir(dir).env("KUBECONFIG", std::path::absolute(kubeconfig)?);
     // These would lead Helm to another cluster.
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("HELM_KUBE")) {
         command.env_remove(name);
     }
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().with_context(|| format!("starting {}", words[0]))?;
+    let group = ProcessGroup::new().context("starting /bin/sh")?;
+    let mut child = group.spawn(&mut command).with_context(|| format!("starting {}", words[0]))?;
     let (output, errors) = (pass_on(child.stdout.take(), print::data), pass_on(child.stderr.take(), print::error_data));
     let (status, (), ()) = tokio::try_join!(child.wait(), output, errors)?;
     status.code().and_then(|code| u8::try_from(code).ok()).with_context(|| format!("the command ended with {status}"))
