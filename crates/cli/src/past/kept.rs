@@ -135,7 +135,7 @@ impl Run {
 }
 
 /// The file that makes a directory a run. It is written last.
-pub(super) fn run_file(dir: &Path) -> PathBuf {
+pub fn run_file(dir: &Path) -> PathBuf {
     dir.join(DATA_DIR).join(RUN_FILE)
 }
 

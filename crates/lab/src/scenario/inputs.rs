@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 
 use cli::error::CliError;
 use cli::manifests::Manifest;
-use cli::past::kept::{Inputs, NamedFiles};
+use cli::past::kept::{self, Inputs, NamedFiles};
 use cli::past::source::Source;
 use cli::verb::Verb;
 
@@ -17,28 +17,32 @@ use super::{Scenario, Step, kustomization};
 const BYTES_MAX: u64 = 32 << 20;
 const FILES_MAX: usize = 2_000;
 /// The flags of `holdfast`, kubectl and Helm that name a file or a directory. Those for credentials are not among them.
-const FILE_FLAGS: [&str; 9] = [
-    "-f",
-    "--filename",
-    "-k",
-    "--kustomize",
-    "--values",
-    "--patch-file",
-    "--from-file",
-    "--from-env-file",
-    "--set-file",
+const FILE_FLAGS: [(&str, Keep); 9] = [
+    ("-f", Keep::Manifests),
+    ("--filename", Keep::Manifests),
+    ("-k", Keep::Kustomization),
+    ("--kustomize", Keep::Kustomization),
+    ("--values", Keep::Manifests),
+    ("--patch-file", Keep::Manifests),
+    ("--from-file", Keep::All),
+    ("--from-env-file", Keep::All),
+    ("--set-file", Keep::Manifests),
 ];
+
+/// What is kept of a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Keep {
+    /// Its manifests, which may lie beside anything else.
+    Manifests,
+    /// Its kustomization, and what that names.
+    Kustomization,
+    All,
+}
 
 pub(super) fn gather(source: &Source, scenario: &Scenario, applied: &Applied) -> Result<Inputs, CliError> {
     let mut budget = Budget { bytes: BYTES_MAX, files: FILES_MAX };
-    let copied: Vec<&str> = scenario.setup.iter().chain(&scenario.steps).filter_map(copied_path).collect();
-    let read = |(named, path): (String, PathBuf)| {
-        // Of another directory, which has manifests beside anything else, only those are kept.
-        let is_whole =
-            copied.contains(&named.as_str()) || path.join("Chart.yaml").exists() || kustomization::is_in(&path);
-        budget.read(named, &path, is_whole)
-    };
-    let files = named_paths(source, scenario).into_iter().map(read).collect();
+    let files =
+        named_paths(source, scenario).into_iter().map(|(named, path, keep)| budget.read(named, &path, keep)).collect();
     let directories = [source.dir(), Path::new(".")].into_iter().filter_map(|dir| fs::canonicalize(dir).ok());
     Ok(Inputs {
         manifests: applied.all.iter().map(Manifest::to_json).collect::<Result<_, _>>()?,
@@ -51,36 +55,38 @@ pub(super) fn gather(source: &Source, scenario: &Scenario, applied: &Applied) ->
 }
 
 /// Each path as the scenario has it, and as this process finds it. Only those that exist.
-fn named_paths(source: &Source, scenario: &Scenario) -> BTreeSet<(String, PathBuf)> {
-    let beside = |named: &str| (named.to_owned(), source.dir().join(named));
+fn named_paths(source: &Source, scenario: &Scenario) -> BTreeSet<(String, PathBuf, Keep)> {
+    let beside = |named: &str, keep| (named.to_owned(), source.dir().join(named), keep);
     let applied = scenario.apply.iter().filter_map(|entry| entry.as_str()).filter(|file| !file.starts_with(EXAMPLE));
-    let mut paths: BTreeSet<_> = applied.map(beside).collect();
-    paths.extend(scenario.own_cluster.iter().filter_map(|own| own.catalogue.as_deref()).map(beside));
+    let catalogue = scenario.own_cluster.iter().filter_map(|own| own.catalogue.as_deref());
+    let mut paths: BTreeSet<_> = applied.chain(catalogue).map(|named| beside(named, Keep::Manifests)).collect();
     for words in scenario.loads.iter().filter(|load| load.model.is_none()).filter_map(|load| load.program.as_ref()) {
         let relative = words.iter().filter(|word| Path::new(word).is_relative());
-        paths.extend(relative.map(|word| beside(word)).filter(|(_, path)| path.is_file()));
+        paths.extend(relative.map(|word| beside(word, Keep::Manifests)).filter(|(_, path, _)| path.is_file()));
     }
     for step in scenario.setup.iter().chain(&scenario.steps) {
         // Only kubectl and Helm run in the directory of the scenario.
         let dir = if step.command.is_tool() { source.dir() } else { Path::new(".") };
-        paths.extend(flagged_paths(step).chain(copied_path(step)).map(|named| (named.to_owned(), dir.join(named))));
+        let given = flagged_paths(step).chain(copied_path(step).map(|named| (named, Keep::All)));
+        paths.extend(given.map(|(named, keep)| (named.to_owned(), dir.join(named), keep)));
         let charts =
             step.words.iter().filter(|word| step.words[0] == "helm" && dir.join(word).join("Chart.yaml").is_file());
-        paths.extend(charts.map(|word| beside(word)));
+        paths.extend(charts.map(|word| beside(word, Keep::All)));
     }
-    paths.retain(|(named, path)| !named.is_empty() && path.exists());
+    paths.retain(|(named, path, _)| !named.is_empty() && path.exists());
     paths
 }
 
-fn flagged_paths(step: &Step) -> impl Iterator<Item = &str> {
+fn flagged_paths(step: &Step) -> impl Iterator<Item = (&str, Keep)> {
     let has_files = !matches!(step.command.cluster_verb(), Some(Verb::Logs(_)));
     // The words after `--` are a command in a container.
     let own = step.words.split(|word| word == "--").next().filter(|_| has_files).unwrap_or_default();
     let apart = own.windows(2).map(|pair| (pair[0].as_str(), pair[1].as_str()));
+    let pairs = apart.chain(own.iter().filter_map(|word| word.split_once('=')));
     let values =
-        apart.chain(own.iter().filter_map(|word| word.split_once('='))).filter(|(flag, _)| FILE_FLAGS.contains(flag));
+        pairs.filter_map(|(flag, value)| Some((value, FILE_FLAGS.iter().find(|(known, _)| *known == flag)?.1)));
     // A value may be a list, and each of its files may have a key.
-    values.flat_map(|(_, value)| value.split(',')).filter_map(|value| value.rsplit('=').next())
+    values.flat_map(|(value, keep)| value.split(',').filter_map(move |file| Some((file.rsplit('=').next()?, keep))))
 }
 
 /// The local file that `cp` copies into a pod.
@@ -97,7 +103,7 @@ struct Budget {
 }
 
 impl Budget {
-    fn read(&mut self, named: String, top: &Path, is_whole: bool) -> NamedFiles {
+    fn read(&mut self, named: String, top: &Path, keep: Keep) -> NamedFiles {
         let mut read = NamedFiles { named, ..NamedFiles::default() };
         // Each path as it leads from `top`, through links and `..`.
         let mut paths = vec![PathBuf::new()];
@@ -113,12 +119,12 @@ impl Budget {
                 path.extension().is_some_and(|found| ["yaml", "yml", "json"].iter().any(|one| found == *one));
             let done = if way.is_absolute() {
                 Err(anyhow::anyhow!("a kustomization names it by an absolute path"))
-            } else if path.is_dir() && (is_top || is_whole && (!path.is_symlink() || kustomization::is_in(&path))) {
-                list(&path).map(|names| {
-                    let named = if is_whole { kustomization::named_paths(&path) } else { Vec::new() };
-                    paths.extend(names.into_iter().chain(named).map(|name| way.join(name)));
-                })
-            } else if is_top || is_whole || is_manifest {
+            } else if path.is_dir() && keep == Keep::Kustomization {
+                paths.extend(kustomization::files_of(&path).into_iter().map(|name| way.join(name)));
+                Ok(())
+            } else if path.is_dir() && (is_top || keep == Keep::All && !path.is_symlink()) {
+                list(&path).map(|names| paths.extend(names.into_iter().map(|name| way.join(name))))
+            } else if is_top || keep != Keep::Manifests || is_manifest {
                 self.read_text(&path).map(|text| drop(read.texts.insert(below.to_string_lossy().into_owned(), text)))
             } else {
                 Ok(())
@@ -160,11 +166,13 @@ pub(crate) fn without_dots(path: &Path) -> PathBuf {
     plain
 }
 
-/// The names in a directory, without hidden ones such as `.git`.
+/// The names in a directory, without hidden ones such as `.git`, and without kept runs and clusters, which have Secrets and volumes.
 fn list(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let names =
+    let mut names =
         fs::read_dir(dir)?.map(|entry| Ok(PathBuf::from(entry?.file_name()))).collect::<std::io::Result<Vec<_>>>()?;
-    Ok(names.into_iter().filter(|name| !name.to_string_lossy().starts_with('.')).collect())
+    let is_ours = |path: &Path| kept::run_file(path).exists() || path.join(api::cluster_file::NAME).exists();
+    names.retain(|name| !name.to_string_lossy().starts_with('.') && !is_ours(&dir.join(name)));
+    Ok(names)
 }
 
 #[cfg(test)]
@@ -179,26 +187,39 @@ mod tests {
     }
 
     #[test]
-    fn a_kustomization_is_kept_with_its_bases_and_its_hidden_files() {
+    fn a_kustomization_is_kept_with_what_it_names_and_no_directory_with_earlier_runs() {
         let dir = tempfile::tempdir().unwrap();
-        for (name, text) in [
+        let overlay = dir.path().join("all/overlay");
+        for (path, text) in [
             (
-                "all/overlay/kustomization.yaml",
+                overlay.join("kustomization.yaml"),
                 "{resources: [../../base/], namespace: .., secretGenerator: [{envs: [.env]}]}",
             ),
-            ("all/overlay/.env", "a=b"),
-            ("all/overlay/.git/config", ""),
-            ("all/other.yaml", ""),
-            ("base/kustomization.yml", "{components: [../base], configMapGenerator: [{files: [key=.conf]}]}"),
-            ("base/.conf", ""),
+            (overlay.join(".env"), "a=b"),
+            (overlay.join("unused.env"), "a=c"),
+            (kept::run_file(&overlay.join("runs/a-1")), "{}"),
+            (overlay.join("runs/a-1/volumes/rows"), ""),
+            (overlay.join("../other.yaml"), ""),
+            (
+                dir.path().join("base/kustomization.yml"),
+                "{components: [../base], configMapGenerator: [{files: [key=.conf]}]}",
+            ),
+            (dir.path().join("base/.conf"), ""),
         ] {
-            fs::create_dir_all(dir.path().join(name).parent().unwrap()).unwrap();
-            fs::write(dir.path().join(name), text).unwrap();
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
         }
-        let mut budget = Budget { bytes: BYTES_MAX, files: FILES_MAX };
-        let read = budget.read("overlay".to_owned(), &dir.path().join("all/overlay"), true);
-        let names: Vec<_> = read.texts.keys().collect();
-        assert_eq!(names, ["../../base/.conf", "../../base/kustomization.yml", ".env", "kustomization.yaml"]);
-        assert_eq!(read.left_out, [""; 0]);
+        for (keep, expected) in [
+            (
+                Keep::Kustomization,
+                vec!["../../base/.conf", "../../base/kustomization.yml", ".env", "kustomization.yaml"],
+            ),
+            (Keep::All, vec!["kustomization.yaml", "unused.env"]),
+            (Keep::Manifests, vec!["kustomization.yaml"]),
+        ] {
+            let read = Budget { bytes: BYTES_MAX, files: FILES_MAX }.read("overlay".to_owned(), &overlay, keep);
+            assert_eq!(read.texts.keys().collect::<Vec<_>>(), expected);
+            assert_eq!(read.left_out, [""; 0]);
+        }
     }
 }
