@@ -78,7 +78,11 @@ impl FieldChange {
 
 impl fmt::Display for FieldChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [before, after] = [&self.before, &self.after].map(|value| value.as_deref().unwrap_or("none"));
+        let [before, after] = [&self.before, &self.after].map(|value| match value.as_deref() {
+            None => "none",
+            Some("") => "\"\"",
+            Some(text) => text,
+        });
         write!(f, "{} {before} → {after}", self.path)
     }
 }

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use cli::past::spans::{caller_in_words, is_of_user, short};
+use cli::past::spans::{caller_in_words, is_of_user, object_name, short};
 use cli::past::trace::{Process, Trace};
-use domain::Event;
+use domain::id::Key;
 use domain::object::{ContainerStatus, PodStatus};
+use domain::{Batch, Event, ObjectKind};
 use local_cluster::{Endpoint, Fault, FaultKind};
 use serde::Serialize;
 
 use super::relative;
 use super::secrets::Secrets;
+use super::writes::requested_object;
 
 /// The records of a fault, of a batch and of the end that they cause may be so far apart.
 const APART_MS_MAX: u64 = 1_000;
@@ -40,15 +42,12 @@ pub(super) fn of(trace: &Trace, secrets: &Secrets) -> Vec<Ending> {
     let mut pods = BTreeMap::<u64, Logged<'_>>::new();
     for (at_ms, batch) in trace.batches() {
         for (index, event) in batch.events.iter().enumerate() {
-            let is_asked = batch.decided_by(index) == domain::event::USER;
-            let by =
-                || if is_asked { caller_in_words(batch.caller.as_str()) } else { format!("the {}", event.planner()) };
             let (uid, deletion) = match event {
                 Event::PodReported { uid, status, .. } => {
                     pods.entry(uid.0).or_default().reports.push(status);
                     continue;
                 }
-                Event::PodDeletionRequested { uid, .. } => (uid, format!("{} has deleted its pod", by())),
+                Event::PodDeletionRequested { pod, uid, .. } => (uid, deletion_of(pod, batch, index)),
                 Event::PodRemoved { uid, cause, .. } | Event::PodEnded { uid, cause, .. } if cause.is_assertion() => {
                     (uid, "its pod had been declared dead".to_owned())
                 }
@@ -81,6 +80,16 @@ pub(super) fn of(trace: &Trace, secrets: &Secrets) -> Vec<Ending> {
         })
     };
     trace.facts.processes.iter().filter_map(ending).collect()
+}
+
+/// Who has deleted a pod with the event at `index`. The log does not say which of its planners Holdfast has used.
+fn deletion_of(pod: &Key, batch: &Batch, index: usize) -> String {
+    let caller = caller_in_words(batch.caller.as_str());
+    match requested_object(batch).filter(|_| batch.decided_by(index) == domain::event::USER) {
+        Some((ObjectKind::Pod, key)) if key == *pod => format!("{caller} has deleted its pod"),
+        Some((kind, key)) => format!("{caller} has deleted its pod, by a request about {}", object_name(kind, &key)),
+        None => "Holdfast has deleted its pod".to_owned(),
+    }
 }
 
 /// Whether a fault explains the end of a process at this time.

@@ -230,6 +230,7 @@ fn sentence(event: &Event, state: &State, caller: &str) -> Option<String> {
                 RemovalCause::Stopped | RemovalCause::NeverPlaced => return None,
             }
         }
+        Event::SetScaled { set, replicas: 1 } => format!("The set {} is scaled to 1 pod.", name(set)),
         Event::SetScaled { set, replicas } => format!("The set {} is scaled to {replicas} pods.", name(set)),
         Event::RolloutCompleted { set, .. } => format!("All pods of the set {} have its new template.", name(set)),
         _ => return None,

@@ -9,7 +9,7 @@ use domain::event::RemovalCause;
 use domain::id::Key;
 use domain::{Batch, Event, ObjectKind, State, StoredKind};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::relative;
 use super::secrets::{HIDDEN, Secrets};
@@ -144,19 +144,26 @@ const fn is_exit(event: &Event) -> bool {
     )
 }
 
+/// The object that the request of a batch has named. Its further events are consequences, of which some precede a removal.
+pub(super) fn requested_object(batch: &Batch) -> Option<(ObjectKind, Key)> {
+    let asked = &batch.events[..batch.events.len().saturating_sub(batch.planned as usize)];
+    let removal = asked.iter().find(|event| matches!(event, Event::SetRemoved { .. } | Event::NodeRemoved { .. }));
+    removal.or_else(|| asked.iter().find(|event| !event.is_note())).map(Event::object)
+}
+
 /// The objects of a batch that the report follows, each with its caller: the one that an account has written, and all leases
 /// and custom objects.
 fn objects_of(batch: &Batch) -> Vec<(ObjectKind, Key, Option<String>)> {
     let asked = batch.events.len().saturating_sub(batch.planned as usize);
+    let requested = requested_object(batch);
     let mut seen = BTreeSet::new();
     let mut objects = Vec::new();
     for (index, event) in batch.events.iter().enumerate().filter(|(_, event)| !event.is_note()) {
         let (kind, key) = event.object();
         let is_of_account =
             account_of(batch.called_by(index)).is_some() && kind != ObjectKind::Stored(StoredKind::Event);
-        // The further events of a request are its consequences.
-        let is_first = seen.is_empty();
-        if seen.insert((kind, key.clone())) && (is_first && is_of_account || kind == LEASE || is_custom(kind)) {
+        let is_requested = requested.as_ref().is_some_and(|named| (named.0, &named.1) == (kind, &key));
+        if seen.insert((kind, key.clone())) && (is_requested && is_of_account || kind == LEASE || is_custom(kind)) {
             let is_asked =
                 index < asked && (batch.actor.as_str() == domain::event::USER || !batch.caller.as_str().is_empty());
             objects.push((kind, key, is_asked.then(|| batch.caller.to_string())));
@@ -184,6 +191,13 @@ fn difference(
         _ if kind == ObjectKind::Pod && batch.events.iter().any(is_forced) => Verb::ForceDelete,
         (None, None) => return None,
         (None, Some(_)) => Verb::Create,
+        // The deletion was asked for earlier, perhaps by another caller.
+        (Some(old), None)
+            if old["metadata"]["deletionTimestamp"].is_string() && old["metadata"]["finalizers"][0].is_string() =>
+        {
+            let finalizers = json!({"metadata": {"finalizers": old["metadata"]["finalizers"]}});
+            return Some((Verb::Change, changed_fields(&finalizers, &Value::Null)));
+        }
         (Some(_), None) => Verb::Delete,
         (Some(old), Some(new)) if differs(old, new, "uid") || differs(old, new, "deletionTimestamp") => Verb::Delete,
         (Some(old), Some(new)) => {
@@ -281,8 +295,6 @@ fn fold_renewals(writes: &mut Vec<Write>) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -307,6 +319,15 @@ mod tests {
             fold_renewals(&mut writes);
             assert_eq!((writes.len(), writes[0].renewals), (kept, values.len() - kept), "{values:?}");
         }
+    }
+
+    #[test]
+    fn the_removal_of_a_set_is_about_the_set_and_not_its_first_pod() {
+        let (set, pod) = (Key::new("default", "db"), Key::new("default", "db-0"));
+        let stop = Event::PodDeletionRequested { pod, uid: domain::id::Uid(1), grace_ms: 0, is_forced: false };
+        let events = vec![stop, Event::SetRemoved { set: set.clone() }];
+        let batch = Batch { events, caller: "account/default/operator".into(), ..Batch::default() };
+        assert_eq!(objects_of(&batch), [(ObjectKind::StatefulSet, set, Some("account/default/operator".to_owned()))]);
     }
 
     #[test]
