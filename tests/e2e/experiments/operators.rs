@@ -30,6 +30,11 @@ fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
     list.as_array().expect("a list").iter().filter_map(|one| one[field].as_str()).collect()
 }
 
+/// The mark of each expectation.
+fn marks(said: &Said) -> String {
+    said.stdout.lines().filter_map(|line| line.chars().next()).filter(|mark| "✓✗?".contains(*mark)).collect()
+}
+
 /// The texts of the bars in the first lane of a group.
 fn bars<'a>(result: &'a Value, group: &str) -> Vec<&'a str> {
     let lane = result["lanes"].as_array().expect("a list").iter().find(|lane| lane["group"] == group);
@@ -59,9 +64,7 @@ expect:
 "#;
     place.file("mine.yaml", &format!("{STORES}{steps}"));
     let said = alone(&place, "experiment run mine.yaml");
-    let marks: String =
-        said.stdout.lines().filter_map(|line| line.chars().next()).filter(|mark| "✓✗?".contains(*mark)).collect();
-    assert_eq!(marks, "✓✓✓✓✓✓✓✗??✓", "{said:#?}");
+    assert_eq!(marks(&said), "✓✓✓✓✓✓✓✗??✓", "{said:#?}");
     assert!(said.stdout.contains("configmap/settings has met it alone"), "{said:#?}");
     assert!(
         said.stdout.contains("no object has ever had a field at that path") && said.stdout.contains("(it is 5)"),
@@ -75,6 +78,42 @@ expect:
     let page = read(&place, "holdfast-runs/mine-1/report.html");
     let changed = page.split("Changed object</th>").nth(1).and_then(|rest| rest.split("</table>").next()).unwrap();
     assert!(changed.contains("spec.size 3 → 5"), "{changed}");
+}
+
+#[test]
+fn stale_conditions_and_late_objects_pass_nothing_and_deletions_name_who_made_them() {
+    let place = Cluster::prepared(&[]);
+    let steps = r#"
+setup:
+- {do: [patch, st/orders, --type=merge, -p, '{"metadata": {"finalizers": ["example.com/a"]}, "status": {"conditions": [{"type": "Ready", "status": "True", "observedGeneration": 2}]}}']}
+- {do: apply -f other.yaml}
+- {do: [patch, st/other, --type=merge, -p, '{"status": {"observedGeneration": 1, "conditions": [{"type": "Ready", "status": "True"}]}}']}
+steps:
+- {name: grow, at: 1s, do: [patch, st/orders, --type=merge, -p, '{"spec": {"size": 5}}']}
+- {do: create configmap late}
+- {name: later, after: 100ms, do: delete deploy/front}
+- {do: wait --for=delete pods -l app=front --timeout 2m}
+- {do: delete st/orders --wait=false}
+- {do: [patch, st/orders, --type=merge, -p, '{"metadata": {"finalizers": null}}']}
+expect:
+- {after: later, ever: wait --for=condition=Ready st/orders}
+- {after: grow, by: 1s, that: wait --for=condition=Ready st/orders}
+- {always: wait --for=condition=Ready st/other}
+- {after: later, never: wait --for=condition=Ready st/orders}
+- {ever: wait --for=delete cm/late}
+- {never: wait --for=delete cm/late}
+"#;
+    place.file("other.yaml", "{apiVersion: example.com/v1, kind: Store, metadata: {name: other}}");
+    place.file("mine.yaml", &format!("{STORES}{steps}"));
+    let said = alone(&place, "experiment run mine.yaml");
+    assert_eq!(marks(&said), "✗✓✓✗✗✓", "{said:#?}");
+    for words in ["the condition was true before it", "in which the condition was of an earlier generation"] {
+        assert!(said.stdout.contains(words), "{said:#?}");
+    }
+    let story = texts(&result(&place, "mine-1")["story"], "text").join("\n");
+    assert!(story.contains("Holdfast has deleted its pod"), "{story}");
+    assert_eq!(story.matches("deletes store.example.com/orders").count(), 1, "{story}");
+    assert!(story.contains("changes store.example.com/orders: metadata.finalizers"), "{story}");
 }
 
 #[test]

@@ -87,7 +87,24 @@ impl WaitFor {
         Some(path.texts(object).join(" ")).filter(|text| !text.is_empty())
     }
 
+    /// Whether the condition was set for an earlier spec than the object has now.
+    pub fn is_stale(&self, object: &Value) -> bool {
+        let Self::Condition { name, .. } = self else { return false };
+        // Messages of protobuf have these numbers as text.
+        let number = |value: &Value| value.as_i64().or_else(|| value.as_str()?.parse().ok());
+        let observed = condition_of(object, name).and_then(|one| {
+            number(&one["observedGeneration"]).or_else(|| number(&object["status"]["observedGeneration"]))
+        });
+        observed.zip(number(&object["metadata"]["generation"])).is_some_and(|(observed, wanted)| observed < wanted)
+    }
+
+    /// As in kubectl, a stale condition is not met.
     pub fn is_met(&self, object: &Value) -> bool {
+        self.is_shown(object) && !self.is_stale(object)
+    }
+
+    /// Whether an object has the wanted value, for whichever spec.
+    pub fn is_shown(&self, object: &Value) -> bool {
         match self {
             Self::Deletion => false,
             Self::Condition { name, value } => {
@@ -195,6 +212,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_condition_of_an_earlier_generation_is_not_met() {
+        for (own, of_status, is_met) in
+            [(None, None, true), (Some(1), Some(2), false), (Some(2), Some(1), true), (None, Some(1), false)]
+        {
+            let conditions = json!([{"type": "Ready", "status": "True", "observedGeneration": own}]);
+            let object = json!({"metadata": {"generation": 2}, "status": {"observedGeneration": of_status, "conditions": conditions}});
+            assert_eq!(WaitFor::parse("condition=Ready").unwrap().is_met(&object), is_met, "{object}");
+        }
+    }
 
     #[test]
     fn what_is_waited_for_is_understood() {

@@ -9,8 +9,8 @@ use cli::output::print;
 use cli::targets::{Selection, Targets, name_of_set};
 use cli::verb::Verb;
 use client::{Client, Resource};
-use domain::State;
 use domain::id::Key;
+use domain::{ObjectKind, State};
 use tokio::time::Instant;
 
 use super::command::StepCommand;
@@ -137,6 +137,8 @@ pub(crate) struct Waiting<'a> {
     condition: &'a Condition,
     /// The objects that have not met it.
     left: Vec<Target>,
+    /// Whether a condition counts although it was set for an earlier spec.
+    takes_stale: bool,
 }
 
 impl<'a> Waiting<'a> {
@@ -159,7 +161,11 @@ impl<'a> Waiting<'a> {
             Condition::Gone(objects) => objects.find(state).into_iter().filter(|target| target.uid.is_some()).collect(),
             Condition::RolledOut(set) => vec![Target::of_set(set)],
         };
-        Ok(Self { condition, left })
+        Ok(Self { condition, left, takes_stale: false })
+    }
+
+    pub(crate) fn taking_stale(self, takes_stale: bool) -> Self {
+        Self { takes_stale, ..self }
     }
 
     /// Looks at a newer state. Returns whether nothing is left to wait for.
@@ -167,7 +173,8 @@ impl<'a> Waiting<'a> {
         while let Some(target) = self.left.first() {
             let is_met = match self.condition {
                 Condition::Met { objects, wanted, .. } => {
-                    objects.json(state, target).is_some_and(|object| wanted.is_met(&object))
+                    let counts = if self.takes_stale { WaitFor::is_shown } else { WaitFor::is_met };
+                    objects.json(state, target).is_some_and(|object| counts(wanted, &object))
                 }
                 Condition::Gone(objects) => objects.uid(state, target) != target.uid,
                 Condition::RolledOut(key) => {
@@ -191,19 +198,26 @@ impl<'a> Waiting<'a> {
         let Target { kind, key: Key { name, .. }, .. } = target;
         let (failed, object_kind) = match self.condition {
             Condition::Met { objects, wanted, text } => {
-                let found = objects.json(state, target).and_then(|object| wanted.value_in(&object));
+                let object = objects.json(state, target).unwrap_or_default();
+                let stale = wanted.is_stale(&object).then(|| "of an earlier generation".to_owned());
+                let found = stale.or_else(|| wanted.value_in(&object));
                 let found = found.map(|value| format!(" (it is {value})")).unwrap_or_default();
                 (format!("{kind}/{name} does not meet --for={text}{found}"), objects.kind_of(state, target))
             }
             Condition::Gone(objects) => (format!("{kind}/{name} is not deleted yet"), objects.kind_of(state, target)),
             Condition::RolledOut(_) => {
-                (format!("the rollout of {name} is not complete"), Some(domain::ObjectKind::StatefulSet))
+                (format!("the rollout of {name} is not complete"), Some(ObjectKind::StatefulSet))
             }
             Condition::WorkloadRolledOut(objects) => {
                 (format!("the rollout of {name} is not complete"), objects.kind_of(state, target))
             }
         };
-        match object_kind.and_then(|kind| domain::explain(state, kind, &target.key)) {
+        // Such objects wait for nothing, until they are deleted.
+        let is_passive = |kind| {
+            matches!(kind, ObjectKind::Stored(_) | ObjectKind::ConfigMap | ObjectKind::Secret | ObjectKind::Service)
+        };
+        let has_reasons = |kind: &ObjectKind| !is_passive(*kind) || state.is_deleting(*kind, &target.key);
+        match object_kind.filter(has_reasons).and_then(|kind| domain::explain(state, kind, &target.key)) {
             Some(explanation) => format!("{failed}; {}", explanation.sentence),
             None => failed,
         }

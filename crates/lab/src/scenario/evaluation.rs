@@ -185,7 +185,7 @@ impl Evaluator<'_> {
         }
         match &expectation.claim {
             Claim::State(asked) => {
-                self.over_time(mode, &windows, origin_ms, &self.phases_of(&asked.awaited.condition, origin_ms))
+                self.over_time(mode, &windows, origin_ms, &self.phases_of(&asked.awaited.condition, mode, origin_ms))
             }
             Claim::TwoAtOnce => self.over_time(mode, &windows, origin_ms, &self.phases_of_overlaps()),
             Claim::History(_) => (false, "undecided: the load did not begin".to_owned()),
@@ -239,7 +239,9 @@ impl Evaluator<'_> {
                 && !self.over_time(mode, &windows, origin_ms, phases).0
         };
         match &expectation.claim {
-            Claim::State(asked) => is_over || has_counterexample(&self.phases_of(&asked.awaited.condition, origin_ms)),
+            Claim::State(asked) => {
+                is_over || has_counterexample(&self.phases_of(&asked.awaited.condition, mode, origin_ms))
+            }
             Claim::TwoAtOnce => is_over || has_counterexample(&self.phases_of_overlaps()),
             Claim::Measure { measure: Measure::Quantile { permille, .. }, .. } if *permille < 1_000 => is_over,
             // The other measures only grow, and a comparison changes its result only at its bound.
@@ -321,16 +323,24 @@ impl Evaluator<'_> {
         vec![window]
     }
 
-    fn phases_of(&self, condition: &Condition, origin_ms: u64) -> Vec<Phase> {
+    fn phases_of(&self, condition: &Condition, mode: Mode, origin_ms: u64) -> Vec<Phase> {
         let at_origin = self.states.iter().rev().find(|(since_ms, _)| *since_ms < origin_ms).map(|(_, state)| state);
         // The objects that have to be deleted are those of the beginning, if there were any: others may get their names.
         let at_origin =
             at_origin.filter(|state| matches!(condition, Condition::Gone(_)) && condition.has_object_in(state));
-        let phase = |(since_ms, state): &(u64, State)| {
-            let first = at_origin.unwrap_or(state);
-            let obstacle = Waiting::begin(condition, first)
-                .map(|mut waiting| (!waiting.is_over(state)).then(|| waiting.obstacle(state)));
-            let obstacle = obstacle.unwrap_or_else(Some);
+        // These modes ask whether a deletion happens, and none does before the first object is made.
+        let is_about_deletion =
+            matches!((condition, mode), (Condition::Gone(_), Mode::By(_) | Mode::Ever | Mode::Never));
+        let made = is_about_deletion.then(|| self.states.iter().position(|(_, state)| condition.has_object_in(state)));
+        let phase = |(index, (since_ms, state)): (usize, &(u64, State))| {
+            let obstacle = match Waiting::begin(condition, at_origin.unwrap_or(state)) {
+                _ if Some(index) < made.flatten() => Some("no such object has existed yet".to_owned()),
+                Ok(waiting) => {
+                    let mut waiting = waiting.taking_stale(mode.is_throughout());
+                    (!waiting.is_over(state)).then(|| waiting.obstacle(state))
+                }
+                Err(reason) => Some(reason),
+            };
             Phase {
                 since_ms: *since_ms,
                 is_true: obstacle.is_none(),
@@ -338,7 +348,7 @@ impl Evaluator<'_> {
                 is_sentence: false,
             }
         };
-        self.states.iter().map(phase).collect()
+        self.states.iter().enumerate().map(phase).collect()
     }
 
     fn phases_of_overlaps(&self) -> Vec<Phase> {

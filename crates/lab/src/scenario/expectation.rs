@@ -109,6 +109,13 @@ pub(crate) enum Mode {
     End,
 }
 
+impl Mode {
+    /// Whether it is about every moment of its time, and not about one.
+    pub(crate) const fn is_throughout(self) -> bool {
+        matches!(self, Self::Never | Self::Always | Self::During(..) | Self::FromFirstFault(_) | Self::DuringFaults)
+    }
+}
+
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FileExpectation {

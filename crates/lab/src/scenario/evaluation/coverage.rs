@@ -3,7 +3,8 @@
 
 use cli::commands::wait::WaitFor;
 use cli::past::spans::Span;
-use cli::past::trace::Change;
+use cli::past::trace::{Change, seconds};
+use domain::State;
 
 use super::{Evaluator, Finding};
 use crate::scenario::condition::Condition;
@@ -96,15 +97,38 @@ impl Evaluator<'_> {
         Some(format!("{kind}/{} did not exist during the run", key.name))
     }
 
+    /// Each state that has lasted into these periods, with the time that it has spent in them.
+    fn states_within(&self, windows: &[Span]) -> impl Iterator<Item = (&State, u64)> {
+        let ends = self.states.iter().skip(1).map(|(at_ms, _)| *at_ms).chain([u64::MAX]);
+        self.states.iter().zip(ends).filter_map(move |((since_ms, state), until_ms)| {
+            let touched = windows.iter().filter(|window| *since_ms < window.end && window.start < until_ms);
+            let parts = touched.map(|window| until_ms.min(window.end).saturating_sub(window.start.max(*since_ms)));
+            Some((state, parts.max()?))
+        })
+    }
+
+    /// A sentence about the time for which a condition was set for an earlier spec than its object had.
+    fn stale_time(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
+        let Condition::Met { objects, wanted, .. } = condition else { return None };
+        let is_stale = |(state, _): &(&State, u64)| {
+            objects.find(state).iter().filter_map(|target| objects.json(state, target)).any(|one| wanted.is_stale(&one))
+        };
+        let total_ms: u64 = self.states_within(windows).filter(is_stale).map(|(_, ms)| ms).sum();
+        (total_ms > 0).then(|| format!("{}, in which the condition was of an earlier generation", seconds(total_ms)))
+    }
+
+    /// A sentence about a condition that was awaited after a step, and was true before that could have an effect.
+    fn early_truth(&self, condition: &Condition, mode: Mode, origin_ms: u64) -> Option<String> {
+        let phases = self.phases_of(condition, mode, origin_ms);
+        let before = phases.iter().rev().find(|phase| phase.since_ms < origin_ms)?;
+        before.is_true.then(|| "the effect of its step, because the condition was true before it".to_owned())
+    }
+
     /// A sentence about an object that has met a condition alone, when it was expected that all of them never would.
     fn lone_object(&self, condition: &Condition, windows: &[Span]) -> Option<String> {
         let Condition::Met { objects, wanted, .. } = condition else { return None };
-        let ends = self.states.iter().skip(1).map(|(at_ms, _)| *at_ms).chain([u64::MAX]);
-        let mut states = self.states.iter().zip(ends).filter(|((since_ms, _), until_ms)| {
-            windows.iter().any(|window| *since_ms < window.end && window.start < *until_ms)
-        });
-        let Target { kind, key, .. } = states.find_map(|((_, state), _)| {
-            let meets = |target: &Target| objects.json(state, target).is_some_and(|object| wanted.is_met(&object));
+        let Target { kind, key, .. } = self.states_within(windows).find_map(|(state, _)| {
+            let meets = |target: &Target| objects.json(state, target).is_some_and(|object| wanted.is_shown(&object));
             Some(objects.find(state)).filter(|all| all.len() > 1)?.into_iter().find(meets)
         })?;
         Some(format!("the condition is about all its objects at once, and {kind}/{} has met it alone", key.name))
@@ -127,8 +151,16 @@ impl Evaluator<'_> {
         if facts.steps.iter().any(|step| Some(step.index) == expectation.after && step.error.is_some()) {
             parts.push("its step has failed".to_owned());
         }
-        if let (Claim::State(asked), Mode::Never) = (&expectation.claim, expectation.mode) {
-            parts.extend(self.lone_object(&asked.awaited.condition, windows));
+        if let Claim::State(asked) = &expectation.claim {
+            let condition = &asked.awaited.condition;
+            parts.extend(match expectation.mode {
+                Mode::Never => self.lone_object(condition, windows),
+                mode if mode.is_throughout() => self.stale_time(condition, windows),
+                mode @ (Mode::By(_) | Mode::Ever) if expectation.after.is_some() => {
+                    self.early_truth(condition, mode, origin_ms)
+                }
+                _ => None,
+            });
         }
         parts.extend(match &expectation.claim {
             Claim::State(asked) => self.absent_field(&asked.awaited.condition),
