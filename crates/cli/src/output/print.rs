@@ -39,7 +39,7 @@ struct Record {
     is_shown: bool,
 }
 
-/// Carries out a command, and also returns the end of what it has written, with a mark if that is not all.
+/// Carries out a command, and also returns the end of its output, with a mark if that is not all.
 pub async fn recording<T>(command: impl Future<Output = T>, bytes_max: usize, is_shown: bool) -> (T, String) {
     let text = |record: &Record| {
         let mark = record.is_cut.get().then_some(history::CUT);

@@ -82,7 +82,7 @@ pub(super) fn of(trace: &Trace, secrets: &Secrets) -> Vec<Ending> {
     trace.facts.processes.iter().filter_map(ending).collect()
 }
 
-/// Who has deleted a pod with the event at `index`. The log does not say which of its planners Holdfast has used.
+/// A sentence that names the author of the deletion at `index`. The log does not say which of its planners Holdfast has used.
 fn deletion_of(pod: &Key, batch: &Batch, index: usize) -> String {
     let caller = caller_in_words(batch.caller.as_str());
     match requested_object(batch).filter(|_| batch.decided_by(index) == domain::event::USER) {

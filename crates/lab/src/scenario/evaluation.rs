@@ -331,10 +331,11 @@ impl Evaluator<'_> {
         // These modes ask whether a deletion happens, and none does before the first object is made.
         let is_about_deletion =
             matches!((condition, mode), (Condition::Gone(_), Mode::By(_) | Mode::Ever | Mode::Never));
-        let made = is_about_deletion.then(|| self.states.iter().position(|(_, state)| condition.has_object_in(state)));
+        let is_early = |(_, state): &(u64, State)| is_about_deletion && !condition.has_object_in(state);
+        let first_counted = self.states.iter().position(|one| !is_early(one)).unwrap_or(0);
         let phase = |(index, (since_ms, state)): (usize, &(u64, State))| {
             let obstacle = match Waiting::begin(condition, at_origin.unwrap_or(state)) {
-                _ if Some(index) < made.flatten() => Some("no such object has existed yet".to_owned()),
+                _ if index < first_counted => Some("no such object has existed yet".to_owned()),
                 Ok(waiting) => {
                     let mut waiting = waiting.taking_stale(mode.is_throughout());
                     (!waiting.is_over(state)).then(|| waiting.obstacle(state))

@@ -29,12 +29,12 @@ const FILE_FLAGS: [(&str, Keep); 9] = [
     ("--set-file", Keep::Manifests),
 ];
 
-/// What is kept of a directory.
+/// The files of a directory that are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Keep {
     /// Its manifests, which may lie beside anything else.
     Manifests,
-    /// Its kustomization, and what that names.
+    /// Its kustomization, and the files that it names.
     Kustomization,
     All,
 }
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kustomization_is_kept_with_what_it_names_and_no_directory_with_earlier_runs() {
+    fn a_kustomization_is_kept_with_its_files_and_no_directory_with_earlier_runs() {
         let dir = tempfile::tempdir().unwrap();
         let overlay = dir.path().join("all/overlay");
         for (path, text) in [

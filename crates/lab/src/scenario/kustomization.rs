@@ -1,4 +1,4 @@
-//! What a run must know of a kustomization to keep it. kubectl may build it, so it can have fields that `holdfast apply` lacks.
+//! Finds the files of a kustomization, for a run to keep. kubectl may build it, so it can have fields that `holdfast apply` lacks.
 
 use std::path::{Path, PathBuf};
 
