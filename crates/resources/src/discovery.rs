@@ -1,15 +1,15 @@
 //! The documents by which clients learn what the server has: its version, its groups and resources, and OpenAPI.
 
-use crate::json::put;
+use crate::json::{put, to_text};
 use crate::resource::Resource;
 use crate::{MINOR_VERSION, git_version};
 use domain::StoredKind;
 use domain::record::Store;
 use schema::ObjectType;
 use schema::custom::compare_versions;
-use schema::openapi::{add_schema, reference};
+use schema::openapi::{add_schema, downgrade, reference};
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The version of this program.
@@ -254,11 +254,7 @@ fn openapi((api_version, entries): &GroupVersion<'_>) -> Value {
         let kind = entry.group_version_kind();
         let mut found = json!({"200": {"description": "OK"}});
         if let Some(resource) = entry.resource {
-            let name = match resource.object_type() {
-                ObjectType::BuiltIn(message) => add_schema(&mut schemas, message).to_owned(),
-                ObjectType::Custom(version) => version.add_openapi_schema(&mut schemas),
-            };
-            schemas[&name]["x-kubernetes-group-version-kind"] = json!([kind]);
+            let name = add_kind(&mut schemas, resource);
             found["200"]["content"] = json!({"application/json": {"schema": reference(&name)}});
         }
         // kubectl looks for this parameter before each write. Without request bodies here, it merges by its own keys.
@@ -273,4 +269,38 @@ fn openapi((api_version, entries): &GroupVersion<'_>) -> Value {
     }
     json!({"openapi": "3.0.0", "info": {"title": "Kubernetes", "version": git_version(VERSION)}, "paths": paths,
         "components": {"schemas": schemas}})
+}
+
+/// Adds the schema of a resource, and those of the types that it uses. Returns its name.
+fn add_kind(schemas: &mut Map<String, Value>, resource: &Resource) -> String {
+    let name = match resource.object_type() {
+        ObjectType::BuiltIn(message) => add_schema(schemas, message).to_owned(),
+        ObjectType::Custom(version) => version.add_openapi_schema(schemas),
+    };
+    let (group, version) = split(&resource.row.api_version);
+    schemas[&name]["x-kubernetes-group-version-kind"] =
+        json!([{"group": group, "version": version, "kind": resource.row.kind}]);
+    name
+}
+
+/// The JSON of OpenAPI v2, in pieces. It has the types of all groups, so each custom one is made only when it is asked for.
+pub fn openapi_v2(resources: Vec<Arc<Resource>>) -> impl Iterator<Item = String> + Send {
+    let (custom, built_in): (Vec<_>, Vec<_>) = resources.into_iter().partition(|resource| resource.is_custom());
+    let batches = std::iter::once(built_in).chain(custom.into_iter().map(|resource| vec![resource]));
+    let schemas = batches.flat_map(|batch| {
+        let mut schemas = Map::new();
+        for resource in batch {
+            add_kind(&mut schemas, &resource);
+        }
+        schemas
+    });
+    let mut seen = BTreeSet::new();
+    let definitions =
+        schemas.filter(move |(name, _)| seen.insert(name.clone())).enumerate().map(|(index, (name, mut schema))| {
+            downgrade(&mut schema);
+            format!("{}{}:{}", if index == 0 { "" } else { "," }, json!(name), to_text(&schema))
+        });
+    let info = json!({"title": "Kubernetes", "version": git_version(VERSION)});
+    let head = format!(r#"{{"swagger":"2.0","info":{info},"paths":{{}},"definitions":{{"#);
+    std::iter::once(head).chain(definitions).chain(["}}".to_owned()])
 }

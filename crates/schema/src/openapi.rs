@@ -1,7 +1,10 @@
-//! The schemas of OpenAPI 3, without descriptions.
+//! The schemas of OpenAPI 3, without descriptions, and their form in OpenAPI 2.
 
 use crate::table::{Field, Message, Ownership, PatchStrategy, Shape, Type};
 use serde_json::{Map, Value, json};
+
+/// The beginning of a reference to a schema.
+const SCHEMAS: &str = "#/components/schemas/";
 
 /// Adds the schema of a type, and those of all types that it uses. Returns its name.
 pub fn add_schema(schemas: &mut Map<String, Value>, message: &Message) -> &'static str {
@@ -29,7 +32,41 @@ pub fn add_schema(schemas: &mut Map<String, Value>, message: &Message) -> &'stat
 /// A reference to the schema with this name.
 #[must_use]
 pub fn reference(name: &str) -> Value {
-    json!({"$ref": format!("#/components/schemas/{name}")})
+    json!({"$ref": format!("{SCHEMAS}{name}")})
+}
+
+/// Converts a schema to OpenAPI 2. That version has no alternatives and no null, so the result allows more values.
+pub fn downgrade(schema: &mut Value) {
+    let target = schema["allOf"][0]["$ref"].as_str().map(|target| target.replace(SCHEMAS, "#/definitions/"));
+    // Quantities and ports can always be written as strings.
+    let is_text = schema["oneOf"].as_array().is_some_and(|types| types.contains(&json!({"type": "string"})));
+    let is_nullable = schema["nullable"] == true;
+    let is_open = schema["x-kubernetes-preserve-unknown-fields"] == true;
+    let required = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let required: Vec<Value> =
+        required.filter(|name| schema["properties"][name]["nullable"] != true).map(Value::from).collect();
+    let Some(keywords) = schema.as_object_mut() else { return };
+    keywords.retain(|keyword, _| match keyword.as_str() {
+        "allOf" | "anyOf" | "oneOf" | "not" | "nullable" | "required" => false,
+        "type" | "items" | "properties" => !is_nullable && !is_open,
+        _ => true,
+    });
+    if let Some(target) = target {
+        keywords.insert("$ref".to_owned(), target.into());
+    }
+    if is_text {
+        keywords.insert("type".to_owned(), "string".into());
+    }
+    if !required.is_empty() {
+        keywords.insert("required".to_owned(), required.into());
+    }
+    for (keyword, value) in keywords {
+        match (keyword.as_str(), value) {
+            ("properties", Value::Object(properties)) => properties.values_mut().for_each(downgrade),
+            ("items" | "additionalProperties", inner) => downgrade(inner),
+            _ => {}
+        }
+    }
 }
 
 fn schema_of(field: &Field) -> Value {
@@ -83,6 +120,18 @@ fn add_merge_rules(schema: &mut Value, field: &Field) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_schema_of_version_2_has_no_alternatives_and_no_null() {
+        let mut schema = json!({"type": "object", "required": ["note", "size"], "properties": {
+            "not": {"type": "array", "items": {"allOf": [reference("a.B")]}},
+            "note": {"type": "string", "nullable": true},
+            "size": {"oneOf": [{"type": "string"}, {"type": "number"}]}}});
+        downgrade(&mut schema);
+        let expected = json!({"type": "object", "required": ["size"], "properties": {
+            "not": {"type": "array", "items": {"$ref": "#/definitions/a.B"}}, "note": {}, "size": {"type": "string"}}});
+        assert_eq!(schema, expected);
+    }
 
     #[test]
     fn a_schema_says_how_its_lists_are_merged() {

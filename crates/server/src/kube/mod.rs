@@ -259,6 +259,11 @@ impl Call {
         }
         let is_aggregated = (parts == ["api"] || parts == ["apis"]) && media::wants_aggregated(headers);
         let (read, registry) = (self.kube.reads.take(1)?, self.kube.registry.clone());
+        if is_read && parts == ["openapi", "v2"] {
+            let resources =
+                self.kube.renderer.run(move || registry.resources(&registry.forward().core().state())).await;
+            return Ok(self.send(media::JSON, read, discovery::openapi_v2(resources)));
+        }
         let make = move || {
             let resources = registry.resources(&registry.forward().core().state());
             discovery::document(&resources, &parts.iter().map(String::as_str).collect::<Vec<_>>(), is_aggregated)
