@@ -1,5 +1,7 @@
 //! TLS to a server outside of the cluster's authority, which a bundle of certificates vouches for.
 
+use std::io;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -38,19 +40,35 @@ pub fn connector(pem: &[u8]) -> Result<TlsConnector, Box<dyn std::error::Error>>
     roots.add_parsable_certificates(trusted.iter().cloned());
     let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto()).build()?;
     let config = rustls::ClientConfig::builder_with_provider(crypto()).with_safe_default_protocol_versions()?;
-    let verifier = Arc::new(OfBundle { trusted, chains });
+    let verifier = Arc::new(Trust::Bundle { trusted, chains });
     Ok(Arc::new(config.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()).into())
 }
 
-/// Like Go, it also accepts a certificate that is itself in the bundle. `openssl req -x509` makes such ones, and marks them as
-/// authorities, which the usual check refuses for a server.
-#[derive(Debug)]
-struct OfBundle {
-    trusted: Vec<CertificateDer<'static>>,
-    chains: Arc<WebPkiServerVerifier>,
+/// Begins TLS on a connection whose other end is known in another way, and accepts any certificate.
+///
+/// # Errors
+/// If the handshake fails.
+pub async fn connect_unverified<S: AsyncRead + AsyncWrite + Unpin>(stream: S) -> io::Result<TlsStream<S>> {
+    let config = rustls::ClientConfig::builder_with_provider(crypto()).with_safe_default_protocol_versions();
+    let config = config.map_err(io::Error::other)?.dangerous().with_custom_certificate_verifier(Arc::new(Trust::Any));
+    // No name is sent for an address.
+    let name = ServerName::from(Ipv4Addr::UNSPECIFIED);
+    TlsConnector::from(Arc::new(config.with_no_client_auth())).connect(name, stream).await
 }
 
-impl ServerCertVerifier for OfBundle {
+/// The certificates that are accepted.
+#[derive(Debug)]
+enum Trust {
+    /// Like Go, it also accepts a certificate that is itself in the bundle. `openssl req -x509` makes such ones, and marks them as
+    /// authorities, which the usual check refuses for a server.
+    Bundle {
+        trusted: Vec<CertificateDer<'static>>,
+        chains: Arc<WebPkiServerVerifier>,
+    },
+    Any,
+}
+
+impl ServerCertVerifier for Trust {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -59,11 +77,12 @@ impl ServerCertVerifier for OfBundle {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if self.trusted.iter().any(|trusted| trusted == own) {
+        let Self::Bundle { trusted, chains } = self else { return Ok(ServerCertVerified::assertion()) };
+        if trusted.iter().any(|trusted| trusted == own) {
             return verify_server_name(&ParsedCertificate::try_from(own)?, name)
                 .map(|()| ServerCertVerified::assertion());
         }
-        self.chains.verify_server_cert(own, others, name, ocsp, now)
+        chains.verify_server_cert(own, others, name, ocsp, now)
     }
 
     fn verify_tls12_signature(
@@ -72,7 +91,12 @@ impl ServerCertVerifier for OfBundle {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chains.verify_tls12_signature(message, certificate, signed)
+        rustls::crypto::verify_tls12_signature(
+            message,
+            certificate,
+            signed,
+            &crypto().signature_verification_algorithms,
+        )
     }
 
     fn verify_tls13_signature(
@@ -81,10 +105,15 @@ impl ServerCertVerifier for OfBundle {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chains.verify_tls13_signature(message, certificate, signed)
+        rustls::crypto::verify_tls13_signature(
+            message,
+            certificate,
+            signed,
+            &crypto().signature_verification_algorithms,
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+        crypto().signature_verification_algorithms.supported_schemes()
     }
 }

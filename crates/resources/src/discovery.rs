@@ -182,6 +182,10 @@ impl<'a> Entry<'a> {
                 "attach" => ("v1", "PodAttachOptions", &["create", "get"]),
                 "exec" => ("v1", "PodExecOptions", &["create", "get"]),
                 "portforward" => ("v1", "PodPortForwardOptions", &["create", "get"]),
+                "proxy" => {
+                    let kind = if self.kind == "Pod" { "PodProxyOptions" } else { "ServiceProxyOptions" };
+                    ("v1", kind, &["create", "delete", "get", "patch", "update"])
+                }
                 _ => (self.api_version, self.kind, &["get"]),
             };
             Self { name, api_version, kind, verbs, ..*self }

@@ -123,16 +123,13 @@ impl Resource {
         }
         match self.row.store {
             Store::Stored(kind) => stored_kinds::row(kind).subresources,
-            Store::Pods => &["attach", "eviction", "exec", "log", "portforward", "status"],
+            Store::Pods => &["attach", "eviction", "exec", "log", "portforward", "proxy", "status"],
+            Store::Services => &["proxy", "status"],
             Store::Sets | Store::Workloads(WorkloadKind::Deployment | WorkloadKind::ReplicaSet) => &["scale", "status"],
             Store::Workloads(WorkloadKind::CronJob | WorkloadKind::DaemonSet | WorkloadKind::Job) => &["status"],
-            Store::Attachments
-            | Store::Budgets
-            | Store::Claims
-            | Store::Namespaces
-            | Store::Nodes
-            | Store::Services
-            | Store::Volumes => &["status"],
+            Store::Attachments | Store::Budgets | Store::Claims | Store::Namespaces | Store::Nodes | Store::Volumes => {
+                &["status"]
+            }
             Store::Classes | Store::Configs(_) | Store::Endpoints | Store::Log | Store::Revisions => &[],
         }
     }

@@ -14,6 +14,8 @@ mod logs;
 mod media;
 mod options;
 mod output;
+mod pod_port;
+mod proxy;
 mod query;
 mod rate;
 mod reviews;
@@ -75,7 +77,7 @@ const READS_MAX: usize = 256;
 const WRITES_MAX: usize = 1_024;
 /// How many watches may be open.
 const WATCHES_MAX: usize = 16_384;
-/// How many connections may be open for commands and ports.
+/// How many connections may be open for commands, ports and proxies.
 const STREAMS_MAX: usize = 1_024;
 /// How many bytes the bodies of all requests may have.
 const BODIES_BYTES_MAX: usize = 64 << 20;
@@ -277,6 +279,9 @@ impl Call {
     }
 
     async fn answer_for(self, target: Target, request: &mut Request) -> Result<Response, Failure> {
+        if target.subresource == Some(proxy::SUBRESOURCE) {
+            return proxy::respond(self, &target.resource, &target.key(), request).await;
+        }
         let method = request.method();
         if let Some(name) = target.subresource.filter(|name| streams::SUBRESOURCES.contains(name))
             && (method == Method::GET || method == Method::POST)

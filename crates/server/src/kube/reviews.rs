@@ -4,7 +4,7 @@ use super::body::{self, texts};
 use super::callers::ask_guard;
 use super::failure::Failure;
 use super::writes::respond;
-use super::{Call, Request, Response, streams, tokens};
+use super::{Call, Request, Response, proxy, streams, tokens};
 use crate::access::of_role;
 use crate::engine::long_work::make_room;
 use crate::registry::check_role;
@@ -137,6 +137,11 @@ fn readable(call: &Call, state: &State) -> impl Iterator<Item = Arc<Resource>> {
         .filter(|resource| check_role(&call.context.caller, Verb::Get, &resource.row).is_ok())
 }
 
+/// Whether a subresource connects its caller to a pod. The role `view` does not allow that.
+fn reaches_pod(subresource: &str) -> bool {
+    subresource == proxy::SUBRESOURCE || streams::SUBRESOURCES.contains(&subresource)
+}
+
 fn group_of(api_version: &str) -> &str {
     api_version.split_once('/').map_or("", |(group, _)| group)
 }
@@ -150,7 +155,7 @@ fn role_allows(call: &Call, state: &State, action: &Action<'_>) -> bool {
     call.context.caller.may(Right::Admin)
         || (action.verb == "get" && action.resource.is_empty())
         || (action.verb == "create" && is_review)
-        || (READING.contains(&action.verb) && may_read() && !streams::SUBRESOURCES.contains(&action.subresource))
+        || (READING.contains(&action.verb) && may_read() && !reaches_pod(action.subresource))
 }
 
 /// The status of a `SelfSubjectRulesReview`.
@@ -170,7 +175,7 @@ fn rules(call: &Call, state: &State, namespace: &str) -> Value {
         let below = resource
             .subresources()
             .iter()
-            .filter(|name| !streams::SUBRESOURCES.contains(name) && !["eviction", "token"].contains(name))
+            .filter(|name| !reaches_pod(name) && !["eviction", "token"].contains(name))
             .map(|name| format!("{plural}/{name}"));
         let names: Value = std::iter::once(plural.to_string()).chain(below).collect();
         json!({"verbs": READING, "apiGroups": [resource.row.group()], "resources": names})

@@ -2,7 +2,7 @@
 
 use super::failure::Failure;
 use super::route::Path;
-use super::{Call, streams};
+use super::{Call, proxy, streams};
 use access::{Caller, Right};
 use domain::State;
 use hyper::{HeaderMap, Method};
@@ -45,6 +45,7 @@ impl Call {
             Method::GET if path.is_watch || name.is_empty() && self.query.flag("watch") => "watch",
             Method::GET if name.is_empty() => "list",
             Method::GET => "get",
+            Method::HEAD | Method::OPTIONS if subresource == proxy::SUBRESOURCE => "get",
             Method::POST => "create",
             Method::PUT => "update",
             Method::PATCH => "patch",

@@ -1,5 +1,6 @@
 //! What the path of a request names.
 
+use super::proxy;
 use super::unserved::Unserved;
 use domain::id::Key;
 use percent_encoding::percent_decode_str;
@@ -60,7 +61,8 @@ pub(super) struct Path<'a> {
 impl<'a> Path<'a> {
     pub(super) fn of(parts: &'a [&'a str]) -> Option<Self> {
         let (api_version, rest) = match parts {
-            _ if parts.contains(&"") => return None,
+            // The path behind a proxy is that of a pod.
+            _ if parts.iter().take(proxy::PREFIX_PARTS).any(|part| part.is_empty()) => return None,
             ["api", version @ "v1", rest @ ..] => ((*version).to_owned(), rest),
             ["apis", group, version, rest @ ..] => (format!("{group}/{version}"), rest),
             _ => return None,
@@ -95,7 +97,7 @@ impl<'a> Path<'a> {
         let (name, subresource) = match self.rest {
             [_] => (None, None),
             [_, name] => (Some(*name), None),
-            [_, name, below] if !is_watch => {
+            [_, name, below] | [_, name, below @ "proxy", ..] if !is_watch => {
                 (Some(*name), Some(*resource.subresources().iter().find(|known| *known == below)?))
             }
             _ => return None,
@@ -122,6 +124,8 @@ mod tests {
             ("/apis/apps/v1/namespaces/a/statefulsets/b/scale", "statefulsets a/b scale"),
             ("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", "SelfSubjectAccessReview"),
             ("/apis/apiregistration.k8s.io/v1/apiservices", "APIService"),
+            ("/api/v1/namespaces/a/services/b:80/proxy/c//d", "services a/b:80 proxy"),
+            ("/apis/apps/v1/watch/namespaces/a/statefulsets//b", ""),
             ("/api/v1/pods/b", ""),
             ("/api/v1/namespaces/a/nodes", ""),
             ("/api/v1/namespaces//pods", ""),

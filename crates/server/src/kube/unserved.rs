@@ -8,14 +8,12 @@ use resources::write::{Class, Refusal};
 use serde_json::json;
 
 /// Resources with a subresource, and why that is not served.
-const SUBRESOURCES: [(&str, &str, &str); 7] = [
+const SUBRESOURCES: [(&str, &str, &str); 5] = [
     ("namespaces", "finalize", "a namespace goes as soon as it is empty, and has no metadata.finalizers"),
     ("nodes", "proxy", "use a port-forward"),
     ("pods", "binding", "there is one scheduler; name the node in spec.nodeName"),
     ("pods", "ephemeralcontainers", "the containers of a pod cannot change; use exec"),
-    ("pods", "proxy", "use a port-forward"),
     ("pods", "resize", "the resources of a pod cannot change; replace it"),
-    ("services", "proxy", "use a port-forward"),
 ];
 
 /// A path that is not served.

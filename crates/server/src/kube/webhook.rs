@@ -1,18 +1,13 @@
-//! Calls a webhook over TLS. A server is not in the network of the pods, so it reaches a service through the agent of a pod. The
-//! faults of that pod and of its node cut this way, too.
+//! Calls a webhook over TLS, at its URL or at [a pod of its service](super::pod_port).
 
-use super::media;
+use super::{media, pod_port};
 use crate::agents::containers::Container;
-use crate::agents::tunnels::{Piece, Tunnel, Tunnels};
-use api::internal::tunnel_frame::Frame;
-use api::internal::tunnel_request::What;
-use api::internal::{PortWish, TunnelFrame};
+use crate::agents::tunnels::Tunnels;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use domain::State;
 use domain::id::Key;
-use domain::names::NamedService;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::Uri;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HOST};
@@ -22,12 +17,9 @@ use resources::write::JSON_BYTES_MAX;
 use serde_json::Value;
 use std::io;
 use std::net::Ipv6Addr;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
-
-/// The size of the buffer between TLS and a tunnel, in each direction.
-const BUFFER_BYTES: usize = 32 << 10;
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
@@ -56,14 +48,14 @@ pub(super) async fn call(
             let stream = connect(host(&uri), uri.port_u16().unwrap_or(443)).await.map_err(|why| why.to_string())?;
             return post(stream, &uri, &bundle, review).await;
         }
-        let (pod, port) = backend(state, &key, port, choice)?;
+        let (pod, port) = pod_port::backend(state, &key, &port.to_string(), choice)?;
         let container = Container::find(tunnels, state, &pod, "").map_err(|why| why.message().to_owned())?;
-        let tunnel = container.open(What::Port(PortWish { port, is_from_node: true }), until).await;
-        let (near, far) = tokio::io::duplex(BUFFER_BYTES);
+        let (stream, carrying) =
+            pod_port::open(&container, port, until).await.map_err(|why| why.message().to_owned())?;
         tokio::select! {
             biased;
-            answer = post(near, &uri, &bundle, review) => answer,
-            why = carry(tunnel.map_err(|why| why.message().to_owned())?, far) => Err(why),
+            answer = post(stream, &uri, &bundle, review) => answer,
+            why = carrying => Err(why),
         }
     };
     let answer =
@@ -93,70 +85,6 @@ async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
 
 fn host(uri: &Uri) -> &str {
     uri.host().unwrap_or_default().trim_matches(['[', ']'])
-}
-
-/// A ready pod behind a port of a service, and its own port.
-fn backend(state: &State, key: &Key, port: u64, choice: u64) -> Result<(Key, u32), String> {
-    let service = state.services.get(key).ok_or_else(|| format!("service {:?} not found", key.name.as_str()))?;
-    let named = NamedService::of(&state.pods, key, service).with_backends(state, key);
-    let index = named.ports.iter().position(|own| u64::from(own.port) == port && own.protocol.as_str() == "TCP");
-    let index = index.ok_or_else(|| format!("service {:?} has no port {port}", key.name.as_str()))?;
-    let pod_at = |address| {
-        state.pods.iter().find(|(_, pod)| pod.binding.as_ref().is_some_and(|binding| binding.address == address))
-    };
-    let ready: Vec<_> = named
-        .pods
-        .iter()
-        .filter(|(_, endpoint)| endpoint.is_named && endpoint.ports[index] != 0)
-        .filter_map(|(name, endpoint)| {
-            let is_written = endpoint.uid.0 == 0;
-            let pod = if is_written {
-                pod_at(endpoint.address)?.0.clone()
-            } else {
-                Key { name: name.clone(), ..key.clone() }
-            };
-            Some((pod, endpoint.ports[index]))
-        })
-        .collect();
-    let chosen = choice.checked_rem(ready.len() as u64).and_then(|at| ready.into_iter().nth(at as usize));
-    chosen.ok_or_else(|| format!("no endpoints available for service {:?}", key.name.as_str()))
-}
-
-/// Carries bytes between a stream and a tunnel. It ends only with the reason why the tunnel broke.
-async fn carry(mut tunnel: Tunnel, stream: DuplexStream) -> String {
-    let ((mut reader, mut writer), to_agent) = (tokio::io::split(stream), tunnel.sender());
-    let sending = async {
-        let mut buffer = BytesMut::with_capacity(BUFFER_BYTES);
-        while reader.read_buf(&mut buffer).await.is_ok_and(|count| 0 < count)
-            && let Some(to_agent) = to_agent.upgrade()
-            && to_agent.send(TunnelFrame { frame: Some(Frame::Data(buffer.split().freeze())) }).await.is_ok()
-        {
-            buffer.reserve(BUFFER_BYTES);
-        }
-        std::future::pending().await
-    };
-    let receiving = async {
-        loop {
-            let passed = match tunnel.next().await {
-                Ok(Piece::Data(data)) => writer.write_all(&data).await,
-                Ok(Piece::DataEnd | Piece::End { .. }) => break,
-                Ok(Piece::Errors(_) | Piece::Gap(_) | Piece::LogPosition(_)) => Ok(()),
-                Err(why) => return why.message().to_owned(),
-            };
-            if let Err(why) = passed {
-                return why.to_string();
-            }
-        }
-        // The reader of the stream finds out whether the answer is complete.
-        match writer.shutdown().await {
-            Ok(()) => std::future::pending().await,
-            Err(why) => why.to_string(),
-        }
-    };
-    tokio::select! {
-        why = sending => why,
-        why = receiving => why,
-    }
 }
 
 async fn post(

@@ -38,6 +38,9 @@ fn cases(api_version: &str, plural: &str, is_namespaced: bool, verbs: &[&'static
             "scale" | "status" if verbs.contains(&"update") => &of_object,
             "log" | "status" => &of_object[..1],
             "eviction" | "token" => &[("POST", "create")],
+            "proxy" => {
+                &[("GET", "get"), ("POST", "create"), ("PUT", "update"), ("PATCH", "patch"), ("DELETE", "delete")]
+            }
             _ => &[("GET", "create"), ("POST", "create")],
         };
         all.extend(
@@ -94,9 +97,9 @@ async fn no_caller_has_a_right_that_no_role_gives_it() {
         for case in own {
             let (name, is_read) =
                 (format!("{} {}", case.method, case.path), ["get", "list", "watch"].contains(&case.verb));
+            let is_private = case.resource == "secrets" || case.resource.ends_with("/proxy");
             let roles = [Role::Admin, Role::View, Role::Node, Role::Server, Role::JoinNode, Role::JoinServer];
-            for (role, expected) in
-                roles.into_iter().zip([true, is_read && case.resource != "secrets"].into_iter().chain([false; 4]))
+            for (role, expected) in roles.into_iter().zip([true, is_read && !is_private].into_iter().chain([false; 4]))
             {
                 assert_eq!(kube.lets_in(Ok(role), case).await, expected, "{role:?}: {name}");
             }
