@@ -74,6 +74,7 @@ const PLAIN_SELECTOR: Column = ("+Selector", Made(|row| or(pairs(row.at("/spec/s
 fn columns(kind: &str) -> &'static [Column] {
     match kind {
         "StatefulSet" => &[NAME, READY, AGE, CONTAINERS, IMAGES],
+        "Scale" => &[NAME, DESIRED, ("Available", Number(|row| row.number("/status/replicas"))), AGE],
         "Deployment" => &[
             NAME,
             READY,
@@ -226,6 +227,7 @@ fn columns(kind: &str) -> &'static [Column] {
 
 /// The definitions of the columns of a kind.
 pub(crate) fn definitions(kind: &str) -> Value {
+    let has_name_format = kind != "Scale";
     let definition = |(heading, cell): &Column| {
         let name = heading.trim_start_matches('+');
         let kind = match cell {
@@ -234,7 +236,7 @@ pub(crate) fn definitions(kind: &str) -> Value {
             Typed(kind, _) => kind,
             Text(..) | Since(_) | Made(_) => "string",
         };
-        let format = if name == NAME.0 { "name" } else { "" };
+        let format = if name == NAME.0 && has_name_format { "name" } else { "" };
         json!({"name": name, "type": kind, "format": format, "description": "", "priority": u8::from(heading.starts_with('+'))})
     };
     columns(kind).iter().map(definition).collect()

@@ -163,7 +163,7 @@ impl<'a> Entry<'a> {
             name,
             api_version,
             kind,
-            verbs: &["create", "get", "patch"],
+            verbs: &["create", "get", "list", "patch", "watch"],
             is_namespaced,
             resource: None,
         });

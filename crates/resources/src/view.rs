@@ -79,8 +79,13 @@ impl View {
 
     /// The subresource `scale` of an object.
     #[must_use]
-    pub fn scale(&self, item: &Item) -> Value {
-        objects::scale(&self.resource, &objects::object(&self.resource, &self.bare, item))
+    pub fn scale(&self, item: &Item, now_ms: u64) -> Value {
+        let scale = objects::scale(&self.resource, &objects::object(&self.resource, &self.bare, item));
+        let Form::Table(with) = self.form else { return scale };
+        let metadata = json!({"resourceVersion": item.version().to_string()});
+        let cells = columns::cells("Scale", &Row { object: &scale, now_ms });
+        json!({"apiVersion": META_VERSION, "kind": "Table", "metadata": metadata,
+            "columnDefinitions": columns::definitions("Scale"), "rows": [row_of(cells, scale, with)]})
     }
 
     /// An object that has only this metadata, for a bookmark.
@@ -151,11 +156,15 @@ impl View {
             Some(custom) => custom.cells(&object, now_ms),
             None => columns::cells(&self.resource.row.kind, &Row { object: &object, now_ms }),
         };
-        match with {
-            RowObject::None => json!({"cells": cells}),
-            RowObject::Metadata => json!({"cells": cells, "object": metadata_of(object)}),
-            RowObject::Whole => json!({"cells": cells, "object": object}),
-        }
+        row_of(cells, object, with)
+    }
+}
+
+fn row_of(cells: Vec<Value>, object: Value, with: RowObject) -> Value {
+    match with {
+        RowObject::None => json!({"cells": cells}),
+        RowObject::Metadata => json!({"cells": cells, "object": metadata_of(object)}),
+        RowObject::Whole => json!({"cells": cells, "object": object}),
     }
 }
 

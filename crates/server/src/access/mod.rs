@@ -277,6 +277,12 @@ impl Guard {
         }
     }
 
+    /// Refuses a token that does not count. `BEHIND` is as for [`Self::admit`].
+    pub(crate) fn review(&self, token: &Token, freshness: Freshness) -> Result<(), ApiError> {
+        let signer = self.signer(token.fingerprint).ok_or_else(refusal::of_other_cluster)?;
+        self.check_signed(token, &signer, freshness)
+    }
+
     /// Fails for a token of this cluster that does not count.
     fn find_token(&self, headers: &HeaderMap, freshness: Freshness) -> Result<Sent, ApiError> {
         let mut refused = None;
@@ -305,8 +311,7 @@ impl Guard {
 
     /// Refuses a token that was admitted, and does not count any more.
     fn check(&self, token: &Token) -> Result<(), ApiError> {
-        let signer = self.signer(token.fingerprint).ok_or_else(refusal::of_other_cluster)?;
-        self.check_signed(token, &signer, Freshness::Present)
+        self.review(token, Freshness::Present)
     }
 
     /// Refuses a token that names this authority, and does not count.

@@ -21,8 +21,9 @@ pub(super) async fn get(call: Call, target: &Target, form: Form) -> Result<Respo
     let (_, item) = kube.registry.item(&call.context, resource, &key, at).await?;
     let item = item.ok_or_else(|| Failure::not_found(resource, &key))?;
     let (view, is_scale) = (View::new(resource, form, &kube.registry.cluster()), target.subresource == Some("scale"));
-    let show =
-        move || if is_scale { view.scale(&item) } else { view.single(&item, item.version(), wall_ms()) }.to_string();
+    let show = move || {
+        if is_scale { view.scale(&item, wall_ms()) } else { view.single(&item, item.version(), wall_ms()) }.to_string()
+    };
     Ok(call.send(media::JSON, read, std::iter::once_with(show)))
 }
 

@@ -242,7 +242,7 @@ impl Call {
                 reviews::answer(self, (api_version, kind), namespace, request).await
             }
             Route::Review { kind, .. } => Err(Failure::not_allowed(format!("a {kind} can only be posted"))),
-            Route::Unserved(unserved) => unserved.answer(&self, &method),
+            Route::Unserved(unserved) => unserved.answer(&self, request),
             Route::Objects(target) => {
                 let deprecation = target.resource.deprecation().map(str::to_owned);
                 let mut response = self.answer_for(target, request).await?;

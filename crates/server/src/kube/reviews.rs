@@ -9,8 +9,9 @@ use crate::access::of_role;
 use crate::engine::long_work::make_room;
 use crate::registry::check_role;
 use access::account_token::API_AUDIENCE;
-use access::{Caller, Right};
+use access::{Caller, Right, Role, Token};
 use api::kinds::Verb;
+use api::{ApiError, reason};
 use domain::State;
 use hyper::StatusCode;
 use monitoring::clock::wall_ms;
@@ -66,23 +67,31 @@ async fn of_token(call: &Call, state: &State, spec: &Value) -> Result<Value, Fai
     if token.is_empty() {
         return Err(Failure::bad_request("spec.token: must be given"));
     }
-    let signed = match ask_guard(kube, |freshness| kube.guard.read_account(token, freshness)).await {
-        Err(why) if why.code() != tonic::Code::Unauthenticated => return Err(why.into()),
-        Err(why) => Err(why.message().to_owned()),
-        Ok(signed) => signed.ok_or_else(|| "this is no token of an account of this cluster".to_owned()),
-    };
-    let status = signed.and_then(|(claims, signer)| {
-        let mut audiences = Some(texts(&spec["audiences"]))
-            .filter(|all| !all.is_empty())
-            .unwrap_or_else(|| vec![API_AUDIENCE.to_owned()]);
-        audiences.retain(|audience| claims.aud.contains(audience));
-        if audiences.is_empty() {
-            return Err("the token is for another audience".to_owned());
+    let identify = |freshness| {
+        let refused = |why: String| ApiError::new(reason::BAD_TOKEN, why);
+        if let Some((claims, signer)) = kube.guard.read_account(token, freshness)? {
+            return Ok((tokens::user_of(state, &claims, &signer, wall_ms()).map_err(refused)?, claims.aud));
         }
-        let user = tokens::user_of(state, &claims, &signer, wall_ms())?;
-        Ok(json!({"authenticated": true, "user": user.to_json(), "audiences": audiences}))
-    });
-    Ok(status.unwrap_or_else(|why| json!({"user": {}, "error": why})))
+        let token = token.parse::<Token>().ok().filter(|token| [Role::Admin, Role::View].contains(&token.grant.role));
+        let token = token.ok_or_else(|| refused("this is no token for the Kubernetes API".to_owned()))?;
+        kube.guard.review(&token, freshness)?;
+        Ok((User::named(&Caller::Holder(token.grant.clone()).to_string()), vec![API_AUDIENCE.to_owned()]))
+    };
+    let (user, own_audiences) = match ask_guard(kube, identify).await {
+        Err(why) if why.code() == tonic::Code::Unauthenticated => {
+            return Ok(json!({"user": {}, "error": why.message()}));
+        }
+        result => result?,
+    };
+    let mut audiences = texts(&spec["audiences"]);
+    if audiences.is_empty() {
+        audiences.push(API_AUDIENCE.to_owned());
+    }
+    audiences.retain(|audience| own_audiences.contains(audience));
+    if audiences.is_empty() {
+        return Ok(json!({"user": {}, "error": "the token is for another audience"}));
+    }
+    Ok(json!({"authenticated": true, "user": user.to_json(), "audiences": audiences}))
 }
 
 /// Whether the action of an access review is allowed.

@@ -1,8 +1,9 @@
 //! The parts of Kubernetes' API that Holdfast lacks. Their paths are refused with the reason, because a bare 404 tells a user nothing.
 
 use super::failure::Failure;
-use super::{Call, Response, media, output};
+use super::{Call, Request, Response, media, output, watches};
 use hyper::{Method, StatusCode};
+use resources::Form;
 use resources::discovery::UNSERVED;
 use resources::write::{Class, Refusal};
 use serde_json::json;
@@ -46,13 +47,23 @@ impl Unserved {
     }
 
     /// A cluster has no objects of such a kind, and says so: `kubectl apply --prune` lists them.
-    pub(super) fn answer(self, call: &Call, method: &Method) -> Result<Response, Failure> {
+    pub(super) fn answer(self, call: &Call, request: &Request) -> Result<Response, Failure> {
+        let method = request.method();
         let why = match self {
             Self::Kind { has_name: true, .. } if method == Method::GET || method == Method::DELETE => {
                 return Err(Failure::no_route());
             }
-            Self::Kind { api_version, kind, .. } if method == Method::GET && !call.query.flag("watch") => {
+            Self::Kind { api_version, kind, .. } if method == Method::GET => {
                 let version = call.kube.registry.forward().core().state().revision.to_string();
+                let (api_version, kind) = match media::form(request.headers(), &call.query)? {
+                    Form::Metadata => ("meta.k8s.io/v1", "PartialObjectMetadata"),
+                    Form::Object | Form::Table(_) => (api_version, kind),
+                };
+                if call.query.flag("watch") {
+                    let bookmark =
+                        json!({"apiVersion": api_version, "kind": kind, "metadata": {"resourceVersion": version}});
+                    return watches::of_nothing(call, bookmark);
+                }
                 let list = json!({"apiVersion": api_version, "kind": format!("{kind}List"), "metadata": {"resourceVersion": version}, "items": []});
                 return Ok(output::whole(StatusCode::OK, media::JSON, list.to_string()));
             }

@@ -27,14 +27,14 @@ const BOOKMARK_AFTER: Duration = Duration::from_secs(60);
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 /// No watch lasts longer.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// The annotation of the bookmark after the objects that exist.
+const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
 
 /// Starts a watch.
 pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Response, Failure> {
     let (kube, context, query, resource) = (&call.kube, &call.context, &call.query, &target.resource);
     let (filter, at, asked_for_objects) = (query.filter(target)?, query.at()?, initial_events(query)?);
-    let timeout =
-        query.number("timeoutSeconds")?.and_then(|seconds| u64::try_from(seconds).ok()).filter(|seconds| 0 < *seconds);
-    let ends_at = Instant::now() + timeout.map_or(TIMEOUT_MAX, Duration::from_secs).min(TIMEOUT_MAX);
+    let ends_at = end_of(query)?;
     let place = kube.watches.take(1)?;
 
     let core = kube.registry.forward().core().clone();
@@ -83,6 +83,39 @@ pub(super) async fn answer(call: Call, target: &Target, form: Form) -> Result<Re
         drop(place);
     });
     Ok(response)
+}
+
+/// Starts a watch of a kind that never has objects. `bookmark` is an empty object of that kind.
+pub(super) fn of_nothing(call: &Call, mut bookmark: Value) -> Result<Response, Failure> {
+    let ends_at = end_of(&call.query)?;
+    let is_marked = initial_events(&call.query)? == Some(true) && call.query.flag("allowWatchBookmarks");
+    let place = call.kube.watches.take(1)?;
+    let (writer, response) = output::streamed(media::JSON, Some(Arc::clone(&call.origin.hang_up)));
+    let watch = async move {
+        if is_marked {
+            bookmark["metadata"]["annotations"] = json!({INITIAL_EVENTS_END: "true"});
+            writer.write(line("BOOKMARK", &bookmark)).await?;
+        }
+        tokio::select! {
+            () = sleep_until(ends_at) => {}
+            () = writer.closed() => return Err(Gone),
+        }
+        writer.finish().await
+    };
+    call.spawn(async move {
+        if watch.await.is_err() {
+            tracing::debug!("a client has left its watch");
+        }
+        drop(place);
+    });
+    Ok(response)
+}
+
+/// The time at which a new watch ends.
+fn end_of(query: &Query) -> Result<Instant, Failure> {
+    let seconds = query.number("timeoutSeconds")?.and_then(|seconds| u64::try_from(seconds).ok());
+    let timeout = seconds.filter(|seconds| *seconds > 0).map_or(TIMEOUT_MAX, Duration::from_secs);
+    Ok(Instant::now() + timeout.min(TIMEOUT_MAX))
 }
 
 /// Whether the client asks for the objects that exist, if it says so.
@@ -138,7 +171,7 @@ impl Watch {
             Start::Objects { snapshot, first, is_marked } => {
                 self.send_objects(snapshot, first).await?;
                 if is_marked {
-                    self.bookmark(Some(json!({"k8s.io/initial-events-end": "true"}))).await?;
+                    self.bookmark(Some(json!({INITIAL_EVENTS_END: "true"}))).await?;
                 }
             }
             Start::Lost { present } => {

@@ -72,7 +72,7 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
     let view =
         View::new(resource, if part == Part::Scale { Form::Object } else { form }, &call.kube.registry.cluster());
     let show = move || match (part, options.is_dry_run.then_some(former_version)) {
-        (Part::Scale, _) => view.scale(&item),
+        (Part::Scale, _) => view.scale(&item, wall_ms()),
         (_, Some(None)) => view.unstored(&item),
         (_, Some(Some(former))) => view.single(&item, former, wall_ms()),
         (_, None) => view.single(&item, item.version(), wall_ms()),

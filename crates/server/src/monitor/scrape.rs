@@ -5,6 +5,19 @@ use super::{Monitor, review};
 use domain::State;
 use monitoring::{Format, Kind, Page};
 
+/// The feature gates of Kubernetes that operators of databases ask for: the name, the stage, and whether Holdfast has the feature.
+const FEATURES: [(&str, &str, bool); 9] = [
+    ("InPlacePodVerticalScaling", "", false),
+    ("MaxUnavailableStatefulSet", "BETA", true),
+    ("PodIndexLabel", "", true),
+    ("PodLifecycleSleepAction", "", true),
+    ("SidecarContainers", "", true),
+    ("StatefulSetAutoDeletePVC", "", true),
+    ("StatefulSetStartOrdinal", "", true),
+    ("VolumeAttributesClass", "", false),
+    ("WatchList", "BETA", true),
+];
+
 impl Monitor {
     pub(crate) async fn scrape(&self, format: Format) -> String {
         let (journal, snapshots) = tokio::join!(self.journal.read(), self.snapshots.read());
@@ -14,6 +27,10 @@ impl Monitor {
         self.write_own(&mut page);
         write_members(&mut page, &self.members());
         write_state(&mut page, &self.core.state());
+        page.begin(Kind::Gauge, "kubernetes_feature_enabled", "1 if Holdfast has this feature of Kubernetes");
+        for (name, stage, is_enabled) in FEATURES {
+            page.sample(&[("name", name), ("stage", stage)], u8::from(is_enabled));
+        }
         if let Some(journal) = journal {
             journal.write_as_journal(&mut page);
         }

@@ -180,7 +180,7 @@ impl Registry {
         let own = feed(resource.row.store, filter.name().filter(|_| resource.derived.is_none()));
         let derived = resource.derived.map(|store| feed(store, None));
         let definitions = resource.is_custom().then(|| feed(Store::Stored(StoredKind::CustomResourceDefinition), None));
-        Ok(Follower { core, resource: Arc::clone(resource), own, derived, definitions, cursor: after })
+        Ok(Follower { core, resource: Arc::clone(resource), own, derived, definitions, start: after, cursor: after })
     }
 }
 
@@ -193,6 +193,8 @@ pub(crate) struct Follower {
     derived: Option<Feed>,
     /// Only wakes the follower of a custom resource.
     definitions: Option<Feed>,
+    /// The revision that the client has asked for.
+    start: Revision,
     cursor: Revision,
 }
 
@@ -248,6 +250,15 @@ impl Follower {
     pub(crate) fn take(&mut self) -> Result<Option<Vec<Update>>, ApiError> {
         let (mut until, mut updates) = self.next_in(&self.own)?;
         let mut has_more = !updates.is_empty();
+        // The response to a creation has the version before the first status. A client that watches from there has the object.
+        for update in &mut updates {
+            if let Update::Change(Change { before: before @ None, after: Some(record), .. }) = update
+                && self.resource.kind.is_some()
+                && record.meta().modified == self.start
+            {
+                *before = Some(record.clone());
+            }
+        }
         if let Some(feed) = &self.derived {
             let (reached, derived) = self.next_in(feed)?;
             has_more = (has_more || !derived.is_empty() || reached < until) && self.cursor < reached.min(until);
