@@ -78,7 +78,7 @@ fn patches_give_the_result_of_kubectl() {
         let word = match kind {
             PatchKind::Merge => "--type=merge",
             PatchKind::Operations => "--type=json",
-            PatchKind::Strategic | PatchKind::Kustomize => "--type=strategic",
+            PatchKind::Strategic | PatchKind::ApiServer | PatchKind::Kustomize => "--type=strategic",
         };
         let real =
             printed(dir, "kubectl", &["patch", "--local", "-fobject.json", "--patch-file=patch.json", word, "-ojson"]);

@@ -21,6 +21,8 @@ pub enum PatchKind {
     /// Maps are merged, and so are lists whose elements have a name of their own.
     #[default]
     Strategic,
+    /// The strategic merge of kube-apiserver, in which an update strategy keeps its other fields when its type changes.
+    ApiServer,
     /// The strategic merge of Kustomize, which orders elements in another way, and tells ports apart by their protocol.
     Kustomize,
     /// Maps are merged, lists are replaced (RFC 7386).
@@ -149,6 +151,7 @@ pub fn patch(object: &mut Value, patch: &Value, kind: PatchKind) -> Result<(), P
 pub fn patched(mut object: Value, patch: &Value, kind: PatchKind) -> Result<Value, PatchError> {
     match kind {
         PatchKind::Strategic => Dialect::Kubernetes.apply(&mut object, patch)?,
+        PatchKind::ApiServer => Dialect::ApiServer.apply(&mut object, patch)?,
         PatchKind::Kustomize => Dialect::Kustomize { has_schema: is_built_in(&object) }.apply(&mut object, patch)?,
         PatchKind::Merge => merge(&mut object, patch),
         PatchKind::Operations => operations::apply(&mut object, patch.as_array().ok_or(PatchError::NotAList)?)?,

@@ -19,7 +19,9 @@ const SET_ORDER: &str = "$setElementOrder/";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dialect {
+    /// That of Kubernetes, but an update strategy of another type replaces the former one.
     Kubernetes,
+    ApiServer,
     /// Without the schema of a kind, Kustomize replaces all lists.
     Kustomize {
         has_schema: bool,
@@ -36,11 +38,15 @@ struct Element {
 }
 
 impl Dialect {
+    const fn is_kustomize(self) -> bool {
+        matches!(self, Self::Kustomize { .. })
+    }
+
     pub(super) fn apply(self, object: &mut Value, patch: &Value) -> Result<(), PatchError> {
         if directive(patch) == Some("delete") {
             return Err(malformed(DIRECTIVE, "a patch cannot delete its object".to_owned()));
         }
-        let top = if self == Self::Kubernetes { Place::top(object) } else { Place { field: "", message: None } };
+        let top = if self.is_kustomize() { Place { field: "", message: None } } else { Place::top(object) };
         self.check_directives(top, patch)?;
         self.merge(top, object, patch, &mut Budget::default())
     }
@@ -58,7 +64,7 @@ impl Dialect {
                             Some("delete") if !is_merged => {
                                 return Err(malformed(DIRECTIVE, format!("`{name}` is replaced as a whole")));
                             }
-                            Some("merge") if self == Self::Kubernetes => {
+                            Some("merge") if !self.is_kustomize() => {
                                 return Err(malformed(DIRECTIVE, format!("an element of `{name}` cannot say merge")));
                             }
                             _ => self.check_directives(place.enter(name), item)?,
@@ -79,7 +85,7 @@ impl Dialect {
             return if is_known { Ok(()) } else { Err(PatchError::UnknownDirective(format!("{name}: {value}"))) };
         }
         let is_known = name == RETAIN || [DELETE_FROM, SET_ORDER].iter().any(|begin| name.starts_with(begin));
-        if !is_known || self != Self::Kubernetes {
+        if !is_known || self.is_kustomize() {
             return Err(PatchError::UnknownDirective(name.to_owned()));
         }
         let listed = value.as_array().ok_or_else(|| malformed(name, "expected a list".to_owned()))?;
@@ -111,13 +117,14 @@ impl Dialect {
             *target = without_directives(patch);
             return Ok(());
         };
-        let is_replaced = directive(patch) == Some("replace") || leaves_former_type(place.field, patch, target);
+        let is_replaced = directive(patch) == Some("replace")
+            || self != Self::ApiServer && leaves_former_type(place.field, patch, target);
         let mut merged = if is_replaced { Map::new() } else { take_fields(target) };
         let orders = self.orders(place, &merged, fields);
         for (name, value) in fields.iter().filter(|(name, _)| !name.starts_with('$')) {
             let is_deleted = directive(value) == Some("delete");
             match (merged.get_mut(name), value, self.key(place, name)) {
-                (Some(Value::Object(known)), ..) if is_deleted && self == Self::Kubernetes => known.clear(),
+                (Some(Value::Object(known)), ..) if is_deleted && !self.is_kustomize() => known.clear(),
                 _ if is_deleted || value.is_null() => drop(merged.remove(name)),
                 (Some(Value::Array(list)), Value::Array(changes), Some(key)) => {
                     *list = self.merge_list(place.enter(name), key, std::mem::take(list), changes, repeated)?;
@@ -166,7 +173,7 @@ impl Dialect {
     ) -> Result<Vec<Value>, PatchError> {
         let list = place.field;
         let is_marker = |change: &Value| directive(change) == Some("replace");
-        if self != Self::Kubernetes {
+        if self.is_kustomize() {
             refuse_ignored(list, key, &known, changes)?;
         }
         if changes.iter().any(is_marker) {
@@ -205,7 +212,7 @@ impl Dialect {
             self.merge(place, &mut element.value, change, repeated)?;
         }
         match (self, second) {
-            (Self::Kubernetes, _) => {
+            (Self::Kubernetes | Self::ApiServer, _) => {
                 // Elements with one name stay together.
                 for at in 0..elements.len() {
                     elements[at].wanted = elements[elements[at].former.unwrap_or(at)].wanted;

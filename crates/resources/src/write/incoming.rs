@@ -162,7 +162,9 @@ impl Planning<'_> {
         let mut given = match (self.mutated, &self.write.content) {
             (Some(object), _)
             | (_, Content::Create(object, _) | Content::Replace(object) | Content::Upsert(object)) => object.clone(),
-            (_, Content::Patch(PatchKind::Strategic, _)) if resource.is_custom() && !is_scale => {
+            (_, Content::Patch(PatchKind::Strategic | PatchKind::ApiServer, _))
+                if resource.is_custom() && !is_scale =>
+            {
                 let why = "a custom resource takes no strategic merge patch: use the type merge or json";
                 return Err(Refusal::new(Class::UnsupportedType, why));
             }

@@ -1,7 +1,7 @@
 //! The limits on the size of the object of a write. Its values are counted before each step that multiplies them.
 
 use super::{Class, Planning, Refusal};
-use crate::json::to_text;
+use crate::json::{text, to_text};
 use domain::{ObjectKind, StoredKind};
 use schema::managed;
 use schema::size::{self, Excess};
@@ -26,7 +26,13 @@ impl Planning<'_> {
             if self.kind == ObjectKind::Stored(StoredKind::Event) { EVENT_BYTES_MAX } else { OBJECT_BYTES_MAX };
         self.refuse_excess(object, size::check(object))?;
         match to_text(object).len() {
-            bytes if bytes <= bytes_max => Ok(bytes),
+            // The data of a config map is stored without the escapes of JSON.
+            bytes
+                if bytes <= bytes_max
+                    || self.kind == ObjectKind::ConfigMap && bytes - escapes(&object["data"]) <= bytes_max =>
+            {
+                Ok(bytes)
+            }
             _ => Err(Refusal::new(Class::TooLarge, format!("such an object may have {bytes_max} bytes"))),
         }
     }
@@ -55,4 +61,9 @@ impl Planning<'_> {
         }
         Err(Refusal::new(Class::TooLarge, format!("the object with its defaults and managed fields has {excess}")))
     }
+}
+
+/// How many bytes JSON adds to the texts of a map.
+fn escapes(texts: &Value) -> usize {
+    texts.as_object().into_iter().flatten().map(|(_, value)| to_text(value).len() - text(value).len()).sum()
 }

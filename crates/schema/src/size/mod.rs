@@ -53,6 +53,8 @@ pub struct Budget {
     values: usize,
     text_bytes: usize,
     excess: Option<Excess>,
+    /// The first fields that a text has named twice, such as `.spec.ports[0].name`.
+    duplicates: Vec<String>,
 }
 
 impl Budget {

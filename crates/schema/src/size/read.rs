@@ -10,8 +10,10 @@ use std::fmt;
 
 /// The key of YAML whose maps are merged into the surrounding one.
 const MERGE_KEY: &str = "<<";
-/// How many characters of a name an error shows.
+/// How many characters of a name a path shows.
 const SHOWN_MAX: usize = 100;
+/// How many fields that are named twice are reported.
+const DUPLICATES_MAX: usize = 10;
 
 /// Why a text cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,15 +34,24 @@ pub fn parse_json(bytes: &[u8]) -> Result<Value, ReadError> {
 }
 
 impl Budget {
+    /// The paths of the first fields that were read twice. The last value of each has counted.
+    #[must_use]
+    pub fn into_duplicates(self) -> Vec<String> {
+        self.duplicates.iter().map(|path| path.strip_prefix('.').unwrap_or(path).to_owned()).collect()
+    }
+
     /// Parses JSON that stands within `depth` lists and maps.
-    pub(crate) fn read_json(&mut self, bytes: &[u8], depth: usize) -> Result<Value, ReadError> {
+    ///
+    /// # Errors
+    /// Those of [`parse_json`].
+    pub fn read_json(&mut self, bytes: &[u8], depth: usize) -> Result<Value, ReadError> {
         let mut parser = serde_json::Deserializer::from_slice(bytes);
         let seed = Seed { budget: self, depth, position: Position::Element, yaml: None };
         let value = seed.deserialize(&mut parser).and_then(|value| parser.end().map(|()| value));
         value.map_err(|error| self.excess.map_or_else(|| ReadError::Syntax(error.to_string()), ReadError::Excess))
     }
 
-    /// Parses one document of YAML. Repeated keys are refused. Merges are made here, because the parser would buffer their values
+    /// Parses one document of YAML. Merges are made here, because the parser would buffer their values
     /// before they are counted.
     ///
     /// # Errors
@@ -158,7 +169,12 @@ impl<'de> Visitor<'de> for Seed<'_> {
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Value, A::Error> {
         self.enter(1)?;
         let mut items = Vec::new();
-        while let Some(item) = list.next_element_seed(self.part(Position::Element))? {
+        loop {
+            let known = self.budget.duplicates.len();
+            let Some(item) = list.next_element_seed(self.part(Position::Element))? else { break };
+            for path in &mut self.budget.duplicates[known..] {
+                path.insert_str(0, &format!("[{}]", items.len()));
+            }
             items.push(item);
         }
         Ok(items.into())
@@ -176,12 +192,16 @@ impl<'de> Visitor<'de> for Seed<'_> {
                 merges.push(map.next_value_seed(self.part(Position::Field))?);
                 continue;
             }
-            match fields.entry(name) {
-                Entry::Occupied(field) if self.yaml.is_some() => {
-                    return Err(Error::custom(format_args!("duplicate field `{:.SHOWN_MAX$}`", field.key())));
-                }
-                field => *field.or_insert(Value::Null) = map.next_value_seed(self.part(Position::Field))?,
+            let known = self.budget.duplicates.len();
+            let field = fields.entry(name);
+            if matches!(field, Entry::Occupied(_)) && known < DUPLICATES_MAX {
+                self.budget.duplicates.push(String::new());
             }
+            let value = map.next_value_seed(self.part(Position::Field))?;
+            for path in &mut self.budget.duplicates[known..] {
+                path.insert_str(0, &format!(".{:.SHOWN_MAX$}", field.key()));
+            }
+            *field.or_insert(Value::Null) = value;
         }
         // As in Kubernetes, a later `<<` takes precedence.
         for merged in merges.into_iter().rev() {

@@ -26,7 +26,7 @@ const AT_ONCE_MAX: usize = 32;
 /// The body of a request, if it has one.
 async fn given(call: &Call, request: &mut Request) -> Result<Option<Value>, Failure> {
     let format = Format::of_object(request.headers());
-    let body = body::read(call, request).await?;
+    let mut body = body::read(call, request).await?;
     if body.is_empty() {
         return Ok(None);
     }

@@ -21,7 +21,7 @@ const APPLY: &str = "application/apply-patch+yaml";
 const PATCHES: [(&str, PatchKind); 3] = [
     ("application/json-patch+json", PatchKind::Operations),
     ("application/merge-patch+json", PatchKind::Merge),
-    ("application/strategic-merge-patch+json", PatchKind::Strategic),
+    ("application/strategic-merge-patch+json", PatchKind::ApiServer),
 ];
 /// The size of all warnings of an answer, and of each. Clients limit the size of headers.
 const WARNINGS_BYTES_MAX: usize = 6 << 10;
@@ -30,30 +30,32 @@ const WARNING_CHARS_MAX: usize = 1_000;
 const SMALL_BYTES_MAX: usize = 4 << 10;
 
 /// Makes the content of a write of its body.
-type Reading = Box<dyn FnOnce(&body::Body) -> Result<Content, Failure> + Send>;
+type Reading = Box<dyn FnOnce(&mut body::Body) -> Result<Content, Failure> + Send>;
 
 pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -> Result<Response, Failure> {
     let form = media::form(request.headers(), &call.query)?;
     let (kind, reading) = reading(&call, request)?;
     let options = WriteOptions::of(kind, &call.query, request.headers())?;
     let place = call.kube.writes.take(1)?;
-    let body = body::read(&call, request).await?;
+    let mut body = body::read(&call, request).await?;
     // The aliases of YAML can make much of a short text.
     let is_small = body.len() <= SMALL_BYTES_MAX && !body::media_type(request.headers()).ends_with("yaml");
     let kube = Arc::clone(&call.kube);
+    let unknown_fields = options.unknown_fields;
     let parse = move || {
-        let content = reading(&body)?;
+        let content = reading(&mut body)?;
+        let duplicates = body.check_duplicates(unknown_fields, matches!(content, Content::Patch(..)))?;
         let values = content.sent().map_or(0, schema::size::count);
         let room = kube.values.take(values.try_into().unwrap_or(u32::MAX))?;
-        Ok::<_, Failure>((content, (body, room)))
+        Ok::<_, Failure>((content, duplicates, (body, room)))
     };
-    let (content, _room) = if is_small { parse() } else { call.kube.renderer.run(parse).await }?;
+    let (content, duplicates, _room) = if is_small { parse() } else { call.kube.renderer.run(parse).await }?;
     let part = match target.subresource {
         Some("status") => Part::Status,
         Some("scale") => Part::Scale,
         _ => Part::Object,
     };
-    let (resource, unknown_fields) = (&target.resource, options.unknown_fields);
+    let resource = &target.resource;
     let write = Write {
         resource: Arc::clone(resource),
         key: target.key(),
@@ -64,8 +66,9 @@ pub(super) async fn answer(call: Call, target: &Target, request: &mut Request) -
         expected: None,
     };
     let written = call.carry_out(&call.context, write, options.is_dry_run).await;
-    let Written { record, former_version, json_bytes, warnings, .. } =
+    let Written { record, former_version, json_bytes, mut warnings, .. } =
         written.map_err(|error| Failure::of_write(error, resource))?;
+    warnings.extend(duplicates);
     let item = Item::Record(
         record.ok_or_else(|| Failure::unknown("the write was carried out, and its object is gone already"))?,
     );
