@@ -245,19 +245,19 @@ fn apply_boxed<'a>(
         let ApplyOptions { dry_run, expected_revision, .. } = *options;
         let update_mask =
             (!options.update_mask.is_empty()).then(|| v1::FieldMask { paths: options.update_mask.clone() });
-        let mut warnings = Vec::new();
+        let warnings;
         macro_rules! put {
-        ($client:ident.$method:ident($request:ident, $object:expr) $(, $warnings:ident)?) => {{
-            let object = Some((*$object).clone());
-            let request = v1::$request { object, request_id, expected_revision, dry_run, update_mask };
-            let reply = change!(client, $client.$method(request))?;
-            $($warnings = reply.warnings;)?
-            Object::from(reply.object.unwrap_or(*$object))
-        }};
-    }
+            ($client:ident.$method:ident($request:ident, $object:expr)) => {{
+                let object = Some((*$object).clone());
+                let request = v1::$request { object, request_id, expected_revision, dry_run, update_mask };
+                let reply = change!(client, $client.$method(request))?;
+                warnings = reply.warnings;
+                Object::from(reply.object.unwrap_or(*$object))
+            }};
+        }
         let applied = match object {
-            Object::StatefulSet(set) => put!(StatefulSetsClient.apply(ApplyStatefulSetRequest, set), warnings),
-            Object::Service(service) => put!(ServicesClient.apply(ApplyServiceRequest, service), warnings),
+            Object::StatefulSet(set) => put!(StatefulSetsClient.apply(ApplyStatefulSetRequest, set)),
+            Object::Service(service) => put!(ServicesClient.apply(ApplyServiceRequest, service)),
             Object::PersistentVolumeClaim(claim) => {
                 let names = claim.metadata.as_ref().map_or_else(Vec::new, |metadata| metadata.finalizers.clone());
                 let are_meant =
@@ -269,9 +269,9 @@ fn apply_boxed<'a>(
                 warnings = reply.warnings;
                 Object::from(reply.object.unwrap_or(*claim))
             }
-            Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod), warnings),
-            Object::PersistentVolume(volume) => put!(StorageClient.apply_volume(ApplyVolumeRequest, volume), warnings),
-            Object::StorageClass(class) => put!(StorageClient.apply_class(ApplyClassRequest, class), warnings),
+            Object::Pod(pod) => put!(PodsClient.apply(ApplyPodRequest, pod)),
+            Object::PersistentVolume(volume) => put!(StorageClient.apply_volume(ApplyVolumeRequest, volume)),
+            Object::StorageClass(class) => put!(StorageClient.apply_class(ApplyClassRequest, class)),
             Object::PodDisruptionBudget(budget) => put!(DisruptionsClient.apply(ApplyBudgetRequest, budget)),
             Object::ConfigMap(config) => put!(ConfigsClient.apply_config_map(ApplyConfigMapRequest, config)),
             Object::Secret(secret) => put!(ConfigsClient.apply_secret(ApplySecretRequest, secret)),

@@ -1,5 +1,7 @@
 //! Admission webhooks: which of them a write concerns, what they are sent, and what their answers mean.
 
+mod unseen;
+
 use crate::json::{elements, put, text};
 use crate::metadata::{labels_of, selects};
 use crate::parsed::Parsed;
@@ -11,17 +13,18 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use domain::extra::Propagation;
 use domain::record::Store;
+use domain::spec::Labels;
 use domain::{State, StoredKind};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
+pub use unseen::Unseen;
+pub(crate) use unseen::warnings;
 
 const MUTATING: StoredKind = StoredKind::MutatingWebhookConfiguration;
 const VALIDATING: StoredKind = StoredKind::ValidatingWebhookConfiguration;
 /// The group and the resource of the faults of a local cluster.
 const FAULTS: (&str, &str) = ("holdfast.dev", "faults");
-/// The kinds of which Holdfast itself makes objects.
-const MADE_HERE: [&str; 5] = ["pods", "persistentvolumeclaims", "persistentvolumes", "replicasets", "jobs"];
 
 /// Finds the webhooks of a state.
 #[derive(Debug, Default)]
@@ -33,7 +36,14 @@ impl Webhooks {
     #[must_use]
     pub fn of(&self, state: &State, write: &Write) -> Vec<Hook> {
         let row = &write.resource.row;
-        if matches!(row.store, Store::Stored(MUTATING | VALIDATING)) || (row.group(), &*row.plural) == FAULTS {
+        if (row.group(), &*row.plural) == FAULTS {
+            return Vec::new();
+        }
+        self.with_rule_for(state, &write.resource, subresource(write))
+    }
+
+    fn with_rule_for(&self, state: &State, resource: &Resource, below: &str) -> Vec<Hook> {
+        if matches!(resource.row.store, Store::Stored(MUTATING | VALIDATING)) {
             return Vec::new();
         }
         let mut hooks = Vec::new();
@@ -42,7 +52,7 @@ impl Webhooks {
                 let hook =
                     |index| Hook { configuration: Arc::clone(&configuration), index, is_mutating: kind == MUTATING };
                 let all = (0..elements(&configuration["webhooks"]).len()).map(hook);
-                hooks.extend(all.filter(|hook| hook.version_for(write, None).is_some()));
+                hooks.extend(all.filter(|hook| hook.version_for(resource, below, None).is_some()));
             }
         }
         hooks
@@ -163,8 +173,7 @@ impl Hook {
     }
 
     /// The version in which it wants to see a write, if a rule matches. Without an operation, any will do.
-    fn version_for<'a>(&self, write: &'a Write, operation: Option<&str>) -> Option<&'a str> {
-        let (resource, below) = (&write.resource, subresource(write));
+    fn version_for<'a>(&self, resource: &'a Resource, below: &str, operation: Option<&str>) -> Option<&'a str> {
         let is_resource = |one: &Value| {
             let (plural, own) = text(one).split_once('/').unwrap_or((text(one), ""));
             [&*resource.row.plural, "*"].contains(&plural) && [below, "*"].contains(&own)
@@ -193,15 +202,20 @@ impl Hook {
             Store::Namespaces => objects().next().map(labels_of),
             _ => state.namespaces.get(&proposal.key.namespace).map(|namespace| namespace.meta.labels.clone()),
         };
+        // An Eviction does not have the labels of its pod.
+        let labels =
+            |object| if matches!(write.content, Content::Evict(_)) { Labels::new() } else { labels_of(object) };
         of_namespace.is_none_or(|labels| selects(&self.spec()["namespaceSelector"], &labels))
-            && objects().any(|object| selects(&self.spec()["objectSelector"], &labels_of(object)))
+            && objects().any(|object| selects(&self.spec()["objectSelector"], &labels(object)))
     }
 
     /// The `AdmissionReview` for it, if its rules and its selectors match.
     #[must_use]
     pub fn request(&self, state: &State, review: Review<'_>, uid: &str) -> Option<Value> {
         let (Review { write, proposal, user, is_dry_run }, operation) = (review, review.operation());
-        let version = self.version_for(write, Some(operation)).filter(|_| self.selects(state, review))?;
+        let version = self
+            .version_for(&write.resource, subresource(write), Some(operation))
+            .filter(|_| self.selects(state, review))?;
         let (row, below, key) = (&write.resource.row, subresource(write), &proposal.key);
         let kind = |version| match below {
             "eviction" => json!({"group": "policy", "version": "v1", "kind": "Eviction"}),
@@ -309,18 +323,4 @@ impl Hook {
         object["apiVersion"] = proposed["apiVersion"].clone();
         Ok(Answer::Allowed(Some(object).filter(|object| object != proposed), warnings))
     }
-}
-
-/// What a hook would see in Kubernetes, and does not see here.
-pub(crate) fn warnings(hook: &Value) -> Vec<String> {
-    let rules = || elements(&hook["rules"]).iter();
-    let sees_own = rules().any(|rule| {
-        lists(rule, "operations", "CREATE") && MADE_HERE.iter().any(|plural| lists(rule, "resources", plural))
-    });
-    let table = [
-        (sees_own, "sees only writes through this API, and not the pods, claims and other objects that Holdfast makes"),
-        (rules().any(|rule| elements(&rule["operations"]).contains(&"CONNECT".into())), "is not called for CONNECT"),
-        (hook["matchConditions"].is_array(), "is called whatever its matchConditions say: CEL is not evaluated"),
-    ];
-    table.into_iter().filter(|(holds, _)| *holds).map(|(_, what)| format!("webhook {} {what}", hook["name"])).collect()
 }

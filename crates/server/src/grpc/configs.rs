@@ -1,6 +1,6 @@
 //! Config maps and secrets.
 
-use super::objects::{changed, deleted};
+use super::objects::{applied, deleted};
 use super::{Api, requests};
 use api::kinds::{CONFIG_MAP, SECRET};
 use api::v1;
@@ -14,7 +14,9 @@ impl v1::configs_server::Configs for Configs {
         &self,
         request: Request<v1::ApplyConfigMapRequest>,
     ) -> Result<Response<v1::ConfigMapReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_config_map).await?)
+        applied::<v1::ConfigMapReply>(&self.0, &self.0.execute(request, requests::apply_config_map).await?, |reply| {
+            &mut reply.warnings
+        })
     }
 
     async fn get_config_map(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::ConfigMapReply>, Status> {
@@ -39,7 +41,9 @@ impl v1::configs_server::Configs for Configs {
         &self,
         request: Request<v1::ApplySecretRequest>,
     ) -> Result<Response<v1::SecretReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_secret).await?)
+        applied::<v1::SecretReply>(&self.0, &self.0.execute(request, requests::apply_secret).await?, |reply| {
+            &mut reply.warnings
+        })
     }
 
     async fn get_secret(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::SecretReply>, Status> {

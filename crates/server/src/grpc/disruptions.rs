@@ -1,6 +1,6 @@
 //! Disruption budgets.
 
-use super::objects::{changed, deleted};
+use super::objects::{applied, deleted};
 use super::{Api, requests};
 use api::kinds::BUDGET;
 use api::v1;
@@ -11,7 +11,9 @@ pub(super) struct Disruptions(pub(super) Api);
 
 impl v1::disruptions_server::Disruptions for Disruptions {
     async fn apply(&self, request: Request<v1::ApplyBudgetRequest>) -> Result<Response<v1::BudgetReply>, Status> {
-        changed(&self.0.execute(request, requests::apply_budget).await?)
+        applied::<v1::BudgetReply>(&self.0, &self.0.execute(request, requests::apply_budget).await?, |reply| {
+            &mut reply.warnings
+        })
     }
 
     async fn get(&self, request: Request<v1::GetRequest>) -> Result<Response<v1::BudgetReply>, Status> {

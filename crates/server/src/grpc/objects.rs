@@ -107,14 +107,16 @@ pub(super) fn changed<R: ObjectReply>(outcome: &Outcome) -> Result<Response<R>, 
     Ok(Response::new(R::new(committed.revision.0, object)))
 }
 
-/// The same for an apply. The warnings about the fields of the object go into the list that `warnings` picks.
+/// The same for an apply. The warnings about the object go into the list that `warnings` picks.
 pub(super) fn applied<R: ObjectReply>(
+    api: &Api,
     outcome: &Outcome,
     warnings: fn(&mut R) -> &mut Vec<String>,
 ) -> Result<Response<R>, Status> {
     let committed = &outcome.committed;
     let object = outcome.record().map(|record| record_to_wire(&committed.state, &record));
-    let sentences = object.as_ref().map(manifest::warnings).unwrap_or_default();
+    let mut sentences = object.as_ref().map(manifest::warnings).unwrap_or_default();
+    sentences.extend(api.registry.webhook_warnings(outcome));
     let mut reply = R::new(committed.revision.0, object.map(typed));
     *warnings(&mut reply) = sentences;
     Ok(Response::new(reply))

@@ -30,7 +30,7 @@ impl Call {
             return Err(WriteError::Refused(Refusal::new(Class::NotAllowed, why)));
         }
         let may_lack_rights = self.has_roles() && (grants(&write) || self.check_creation(&state, &write).is_err());
-        if may_lack_rights || !self.kube.webhooks.of(&state, &write).is_empty() {
+        if may_lack_rights || !registry.webhooks().of(&state, &write).is_empty() {
             return registry.write_admitted(context, write, is_dry_run, &Checks { call: self, is_dry_run }).await;
         }
         registry.write(context, write, "", is_dry_run).await
@@ -89,7 +89,7 @@ impl Attempt<'_> {
     async fn plan(self) -> Result<Plan, WriteError> {
         let (call, write, state) = (self.call, self.write, self.state);
         let (mutating, validating): (Vec<_>, Vec<_>) =
-            call.kube.webhooks.of(state, write).into_iter().partition(|hook| hook.is_mutating);
+            call.kube.registry.webhooks().of(state, write).into_iter().partition(|hook| hook.is_mutating);
         let mut proposal = self.run(None, Write::propose).await?;
         if call.has_roles() && proposal.former.is_none() {
             call.check_creation(state, write).map_err(WriteError::Refused)?;

@@ -53,7 +53,6 @@ use output::Renderer;
 use query::Query;
 use rate::Rate;
 use resources::rights::{Roles, User};
-use resources::webhooks::Webhooks;
 use resources::write::Refusal;
 use resources::{Definitions, Resource, discovery};
 use route::{Path, Route, Target};
@@ -96,7 +95,6 @@ struct Shared {
     guard: Guard,
     tunnels: Tunnels,
     roles: Roles,
-    webhooks: Webhooks,
     events: Rate,
     renderer: Renderer,
     lines: Arc<Mutex<lines::Cache>>,
@@ -147,7 +145,6 @@ impl Kube {
             guard,
             tunnels,
             roles: Roles::default(),
-            webhooks: Webhooks::default(),
             events: Rate::new(EVENTS_MAX),
             renderer: Renderer::new(),
             lines: Arc::default(),

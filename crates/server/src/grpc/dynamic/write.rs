@@ -11,6 +11,7 @@ use api::patch::PatchKind;
 use api::v1;
 use domain::extra::Propagation;
 use domain::id::{Key, Revision};
+use resources::webhooks::Unseen;
 use resources::write::{Content, Deletion, JSON_BYTES_MAX, Part, UnknownFields, Write};
 use resources::{Item, Resource};
 use schema::size::{ReadError, parse_json};
@@ -41,7 +42,7 @@ pub(super) async fn apply(
         }
     }
     let write = write_of(resource, key.clone(), Content::Upsert(object), expected_revision);
-    let reply = changed(registry, resource, &key, registry.write(context, write, &request_id, dry_run).await?);
+    let reply = changed(registry, resource, &key, execute(registry, context, write, &request_id, dry_run).await?);
     // The state does not remember whether a request that is repeated has created its object.
     Ok(v1::ChangeObjectReply { created: reply.created || expected_revision == Some(0), ..reply })
 }
@@ -65,7 +66,12 @@ pub(super) async fn patch(
     let part = if is_of_status && has_status { Part::Status } else { Part::Object };
     let write =
         Write { part, ..write_of(resource, key.clone(), Content::Patch(kind, patch), request.expected_revision) };
-    Ok(changed(registry, resource, &key, registry.write(context, write, &request.request_id, request.dry_run).await?))
+    Ok(changed(
+        registry,
+        resource,
+        &key,
+        execute(registry, context, write, &request.request_id, request.dry_run).await?,
+    ))
 }
 
 pub(super) async fn delete(
@@ -87,8 +93,38 @@ pub(super) async fn delete(
     let grace_ms = grace_ms(request.grace_period_seconds)?;
     let deletion = Deletion { propagation, grace_ms, force: request.force, ..Deletion::default() };
     let write = write_of(resource, key, Content::Delete(deletion), request.expected_revision);
-    let written = registry.write(context, write, &request.request_id, request.dry_run).await?;
+    let written = execute(registry, context, write, &request.request_id, request.dry_run).await?;
     Ok(v1::DeleteObjectReply { revision: written.revision.0, gone: written.is_gone, warnings: written.warnings })
+}
+
+/// Executes a write, and warns of the webhooks that it has passed by.
+async fn execute(
+    registry: &Registry,
+    context: &Context,
+    write: Write,
+    request_id: &str,
+    is_dry_run: bool,
+) -> Result<Written, ApiError> {
+    let resource = Arc::clone(&write.resource);
+    let subresource = if write.part == Part::Status { "status" } else { "" };
+    let is_deletion = matches!(write.content, Content::Delete(_));
+    let mut written = registry.write(context, write, request_id, is_dry_run).await?;
+    if let Some(record) = &written.record {
+        let operation = match written.former_version {
+            _ if is_deletion => "DELETE",
+            Some(_) => "UPDATE",
+            None => "CREATE",
+        };
+        let unseen = Unseen {
+            resource: &resource,
+            subresource,
+            operations: &[operation],
+            namespace: &record.key.namespace,
+            labels: &record.meta().labels,
+        };
+        written.warnings.extend(registry.webhooks().warn_of(&registry.forward().core().state(), unseen));
+    }
+    Ok(written)
 }
 
 fn write_of(resource: &Arc<Resource>, key: Key, content: Content, expected: Option<u64>) -> Write {
