@@ -412,7 +412,7 @@ record! {
     Meta { 1: uid, 2: generation, 3: modified, 4: created_at_ms, 5: labels, 6: annotations, 7: noted since 2, 8: extra since 2 }
     Extra { 1: owners, 2: finalizers, 3: deleting_at_ms, 4: details }
     Owner { 1: api_version, 2: kind, 3: known, 4: name, 5: uid, 6: foreign_uid, 7: is_controller, 8: blocks_deletion }
-    Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions }
+    Details { 1: generate_name, 2: spelling, 3: managed, 4: conditions, 5: endpoints since 4 }
     Stored { 1: meta, 2: body, 3: status, 4: facts }
     Facts { 1: defines, 2: has_no_token, 3: expires_at_ms, 4: backends }
     Backends { 1: service, 2: all }

@@ -39,6 +39,8 @@ pub struct Details {
     pub managed: Blob,
     /// The conditions that other programs have added to its status.
     pub conditions: Blob,
+    /// For a service: the metadata that clients have written to its derived Endpoints and EndpointSlice, by kind.
+    pub endpoints: Blob,
 }
 
 /// A reference to an owner, which is in the namespace of its dependent, or in none.

@@ -44,6 +44,12 @@ pub(crate) fn without_managers(resource: &Resource, bare: &State, item: &Item) -
     };
     (object["apiVersion"], object["kind"]) = (json!(resource.row.api_version), json!(resource.row.kind));
     let metadata = &mut object["metadata"];
+    if let Some(Typed::Endpoints { service, .. }) = item.value() {
+        let written = from_blob(&service.meta.extra().details.endpoints);
+        for (field, value) in written[&*resource.row.kind].as_object().into_iter().flatten() {
+            metadata[field] = value.clone();
+        }
+    }
     metadata["resourceVersion"] = item.version().to_string().into();
     metadata["labels"] = metadata::texts(&filter::labels(resource, item));
     if !resource.has_generation() {

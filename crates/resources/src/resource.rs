@@ -7,7 +7,7 @@ use api::kinds::{self, ApiResource, Kinds, Scope, Verb};
 use domain::id::{Key, Revision};
 use domain::record::{Record, Store, Value};
 use domain::workload::WorkloadKind;
-use domain::{ObjectKind, StoredKind};
+use domain::{ObjectKind, State, StoredKind};
 use schema::{Message, ObjectType};
 use std::sync::{Arc, LazyLock};
 
@@ -73,6 +73,13 @@ impl Resource {
     #[must_use]
     pub fn of_kind(api_version: &str, kind: &str) -> Option<&'static Arc<Self>> {
         ALL.iter().find(|resource| resource.row.api_version == api_version && resource.row.kind == kind)
+    }
+
+    /// The written or the derived object with this key.
+    #[must_use]
+    pub fn find_record(&self, state: &State, key: &Key) -> Option<Record> {
+        let derived = || self.derived?.find(state, key).filter(|record| Item::Record(record.clone()).is_shown());
+        self.row.store.find(state, key).or_else(derived)
     }
 
     /// Whether a definition adds it.

@@ -32,7 +32,13 @@ fn owners() -> Vec<Owner> {
 }
 
 fn details() -> Details {
-    Details { generate_name: "web-".into(), spelling: json("{}"), managed: json("[1]"), conditions: json("[2]") }
+    Details {
+        generate_name: "web-".into(),
+        spelling: json("{}"),
+        managed: json("[1]"),
+        conditions: json("[2]"),
+        ..Details::default()
+    }
 }
 
 fn taints() -> Vec<Taint> {

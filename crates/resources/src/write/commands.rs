@@ -113,6 +113,11 @@ impl Planning<'_> {
             spelling,
             managed: to_blob(&given["managedFields"]),
             conditions: if has_added { to_blob(&added.into()) } else { Blob::default() },
+            endpoints: self
+                .live
+                .as_ref()
+                .map(|live| live.record.meta().extra().details.endpoints.clone())
+                .unwrap_or_default(),
         };
         Ok([
             Command::SetOwners { kind, object: self.key.clone(), owners },

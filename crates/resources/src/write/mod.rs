@@ -15,6 +15,7 @@ mod advice;
 mod commands;
 mod definition;
 mod deletion;
+mod endpoints;
 mod export;
 mod facts;
 mod incoming;
@@ -35,7 +36,7 @@ use crate::resource::{Item, Resource};
 use api::patch::PatchKind;
 pub use deletion::Deletion;
 use domain::id::{Key, Name, Revision};
-use domain::record::{Record, Value as Typed};
+use domain::record::{Record, Store, Value as Typed};
 use domain::{Command, DEFAULT_ACCOUNT, ObjectKind, State, StoredKind};
 pub use refusal::{Class, Refusal, Subject};
 pub use schema::validation::Cause;
@@ -221,6 +222,11 @@ impl Write {
             json_bytes: None,
             warnings: Vec::new(),
         };
+        if target.stored.as_ref().is_some_and(|record| record.store() == Store::Endpoints) {
+            let planning = self.planning(state, target, mutated);
+            let live = planning.live.as_ref().ok_or_else(|| Refusal::exists(&self.resource, &plan.key, false))?;
+            return planning.plan_endpoints(live, now_ms, plan);
+        }
         if let Content::Delete(deletion) | Content::Evict(deletion) = &self.content {
             let record = target.stored.ok_or_else(|| Refusal::not_found(&self.resource, &plan.key.name))?;
             let (command, warnings) = deletion::plan(self, deletion, state, plan.kind, &record)?;
@@ -265,20 +271,7 @@ impl Write {
         let resource = &self.resource;
         let kind = resource.kind.ok_or_else(|| Refusal::derived(resource))?;
         let key = incoming::key(self, state);
-        let derived = resource.derived.and_then(|store| store.find(state, &key));
-        if derived.is_some_and(|record| Item::Record(record).is_shown()) {
-            return Err(match self.content {
-                Content::Create(..) => Refusal::exists(resource, &key, false),
-                _ => Refusal::new(
-                    Class::NotAllowed,
-                    format!(
-                        "the endpoints of service {} follow from its selector, and cannot be changed or deleted",
-                        key.name
-                    ),
-                ),
-            });
-        }
-        let stored = resource.row.store.find(state, &key);
+        let stored = resource.find_record(state, &key);
         match (self.expected, &stored) {
             (Some(expected), Some(record)) if record.meta().modified > expected => {
                 Err(Refusal::modified(resource, &key))
@@ -351,10 +344,7 @@ impl Planning<'_> {
         if self.live.is_none() {
             self.check_creation(&object)?;
         }
-        let causes = self.write.resource.object_type().validate(&object, self.former());
-        if !causes.is_empty() && !self.is_respelled(&object) {
-            return Err(self.invalid(causes));
-        }
+        self.validate(&object, warnings)?;
         let json_bytes = self.check_size(&object)?;
         let commands = self.commands(&object, warnings).map_err(|causes| self.invalid(causes))?;
         if self.live.is_none() {
@@ -368,6 +358,15 @@ impl Planning<'_> {
             }
         }
         Ok(Some((Command::Put { kind: self.kind, object: self.key.clone(), commands }, json_bytes)))
+    }
+
+    /// Refuses an object that breaks a rule of Kubernetes.
+    fn validate(&self, object: &Value, _warnings: &mut Vec<String>) -> Result<(), Refusal> {
+        let causes = self.write.resource.object_type().validate(object, self.former());
+        if !causes.is_empty() && !self.is_respelled(object) {
+            return Err(self.invalid(causes));
+        }
+        Ok(())
     }
 
     /// Refuses a new object that cannot exist now, for example because its namespace or its account is missing.

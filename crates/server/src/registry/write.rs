@@ -9,7 +9,7 @@ use api::{ApiError, reason};
 use domain::change::written_by;
 use domain::event::USER;
 use domain::id::{Key, Name, RequestId, Revision};
-use domain::record::Record;
+use domain::record::{Record, Value};
 use domain::status::NOTED_SINCE;
 use domain::{Batch, Command, Draft, Outcome, Request, State};
 use futures_util::future::BoxFuture;
@@ -288,7 +288,7 @@ impl Attempt {
 
     /// The result of a write that has led to this batch, and to `after`. Without the batch, the object is taken from that state.
     fn written(&self, mut plan: Plan, batch: Option<&Batch>, after: &State) -> Written {
-        let now = self.write.resource.row.store.find(after, &plan.key);
+        let now = self.write.resource.find_record(after, &plan.key);
         let now = now.filter(|now| plan.before.as_ref().is_none_or(|before| before.identity() == now.identity()));
         let is_gone = now.is_none();
         // Controllers write the same template again and again.
@@ -308,7 +308,7 @@ impl Attempt {
             revision: self.state.revision,
             is_changed: batch.is_some(),
             is_removed,
-            is_gone,
+            is_gone: is_gone || is_removed,
             json_bytes: plan.json_bytes,
             warnings: plan.warnings,
         }
@@ -316,6 +316,12 @@ impl Attempt {
 
     /// Applies the batch of a write again, to find the object as that write has left it.
     fn replay(&self, plan: &Plan, batch: &Batch) -> Option<Replayed> {
+        if let Some(Record { key, value: Value::Endpoints { pods, .. } }) = &plan.before {
+            // The command has changed the service, from which these are derived.
+            let Value::Service(service) = written_by(batch, &self.state, plan.kind, key)?.value else { return None };
+            let record = Record { key: key.clone(), value: Value::Endpoints { service, pods: pods.clone() } };
+            return Some(Replayed { record, is_removed: is_deletion(&self.write) });
+        }
         if !is_deletion(&self.write) {
             return Some(Replayed { record: written_by(batch, &self.state, plan.kind, &plan.key)?, is_removed: false });
         }
