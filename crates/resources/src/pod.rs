@@ -56,6 +56,7 @@ pub(crate) fn former_message(copies: &[FormerCopy]) -> String {
 pub(crate) fn pod(bare: &State, key: &Key, pod: &Pod) -> Value {
     let mut object = to_json(&pod_to_wire(bare, key, &Pod { hold: None, ..pod.clone() }).into());
     if let Some(deletion) = &pod.deletion {
+        object["metadata"]["generation"] = pod.meta.generation.next().0.into();
         // A pod without a node has nothing to stop.
         let grace_ms = if pod.binding.is_some() { deletion.grace_ms } else { 0 };
         object["metadata"]["deletionTimestamp"] = format_ms(deletion.at_ms.saturating_add(grace_ms)).into();

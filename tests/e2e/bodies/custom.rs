@@ -46,8 +46,9 @@ fn definitions_of_800_kb_are_taken_and_can_be_changed() {
             br#"{"metadata": {"labels": {"a": "b"}}}"#,
         );
         let objects = format!("/apis/example.com/v1/{plural}");
-        let body = br#"{"metadata": {"name": "a"}, "spec": {"k0": {"k0": "1s"}}}"#;
-        servers.takes(&format!("{plural}, an object"), ("POST", &objects, JSON), body);
+        let body = json!({"apiVersion": "example.com/v1", "kind": plural.to_uppercase(), "metadata": {"name": "a"},
+            "spec": {"k0": {"k0": "1s"}}});
+        servers.takes(&format!("{plural}, an object"), ("POST", &objects, JSON), body.to_string().as_bytes());
     }
     servers.finish();
 }

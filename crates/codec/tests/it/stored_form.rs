@@ -263,6 +263,13 @@ fn owners_stored_kinds_and_workloads_need_level_2() {
 }
 
 #[test]
+fn the_metadata_of_derived_endpoints_needs_level_4() {
+    let details = domain::extra::Details { endpoints: "{}".to_owned().into(), ..Default::default() };
+    assert_eq!(encode_with_level(&details).1, EventLevel(4));
+    assert_comes_back(&details);
+}
+
+#[test]
 fn the_alias_of_a_volume_needs_level_4() {
     let spec = domain::spec::VolumeSpec { alias: "archive@7".into(), ..Default::default() };
     assert_eq!(encode_with_level(&spec).1, EventLevel(4));

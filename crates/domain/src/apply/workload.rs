@@ -3,16 +3,30 @@
 use crate::event::Event;
 use crate::extra::{Details, Extra, Owner};
 use crate::id::{Key, Name, NodeName};
-use crate::spec::Template;
+use crate::level::EventLevel;
+use crate::spec::{Labels, Template};
 use crate::state::State;
-use crate::workload::{ANNOTATION_DESIRED, ANNOTATION_MAX, Workload, WorkloadKind};
+use crate::workload::{ANNOTATION_DESIRED, ANNOTATION_MAX, ANNOTATION_REVISION, Workload, WorkloadKind};
 use std::sync::Arc;
+
+/// From this level on, a change of the annotations of a deployment raises its generation, as in Kubernetes.
+const ANNOTATIONS_COUNT_SINCE: EventLevel = EventLevel(4);
+
+/// The annotations of a deployment without the one that its planner sets.
+fn written(annotations: &Labels) -> impl Iterator<Item = (&Name, &Name)> {
+    annotations.iter().filter(|(name, _)| name.as_str() != ANNOTATION_REVISION)
+}
 
 impl State {
     pub(super) fn apply_workload(&mut self, event: &Event) {
         match event {
             Event::WorkloadApplied { kind, workload, labels, annotations, spec } => {
-                let old = self.workloads[*kind].get(workload).map(|old| (&old.meta, old.spec != *spec));
+                let counts_annotations =
+                    *kind == WorkloadKind::Deployment && self.event_level >= ANNOTATIONS_COUNT_SINCE;
+                let old = self.workloads[*kind].get(workload).map(|old| {
+                    let is_annotated = counts_annotations && written(&old.meta.annotations).ne(written(annotations));
+                    (&old.meta, is_annotated || old.spec != *spec)
+                });
                 let meta = self.next_meta(old, labels, annotations);
                 let run = self.workloads[*kind].get(workload).map(|old| old.run.clone()).unwrap_or_default();
                 self.put_workload(*kind, workload, Some(Workload { meta, spec: spec.clone(), run }));

@@ -80,6 +80,11 @@ static ROLES: LazyLock<BTreeMap<&str, Arc<Value>>> = LazyLock::new(|| {
     rules.into_iter().map(role).collect()
 });
 
+/// Whether every cluster has a `ClusterRole` of this name.
+pub(crate) fn is_built_in(name: &str) -> bool {
+    ROLES.contains_key(name)
+}
+
 pub(super) fn role(name: &str) -> Option<Arc<Value>> {
     ROLES.get(name).cloned()
 }

@@ -7,6 +7,7 @@ mod tests;
 use crate::json::{body, elements, text};
 use crate::metadata::selects;
 use crate::parsed::Parsed;
+pub(crate) use built_in::is_built_in;
 use domain::id::Key;
 use domain::{State, StoredKind};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Deletions and evictions.
 
-use super::incoming::is_current;
+use super::identity::is_current;
 use super::{Class, Content, Refusal, Write, advice};
 use crate::pod::hold_message;
 use domain::extra::{FOREGROUND, Propagation};

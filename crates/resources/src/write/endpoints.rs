@@ -1,7 +1,7 @@
 //! Writes of the Endpoints and the EndpointSlice of a service with a selector. In Kubernetes they succeed, and a controller restores
 //! the addresses and the labels, or the whole object. Here that happens at once, and the service stores the rest.
 
-use super::incoming::is_current;
+use super::identity::is_current;
 use super::typed::forbidden;
 use super::{Content, Deletion, Live, Plan, Planning, Refusal, copy};
 use crate::json::{from_blob, has_same_body, put, to_blob};

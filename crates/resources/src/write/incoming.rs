@@ -1,19 +1,18 @@
 //! The object that a write asks for: the body or the patched object, with defaults, the fields of the server, and its managers.
 
 use super::refusal::cause;
-use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownFields, Write, copy};
+use super::{Class, Content, Live, Part, Planning, Refusal, Subject, UnknownFields, copy};
 use crate::custom::DEFINITION;
 use crate::json::{elements, put, take, text};
 use crate::{metadata, objects, stored_kinds};
 use api::patch::{PatchError, PatchKind, patched};
 use api::time::format_ms;
-use domain::id::Key;
-use domain::record::{Record, Value as Typed};
-use domain::{ObjectKind, State, StoredKind};
-use schema::managed::{self, ApplyError, Manager};
+use domain::ObjectKind;
+use domain::record::Value as Typed;
+use schema::managed::{self, ApplyError, Manager, Scaling};
 use schema::validation::Cause;
 use schema::{Message, ObjectType, defaults};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// The metadata that only the server sets.
 const SERVER_FIELDS: [&str; 7] = [
@@ -25,42 +24,8 @@ const SERVER_FIELDS: [&str; 7] = [
     "deletionGracePeriodSeconds",
     "selfLink",
 ];
-/// The longest prefix of a name that the server makes.
-const PREFIX_CHARS_MAX: usize = 58;
 
-/// The key of the object. A name that the server makes is free in this state.
-pub(super) fn key(write: &Write, state: &State) -> Key {
-    const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
-    let Content::Create(object, seed) = &write.content else { return write.key.clone() };
-    let named = |name: &str| Key { namespace: write.key.namespace.clone(), name: name.into() };
-    let name = text(&object["metadata"]["name"]);
-    let prefix = text(&object["metadata"]["generateName"]);
-    if !name.is_empty() || prefix.is_empty() {
-        return named(name);
-    }
-    let candidate = |attempt: u64| {
-        let digits = std::iter::successors(Some(seed.wrapping_add(attempt)), |rest| Some(rest / 27)).take(5);
-        named(
-            &prefix
-                .chars()
-                .take(PREFIX_CHARS_MAX)
-                .chain(digits.map(|rest| char::from(ALPHABET[(rest % 27) as usize])))
-                .collect::<String>(),
-        )
-    };
-    (0..)
-        .map(candidate)
-        .find(|key| write.resource.row.store.find(state, key).is_none())
-        .expect("invariant: there are more names than objects")
-}
-
-/// Whether a client's `resourceVersion` is that of an object. The response to a write has the version before the status that Holdfast
-/// has noted with it, so that one counts, too.
-pub(super) fn is_current(version: &str, record: &Record) -> bool {
-    [record.version(), record.meta().modified].iter().any(|own| own.to_string() == version)
-}
-
-fn bad_request(message: impl Into<String>) -> Refusal {
+pub(super) fn bad_request(message: impl Into<String>) -> Refusal {
     Refusal::new(Class::BadRequest, message)
 }
 
@@ -75,14 +40,23 @@ impl Planning<'_> {
         let manager = self.manager(&time);
         let mut object = self.given(manager.as_ref(), warnings)?;
         self.check_values(&object)?;
-        resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
+        if self.write.is_of_kubernetes() && !resource.is_custom() {
+            defaults::fill_declared(&mut object);
+        } else {
+            resource.object_type().fill_defaults(&mut object).map_err(|why| bad_request(why.to_string()))?;
+        }
         self.check_values(&object)?;
         match &self.live {
             Some(live) => self.carry_over(&mut object, live, warnings),
             None => self.clear_for_creation(&mut object),
         }
-        metadata::protect(&mut object["metadata"], resource.row.store);
         self.record_manager(&mut object, manager.as_ref())?;
+        if self.write.part == Part::Object && !resource.is_custom() {
+            self.assign(&mut object);
+        }
+        if let Some(former) = self.former() {
+            managed::keep_times(former, &mut object);
+        }
         if self.kind == ObjectKind::Stored(DEFINITION) {
             object["status"] = super::definition::status(self.state, &self.key, &object, &time);
         }
@@ -104,14 +78,26 @@ impl Planning<'_> {
     fn clear_for_creation(&self, object: &mut Value) {
         if !self.is_status_a_field() {
             take(object, "status");
-            // Some built-in kinds have defaults in their status.
-            if !self.write.resource.is_custom() {
-                defaults::fill(object);
-            }
         }
         for field in SERVER_FIELDS {
             take(&mut object["metadata"], field);
         }
+    }
+
+    /// Adds the values of a built-in kind that the server assigns, and no manager owns.
+    fn assign(&self, object: &mut Value) {
+        metadata::protect(&mut object["metadata"], self.write.resource.row.store);
+        let Some(live) = &self.live else {
+            if self.kind == ObjectKind::DaemonSet && self.write.is_of_kubernetes() {
+                object["metadata"]["annotations"][defaults::TEMPLATE_GENERATION] = "1".into();
+            }
+            return defaults::fill(object);
+        };
+        if self.kind == ObjectKind::Job && !self.write.is_of_kubernetes() {
+            defaults::keep_generated_selector(object, &live.normal);
+        }
+        defaults::after_update(object, &live.normal);
+        self.keep_spelling_of_claims(object, live);
     }
 
     /// Brings `metadata.managedFields` up to date.
@@ -121,15 +107,13 @@ impl Planning<'_> {
             _ if self.mutated.is_some() && self.write.part != Part::Scale => {}
             // Server-side apply has recorded its manager already.
             (_, Content::Apply { .. }) if self.mutated.is_none() => {}
+            (Some(manager), _) if self.write.part == Part::Scale => self.scaling(object).update(object, manager),
             (Some(manager), _) => managed::update(self.former(), object, self.write.resource.object_type(), manager)
                 .map_err(bad_request)?,
             (None, _) => {
                 let former = self.former().map_or(&Value::Null, |former| &former["metadata"]);
                 copy(former, &mut object["metadata"], "managedFields");
             }
-        }
-        if let Some(former) = self.former() {
-            managed::keep_times(former, object);
         }
         Ok(())
     }
@@ -181,6 +165,9 @@ impl Planning<'_> {
         };
         self.adapt_export(&mut given);
         self.normalize(&mut given, message, warnings)?;
+        if self.write.is_of_kubernetes() && self.mutated.is_none() {
+            self.require_identity(&given)?;
+        }
         self.identify(&mut given)?;
         self.check_version(&given)?;
         match &self.live {
@@ -193,7 +180,11 @@ impl Planning<'_> {
         }
     }
 
-    /// Gives a whole or a partial object the replicas of a `Scale`.
+    fn scaling(&self, scaled: &Value) -> Scaling {
+        Scaling::new(self.former().unwrap_or(&Value::Null), scaled, self.write.resource.object_type())
+    }
+
+    /// Gives an object the replicas of a `Scale`.
     fn scale(&self, object: &mut Value, scale: &Value) -> Result<(), Refusal> {
         let replicas = self.replicas_of(scale)?;
         match self.write.resource.custom().and_then(|custom| custom.version().scale.as_ref()) {
@@ -242,26 +233,15 @@ impl Planning<'_> {
         }
         self.identify(&mut given)?;
         self.check_version(&given)?;
-        if self.write.part == Part::Scale {
-            let whole = json!({"apiVersion": resource.row.api_version, "kind": resource.row.kind, "metadata": {"name": self.key.name.as_str()}, "spec": {}});
-            let scale = std::mem::replace(&mut given, whole);
-            if !scale["spec"]["replicas"].is_null() {
-                self.scale(&mut given, &scale)?;
-            }
+        if self.write.part != Part::Scale {
+            return managed::apply(self.former(), &given, resource.object_type(), manager, force)
+                .map_err(apply_refusal);
         }
-        let mut object = managed::apply(self.former(), &given, resource.object_type(), manager, force).map_err(
-            |error| match &error {
-                ApplyError::Invalid(_) => bad_request(error.to_string()),
-                ApplyError::Conflicts(conflicts) => {
-                    let causes = conflicts
-                        .iter()
-                        .take(100)
-                        .map(|one| Cause { reason: "FieldManagerConflict", ..cause(&one.field, &one.message) });
-                    Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, error.to_string()) }
-                }
-            },
-        )?;
-        schema::normalize(&mut object, resource.object_type()).map_err(|why| bad_request(why.to_string()))?;
+        let mut object = self.former().cloned().unwrap_or_default();
+        if !given["spec"]["replicas"].is_null() {
+            self.scale(&mut object, &given)?;
+            self.scaling(&object).apply(&mut object, manager, force).map_err(apply_refusal)?;
+        }
         Ok(object)
     }
 
@@ -272,10 +252,7 @@ impl Planning<'_> {
         message: ObjectType<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<(), Refusal> {
-        let refuse = |why: String| match self.write.content {
-            Content::Patch(..) => Refusal { causes: vec![cause("patch", &why)], ..Refusal::new(Class::Invalid, why) },
-            _ => bad_request(why),
-        };
+        let refuse = |why| self.unreadable(why);
         if !object.is_object() {
             return Err(refuse("expected an object".to_owned()));
         }
@@ -289,64 +266,11 @@ impl Planning<'_> {
         Ok(())
     }
 
-    /// Gives an object the kind and the key of the request, and refuses others.
-    fn identify(&self, object: &mut Value) -> Result<(), Refusal> {
-        let row = &self.write.resource.row;
-        let (api_version, kind) =
-            if self.write.part == Part::Scale { ("autoscaling/v1", "Scale") } else { (&*row.api_version, &*row.kind) };
-        let agree = |map: &mut Value, field: &str, wanted: &str| match text(&map[field]) {
-            given if given.is_empty() || given == wanted => {
-                put(map, field, json!(Some(wanted).filter(|wanted| !wanted.is_empty())));
-                Ok(())
-            }
-            given => Err(bad_request(format!(
-                "the {field} of the object ({given}) does not match that of the request ({wanted})"
-            ))),
-        };
-        agree(object, "apiVersion", api_version)?;
-        agree(object, "kind", kind)?;
-        if !object["metadata"].is_object() {
-            object["metadata"] = json!({});
-        }
-        if !self.write.resource.is_namespaced() {
-            take(&mut object["metadata"], "namespace");
-        }
-        agree(&mut object["metadata"], "namespace", self.key.namespace.as_str())?;
-        agree(&mut object["metadata"], "name", self.key.name.as_str())
-    }
-
-    /// The uid and the version in a body are preconditions.
-    fn check_version(&self, given: &Value) -> Result<(), Refusal> {
-        let resource = &self.write.resource;
-        let uid = text(&given["metadata"]["uid"]);
-        let version = text(&given["metadata"]["resourceVersion"]);
-        let needs_version = match self.kind {
-            ObjectKind::PodDisruptionBudget | ObjectKind::Stored(StoredKind::Lease | DEFINITION) => true,
-            _ => resource.is_custom() && self.write.part != Part::Scale,
-        };
-        match (&self.live, &self.write.content) {
-            // As in the other calls of gRPC, an object that was read elsewhere can be applied.
-            (_, Content::Upsert(_)) => Ok(()),
-            (None, Content::Create(..)) if !["", "0"].contains(&version) => {
-                Err(bad_request("resourceVersion should not be set on objects to be created"))
-            }
-            (None, Content::Apply { .. } | Content::Replace(_)) if !uid.is_empty() => {
-                Err(Refusal::conflict(resource, &self.key, &format!("the object with the uid {uid} does not exist")))
-            }
-            (None, _) => Ok(()),
-            (Some(live), _) if !uid.is_empty() && live.normal["metadata"]["uid"] != uid => Err(Refusal::conflict(
-                resource,
-                &self.key,
-                &format!("its uid is {}, not {uid:?}", live.normal["metadata"]["uid"]),
-            )),
-            (Some(_), Content::Replace(_)) if version.is_empty() && needs_version => {
-                let causes = vec![cause("metadata.resourceVersion", "must be specified for an update")];
-                Err(Refusal::invalid(Subject::plural(resource, &self.key.name), causes))
-            }
-            (Some(live), _) if !["", "0"].contains(&version) && !is_current(version, &live.record) => {
-                Err(Refusal::modified(resource, &self.key))
-            }
-            (Some(_), _) => Ok(()),
+    /// The refusal of a body, or of the result of a patch, that cannot be decoded.
+    pub(super) fn unreadable(&self, why: String) -> Refusal {
+        match self.write.content {
+            Content::Patch(..) => Refusal { causes: vec![cause("patch", &why)], ..Refusal::new(Class::Invalid, why) },
+            _ => bad_request(why),
         }
     }
 
@@ -361,17 +285,16 @@ impl Planning<'_> {
             for field in ["labels", "annotations", "managedFields"] {
                 copy(&given["metadata"], &mut object["metadata"], field);
             }
+            if self.kind == ObjectKind::Deployment {
+                copy(&former["metadata"], &mut object["metadata"], "labels");
+            }
             let status = super::status::merged(self.kind, take(&mut given, "status"), &former["status"], warnings);
             put(object, "status", status);
             return;
         }
-        if !self.write.resource.is_custom() {
-            defaults::after_update(object, former);
-        }
         if !self.is_status_a_field() {
             copy(former, object, "status");
         }
-        self.keep_spelling_of_claims(object, live);
         let given = &mut object["metadata"];
         let known = &former["metadata"];
         for field in SERVER_FIELDS {
@@ -403,4 +326,14 @@ fn patch_refusal(error: &PatchError, kind: PatchKind) -> Refusal {
     let is_malformed =
         kind != PatchKind::Operations || matches!(error, PatchError::NotAList | PatchError::TooManyOperations(_));
     Refusal::new(if is_malformed { Class::BadRequest } else { Class::Invalid }, error.to_string())
+}
+
+fn apply_refusal(error: ApplyError) -> Refusal {
+    let message = error.to_string();
+    let ApplyError::Conflicts(conflicts) = error else { return bad_request(message) };
+    let causes = conflicts
+        .into_iter()
+        .take(100)
+        .map(|one| Cause { reason: "FieldManagerConflict", ..cause(one.field, one.message) });
+    Refusal { causes: causes.collect(), ..Refusal::new(Class::Conflict, message) }
 }

@@ -18,6 +18,7 @@ mod deletion;
 mod endpoints;
 mod export;
 mod facts;
+mod identity;
 mod incoming;
 mod job;
 mod node;
@@ -200,6 +201,11 @@ struct Planning<'a> {
 }
 
 impl Write {
+    /// Whether a creation or an update has come through the Kubernetes API. gRPC mends some mistakes, and only warns of others.
+    const fn is_of_kubernetes(&self) -> bool {
+        self.manager.is_some()
+    }
+
     /// Plans the write on a state, at this time.
     ///
     /// # Errors
@@ -270,7 +276,7 @@ impl Write {
     fn find(&self, state: &State) -> Result<Target, Refusal> {
         let resource = &self.resource;
         let kind = resource.kind.ok_or_else(|| Refusal::derived(resource))?;
-        let key = incoming::key(self, state);
+        let key = identity::key(self, state);
         let stored = resource.find_record(state, &key);
         match (self.expected, &stored) {
             (Some(expected), Some(record)) if record.meta().modified > expected => {
@@ -388,10 +394,16 @@ impl Planning<'_> {
                 format!("pod {} of a former job of this name may still run: wait for its end, or delete it", pod.name);
             return Err(Refusal::conflict(resource, &self.key, &why));
         }
+        if self.kind == ObjectKind::Stored(StoredKind::ClusterRole)
+            && matches!(self.write.content, Content::Create(..))
+            && crate::rights::is_built_in(self.key.name.as_str())
+        {
+            return Err(Refusal::exists(resource, &self.key, false));
+        }
         if self.state.is_ending(namespace) {
             return Err(Refusal::ending(resource, &self.key));
         }
-        if self.write.manager.is_none() || !resource.is_namespaced() {
+        if !self.write.is_of_kubernetes() || !resource.is_namespaced() {
             return Ok(());
         }
         if !self.state.namespaces.contains_key(namespace) {

@@ -33,7 +33,7 @@ pub(crate) fn of_cron_job(spec: &mut Value) {
 }
 
 /// Keeps the selector and the labels that the server made, so that the manifest of a job can be applied again.
-pub(super) fn after_update(job: &mut Value, former: &Value) {
+pub fn keep_generated_selector(job: &mut Value, former: &Value) {
     let Some(spec) = job.child("spec") else { return };
     if former["spec"]["manualSelector"] != true {
         spec.or("selector", former["spec"]["selector"].clone());
@@ -46,8 +46,13 @@ pub(super) fn after_update(job: &mut Value, former: &Value) {
                 .for_each(|name| labels.or(name, known[name].clone()));
         });
     }
-    let labels = spec["template"]["metadata"]["labels"].clone();
-    if !labels.is_null() {
+    inherit_labels(job);
+}
+
+/// Gives a job without labels those of its template. One without a selector gets them later, together with the generated ones.
+pub(super) fn inherit_labels(job: &mut Value) {
+    let labels = job["spec"]["template"]["metadata"]["labels"].clone();
+    if job["spec"].has("selector") && !labels.is_null() {
         job.child("metadata").then(|metadata| metadata.or("labels", labels));
     }
 }

@@ -15,26 +15,52 @@ use base64::engine::general_purpose::STANDARD;
 use edit::{Edit, EditOption};
 use serde_json::Value;
 
+pub use job::keep_generated_selector;
 pub use pod::of_pod_spec;
+pub use workload::TEMPLATE_GENERATION;
 
-/// Fills in the defaults of the object's kind. A second call changes nothing.
+/// Fills in the defaults of the object's kind, and the values that the server assigns. A second call changes nothing.
 pub fn fill(object: &mut Value) {
+    fill_declared(object);
+    if object["kind"] == "Pod" {
+        object.get_mut("spec").then(pod::assign_account);
+    }
+    assign(object);
+}
+
+/// Fills in the defaults that Kubernetes adds while it decodes a body. The manager of the write owns these, and no others.
+pub fn fill_declared(object: &mut Value) {
     if let Some(rules) = crate::kinds::rules(object["kind"].as_str().unwrap_or_default()) {
         (rules.defaults)(object);
+    }
+    if object["kind"] == "Job" {
+        job::inherit_labels(object);
+    }
+}
+
+/// Fills in the values that the server assigns at a creation, and again at an update that leaves them out.
+fn assign(object: &mut Value) {
+    match object["kind"].as_str().unwrap_or_default() {
+        "Namespace" => object.child("spec").then(assign_finalizer),
+        "Pod" => object.get_mut("spec").then(pod::assign_priority),
+        "Service" => object.get_mut("spec").then(service::assign_addresses),
+        "StatefulSet" => object.get_mut("spec").then(workload::assign_kinds_of_claims),
+        _ => {}
     }
 }
 
 /// Carries over the values that the server allocated for `former` and the update leaves out, and drops those that no longer apply
-/// after a change of type. Call it after [`fill`]; the object still has all its defaults afterwards.
+/// after a change of type. Call it after [`fill_declared`].
 pub fn after_update(object: &mut Value, former: &Value) {
     if object["kind"] == "Service" {
         object.get_mut("spec").then(|spec| service::after_update(spec, &former["spec"]));
-    } else if object["kind"] == "Job" {
-        job::after_update(object, former);
+    } else if object["kind"] == "DaemonSet" {
+        workload::count_templates(object, former);
     } else if object["kind"] == "Namespace" && former.has("spec") {
         // The spec has only finalizers, which an ordinary update cannot change.
         object.set("spec", former["spec"].clone());
     }
+    assign(object);
 }
 
 pub(crate) fn of_secret(secret: &mut Value) {
@@ -50,7 +76,9 @@ pub(crate) fn of_namespace(namespace: &mut Value) {
         let labels = namespace.get_mut("metadata").and_then(|metadata| metadata.child("labels"));
         labels.then(|labels| labels.set("kubernetes.io/metadata.name", name));
     }
-    let Some(spec) = namespace.child("spec") else { return };
+}
+
+fn assign_finalizer(spec: &mut Value) {
     spec.or("finalizers", Value::Array(Vec::new()));
     if let Some(Value::Array(finalizers)) = spec.get_mut("finalizers")
         && !finalizers.iter().any(|finalizer| finalizer == "kubernetes")

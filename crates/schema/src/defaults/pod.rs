@@ -10,13 +10,8 @@ const TOKEN_LIFETIME_SECONDS: u32 = 3600;
 
 pub(crate) fn of_pod(pod: &mut Value) {
     let Some(spec) = pod.child("spec") else { return };
-    if !spec.has("serviceAccount") {
-        spec.or("serviceAccountName", "default");
-    }
     of_pod_spec(spec);
     spec.or("enableServiceLinks", true);
-    spec.or("priority", 0);
-    spec.or("preemptionPolicy", "PreemptLowerPriority");
     let has_host_network = spec["hostNetwork"] == true;
     for list in ["containers", "initContainers"] {
         for container in spec.each(list) {
@@ -26,6 +21,16 @@ pub(crate) fn of_pod(pod: &mut Value) {
             }
         }
     }
+}
+
+pub(super) fn assign_account(spec: &mut Value) {
+    spec.or("serviceAccountName", "default");
+    spec.or("serviceAccount", "default");
+}
+
+pub(super) fn assign_priority(spec: &mut Value) {
+    spec.or("priority", 0);
+    spec.or("preemptionPolicy", "PreemptLowerPriority");
 }
 
 pub(crate) fn of_template(template: &mut Value) {

@@ -63,14 +63,16 @@ pub(crate) fn of_spec(spec: &mut Value) {
     if is_load_balancer(spec) {
         spec.or("allocateLoadBalancerNodePorts", true);
     }
-    spec.mirror_first("clusterIP", "clusterIPs");
     if has_cluster_ip(spec) {
         spec.or("internalTrafficPolicy", "Cluster");
-        of_families(spec);
     }
 }
 
-fn of_families(spec: &mut Value) {
+pub(super) fn assign_addresses(spec: &mut Value) {
+    spec.mirror_first("clusterIP", "clusterIPs");
+    if !has_cluster_ip(spec) {
+        return;
+    }
     // The endpoints of a headless service without a selector come from the user, and may be of either family.
     let is_unmanaged = spec["clusterIP"] == "None" && !spec.has("selector");
     spec.or("ipFamilyPolicy", if is_unmanaged { "RequireDualStack" } else { "SingleStack" });
@@ -93,6 +95,9 @@ pub(super) fn after_update(spec: &mut Value, former: &Value) {
     if has_cluster_ip(former) && has_cluster_ip(spec) && !spec.has("clusterIP") {
         keep(spec, former, "clusterIP");
         keep(spec, former, "clusterIPs");
+    }
+    if has_cluster_ip(spec) {
+        keep(spec, former, "ipFamilyPolicy");
     }
     if has_health_check(former) && has_health_check(spec) {
         keep(spec, former, "healthCheckNodePort");

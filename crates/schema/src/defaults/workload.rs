@@ -5,6 +5,8 @@ use super::{pod, storage};
 use serde_json::Value;
 
 const REVISIONS_KEPT: u32 = 10;
+/// The annotation in which Kubernetes counts the templates of a daemon set.
+pub const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
 
 pub(crate) fn of_replica_set(spec: &mut Value) {
     spec.or("replicas", 1);
@@ -14,6 +16,7 @@ pub(crate) fn of_replica_set(spec: &mut Value) {
 pub(crate) fn of_stateful_set(spec: &mut Value) {
     of_replica_set(spec);
     spec.or("serviceName", "");
+    spec.get_mut("ordinals").then(|ordinals| ordinals.or("start", 0));
     spec.or("podManagementPolicy", "OrderedReady");
     spec.or("revisionHistoryLimit", REVISIONS_KEPT);
     if let Some(strategy) = spec.child("updateStrategy") {
@@ -31,12 +34,26 @@ pub(crate) fn of_stateful_set(spec: &mut Value) {
         retention.or("whenScaled", "Retain");
     }
     for claim in spec.each("volumeClaimTemplates") {
-        claim.set("apiVersion", "v1");
-        claim.set("kind", "PersistentVolumeClaim");
         claim.ensure("metadata");
         claim.child("spec").then(storage::of_claim_template);
         claim.child("status").then(|status| status.or("phase", "Pending"));
     }
+}
+
+pub(super) fn assign_kinds_of_claims(spec: &mut Value) {
+    for claim in spec.each("volumeClaimTemplates") {
+        claim.set("apiVersion", "v1");
+        claim.set("kind", "PersistentVolumeClaim");
+    }
+}
+
+/// Keeps the [`TEMPLATE_GENERATION`] of a daemon set that has one, and raises it for a new template.
+pub(super) fn count_templates(set: &mut Value, former: &Value) {
+    let counted = former["metadata"]["annotations"][TEMPLATE_GENERATION].as_str();
+    let Some(count) = counted.and_then(|count| count.parse::<u64>().ok()) else { return };
+    let count = count.saturating_add((set["spec"]["template"] != former["spec"]["template"]).into());
+    let annotations = set.child("metadata").and_then(|metadata| metadata.child("annotations"));
+    annotations.then(|annotations| annotations.set(TEMPLATE_GENERATION, count.to_string()));
 }
 
 pub(crate) fn of_deployment(spec: &mut Value) {

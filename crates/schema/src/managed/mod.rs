@@ -9,11 +9,13 @@ mod error;
 mod last_applied;
 mod merge;
 mod node;
+mod nulls;
+mod scale;
 mod set;
 #[cfg(test)]
 mod tests;
 
-use crate::normalize::{check, normalize};
+use crate::normalize::check;
 use crate::object_type::ObjectType;
 use crate::size::{Budget, Excess};
 use compare::{Changes, applied_fields};
@@ -23,6 +25,7 @@ use serde_json::{Value, json};
 use set::FieldSet;
 
 pub use error::{ApplyError, Conflict};
+pub use scale::Scaling;
 
 /// The metadata that can have an owner. The rest belongs to the server.
 const OWNED_METADATA: [&str; 5] = ["f:labels", "f:annotations", "f:finalizers", "f:ownerReferences", "f:generateName"];
@@ -49,6 +52,9 @@ impl Manager<'_> {
     fn restrict(&self, fields: &mut FieldSet, of: ObjectType<'_>) {
         let is_status = self.subresource == "status";
         let (status_metadata, has_status) = match of {
+            ObjectType::BuiltIn(message) if message.name == "io.k8s.api.apps.v1.Deployment" => {
+                (&["f:annotations"][..], true)
+            }
             ObjectType::BuiltIn(_) => (&STATUS_METADATA[..], true),
             ObjectType::Custom(version) => (&[][..], version.has_status),
         };
@@ -103,15 +109,13 @@ pub fn apply<'a>(
     merge::prune(&mut object, Node::root(of), &last.fields, &owned);
     drop((last.fields, owned));
     // As in Kubernetes, the applied spelling counts: `0.5` conflicts with another manager's `500m`.
-    let Changes { modified, removed, .. } = manager.changes(before, &object, of);
+    let Changes { added: mut changed, modified, removed } = manager.changes(before, &object, of);
+    changed.add(modified);
     if !force {
-        refuse_conflicts(&entries, &modified, before, of, manager)?;
+        refuse_conflicts(&entries, &changed, before, of, manager)?;
     }
-    normalize(&mut object, of).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
-
-    // An applied zero that is not stored adds nothing, so several managers can share it.
-    let added = manager.changes(before, &object, of).added;
-    let changed = Changes { added, modified, removed }.all();
+    changed.add(removed);
+    nulls::normalize(&mut object, of).map_err(|mismatch| ApplyError::Invalid(mismatch.to_string()))?;
     for entry in entries.values_mut() {
         entry.fields.remove(&changed);
     }
@@ -136,7 +140,7 @@ fn fields_to_apply(applied: &Value, of: ObjectType<'_>) -> Result<FieldSet, Appl
         .map_err(|path| ApplyError::Invalid(format!("{path}: duplicate entries for this key")))
 }
 
-/// Only modified fields can conflict. An added one may still have an owner, because a removal over gRPC updates no entry.
+/// A field that is added conflicts, too, because a manager owns an applied zero although that is not stored.
 fn refuse_conflicts(
     others: &Entries,
     modified: &FieldSet,
@@ -150,8 +154,11 @@ fn refuse_conflicts(
     {
         modified.remove(&own);
     }
-    let contested: Vec<_> =
-        others.iter().map(|(owner, entry)| (owner, entry.fields.clone().remove(&modified))).collect();
+    refuse_contested(others, &modified)
+}
+
+fn refuse_contested(others: &Entries, changed: &FieldSet) -> Result<(), ApplyError> {
+    let contested: Vec<_> = others.iter().map(|(owner, entry)| (owner, entry.fields.clone().remove(changed))).collect();
     let conflicts = error::list_conflicts(&contested);
     if conflicts.is_empty() { Ok(()) } else { Err(ApplyError::Conflicts(conflicts)) }
 }

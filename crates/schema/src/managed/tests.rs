@@ -71,11 +71,10 @@ fn a_field_goes_with_its_last_owner() {
 }
 
 #[test]
-fn changes_without_a_manager_stay_and_cause_no_conflict() {
+fn changes_without_a_manager_stay_and_leave_the_owners() {
     let mut live = created("one", &labelled(json!({"k": "1", "l": "1"})));
     live["metadata"]["labels"] = json!({"l": "1", "other": "1"});
-    let taken = try_apply(&live, "two", &labelled(json!({"k": "2"}))).unwrap();
-    assert_eq!(owners(&taken), [r#""one" .metadata.labels.l"#, r#""two" .metadata.labels.k"#]);
+    assert!(matches!(try_apply(&live, "two", &labelled(json!({"k": "2"}))), Err(ApplyError::Conflicts(_))));
     assert_eq!(try_apply(&live, "one", &json!({})).unwrap()["metadata"]["labels"], json!({"other": "1"}));
 }
 

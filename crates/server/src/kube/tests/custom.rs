@@ -34,7 +34,13 @@ async fn an_object_that_does_not_fit_a_later_definition_is_listed_and_can_be_men
     let mut defined = kube.define(&widgets()).await;
     let path = "/apis/a.test/v1/namespaces/default/widgets";
     let spec = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": {"a": 1}}});
-    let mut object = kube.write("POST", path, &json!({"metadata": {"name": "a"}, "spec": spec})).await;
+    let mut object = kube
+        .write(
+            "POST",
+            path,
+            &json!({"apiVersion": "a.test/v1", "kind": "Widget", "metadata": {"name": "a"}, "spec": spec}),
+        )
+        .await;
     defined["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] = json!({"spec": {"type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true}});
     kube.write("PUT", &format!("{DEFINITIONS}/widgets.a.test"), &defined).await;
     assert_eq!(kube.get(path).await["items"][0]["spec"], spec);
@@ -49,7 +55,7 @@ async fn a_custom_kind_with_the_name_of_a_built_in_one_has_none_of_its_rules() {
         kube.define(&definition(kind)).await;
         let path = format!("/apis/a.test/v1/namespaces/default/{}s", kind.to_lowercase());
         let object =
-            kube.write("POST", &path, &json!({"metadata": {"name": "a"}, "spec": {"ports": 1}, "message": "m"})).await;
+            kube.write("POST", &path, &json!({"apiVersion": "a.test/v1", "kind": kind, "metadata": {"name": "a"}, "spec": {"ports": 1}, "message": "m"})).await;
         assert_eq!(
             [&object["spec"], &object["message"], &object["metadata"]["labels"]],
             [&json!({"ports": 1}), &json!("m"), &Value::Null]
@@ -79,7 +85,7 @@ async fn a_watch_ends_after_its_last_change_when_the_definition_changes_or_goes(
         (start().await, "/apis/a.test/v1/namespaces/default/widgets", format!("{DEFINITIONS}/widgets.a.test"));
     let mut stored = kube.define(&widgets()).await;
     let mut lines = kube.watch(&format!("{path}?watch=1")).await;
-    kube.write("POST", path, &json!({"metadata": {"name": "a"}})).await;
+    kube.write("POST", path, &json!({"apiVersion": "a.test/v1", "kind": "Widget", "metadata": {"name": "a"}})).await;
     stored["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] =
         json!({"size": {"type": "integer", "default": 3}});
     kube.write("PUT", &own, &stored).await;
@@ -96,7 +102,7 @@ async fn a_watch_ends_after_its_last_change_when_the_definition_changes_or_goes(
 async fn a_new_default_of_the_definition_is_no_new_generation_of_its_objects() {
     let (kube, path) = (start().await, "/apis/a.test/v1/namespaces/default/widgets");
     let mut stored = kube.define(&widgets()).await;
-    kube.write("POST", path, &json!({"metadata": {"name": "a"}})).await;
+    kube.write("POST", path, &json!({"apiVersion": "a.test/v1", "kind": "Widget", "metadata": {"name": "a"}})).await;
     stored["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] =
         json!({"size": {"type": "integer", "default": 3}});
     kube.write("PUT", &format!("{DEFINITIONS}/widgets.a.test"), &stored).await;
@@ -123,7 +129,8 @@ async fn a_dead_webhook_for_everything_lets_faults_pass() {
     kube.write("POST", configurations, &json!({"metadata": {"name": "all"}, "webhooks": [hook]})).await;
     for (group, code) in [("holdfast.dev", 201), ("a.test", 500)] {
         let path = format!("/apis/{group}/v1/namespaces/default/faults");
-        let response = kube.send(Role::Admin, request("POST", &path, r#"{"metadata": {"name": "a"}}"#)).await;
+        let fault = json!({"apiVersion": format!("{group}/v1"), "kind": "Fault", "metadata": {"name": "a"}});
+        let response = kube.send(Role::Admin, request("POST", &path, &fault.to_string())).await;
         assert_eq!(response.status(), code, "{group}");
     }
 }
