@@ -3,7 +3,7 @@
 import base64
 import json
 
-from kit import JSON_PATCH, SA, SECRET, STS, case, cm, labelled, overlay, parsed, pick, pod, sa, secret, sts
+from kit import JSON_PATCH, POD, SA, SECRET, STS, case, cm, labelled, overlay, parsed, pick, pod, sa, secret, sts
 
 CONFIG = "/apis/admissionregistration.k8s.io/v1/%swebhookconfigurations"
 
@@ -156,3 +156,19 @@ def object_selector(t):
     install(t, "validating", deny, more="objectSelector: {matchLabels: {checked: 'true'}}")
     t.create(secret("a"))
     t.create(secret("b", labelled("{checked: 'true'}")))
+
+
+@case
+def an_eviction_lacks_the_labels_of_its_pod(t):
+    install(t, "validating", deny, resources="[pods/eviction]", more="objectSelector: {matchLabels: {app: db}}")
+    t.make(pod("a", labelled("{app: db}")))
+    t.post(POD + "/a/eviction", "{apiVersion: policy/v1, kind: Eviction, metadata: {name: a}}")
+
+
+@case
+def match_conditions(t):
+    expression = "request.operation == 'CREATE' && oldObject == null && object.metadata.labels.team == 'red'"
+    install(t, "validating", deny, more={"matchConditions": [{"name": "red", "expression": expression}]})
+    t.create(secret("a", labelled("{team: red}")))
+    t.create(secret("b", labelled("{team: blue}")))
+    t.create(secret("c"))

@@ -14,7 +14,10 @@ mod jobs;
 mod kubectl;
 mod nodes;
 mod operators;
+mod proxy;
 mod python;
+mod rules;
+mod terraform;
 mod tutorial;
 
 use crate::harness::{Cluster, SMALL, Said};
@@ -83,4 +86,21 @@ fn the_owner_gets_nothing_without_a_token() {
         let said = Said::from(curl.output_in_time().unwrap());
         assert!(said.stdout.ends_with(code), "{token}: {said:#?}");
     }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_client_learns_the_features_and_the_holder_of_a_token() {
+    let cluster = Cluster::up_with(&SMALL);
+    let kubectl = Kubectl::newest(&cluster);
+    kubectl.shows("get --raw /metrics", &[r#"kubernetes_feature_enabled{name="VolumeAttributesClass",stage=""} 0"#]);
+    let token = cluster.ok(&["token", "create", "anna", "--role=view"]).trim().to_owned();
+    let review =
+        serde_json::json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}});
+    cluster.file("review.json", &review.to_string());
+    let holder = || kubectl.ok("create -f review.json -o jsonpath={.status.authenticated}:{.status.user.username}");
+    let name = kubectl.ok(&format!("auth whoami --token={token} -o jsonpath={{.status.userInfo.username}}"));
+    assert_eq!(holder(), format!("true:{name}"));
+    cluster.ok(&["token", "revoke", "anna"]);
+    assert_eq!(holder(), ":");
 }

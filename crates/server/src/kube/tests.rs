@@ -1,6 +1,7 @@
 //! The routes on a server without sockets.
 
 mod custom;
+mod operators;
 mod rights;
 
 use super::*;

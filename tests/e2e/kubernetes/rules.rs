@@ -1,0 +1,56 @@
+//! Rules that the Kubernetes API enforces, and of which gRPC only warns.
+
+use super::driver::{Kubectl, assert_has};
+use crate::harness::{Cluster, SMALL};
+
+const DEFINITION: &str = "
+{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: stores.example.com}, spec: {
+  group: example.com, scope: Namespaced, names: {kind: Store, plural: stores}, versions: [{name: v1, served: true, storage: true,
+  schema: {openAPIV3Schema: {type: object, properties: {spec: {type: object, properties: {
+    size: {type: integer, x-kubernetes-validations: [{rule: self % 2 == 1, message: must be odd}]}}}}}}}]}}";
+const STORE: &str = "{apiVersion: example.com/v1, kind: Store, metadata: {name: a}, spec: {size: 2}}";
+const DEPLOYMENT: &str = "
+{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {replicas: 0, selector: {matchLabels: {a: b}}, template: {
+  metadata: {labels: {a: b}}, spec: {securityContext: {fsGroupChangePolicy: Misspelt}, containers: [{name: a, image: pause}]}}}}";
+const HOOK: &str = "
+{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: guard}, webhooks: [{
+  name: guard.example.com, admissionReviewVersions: [v1], sideEffects: None, clientConfig: {service: {namespace: default, name: absent}},
+  objectSelector: {matchExpressions: [{key: exempt, operator: DoesNotExist}]},
+  rules: [{apiGroups: ['*'], apiVersions: [v1], operations: [CREATE], resources: [configmaps, serviceaccounts, serviceaccounts/token]}]}]}";
+
+/// Applies a manifest over gRPC, and returns the warnings.
+fn apply(cluster: &Cluster, manifest: &str) -> String {
+    cluster.file("object.yaml", manifest);
+    let said = cluster.run(&["apply", "-f", "object.yaml"]);
+    assert_eq!(said.code, Some(0), "{said:#?}");
+    said.stderr
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn an_object_that_breaks_a_rule_is_applied_with_a_warning_and_stays_editable() {
+    let cluster = Cluster::up_with(&SMALL);
+    let kubectl = Kubectl::newest(&cluster);
+    apply(&cluster, DEFINITION);
+    for (manifest, name, rule) in [(STORE, "store/a", "must be odd"), (DEPLOYMENT, "deployment/a", "Misspelt")] {
+        let warnings = apply(&cluster, manifest);
+        assert_eq!(warnings.matches(rule).count(), 1, "{warnings}");
+        kubectl.ok(&format!("label {name} team=red"));
+        kubectl.ok(&format!("delete {name}"));
+        kubectl.fails("create -f object.yaml", rule);
+    }
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_write_that_a_matching_webhook_does_not_see_gets_a_warning() {
+    const WARNING: &str = "webhook \"guard.example.com\" was not called";
+    let cluster = Cluster::up_with(&SMALL);
+    assert_has(&apply(&cluster, HOOK), &["is not called for serviceaccounts/token"]);
+    for kind in ["ConfigMap", "ServiceAccount"] {
+        let object = |metadata| format!("{{apiVersion: v1, kind: {kind}, metadata: {{{metadata}}}}}");
+        assert_has(&apply(&cluster, &object("name: a")), &[WARNING]);
+        assert_eq!(apply(&cluster, &object("name: b, labels: {exempt: b}")), "");
+    }
+    assert_has(&Kubectl::newest(&cluster).warnings("create token default"), &[WARNING]);
+}
