@@ -7,6 +7,9 @@ use prost::encoding::WireType;
 
 impl Value for ObjectKind {
     fn write(&self, field: u32, out: &mut Encoder) {
+        if *self == Self::Stored(StoredKind::ControllerRevision) {
+            out.needs(4);
+        }
         let Self::Stored(StoredKind::Custom(kind)) = self else { return out.bytes(field, self.as_str().as_bytes()) };
         let scope = if kind.is_namespaced() { "Namespaced" } else { "Cluster" };
         out.bytes(field, format!("{}/{}/{scope}", kind.parts().0, kind.definition().name).as_bytes());

@@ -107,6 +107,7 @@ object_kinds! {
         CSIDriver "csidriver" false,
         ClusterRole "clusterrole" false,
         ClusterRoleBinding "clusterrolebinding" false,
+        ControllerRevision "controllerrevision" true,
         CustomResourceDefinition "customresourcedefinition" false,
         EndpointSlice "endpointslice" true,
         Endpoints "endpoints" true,

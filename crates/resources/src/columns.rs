@@ -188,12 +188,9 @@ fn columns(kind: &str) -> &'static [Column] {
         "Secret" => {
             &[NAME, ("Type", Text("/type", "")), ("Data", Typed("string", |row| row.size("/data").into())), AGE]
         }
-        "ControllerRevision" => &[
-            NAME,
-            ("Controller", Made(|row| format!("statefulset.apps/{}", row.text("/metadata/ownerReferences/0/name")))),
-            ("Revision", Number(|row| row.number("/revision"))),
-            AGE,
-        ],
+        "ControllerRevision" => {
+            &[NAME, ("Controller", Made(controller)), ("Revision", Number(|row| row.number("/revision"))), AGE]
+        }
         "PodDisruptionBudget" => &[
             NAME,
             ("Min Available", Text("/spec/minAvailable", "N/A")),
@@ -349,6 +346,15 @@ pub(crate) fn selector(selector: &Value) -> String {
     }
     terms.sort_by(|first, second| first.0.cmp(&second.0));
     or(terms.into_iter().map(|(_, term)| term).collect::<Vec<_>>().join(","), NONE)
+}
+
+/// The owner that manages an object, such as `statefulset.apps/web`.
+fn controller(row: &Row<'_>) -> String {
+    let Some(owner) = row.list("/metadata/ownerReferences").find(|owner| owner["controller"] == true) else {
+        return NONE.to_owned();
+    };
+    let group = text(&owner["apiVersion"]).split_once('/').map(|(group, _)| format!(".{group}")).unwrap_or_default();
+    format!("{}{group}/{}", text(&owner["kind"]).to_lowercase(), text(&owner["name"]))
 }
 
 pub(crate) fn some_of(mut texts: impl Iterator<Item = String>, absent: &str) -> String {

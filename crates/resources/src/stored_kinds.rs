@@ -10,7 +10,7 @@ const METRICS_SHOWN: usize = 2;
 
 /// The row of a stored kind.
 pub(crate) struct StoredRow {
-    /// Endpoints, Events and ReplicationControllers share theirs with objects of other stores, in [`crate::columns`].
+    /// ControllerRevisions, Endpoints, Events and ReplicationControllers share theirs with objects of other stores, in [`crate::columns`].
     pub(crate) columns: &'static [Column],
     /// Why an object has no effect here. `None` if it has one.
     pub(crate) why_without_effect: Option<&'static str>,
@@ -65,6 +65,7 @@ pub(crate) fn row(kind: StoredKind) -> StoredRow {
             is_created_by_replace: true,
             ..PLAIN
         },
+        StoredKind::ControllerRevision => PLAIN,
         StoredKind::CustomResourceDefinition => {
             StoredRow { columns: CREATED, has_generation: true, subresources: &["status"], ..PLAIN }
         }

@@ -5,7 +5,7 @@ use crate::kinds::api_version_of;
 use crate::v1;
 use domain::extra::{OWNER_TEXT_BYTES_MAX, OWNERS_MAX, Owner, TemplateMeta};
 use domain::id::{Name, Uid};
-use domain::{ObjectKind, uid_text};
+use domain::{ObjectKind, StoredKind, uid_text};
 
 /// Reads the references of an object in the cluster with this name.
 ///
@@ -59,6 +59,8 @@ fn reference_from_wire(wire: &v1::OwnerReference) -> Owner {
         api_version: Name::new(&wire.api_version),
         kind: Name::new(&wire.kind),
         known: ObjectKind::from_name(&wire.kind)
+            // Only the state tells a written revision from that of a set.
+            .filter(|kind| *kind != ObjectKind::Stored(StoredKind::ControllerRevision))
             .filter(|kind| api_version_of(*kind).map(group) == Some(group(&wire.api_version))),
         name: Name::new(&wire.name),
         is_controller: wire.controller.then_some(true),

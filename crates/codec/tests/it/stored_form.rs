@@ -311,6 +311,13 @@ fn an_unknown_kind_needs_a_newer_version() {
 }
 
 #[test]
+fn a_written_revision_needs_level_four() {
+    for (kind, level) in [(domain::StoredKind::Role, 2), (domain::StoredKind::ControllerRevision, 4)] {
+        assert_eq!(encode_with_level(&Event::StoredRemoved { kind, object: Key::default() }).1, EventLevel(level));
+    }
+}
+
+#[test]
 fn pods_of_a_snapshot_share_their_template() {
     let back: State = decode(&encode(&samples::state())).unwrap();
     let set = back.sets.get(&Key::new("default", "web")).unwrap();

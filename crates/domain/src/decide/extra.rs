@@ -25,7 +25,7 @@ fn refuse_for_node(kind: ObjectKind, key: &Key, field: &'static str) -> Result<(
 }
 
 pub(super) fn set_owners(state: &State, kind: ObjectKind, key: &Key, owners: &[Owner]) -> Decision {
-    let owners: Vec<Owner> = owners.iter().map(|owner| state.with_custom_kind(owner)).collect();
+    let owners: Vec<Owner> = owners.iter().map(|owner| state.resolve_owner(key, owner)).collect();
     if find(state, kind, key)?.owners() == owners {
         return Ok(Vec::new());
     }

@@ -9,6 +9,7 @@ use crate::facts::Facts;
 use crate::id::{Key, Name};
 use crate::lookup::DEFINITION;
 use crate::object_kind::{ObjectKind, StoredKind};
+use crate::record::Store;
 use crate::spec::Labels;
 use crate::state::State;
 
@@ -78,6 +79,9 @@ fn refusal_of_new(state: &State, kind: StoredKind, key: &Key, facts: &Facts) -> 
         (StoredKind::Endpoints | StoredKind::EndpointSlice, _) => {
             let service = state.services.get(key).filter(|service| !service.spec.selector.is_empty());
             service.map(|_| "is that of a service with a selector, which finds its pods itself".to_owned())
+        }
+        (StoredKind::ControllerRevision, _) => {
+            Store::Revisions.find(state, key).map(|_| "is that of a revision of a statefulset".to_owned())
         }
         (_, Some(_)) if DEFINITIONS_MAX <= state.index.custom_kinds.len() => {
             Some(format!("a cluster has at most {DEFINITIONS_MAX} definitions"))

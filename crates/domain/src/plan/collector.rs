@@ -62,7 +62,7 @@ pub(crate) fn inherited<'a>(
         if OWNERS_MAX <= index || OWNER_TEXT_BYTES_MAX < given.api_version.as_str().len() {
             return Err((given, "it is beyond the limits for the owners of an object"));
         }
-        let owner = state.with_custom_kind(given);
+        let owner = state.resolve_owner(key, given);
         let place =
             owner.place(key).filter(|place| !owner.api_version.as_str().is_empty() && state.has_owner(&owner, place));
         match place {

@@ -45,3 +45,4 @@ mod waits;
 mod why;
 mod writers;
 mod writes;
+mod written_revisions;

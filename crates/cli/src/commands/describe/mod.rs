@@ -332,7 +332,8 @@ async fn show_node(client: &Client, node: &v1::Node) -> Result<(), CliError> {
 }
 
 async fn show_events(client: &Client, kind: &Kind, object: &AnyObject) -> Result<(), CliError> {
-    if domain::ObjectKind::from_name(kind.name()).is_none() {
+    // The events of a set's revision are those of the set.
+    if domain::ObjectKind::from_name(kind.name()).is_none() || kind.name() == api::kinds::REVISION.kind {
         return Ok(());
     }
     let uid = object.uid();

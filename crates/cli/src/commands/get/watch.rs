@@ -32,7 +32,11 @@ fn filter(
     selector: &str,
     needs_pods: bool,
 ) -> v1::WatchRequest {
-    let own = resources.iter().filter_map(|resource| ObjectKind::from_name(resource.kind()));
+    // gRPC shows only the revisions of sets, and older servers do not know the kind of the written ones.
+    let own = resources
+        .iter()
+        .filter(|resource| **resource != Resource::Revision)
+        .filter_map(|resource| ObjectKind::from_name(resource.kind()));
     let sources = resources.iter().flat_map(|resource| derived::sources(*resource)).copied();
     let others: Vec<_> = sources.chain(needs_pods.then_some(ObjectKind::Pod)).collect();
     let needs_all = resources.contains(&Resource::Event);

@@ -52,7 +52,7 @@ fn next_step(draft: &mut Draft, key: &Key, events_max: usize) -> Vec<Event> {
     else {
         return Vec::new();
     };
-    if let Some(event) = retarget(key, set) {
+    if let Some(event) = retarget(state, key, set) {
         return vec![event];
     }
     let step = Step { state, key, set, roster: rosters.of_set(state, key, set), events_max };

@@ -5,11 +5,13 @@ use super::Step;
 use crate::event::Event;
 use crate::id::{Key, Ordinal, RevisionName};
 use crate::object::Set;
+use crate::object_kind::StoredKind;
 use crate::spec::UpdateStrategy;
+use crate::state::State;
 use mutants::{Mutant, is_on};
 
 /// Makes the revision of the current template the target. If an old revision has an equal template, it is used again.
-pub(super) fn retarget(key: &Key, set: &Set) -> Option<Event> {
+pub(super) fn retarget(state: &State, key: &Key, set: &Set) -> Option<Event> {
     let wanted = &set.spec.template;
     if let Some(target) = set.revisions.iter().find(|r| r.name == set.update_revision && r.template.means_same(wanted))
     {
@@ -28,10 +30,15 @@ pub(super) fn retarget(key: &Key, set: &Set) -> Option<Event> {
         let number = if is_on(Mutant::RevisionNumberKept) { old.number } else { number };
         return Some(Event::RevisionTargeted { set: key.clone(), revision, number, is_collision: false });
     }
+    let is_taken = |name: &RevisionName| {
+        let written = (StoredKind::ControllerRevision, Key::new(key.namespace.as_str(), name.as_str()));
+        set.template(name).is_some() || state.stored.contains_key(&written)
+    };
     let mut revision: RevisionName = format!("{}-{:010x}", key.name, wanted.hash & 0xff_ffff_ffff).into();
-    let is_collision = set.template(&revision).is_some();
+    let is_collision = is_taken(&revision);
     if is_collision {
-        revision = format!("{revision}-{number}").into();
+        let mut names = (number..).map(|suffix| RevisionName::from(format!("{revision}-{suffix}")));
+        revision = names.find(|name| !is_taken(name)).expect("invariant: there are more names than revisions");
     }
     Some(Event::RevisionTargeted { set: key.clone(), revision, number, is_collision })
 }
