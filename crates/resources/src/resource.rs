@@ -17,6 +17,7 @@ static ALL: LazyLock<Vec<Arc<Resource>>> = LazyLock::new(|| {
     let resource = |row: ApiResource| {
         let message = Message::find(&row.api_version, &row.kind).expect("invariant: the table of types has every kind");
         let written = match &*row.kind {
+            "ControllerRevision" => Some(StoredKind::ControllerRevision),
             "Endpoints" => Some(StoredKind::Endpoints),
             "EndpointSlice" => Some(StoredKind::EndpointSlice),
             "Event" => Some(StoredKind::Event),

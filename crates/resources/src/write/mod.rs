@@ -279,6 +279,10 @@ impl Write {
         let key = identity::key(self, state);
         let stored = resource.find_record(state, &key);
         match (self.expected, &stored) {
+            (_, Some(record)) if record.store() == Store::Revisions && !matches!(self.content, Content::Create(..)) => {
+                let why = format!("revision {} belongs to a statefulset, and cannot be changed or deleted", key.name);
+                Err(Refusal::new(Class::NotAllowed, why))
+            }
             (Some(expected), Some(record)) if record.meta().modified > expected => {
                 Err(Refusal::modified(resource, &key))
             }
