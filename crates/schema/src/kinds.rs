@@ -31,6 +31,7 @@ pub(crate) fn rules(kind: &str) -> Option<Rules> {
         "ConfigMap" => {
             Rules { values: validation::config::check_config_map, update: update::check_immutable_data, ..NONE }
         }
+        "ControllerRevision" => NONE,
         "CronJob" => Rules {
             defaults: |object| object.child("spec").then(defaults::job::of_cron_job),
             values: validation::job::check_cron_job,
