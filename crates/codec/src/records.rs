@@ -108,6 +108,7 @@ variants! {
         49: DaemonPodCreated { 1: pod, 2: owner, 3: node, 4: revision } since 2,
         50: PodDismissed { 1: pod, 2: uid } since 2,
         51: PodReleased { 1: pod, 2: uid } since 2,
+        52: PodGatesChanged { 1: pod, 2: uid, 3: open } since 4,
 
         60: ClaimCreated { 1: claim, 2: labels, 3: spec, 4: annotations },
         61: ClaimBound { 1: claim, 2: volume },
@@ -219,6 +220,7 @@ variants! {
         21: EvictPod { 1: pod, 2: grace_ms, 3: uid },
         22: MarkPod { 1: pod, 2: labels, 3: annotations, 4: finalizers },
         23: ApplyPod { 1: pod, 2: template } since 1,
+        24: SetGates { 1: pod, 2: open } since 4,
 
         30: ApplyClaim { 1: claim, 2: labels, 3: spec, 4: annotations, 5: finalizers },
         31: DeleteClaim { 1: claim },
@@ -343,7 +345,7 @@ record! {
         8: grace_ms, 9: volumes, 10: local_volumes, 11: init_containers, 12: security, 13: finalizers,
         14: node_affinity since 1, 15: pod_affinity since 1, 16: has_node_network since 1, 17: shares_processes since 1,
         18: host_aliases since 1, 19: restart since 1, 20: kept since 1, 21: node_name since 2, 22: spelling since 2,
-        23: options since 2, 24: ephemeral since 4, 25: deadline_ms since 4,
+        23: options since 2, 24: ephemeral since 4, 25: deadline_ms since 4, 26: readiness_gates since 4,
     }
     WorkloadSpec { 1: replicas, 2: selector, 3: conditions, 4: template, 5: min_ready_ms, 6: rollout, 7: job, 8: cron }
     JobSpec { 1: completions, 2: is_indexed, 3: backoff_limit, 4: deadline_ms, 5: ttl_ms, 6: is_suspended, 7: has_own_selector }
@@ -433,7 +435,7 @@ record! {
     Pod {
         1: meta, 2: set, 3: owner, 4: ordinal, 5: incarnation, 6: template, 7: revision, 8: service_name, 9: claims,
         10: binding, 11: status, 12: ready_at_ms, 13: is_available, 14: deletion, 15: hold, 16: unplaced,
-        17: finalizers, 18: end, 19: released since 2, 20: api since 2,
+        17: finalizers, 18: end, 19: released since 2, 20: api since 2, 21: open_gates since 4,
     }
     PodEnd { 1: cause, 2: at_ms, 3: node }
     PodClaim { 1: volume, 2: claim }

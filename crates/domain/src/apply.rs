@@ -17,8 +17,8 @@ use crate::extra::Extra;
 use crate::id::{Fence, Incarnation, Key, Name, NodeName, Ordinal, RequestId, Revision, RevisionName, Uid, VolumeName};
 use crate::level::EventLevel;
 use crate::object::{
-    Attachment, Binding, Claim, Deletion, Growth, Hold, LeftBehind, Meta, Pod, PodClaim, PodEnd, PodStatus, Set,
-    TemplateRevision, Volume, VolumePhase,
+    Attachment, Binding, Claim, Deletion, Growth, Hold, LeftBehind, Meta, Pod, PodClaim, PodEnd, Set, TemplateRevision,
+    Volume, VolumePhase,
 };
 use crate::spec::{Labels, NamedClaim, SetSpec, Template};
 use crate::state::{PodKeys, State};
@@ -124,6 +124,7 @@ impl State {
             | Event::PodAdopted { .. }
             | Event::PodMarked { .. }
             | Event::PodFinalizersChanged { .. }
+            | Event::PodGatesChanged { .. }
             | Event::PodEnded { .. } => self.apply_pod(event),
             Event::ClaimCreated { .. }
             | Event::ClaimUpdated { .. }
@@ -280,7 +281,10 @@ impl State {
             Event::PodCreated { set, ordinal, revision, claims } => self.create_pod(set, *ordinal, revision, claims),
             Event::PodBound { pod, node, address } => self.bind_pod(pod, node, *address),
             Event::PodUnplaced { pod, why } => self.pod_mut(pod, None, |p, _| p.unplaced = Some(Arc::new(why.clone()))),
-            Event::PodReported { pod, uid, status } => self.report_pod(pod, *uid, status),
+            Event::PodReported { pod, uid, status } => self.change_readiness(pod, *uid, |p| p.status = status.clone()),
+            Event::PodGatesChanged { pod, uid, open } => {
+                self.change_readiness(pod, *uid, |p| p.open_gates = open.as_slice().into())
+            }
             Event::PodBecameAvailable { pod, uid } => self.pod_mut(pod, Some(*uid), |p, _| p.is_available = true),
             Event::PodBecameUnavailable { pod, uid } => self.pod_mut(pod, Some(*uid), |p, _| p.is_available = false),
             Event::PodDeletionRequested { pod, uid, grace_ms, is_forced } => {
@@ -404,11 +408,11 @@ impl State {
             .map_or_else(|| (node.clone(), Incarnation::default()), |(name, record)| (name.clone(), record.incarnation))
     }
 
-    fn report_pod(&mut self, key: &Key, uid: Uid, status: &PodStatus) {
+    fn change_readiness(&mut self, key: &Key, uid: Uid, change: impl FnOnce(&mut Pod)) {
         let has_unready_times = UNREADY_TIMES_SINCE <= self.event_level;
         self.pod_mut(key, Some(uid), |p, at_ms| {
             let was_ready = p.is_ready();
-            p.status = status.clone();
+            change(p);
             p.is_available &= p.is_ready();
             if was_ready != p.is_ready() && (p.is_ready() || has_unready_times) {
                 p.ready_at_ms = at_ms;
@@ -476,7 +480,7 @@ impl State {
         self.release_resources(&pod);
         let has_unready_times = UNREADY_TIMES_SINCE <= self.event_level;
         self.pod_mut(key, Some(uid), |p, at_ms| {
-            if p.status.is_ready && has_unready_times {
+            if p.is_reported_ready() && has_unready_times {
                 p.ready_at_ms = p.hold.as_ref().map_or(at_ms, |hold| hold.at_ms);
             }
             let node = p.last_binding().map(|binding| binding.node.clone());

@@ -52,6 +52,8 @@ pub enum Command {
     EvictPod { pod: Key, grace_ms: Option<u64>, uid: Option<Name> },
     /// Change a pod's labels, annotations and finalizers as a whole.
     MarkPod { pod: Key, labels: Labels, annotations: Labels, finalizers: Vec<Name> },
+    /// Open these readiness gates of a pod, and close the others.
+    SetGates { pod: Key, open: Vec<Name> },
     /// Make a claim.
     ApplyClaim { claim: Key, labels: Labels, spec: ClaimSpec, annotations: Labels, finalizers: Vec<Name> },
     /// Delete a claim.

@@ -146,6 +146,8 @@ pub enum Event {
     PodMarked { pod: Key, uid: Uid, labels: Labels, annotations: Labels },
     /// Its finalizers were replaced.
     PodFinalizersChanged { pod: Key, uid: Uid, finalizers: Vec<Name> },
+    /// The conditions of these readiness gates of a pod are true, and those of the others are not.
+    PodGatesChanged { pod: Key, uid: Uid, open: Vec<Name> },
     /// Nothing of it is left on any node, and its object, and so its name, stay for its finalizers.
     PodEnded { pod: Key, uid: Uid, cause: RemovalCause },
 
@@ -495,6 +497,7 @@ impl Event {
             | Self::PodAdopted { pod, .. }
             | Self::PodMarked { pod, .. }
             | Self::PodFinalizersChanged { pod, .. }
+            | Self::PodGatesChanged { pod, .. }
             | Self::PodEnded { pod, .. } => (Kind::Pod, pod.clone()),
             Self::ClaimCreated { claim, .. }
             | Self::ClaimUpdated { claim, .. }

@@ -20,6 +20,9 @@ use imbl::OrdMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The conditions that Holdfast derives, and that are true whenever the containers of a pod are ready.
+const IMPLIED_CONDITIONS: [&str; 3] = ["PodScheduled", "Initialized", "ContainersReady"];
+
 /// The metadata of every object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
@@ -159,6 +162,8 @@ pub struct Pod {
     pub end: Option<Arc<PodEnd>>,
     /// The binding that it had until it was released. It has finished, and that node keeps only its logs.
     pub released: Option<Arc<Binding>>,
+    /// The readiness gates of its template whose written conditions are true.
+    pub open_gates: Box<[Name]>,
 }
 
 impl Pod {
@@ -180,10 +185,29 @@ impl Pod {
         self.binding.as_ref().or(self.released.as_deref())
     }
 
-    /// Running, ready and not held.
+    /// Running, ready, not held, and with all its readiness gates open.
     #[must_use]
     pub fn is_ready(&self) -> bool {
+        self.has_ready_containers() && self.closed_gate().is_none()
+    }
+
+    /// Whether it is ready apart from its readiness gates.
+    #[must_use]
+    pub fn has_ready_containers(&self) -> bool {
         self.hold.is_none() && self.status.is_ready && self.status.phase == Phase::Running
+    }
+
+    /// Whether its last report and its readiness gates say that it is ready. It may be held.
+    #[must_use]
+    pub fn is_reported_ready(&self) -> bool {
+        self.status.is_ready && self.closed_gate().is_none()
+    }
+
+    /// Its first readiness gate whose condition is missing or not true.
+    #[must_use]
+    pub fn closed_gate(&self) -> Option<&Name> {
+        let mut gates = self.template.readiness_gates.iter();
+        gates.find(|gate| !self.open_gates.contains(gate) && !IMPLIED_CONDITIONS.contains(&gate.as_str()))
     }
 
     /// The key of its set, which may be gone. `key` is its own.

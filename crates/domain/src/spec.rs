@@ -205,6 +205,8 @@ pub struct Template {
     pub ephemeral: Vec<ClaimTemplate>,
     /// How long a pod may be on its node before that ends it; zero is no limit.
     pub deadline_ms: u64,
+    /// The types of the conditions that must be true for a pod to be ready. Other programs write them.
+    pub readiness_gates: Vec<Name>,
 }
 
 /// The fields of a template that older servers accept and drop. They count neither in its meaning nor in its digest,
@@ -276,6 +278,7 @@ impl Template {
             && self.node_name == other.node_name
             && self.ephemeral == other.ephemeral
             && self.deadline_ms == other.deadline_ms
+            && self.readiness_gates == other.readiness_gates
     }
 
     /// Whether both have the same spelling and options.

@@ -111,7 +111,7 @@ fn columns(kind: &str) -> &'static [Column] {
             ("+IP", Text("/status/podIP", NONE)),
             ("+Node", Text("/spec/nodeName", NONE)),
             ("+Nominated Node", Text("/status/nominatedNodeName", NONE)),
-            ("+Readiness Gates", Made(|_| NONE.to_owned())),
+            ("+Readiness Gates", Made(pod_gates)),
         ],
         "PersistentVolumeClaim" => &[
             NAME,
@@ -346,6 +346,17 @@ pub(crate) fn selector(selector: &Value) -> String {
     }
     terms.sort_by(|first, second| first.0.cmp(&second.0));
     or(terms.into_iter().map(|(_, term)| term).collect::<Vec<_>>().join(","), NONE)
+}
+
+/// The readiness gates of a pod as `OPEN/ALL`.
+fn pod_gates(row: &Row<'_>) -> String {
+    let is_open = |gate: &&Value| {
+        row.list("/status/conditions").any(|one| one["type"] == gate["conditionType"] && one["status"] == "True")
+    };
+    match row.list("/spec/readinessGates").count() {
+        0 => NONE.to_owned(),
+        all => format!("{}/{all}", row.list("/spec/readinessGates").filter(is_open).count()),
+    }
 }
 
 /// The owner that manages an object, such as `statefulset.apps/web`.

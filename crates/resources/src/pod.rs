@@ -181,7 +181,7 @@ fn add_conditions(status: &mut Value, key: &Key, pod: &Pod) {
             added.push(condition(HELD, true, Some(hold.at_ms), "NodeUnreachable", &message));
             let whole = if former.is_empty() { message } else { format!("{message}; {former}") };
             (status["reason"], status["message"]) = (HELD.into(), whole.into());
-            let since_ms = if pod.status.is_ready { hold.at_ms } else { pod.unready_since_ms() };
+            let since_ms = if pod.is_reported_ready() { hold.at_ms } else { pod.unready_since_ms() };
             let unready = condition(
                 "Ready",
                 false,

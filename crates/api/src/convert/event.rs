@@ -122,6 +122,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::PodAdopted { .. }
         | Event::PodMarked { .. }
         | Event::PodFinalizersChanged { .. }
+        | Event::PodGatesChanged { .. }
         | Event::PodEnded { .. } => pod_sentence(&name, event),
 
         Event::ClaimCreated { .. }
@@ -254,6 +255,12 @@ fn pod_sentence(name: &str, event: &Event) -> String {
         Event::PodResumed { .. } => format!("pod {name} is not held any more: its node is back with the same boot"),
         Event::PodOrphaned { .. } => format!("pod {name} lost its set and keeps running"),
         Event::PodAdopted { revision, .. } => format!("pod {name} was adopted by its set at revision {revision}"),
+        Event::PodGatesChanged { open, .. } if open.is_empty() => {
+            format!("the readiness gates of pod {name} are closed")
+        }
+        Event::PodGatesChanged { open, .. } => {
+            format!("these readiness gates of pod {name} are open: {}", gates_text(open))
+        }
         Event::PodMarked { .. } => format!("the labels or annotations of pod {name} were changed"),
         Event::PodFinalizersChanged { finalizers, .. } => {
             format!("the finalizers of pod {name} were changed to: {}", finalizers_text(finalizers))
@@ -462,6 +469,7 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::PodAdopted { .. }
         | Event::PodMarked { .. }
         | Event::PodFinalizersChanged { .. }
+        | Event::PodGatesChanged { .. }
         | Event::PodEnded { .. } => pod_details(event),
         Event::RollCallEnded { is_asserted } => {
             vec![("by", if *is_asserted { ASSERTION } else { "evidence" }.to_owned())]
@@ -667,6 +675,10 @@ fn access_details(event: &Event) -> Vec<(&'static str, String)> {
     }
 }
 
+fn gates_text(gates: &[Name]) -> String {
+    gates.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
 fn pod_details(event: &Event) -> Vec<(&'static str, String)> {
     match event {
         Event::PodCreated { set, ordinal, revision, .. } => {
@@ -689,6 +701,7 @@ fn pod_details(event: &Event) -> Vec<(&'static str, String)> {
         Event::PodHeld { node, heard_at_ms, .. } => {
             vec![("node", node.to_string()), ("heardAtMs", heard_at_ms.to_string())]
         }
+        Event::PodGatesChanged { open, .. } => vec![("open", gates_text(open))],
         Event::PodAdopted { revision, .. } => vec![("revision", revision.to_string())],
         Event::BarePodCreated { .. }
         | Event::PodBecameAvailable { .. }

@@ -102,9 +102,10 @@ fn conditions(key: &Key, pod: &Pod) -> Vec<v1::Condition> {
     let ready = |kind: &str| match &pod.hold {
         Some(hold) => {
             let message = format!("node {} is unreachable", hold.node);
-            let since_ms = if pod.status.is_ready { hold.at_ms } else { pod.unready_since_ms() };
+            let since_ms = if pod.is_reported_ready() { hold.at_ms } else { pod.unready_since_ms() };
             condition(kind, "False", since_ms, "NodeUnreachable", &message)
         }
+        None if pod.has_ready_containers() && !pod.template.readiness_gates.is_empty() => gated_condition(kind, pod),
         None if pod.is_ready() => condition(kind, "True", pod.ready_at_ms, "", ""),
         None => {
             let reason = match pod.status.reason.as_str() {
@@ -119,6 +120,19 @@ fn conditions(key: &Key, pod: &Pod) -> Vec<v1::Condition> {
         conditions.push(condition("Held", "True", hold.at_ms, "NodeUnreachable", &hold_message(key, hold)));
     }
     conditions
+}
+
+/// The condition `ContainersReady` or `Ready` of a pod that has readiness gates and ready containers.
+fn gated_condition(kind: &str, pod: &Pod) -> v1::Condition {
+    match pod.closed_gate() {
+        // The time at which the containers alone became ready is not recorded.
+        _ if kind != "Ready" => condition(kind, "True", pod.status.started_at_ms.max(pod.meta.created_at_ms), "", ""),
+        None => condition(kind, "True", pod.ready_at_ms, "", ""),
+        Some(gate) => {
+            let message = format!("the condition of the readiness gate {gate} is not True");
+            condition(kind, "False", pod.unready_since_ms(), "ReadinessGatesNotReady", &message)
+        }
+    }
 }
 
 fn hold_message(key: &Key, hold: &Hold) -> String {

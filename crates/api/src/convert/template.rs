@@ -9,7 +9,7 @@ use super::probe::{hook_from_wire, probe_from_wire};
 use super::security::{container_security_from_wire, pod_security_from_wire};
 use super::storage::claim_spec_from_wire;
 use crate::kept::{FLAGS, LINKS_SERVICES, MOUNTS_TOKEN};
-use crate::name::{check_label, check_subdomain};
+use crate::name::{check_label, check_label_key, check_subdomain};
 use crate::quantity::{QuantityError, parse_bytes, parse_cpu_milli};
 use crate::v1;
 use domain::config::Blob;
@@ -28,6 +28,8 @@ const CONTAINERS_MAX: usize = 100;
 const VOLUMES_MAX: usize = 1_000;
 /// More tolerations than this are refused: each may be compared with the taints of every node, for every pod.
 const TOLERATIONS_MAX: usize = 100;
+/// More readiness gates than this are refused: each is looked up whenever a planner asks whether the pod is ready.
+const GATES_MAX: usize = 32;
 /// More entries of `/etc/hosts` than this are refused: every program reads the file from its beginning.
 const HOST_ALIASES_MAX: usize = 100;
 /// How large a template may be. Nodes hear of all their pods at once, each with its template, and must not be silent meanwhile.
@@ -146,7 +148,16 @@ pub(super) fn pod_template_from_wire(
         options: options_from_wire(spec, at)?,
         ephemeral,
         deadline_ms: deadline_from_wire(spec.active_deadline_seconds, owner, at.to("activeDeadlineSeconds"))?,
+        readiness_gates: gates_from_wire(&spec.readiness_gates, at)?,
     })
+}
+
+fn gates_from_wire(wire: &[v1::PodReadinessGate], at: At<'_>) -> Result<Vec<Name>, FieldError> {
+    at.to("readinessGates").at_most(GATES_MAX, wire.len())?;
+    let gate = |(index, wire): (usize, &v1::PodReadinessGate)| {
+        at.item("readinessGates", index).to("conditionType").name(&wire.condition_type, check_label_key)
+    };
+    wire.iter().enumerate().map(gate).collect()
 }
 
 fn deadline_from_wire(seconds: Option<i64>, owner: Owner<'_>, at: At<'_>) -> Result<u64, FieldError> {

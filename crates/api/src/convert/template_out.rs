@@ -62,6 +62,11 @@ pub(super) fn spec_to_wire(template: &Template) -> v1::PodSpec {
             .collect(),
         security_context: pod_security_to_wire(&template.security),
         active_deadline_seconds: (template.deadline_ms != 0).then(|| seconds_to_wire(template.deadline_ms)),
+        readiness_gates: template
+            .readiness_gates
+            .iter()
+            .map(|gate| v1::PodReadinessGate { condition_type: gate.to_string() })
+            .collect(),
     }
 }
 

@@ -38,7 +38,7 @@ const TREATMENTS: &[(&str, &str, Treatment)] = &[
     ("PodSpec", "dnsConfig", Follow),
     ("PodSpec", "hostPID hostIPC", Refuse("a pod may not reach the processes of the machine")),
     ("PodSpec", "setHostnameAsFQDN hostnameOverride", Refuse("a pod has its own name as host name")),
-    ("PodSpec", "readinessGates schedulingGates", Refuse("no controller is there to open a gate")),
+    ("PodSpec", "schedulingGates", Refuse("a pod is placed as soon as a node fits")),
     ("PodSpec", "workloadRef", Refuse("pods are placed one by one")),
     ("PodSpec", "ephemeralContainers", Refuse("use holdfast exec")),
     ("PodSpec", "resources", Refuse("give each container its resources")),

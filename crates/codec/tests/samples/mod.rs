@@ -478,8 +478,19 @@ pub(crate) fn events() -> Vec<Event> {
         notes(),
         owners::events(),
         client_events(),
+        level_four_events(),
     ]
     .concat()
+}
+
+/// Events and fields that event level 4 added.
+fn level_four_events() -> Vec<Event> {
+    let gates = vec!["example.com/joined".into()];
+    let template = Arc::new(Template { readiness_gates: gates.clone(), ..Template::default() });
+    vec![
+        Event::BarePodCreated { pod: pod(), template },
+        Event::PodGatesChanged { pod: pod(), uid: Uid(7), open: gates },
+    ]
 }
 
 fn client_events() -> Vec<Event> {
@@ -793,6 +804,7 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::AddressServer { server: ServerId(4), address: "10.0.0.4:7000".into() },
         Command::RemoveServer { server: ServerId(4) },
         Command::RaiseEventLevel { level: EventLevel(1) },
+        Command::SetGates { pod: pod(), open: vec!["example.com/joined".into()] },
     ];
     commands.extend(storage_commands());
     commands.extend(access_commands());

@@ -73,6 +73,7 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
         Command::MarkPod { pod, labels, annotations, finalizers } => {
             pod::mark(state, pod, labels, annotations, finalizers)
         }
+        Command::SetGates { pod, open } => pod::set_gates(state, pod, open),
         Command::ApplyClaim { claim, labels, spec, annotations, finalizers } => {
             storage::apply_claim(state, claim, labels, annotations, finalizers, spec)
         }
@@ -208,6 +209,7 @@ fn target(command: &Command) -> Option<(ObjectKind, Key)> {
         Command::ApplyPod { pod, .. }
         | Command::DeletePod { pod, .. }
         | Command::EvictPod { pod, .. }
+        | Command::SetGates { pod, .. }
         | Command::MarkPod { pod, .. } => (ObjectKind::Pod, pod.clone()),
         Command::ApplyBudget { budget, .. } | Command::DeleteBudget { budget } => {
             (ObjectKind::PodDisruptionBudget, budget.clone())

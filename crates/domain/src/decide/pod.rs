@@ -147,6 +147,15 @@ pub(super) fn mark(state: &State, key: &Key, labels: &Labels, annotations: &Labe
     Ok(events)
 }
 
+pub(super) fn set_gates(state: &State, key: &Key, open: &[Name]) -> Decision {
+    let pod = find(state, key, None)?;
+    let open: Vec<Name> = pod.template.readiness_gates.iter().filter(|gate| open.contains(gate)).cloned().collect();
+    if *pod.open_gates == *open {
+        return Ok(Vec::new());
+    }
+    Ok(vec![Event::PodGatesChanged { pod: key.clone(), uid: pod.meta.uid, open }])
+}
+
 /// Refuses new finalizers for an object that is being deleted, as Kubernetes does.
 pub(super) fn refuse_new_finalizers(
     kind: &'static str,

@@ -137,7 +137,7 @@ pub(crate) fn selects(selector: &Labels, labels: &Labels) -> bool {
 
 fn is_draining(pod: &Pod) -> bool {
     // An agent calls a pod not ready as soon as it begins to stop it.
-    let was_ready = |deletion: &Deletion| pod.status.is_ready || pod.ready_at_ms >= deletion.at_ms.max(1);
+    let was_ready = |deletion: &Deletion| pod.is_reported_ready() || pod.ready_at_ms >= deletion.at_ms.max(1);
     let is_running = pod.hold.is_none() && pod.status.containers.iter().all(|container| container.is_running);
     pod.deletion.as_deref().is_some_and(was_ready) && is_running
 }

@@ -196,6 +196,7 @@ impl Touched {
             | Event::NodeTainted { .. }
             | Event::PodUnplaced { .. }
             | Event::PodReported { .. }
+            | Event::PodGatesChanged { .. }
             | Event::PodBecameAvailable { .. }
             | Event::PodBecameUnavailable { .. }
             | Event::PodHeld { .. }

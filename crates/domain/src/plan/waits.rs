@@ -99,6 +99,7 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
         | Event::DaemonPodCreated { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
         Event::PodBound { .. } => changes.extend((!state.index.zone_bound.is_empty()).then_some(Awaited::Zones)),
         Event::PodReported { pod, .. }
+        | Event::PodGatesChanged { pod, .. }
         | Event::PodBecameAvailable { pod, .. }
         | Event::PodBecameUnavailable { pod, .. }
         | Event::PodHeld { pod, .. }

@@ -151,6 +151,11 @@ pub(super) fn placement_obstacle(pod: &Pod) -> String {
 
 /// Why a pod is not ready, in a few words without details that differ between pods.
 pub(super) fn readiness_obstacle(pod: &Pod) -> String {
+    if pod.has_ready_containers()
+        && let Some(gate) = pod.closed_gate()
+    {
+        return format!("not ready: readiness gate {gate} is closed");
+    }
     let status = &pod.status;
     let mut containers = status.init_containers.iter().chain(&status.containers);
     let crashing = containers.find(|container| container.reason.as_str() == CRASHING);
@@ -170,8 +175,13 @@ pub(super) fn readiness_obstacle(pod: &Pod) -> String {
     }
 }
 
-/// The reason and the message from the agent.
+/// The reason and the message from the agent, or the readiness gate that keeps a pod from being ready.
 fn words_of(pod: &Pod) -> String {
+    if pod.has_ready_containers()
+        && let Some(gate) = pod.closed_gate()
+    {
+        return format!("its readiness gate {gate} is closed until a controller sets that condition to True");
+    }
     match (pod.status.reason.as_str(), pod.status.message.as_str()) {
         ("", "") => "its containers are not ready yet".to_owned(),
         ("", message) => message.to_owned(),

@@ -14,6 +14,7 @@ mod deployments;
 mod ephemeral;
 mod eviction;
 mod finalizers;
+mod gates;
 mod held_replicas;
 mod identity;
 mod invariants;

@@ -9,6 +9,7 @@ use api::convert::{Desired, finalizers_of, marks_of, owners_from_wire};
 use domain::config::Blob;
 use domain::extra::{Details, Owner};
 use domain::id::Name;
+use domain::object::Pod;
 use domain::record::{Record, Value as Typed};
 use domain::spec::{Labels, SetSpec};
 use domain::{Command, ObjectKind, StoredKind};
@@ -60,6 +61,9 @@ impl Planning<'_> {
                 vec![self.apply(converted, marks)]
             }
         };
+        if let Some(Typed::Pod(pod)) = self.stored_value() {
+            commands.extend(self.gates_command(pod, object));
+        }
         commands.extend(self.metadata_commands(object, spelling)?);
         Ok(commands)
     }
@@ -71,6 +75,19 @@ impl Planning<'_> {
             has_same_body(former, object)
                 && (self.kind != ObjectKind::StorageClass || is_default(former) == is_default(object))
         })
+    }
+
+    /// The command that opens the readiness gates whose written conditions are true, if the pod has gates.
+    fn gates_command(&self, pod: &Pod, object: &Value) -> Option<Command> {
+        let gates = &pod.template.readiness_gates;
+        if gates.is_empty() {
+            return None;
+        }
+        let written = status::Conditions::of(self.kind, &object["status"]).added;
+        let is_open = |gate: &&Name| {
+            written.iter().find(|one| one["type"] == gate.as_str()).is_some_and(|one| one["status"] == "True")
+        };
+        Some(Command::SetGates { pod: self.key.clone(), open: gates.iter().filter(is_open).cloned().collect() })
     }
 
     fn namespace_command(&self, object: &Value, Marks { labels, annotations }: Marks) -> Result<Command, Causes> {

@@ -1,0 +1,61 @@
+//! Writes that operators make, and that Kubernetes takes.
+
+use super::*;
+use domain::command::PodReport;
+use domain::object::{Phase, PodStatus};
+
+fn pod_with(field: &str, value: Value) -> Value {
+    let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "one"},
+        "spec": {"containers": [{"name": "main", "image": "a"}]}});
+    pod["spec"][field] = value;
+    pod
+}
+
+fn condition_of(object: &Value, kind: &str) -> Value {
+    elements(&object["status"]["conditions"]).iter().find(|one| one["type"] == kind).cloned().unwrap_or_default()
+}
+
+#[test]
+fn a_revision_comes_back_with_its_data() {
+    let revision = json!({"apiVersion": "apps/v1", "kind": "ControllerRevision", "metadata": {"name": "stores-1"},
+        "revision": 1, "data": {"spec": {"size": 0, "zones": [], "class": null, "$patch": "replace"}}});
+    let mut cluster = Cluster::new();
+    assert_eq!(cluster.check(&revision), Ok(()));
+    assert_eq!(cluster.get(&revision)["data"], revision["data"]);
+}
+
+#[test]
+fn a_written_condition_opens_and_closes_its_gate() {
+    let pod = pod_with("readinessGates", json!([{"conditionType": "a.test/b"}, {"conditionType": "Initialized"}]));
+    let (resource, key) = place(&pod);
+    let mut cluster = Cluster::new();
+    cluster.check(&pod).unwrap();
+    let record = &cluster.state().pods[&key];
+    let status = PodStatus { phase: Phase::Running, is_ready: true, ..PodStatus::default() };
+    let reports = vec![PodReport { pod: key.clone(), uid: record.meta.uid, status, ..PodReport::default() }];
+    let incarnation = record.binding.as_ref().unwrap().incarnation;
+    cluster.submit(Command::Report {
+        node: "n1".into(),
+        incarnation,
+        reports,
+        ended: Vec::new(),
+        removed_volumes: Vec::new(),
+    });
+    assert_eq!(condition_of(&cluster.get(&pod), "Ready")["reason"], "ReadinessGatesNotReady");
+    for status in ["True", "False"] {
+        let patch = json!({"status": {"conditions": [{"type": "a.test/b", "status": status}]}});
+        let write = Write {
+            resource: Arc::clone(resource),
+            key: key.clone(),
+            part: Part::Status,
+            content: Content::Patch(PatchKind::Strategic, patch),
+            manager: Some("test".to_owned()),
+            unknown_fields: UnknownFields::Strict,
+            expected: None,
+        };
+        cluster.submit(write.plan(cluster.state(), 1).unwrap().command.unwrap());
+        cluster.write(&pod, Content::Patch(PatchKind::Merge, json!({"metadata": {"labels": {"a": status}}}))).unwrap();
+        assert_eq!(condition_of(&cluster.get(&pod), "Ready")["status"], status);
+        assert_eq!(condition_of(&cluster.get(&pod), "ContainersReady")["status"], "True");
+    }
+}
