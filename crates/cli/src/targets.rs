@@ -1,8 +1,6 @@
 //! The objects that a command line names: by name, all of a kind, or those with certain labels; and the pods of a
 //! workload or a service.
 
-use std::collections::BTreeMap;
-
 use api::manifest::Object;
 use api::selector::Selector;
 use api::v1;
@@ -12,11 +10,13 @@ use api::v1::stateful_sets_client::StatefulSetsClient;
 use clap::Args;
 use client::{Client, Resource, objects, read};
 use futures_util::future::BoxFuture;
-use serde_json::{Value, json};
+use resources::selector_text;
+use serde_json::json;
 
 use crate::any_object::{self, Pages};
 use crate::error::CliError;
 use crate::kinds::{ALL, Catalogue, Kind, built_in_rows, parse_kind, parse_list};
+use crate::output::columns::pairs;
 use crate::output::print;
 
 /// The kinds or objects that a command line names.
@@ -265,7 +265,7 @@ pub(crate) async fn find_pod_name(client: &Client, namespace: &str, text: &str) 
 /// All of these pods in their order, at least one.
 pub(crate) async fn find_pods(client: &Client, namespace: &str, target: &PodTarget) -> Result<Vec<v1::Pod>, CliError> {
     let get = |name: &str| v1::GetRequest { namespace: namespace.to_owned(), name: name.to_owned(), stale: false };
-    let (what, labels) = match target {
+    let (what, selector) = match target {
         PodTarget::Pod(name) => {
             let reply = read!(client, PodsClient.get(get(name)))?;
             return Ok(reply.object.into_iter().collect());
@@ -273,20 +273,20 @@ pub(crate) async fn find_pods(client: &Client, namespace: &str, target: &PodTarg
         PodTarget::Set(name) => {
             let object = read!(client, StatefulSetsClient.get(get(name)))?.object;
             let selector = object.and_then(|set| set.spec).and_then(|spec| spec.selector).unwrap_or_default();
-            (format!("statefulset/{name}"), selector.match_labels)
+            (format!("statefulset/{name}"), selector_text(&json!(selector)))
         }
         PodTarget::Service(name) => {
             let object = read!(client, ServicesClient.get(get(name)))?.object;
-            (format!("service/{name}"), object.and_then(|service| service.spec).unwrap_or_default().selector)
+            (format!("service/{name}"), pairs(&object.and_then(|service| service.spec).unwrap_or_default().selector))
         }
         PodTarget::Workload { kind, name } => {
             let what = format!("{kind}/{name}");
             let (kind, name) = Targets::resolve(client, std::slice::from_ref(&what)).await?.one()?;
             let (_, object) = any_object::get(client, &kind, namespace, &name).await?;
-            (what, labels_of_selector(&json!(object)["spec"]["selector"]).collect())
+            (what, selector_text(&json!(object)["spec"]["selector"]))
         }
     };
-    let pods = pods_with_labels(client, namespace, &selector_of(labels)).await?;
+    let pods = pods_with_labels(client, namespace, &selector).await?;
     if pods.is_empty() {
         let verb = if matches!(target, PodTarget::Service(_)) { "describe" } else { "why" };
         return Err(CliError::refused(format!("{what} has no pods")).hint(format!("holdfast {verb} {what}")));
@@ -301,20 +301,6 @@ pub(crate) async fn pods_with_labels(
     selector: &str,
 ) -> Result<Vec<v1::Pod>, CliError> {
     Ok(client.list(namespace, selector).await?)
-}
-
-/// The labels that the selector of a workload demands. Each of its expressions is `In` with one value.
-fn labels_of_selector(selector: &Value) -> impl Iterator<Item = (String, String)> {
-    let labels =
-        selector["matchLabels"].as_object().into_iter().flatten().map(|(key, value)| (Some(key.as_str()), value));
-    let expressions = selector["matchExpressions"].as_array().into_iter().flatten();
-    let pairs = labels.chain(expressions.map(|expression| (expression["key"].as_str(), &expression["values"][0])));
-    pairs.filter_map(|(key, value)| Some((key?.to_owned(), value.as_str()?.to_owned())))
-}
-
-fn selector_of(labels: impl IntoIterator<Item = (String, String)>) -> String {
-    let sorted: BTreeMap<_, _> = labels.into_iter().collect();
-    sorted.into_iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
 }
 
 fn is_ready(pod: &v1::Pod) -> bool {

@@ -337,7 +337,7 @@ plain_enums! {
 record! {
     SetSpec {
         1: replicas, 2: start, 3: selector, 4: service_name, 5: policy, 6: update, 7: template, 8: claim_templates,
-        9: min_ready_ms, 10: revision_history_max, 11: retention, 12: is_paused,
+        9: min_ready_ms, 10: revision_history_max, 11: retention, 12: is_paused, 13: conditions since 4,
     }
     ClaimRetention { 1: when_deleted, 2: when_scaled }
     Template {

@@ -18,6 +18,8 @@ pub struct SetSpec {
     pub start: Ordinal,
     /// `matchLabels`: the labels that make a pod a member.
     pub selector: Labels,
+    /// `matchExpressions`: further conditions on the labels of a member.
+    pub conditions: Vec<Requirement>,
     /// The governing headless service, or empty.
     pub service_name: Name,
     /// In which order pods come and go.
@@ -39,6 +41,13 @@ pub struct SetSpec {
 }
 
 impl SetSpec {
+    /// Whether its selector matches these labels.
+    #[must_use]
+    pub fn selects(&self, labels: &Labels) -> bool {
+        self.selector.iter().all(|(label, value)| labels.get(label) == Some(value))
+            && self.conditions.iter().all(|condition| condition.accepts(labels.get(&condition.key).map(Name::as_str)))
+    }
+
     /// The same with the owners of its claim templates [in a cluster](crate::extra::Owner::in_cluster).
     #[must_use]
     pub fn in_cluster(mut self, cluster: &Name) -> Self {

@@ -330,7 +330,8 @@ pub(crate) fn pairs(map: &Value) -> String {
 }
 
 /// A label selector in the syntax of `kubectl get -l`, sorted by key.
-pub(crate) fn selector(selector: &Value) -> String {
+#[must_use]
+pub fn selector(selector: &Value) -> String {
     let labels = selector["matchLabels"].as_object().into_iter().flatten();
     let mut terms: Vec<_> = labels.map(|(key, value)| (key.clone(), format!("{key}={}", text(value)))).collect();
     for expression in elements(&selector["matchExpressions"]) {

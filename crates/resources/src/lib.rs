@@ -27,6 +27,7 @@ pub mod webhooks;
 mod workload;
 pub mod write;
 
+pub use columns::selector as selector_text;
 pub use custom::Definitions;
 pub use endpoints::replaced_by_selector;
 pub use events::Notice;

@@ -285,7 +285,7 @@ fn apply(name: &str, replicas: Option<i32>, request_id: &str) -> ApplyStatefulSe
     let container = api::v1::Container { name: "main".to_owned(), image: "busybox".to_owned(), ..Default::default() };
     let pod = api::v1::PodSpec { containers: vec![container], ..Default::default() };
     let template = api::v1::PodTemplateSpec { metadata: Some(meta("")), spec: Some(pod) };
-    let selector = api::v1::StatefulSetSelector { match_labels: labels.clone() };
+    let selector = api::v1::StatefulSetSelector { match_labels: labels.clone(), ..Default::default() };
     let spec = api::v1::StatefulSetSpec {
         replicas,
         selector: Some(selector),

@@ -1,12 +1,14 @@
 //! StatefulSets: reads them with their rules, and writes them with the counts of their pods.
 
 use super::Desired;
+use super::affinity::label_selector_to_wire;
 use super::check::{At, FieldError, labels_to_wire, once};
 use super::meta::{Marks, condition, marks_from_wire, meta_to_wire, owner_to_wire, refuse_finalizers};
 use super::owners::{template_meta_from_wire, template_meta_to_wire};
 use super::storage::{claim_spec_from_wire, claim_spec_to_wire};
 use super::template::{Owner, template_from_wire};
 use super::template_out::template_to_wire;
+use super::workload::workload_selector_from_wire;
 use crate::name::{check_label, check_set_name};
 use crate::time::format_ms;
 use crate::v1;
@@ -40,7 +42,9 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
     let Marks { key, labels, annotations } = marks_from_wire(wire.metadata.as_ref(), check_set_name)?;
     let at = At::root("spec");
     let spec = at.required(wire.spec.as_ref())?;
-    let selector = selector_from_wire(spec.selector.as_ref(), at.to("selector"))?;
+    let v1::StatefulSetSelector { match_labels, match_expressions } =
+        at.to("selector").required(spec.selector.clone())?;
+    let (selector, conditions) = workload_selector_from_wire(&v1::LabelSelector { match_labels, match_expressions })?;
     let claim_templates = claim_templates_from_wire(&spec.volume_claim_templates, spec.replicas.unwrap_or(1), at)?;
     let names: Vec<_> = claim_templates.iter().map(|claim| claim.name.as_str()).collect();
     let mut template = template_from_wire(spec.template.as_ref(), Owner::Set(&names), at.to("template"))?;
@@ -64,6 +68,7 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
         replicas: replicas_from_wire(spec.replicas.unwrap_or(1), "spec.replicas")?,
         start,
         selector,
+        conditions,
         service_name,
         policy: at.to("podManagementPolicy").word(&spec.pod_management_policy, &policies)?,
         update: update_from_wire(spec.update_strategy.as_ref(), start, at.to("updateStrategy"))?,
@@ -77,6 +82,9 @@ pub fn set_from_wire(wire: &v1::StatefulSet) -> Result<Desired<SetSpec>, FieldEr
         )?,
         is_paused: spec.paused,
     };
+    if !spec.selects(&spec.template.labels) {
+        return Err(at.to("template").to("metadata").to("labels").refuse("must match spec.selector.matchExpressions"));
+    }
     Ok(Desired { key, labels, annotations, spec })
 }
 
@@ -99,11 +107,6 @@ pub fn set_onto(known: &Set, wire: &v1::StatefulSet, spec: SetSpec) -> SetSpec {
         Some(_) => spec,
         None => SetSpec { replicas: known.spec.replicas, ..spec },
     }
-}
-
-fn selector_from_wire(wire: Option<&v1::StatefulSetSelector>, at: At<'_>) -> Result<Labels, FieldError> {
-    let labels = at.to("matchLabels").labels(&at.required(wire)?.match_labels)?;
-    if labels.is_empty() { Err(at.refuse("must not be empty")) } else { Ok(labels) }
 }
 
 fn check_selector(selector: &Labels, template: &Template, at: At<'_>) -> Result<(), FieldError> {
@@ -228,9 +231,11 @@ pub fn set_to_wire(state: &State, key: &Key, set: &Set) -> v1::StatefulSet {
 }
 
 fn spec_to_wire(cluster: &Name, spec: &SetSpec) -> v1::StatefulSetSpec {
+    let v1::LabelSelector { match_labels, match_expressions } =
+        label_selector_to_wire(&spec.selector, &spec.conditions);
     v1::StatefulSetSpec {
         replicas: Some(number(spec.replicas)),
-        selector: Some(v1::StatefulSetSelector { match_labels: labels_to_wire(&spec.selector) }),
+        selector: Some(v1::StatefulSetSelector { match_labels, match_expressions }),
         template: Some(template_to_wire(&spec.template)),
         volume_claim_templates: spec
             .claim_templates

@@ -401,7 +401,7 @@ impl Found {
             // In former versions, the selector followed from the template.
             let labels =
                 spec.template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default().labels;
-            spec.selector.get_or_insert(v1::StatefulSetSelector { match_labels: labels });
+            spec.selector.get_or_insert(v1::StatefulSetSelector { match_labels: labels, ..Default::default() });
         }
         let document = Document { object, line: node.place.line, places: notes.places.take().into_iter().collect() };
         let advice = advice::advice(&document.object).into_iter();

@@ -195,7 +195,7 @@ fn json_is_spelled_as_kubernetes_does() {
 }
 
 /// Mistakes: the valid text, the text that replaces it, and the expected message.
-const MISTAKES: [(&str, &str, &str); 22] = [
+const MISTAKES: [(&str, &str, &str); 21] = [
     ("replicas: 3", "replica: 3", "f.yaml:7:3: unknown field `replica`, did you mean `replicas`? (in spec)"),
     ("replicas: 3", "colour: red", "f.yaml:7:3: unknown field `colour` (in spec)"),
     ("replicas: 3", "replicas: three", "f.yaml:7:13: `replicas` must be a number, not the string \"three\" (in spec)"),
@@ -220,11 +220,6 @@ const MISTAKES: [(&str, &str, &str); 22] = [
         "accessModes:\n      - ReadWriteOncePod",
         "accessModes: all",
         "f.yaml:52:20: `accessModes` must be a list, not the string \"all\" (in spec.volumeClaimTemplates[0].spec)",
-    ),
-    (
-        "  selector:\n    matchLabels:",
-        "  selector:\n    matchExpressions: [{key: a, operator: Exists}]\n    matchLabels:",
-        "f.yaml:9:5: `matchExpressions` is not supported here: a set selects its pods by matchLabels (in spec.selector)",
     ),
     (
         "      containers:",
@@ -398,7 +393,7 @@ fn the_table_of_types_says_which_fields_only_kubernetes_has() {
         ("PodSpec", "priorityClassName", true),
         ("PodSpec", "containers", false),
         ("PodSpec", "colour", false),
-        ("StatefulSetSelector", "matchExpressions", true),
+        ("StatefulSetSelector", "matchExpressions", false),
         ("HttpGetAction", "host", true),
         ("Condition", "lastProbeTime", true),
         ("PodStatus", "podIP", false),
@@ -412,7 +407,6 @@ fn the_table_of_types_says_which_fields_only_kubernetes_has() {
 #[test]
 fn every_field_of_a_set_that_is_not_there_is_kept_or_refused_with_a_reason() {
     let places = [
-        ("StatefulSetSelector", "/spec/selector"),
         ("PodSpec", "/spec/template/spec"),
         ("PodSecurityContext", "/spec/template/spec/securityContext"),
         ("Toleration", "/spec/template/spec/tolerations/0"),

@@ -26,7 +26,6 @@ const STORAGE: &str = "awsElasticBlockStore azureDisk azureFile cephfs cinder fc
 
 /// Messages of `objects.proto`, and their fields; both separated by spaces.
 const TREATMENTS: &[(&str, &str, Treatment)] = &[
-    ("StatefulSetSelector", "matchExpressions", Refuse("a set selects its pods by matchLabels")),
     ("PodSpec", "serviceAccount serviceAccountName automountServiceAccountToken enableServiceLinks", Follow),
     ("VolumeProjection", "serviceAccountToken", Follow),
     ("PodSpec", "imagePullSecrets topologySpreadConstraints", Follow),

@@ -165,6 +165,11 @@ fn a_set_that_breaks_a_rule_is_refused_where_it_does() {
         ("/spec/selector".into(), Value::Null, "spec.selector".into()),
         ("/spec/selector/matchLabels".into(), json!({}), "spec.selector".into()),
         ("/spec/selector/matchLabels/app".into(), json!("db"), "spec.template.metadata.labels".into()),
+        (
+            "/spec/selector/matchExpressions".into(),
+            json!([{"key": "app", "operator": "DoesNotExist"}]),
+            "spec.template.metadata.labels".into(),
+        ),
         ("/spec/podManagementPolicy".into(), json!("Random"), "spec.podManagementPolicy".into()),
         ("/spec/updateStrategy/type".into(), json!("Recreate"), "spec.updateStrategy.type".into()),
         ("/spec/updateStrategy/type".into(), json!("OnDelete"), "spec.updateStrategy.rollingUpdate".into()),

@@ -278,6 +278,7 @@ fn set_spec() -> SetSpec {
         replicas: 3,
         start: Ordinal(2),
         selector: labels(&[("app", "web")]),
+        conditions: Vec::new(),
         service_name: "web-svc".into(),
         policy: PodManagement::Parallel,
         update: UpdateStrategy::RollingUpdate { partition: Ordinal(3), max_unavailable: Amount::Percent(34) },
@@ -489,6 +490,12 @@ fn level_four_events() -> Vec<Event> {
     let template = Arc::new(Template { readiness_gates: gates.clone(), ..Template::default() });
     vec![
         Event::BarePodCreated { pod: pod(), template },
+        Event::SetCreated {
+            set: set(),
+            labels: Labels::new(),
+            annotations: Labels::new(),
+            spec: SetSpec { conditions: node_term().labels, ..SetSpec::default() },
+        },
         Event::PodGatesChanged { pod: pod(), uid: Uid(7), open: gates },
     ]
 }

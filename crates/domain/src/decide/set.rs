@@ -25,7 +25,7 @@ pub(super) fn apply(state: &State, key: &Key, labels: &Labels, annotations: &Lab
         return Ok(events);
     };
     let immutable = |field| Rejection::Immutable { kind: "statefulset", name: key.name.to_string(), field };
-    if set.spec.selector != spec.selector {
+    if set.spec.selector != spec.selector || set.spec.conditions != spec.conditions {
         return Err(immutable("spec.selector"));
     }
     if set.spec.service_name != spec.service_name {

@@ -174,7 +174,7 @@ fn show_set(set: &v1::StatefulSet) {
     let status = set.status.clone().unwrap_or_default();
     let (desired, there, ready) = (spec.replicas.unwrap_or(1), status.replicas, status.ready_replicas);
     field("Replicas", format!("{desired} desired, {there} there, {ready} ready, {} updated", status.updated_replicas));
-    field("Selector", columns::pairs(&spec.selector.unwrap_or_default().match_labels));
+    field("Selector", resources::selector_text(&serde_json::json!(spec.selector)));
     field("Service", &spec.service_name);
     field(
         "Pod management",

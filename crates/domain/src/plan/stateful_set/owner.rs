@@ -25,7 +25,7 @@ pub(super) fn correction(set: &Set, pod_key: &Key, pod: &Pod) -> Option<Event> {
 }
 
 fn matches(set: &Set, pod: &Pod) -> bool {
-    set.spec.selector.iter().all(|(label, value)| pod.meta.labels.get(label) == Some(value))
+    set.spec.selects(&pod.meta.labels)
 }
 
 fn adoption(set: &Set, pod_key: &Key, pod: &Pod) -> Event {

@@ -59,3 +59,18 @@ fn a_written_condition_opens_and_closes_its_gate() {
         assert_eq!(condition_of(&cluster.get(&pod), "ContainersReady")["status"], "True");
     }
 }
+
+#[test]
+fn a_set_releases_and_adopts_its_pod_by_an_expression_and_never_makes_a_second_one() {
+    let mut set = manifest::parse_value("set", SET).unwrap();
+    set["spec"]["selector"] = json!({"matchExpressions": [{"key": "app", "operator": "In", "values": ["db", "kv"]}]});
+    let mut cluster = Cluster::new();
+    cluster.check(&set).unwrap();
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db-0"}});
+    let uid = cluster.get(&pod)["metadata"]["uid"].take();
+    for (app, is_member) in [("other", false), ("kv", true)] {
+        cluster.write(&pod, Content::Patch(PatchKind::Merge, json!({"metadata": {"labels": {"app": app}}}))).unwrap();
+        let metadata = cluster.get(&pod)["metadata"].take();
+        assert_eq!((metadata["ownerReferences"].is_array(), &metadata["uid"]), (is_member, &uid));
+    }
+}
