@@ -17,7 +17,22 @@ pub(super) fn check_metadata(object: &Field<'_>, former: &Value) {
 }
 
 pub(crate) fn check_pod(spec: &Field<'_>, former: &Value) {
-    if spec.value != former {
+    if spec.value == former {
+        return;
+    }
+    let without = |map: &Value, field: &str| {
+        let mut fields = map.as_object().cloned().unwrap_or_default();
+        fields.remove(field);
+        fields
+    };
+    let tolerations = |spec: &Value| -> Vec<_> {
+        spec["tolerations"].as_array().into_iter().flatten().map(|one| without(one, "tolerationSeconds")).collect()
+    };
+    let present = tolerations(spec.value);
+    if !tolerations(former).iter().all(|one| present.contains(one)) {
+        spec.at("tolerations").forbidden("an existing toleration can change only in its tolerationSeconds");
+    }
+    if without(spec.value, "tolerations") != without(former, "tolerations") {
         spec.forbidden("the spec of a pod cannot change: replace the pod");
     }
 }
