@@ -69,6 +69,7 @@ pub fn set_counting(event: &Event) -> Option<Key> {
             | Event::PodBound { .. }
             | Event::PodUnplaced { .. }
             | Event::PodMarked { .. }
+            | Event::PodTolerationsChanged { .. }
             | Event::PodFinalizersChanged { .. }
             | Event::StatusNoted { .. }
     );

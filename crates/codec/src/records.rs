@@ -109,6 +109,7 @@ variants! {
         50: PodDismissed { 1: pod, 2: uid } since 2,
         51: PodReleased { 1: pod, 2: uid } since 2,
         52: PodGatesChanged { 1: pod, 2: uid, 3: open } since 4,
+        53: PodTolerationsChanged { 1: pod, 2: uid, 3: tolerations, 4: kept, 5: spelling } since 4,
 
         60: ClaimCreated { 1: claim, 2: labels, 3: spec, 4: annotations },
         61: ClaimBound { 1: claim, 2: volume },
@@ -221,6 +222,7 @@ variants! {
         22: MarkPod { 1: pod, 2: labels, 3: annotations, 4: finalizers },
         23: ApplyPod { 1: pod, 2: template } since 1,
         24: SetGates { 1: pod, 2: open } since 4,
+        25: SetTolerations { 1: pod, 2: tolerations, 3: kept, 4: spelling } since 4,
 
         30: ApplyClaim { 1: claim, 2: labels, 3: spec, 4: annotations, 5: finalizers },
         31: DeleteClaim { 1: claim },

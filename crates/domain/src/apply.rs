@@ -124,6 +124,7 @@ impl State {
             | Event::PodAdopted { .. }
             | Event::PodMarked { .. }
             | Event::PodFinalizersChanged { .. }
+            | Event::PodTolerationsChanged { .. }
             | Event::PodGatesChanged { .. }
             | Event::PodEnded { .. } => self.apply_pod(event),
             Event::ClaimCreated { .. }
@@ -312,6 +313,16 @@ impl State {
             Event::PodMarked { pod, uid, labels, annotations } => self.pod_mut(pod, Some(*uid), |p, _| {
                 p.meta.mark(labels, annotations, false);
             }),
+            Event::PodTolerationsChanged { pod, uid, tolerations, kept, spelling } => {
+                self.pod_mut(pod, Some(*uid), |p, _| {
+                    // The digest stays, because it names the template that the pod was made of.
+                    let template = Arc::make_mut(&mut p.template);
+                    template.tolerations.clone_from(tolerations);
+                    template.kept.clone_from(kept);
+                    template.spelling.clone_from(spelling);
+                    p.meta.generation = p.meta.generation.next();
+                })
+            }
             Event::PodFinalizersChanged { pod, uid, finalizers } => {
                 self.pod_mut(pod, Some(*uid), |p, _| p.finalizers.clone_from(finalizers));
             }

@@ -9,7 +9,9 @@ use crate::id::{BootId, ClassName, Incarnation, Key, Name, NodeName, RequestId, 
 use crate::level::EventLevel;
 use crate::object::PodStatus;
 use crate::object_kind::{ObjectKind, StoredKind};
-use crate::spec::{BudgetSpec, ClaimSpec, ClassSpec, Labels, ServiceSpec, SetSpec, Taint, Template, VolumeSpec};
+use crate::spec::{
+    BudgetSpec, ClaimSpec, ClassSpec, KeptFields, Labels, ServiceSpec, SetSpec, Taint, Template, Toleration, VolumeSpec,
+};
 use crate::workload::{WorkloadKind, WorkloadSpec};
 use std::sync::Arc;
 
@@ -54,6 +56,8 @@ pub enum Command {
     MarkPod { pod: Key, labels: Labels, annotations: Labels, finalizers: Vec<Name> },
     /// Open these readiness gates of a pod, and close the others.
     SetGates { pod: Key, open: Vec<Name> },
+    /// Replace the tolerations of a pod, with the kept fields and the spelling of its template. None may be removed.
+    SetTolerations { pod: Key, tolerations: Vec<Toleration>, kept: KeptFields, spelling: Blob },
     /// Make a claim.
     ApplyClaim { claim: Key, labels: Labels, spec: ClaimSpec, annotations: Labels, finalizers: Vec<Name> },
     /// Delete a claim.

@@ -17,7 +17,8 @@ use crate::object::{PodClaim, PodStatus, Unplaced};
 use crate::object_kind::{ObjectKind, StoredKind};
 use crate::roll_call::Memory;
 use crate::spec::{
-    BudgetSpec, ClaimSpec, ClassSpec, Labels, Resources, ServiceSpec, SetSpec, Taint, Template, VolumeSpec,
+    BudgetSpec, ClaimSpec, ClassSpec, KeptFields, Labels, Resources, ServiceSpec, SetSpec, Taint, Template, Toleration,
+    VolumeSpec,
 };
 use crate::status::Status;
 use crate::workload::{WorkloadKind, WorkloadSpec};
@@ -146,6 +147,8 @@ pub enum Event {
     PodMarked { pod: Key, uid: Uid, labels: Labels, annotations: Labels },
     /// Its finalizers were replaced.
     PodFinalizersChanged { pod: Key, uid: Uid, finalizers: Vec<Name> },
+    /// A pod has other tolerations than its maker gave it. The kept fields of its template have their seconds.
+    PodTolerationsChanged { pod: Key, uid: Uid, tolerations: Vec<Toleration>, kept: KeptFields, spelling: Blob },
     /// The conditions of these readiness gates of a pod are true, and those of the others are not.
     PodGatesChanged { pod: Key, uid: Uid, open: Vec<Name> },
     /// Nothing of it is left on any node, and its object, and so its name, stay for its finalizers.
@@ -497,6 +500,7 @@ impl Event {
             | Self::PodAdopted { pod, .. }
             | Self::PodMarked { pod, .. }
             | Self::PodFinalizersChanged { pod, .. }
+            | Self::PodTolerationsChanged { pod, .. }
             | Self::PodGatesChanged { pod, .. }
             | Self::PodEnded { pod, .. } => (Kind::Pod, pod.clone()),
             Self::ClaimCreated { claim, .. }

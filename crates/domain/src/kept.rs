@@ -4,7 +4,7 @@
 //! A new field with an effect gets a field of its own instead. gRPC stores any JSON here, so a value of another type counts as none.
 
 use crate::id::Name;
-use crate::spec::Template;
+use crate::spec::{KeptFields, Template};
 use serde_json::Value;
 use std::borrow::Cow;
 
@@ -86,6 +86,19 @@ impl Template {
     /// The `tolerationSeconds` of the toleration at this index.
     pub(crate) fn toleration_seconds(&self, index: usize) -> Option<i64> {
         self.kept_json(&format!("tolerations/{index}/tolerationSeconds"))?.parse().ok()
+    }
+
+    /// Its kept fields with other `tolerationSeconds`: one entry for each toleration, in order.
+    #[must_use]
+    pub fn kept_with_toleration_seconds(&self, all: impl Iterator<Item = Option<i64>>) -> KeptFields {
+        let mut kept = self.kept.clone();
+        kept.retain(|path, _| !path.as_str().starts_with("tolerations/"));
+        for (index, seconds) in all.enumerate() {
+            if let Some(seconds) = seconds {
+                kept.insert(format!("tolerations/{index}/tolerationSeconds").into(), seconds.to_string().into());
+            }
+        }
+        kept
     }
 
     /// Whether the end of the log is the message of a container that has failed without writing one.

@@ -210,6 +210,12 @@ impl Pod {
         gates.find(|gate| !self.open_gates.contains(gate) && !IMPLIED_CONDITIONS.contains(&gate.as_str()))
     }
 
+    /// Whether it was made of this template. It may have got further tolerations since, which raises its generation.
+    pub(crate) fn is_made_of(&self, template: &Template) -> bool {
+        self.template.means_same(template)
+            || self.meta.generation > Generation(1) && self.template.hash == template.hash
+    }
+
     /// The key of its set, which may be gone. `key` is its own.
     #[must_use]
     pub fn set_key(&self, key: &Key) -> Key {

@@ -29,6 +29,7 @@ fn subject(state: &State, revision: Revision, event: &Event) -> Option<Uid> {
         | Event::PodAdopted { uid, .. }
         | Event::PodMarked { uid, .. }
         | Event::PodFinalizersChanged { uid, .. }
+        | Event::PodTolerationsChanged { uid, .. }
         | Event::PodGatesChanged { uid, .. }
         | Event::PodEnded { uid, .. } => Some(*uid),
         // An object's identity is the revision that made it.

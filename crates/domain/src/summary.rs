@@ -20,6 +20,7 @@ impl Command {
             Self::EvictPod { pod, .. } => ("evict", "pod", pod.name.as_str()),
             Self::MarkPod { pod, .. } => ("mark", "pod", pod.name.as_str()),
             Self::SetGates { pod, .. } => ("set the gates of", "pod", pod.name.as_str()),
+            Self::SetTolerations { pod, .. } => ("set the tolerations of", "pod", pod.name.as_str()),
             Self::ApplyClaim { claim, .. } => ("apply", "claim", claim.name.as_str()),
             Self::DeleteClaim { claim } => ("delete", "claim", claim.name.as_str()),
             Self::ApplyVolume { volume, .. } => ("apply", "volume", volume.as_str()),

@@ -24,6 +24,14 @@ pub(crate) fn plain() -> Blob {
     to_blob(&json!([{}, {}]))
 }
 
+/// The spelling of a pod template with other tolerations.
+pub(crate) fn with_tolerations(spelling: &Blob, meant: Value, written: Value) -> Blob {
+    let mut both = if spelling.is_empty() { [json!({}), json!({})] } else { versions(spelling) };
+    both[0]["spec"]["tolerations"] = meant;
+    both[1]["spec"]["tolerations"] = written;
+    to_blob(&json!(both))
+}
+
 /// Spells a value as it was written.
 pub(crate) fn restore(now: &mut Value, spelling: &Blob) {
     if !spelling.is_empty() {

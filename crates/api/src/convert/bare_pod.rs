@@ -2,12 +2,12 @@
 
 use super::check::{At, FieldError};
 use super::meta::all_marks_from_wire;
-use super::template::{Owner, check_size, pod_template_from_wire};
+use super::template::{Owner, check_size, pod_template_from_wire, tolerations_from_wire};
 use crate::name::check_label;
 use crate::v1;
 use codec::template_hash;
 use domain::id::Key;
-use domain::spec::Template;
+use domain::spec::{Template, Toleration};
 
 /// Reads a bare pod. Its labels, annotations and finalizers are those of the template.
 ///
@@ -21,4 +21,12 @@ pub fn pod_from_wire(wire: &v1::Pod) -> Result<(Key, Template), FieldError> {
     let mut template = pod_template_from_wire((wire.metadata.as_ref(), At::root("metadata")), (spec, at), Owner::User)?;
     template.hash = template_hash(&template);
     Ok((key, template))
+}
+
+/// Reads the tolerations of a pod by themselves.
+///
+/// # Errors
+/// The first field that breaks a rule.
+pub fn tolerations_of(wire: &[v1::Toleration]) -> Result<Vec<Toleration>, FieldError> {
+    tolerations_from_wire(wire, At::root("spec"))
 }

@@ -122,6 +122,7 @@ pub fn sentence(event: &Event) -> String {
         | Event::PodAdopted { .. }
         | Event::PodMarked { .. }
         | Event::PodFinalizersChanged { .. }
+        | Event::PodTolerationsChanged { .. }
         | Event::PodGatesChanged { .. }
         | Event::PodEnded { .. } => pod_sentence(&name, event),
 
@@ -261,6 +262,7 @@ fn pod_sentence(name: &str, event: &Event) -> String {
         Event::PodGatesChanged { open, .. } => {
             format!("these readiness gates of pod {name} are open: {}", gates_text(open))
         }
+        Event::PodTolerationsChanged { .. } => format!("the tolerations of pod {name} were changed"),
         Event::PodMarked { .. } => format!("the labels or annotations of pod {name} were changed"),
         Event::PodFinalizersChanged { finalizers, .. } => {
             format!("the finalizers of pod {name} were changed to: {}", finalizers_text(finalizers))
@@ -469,6 +471,7 @@ fn details(event: &Event) -> BTreeMap<String, String> {
         | Event::PodAdopted { .. }
         | Event::PodMarked { .. }
         | Event::PodFinalizersChanged { .. }
+        | Event::PodTolerationsChanged { .. }
         | Event::PodGatesChanged { .. }
         | Event::PodEnded { .. } => pod_details(event),
         Event::RollCallEnded { is_asserted } => {
@@ -708,6 +711,7 @@ fn pod_details(event: &Event) -> Vec<(&'static str, String)> {
         | Event::PodBecameUnavailable { .. }
         | Event::PodMarked { .. }
         | Event::PodResumed { .. }
+        | Event::PodTolerationsChanged { .. }
         | Event::PodOrphaned { .. } => Vec::new(),
         _ => unreachable!("details sends only events of pods here"),
     }

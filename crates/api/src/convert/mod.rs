@@ -28,7 +28,7 @@ mod template_out;
 mod why;
 mod workload;
 
-pub use bare_pod::pod_from_wire;
+pub use bare_pod::{pod_from_wire, tolerations_of};
 pub use budget::{budget_from_wire, budget_to_wire};
 pub use check::{FieldError, LAST_APPLIED};
 pub use command::{Desired, command_from_wire, object_from_wire};

@@ -457,7 +457,7 @@ fn mounts_from_wire(wire: &v1::Container, mountable: &Mountable<'_>, at: At<'_>)
     Ok(mounts)
 }
 
-fn tolerations_from_wire(wire: &[v1::Toleration], at: At<'_>) -> Result<Vec<Toleration>, FieldError> {
+pub(super) fn tolerations_from_wire(wire: &[v1::Toleration], at: At<'_>) -> Result<Vec<Toleration>, FieldError> {
     at.to("tolerations").at_most(TOLERATIONS_MAX, wire.len())?;
     let toleration = |(index, wire): (usize, &v1::Toleration)| {
         let at = at.item("tolerations", index);

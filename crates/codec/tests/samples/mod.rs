@@ -496,6 +496,13 @@ fn level_four_events() -> Vec<Event> {
             annotations: Labels::new(),
             spec: SetSpec { conditions: node_term().labels, ..SetSpec::default() },
         },
+        Event::PodTolerationsChanged {
+            pod: pod(),
+            uid: Uid(7),
+            tolerations: self::template().tolerations,
+            kept: self::labels(&[("tolerations/0/tolerationSeconds", "5")]),
+            spelling: "[{},{}]".to_owned().into(),
+        },
         Event::PodGatesChanged { pod: pod(), uid: Uid(7), open: gates },
     ]
 }
@@ -811,6 +818,12 @@ pub(crate) fn commands() -> Vec<Command> {
         Command::AddressServer { server: ServerId(4), address: "10.0.0.4:7000".into() },
         Command::RemoveServer { server: ServerId(4) },
         Command::RaiseEventLevel { level: EventLevel(1) },
+        Command::SetTolerations {
+            pod: pod(),
+            tolerations: self::template().tolerations,
+            kept: self::labels(&[("tolerations/0/tolerationSeconds", "5")]),
+            spelling: "[{},{}]".to_owned().into(),
+        },
         Command::SetGates { pod: pod(), open: vec!["example.com/joined".into()] },
     ];
     commands.extend(storage_commands());

@@ -74,6 +74,9 @@ fn decide_command(state: &State, command: &Command, at_ms: u64) -> Decision {
             pod::mark(state, pod, labels, annotations, finalizers)
         }
         Command::SetGates { pod, open } => pod::set_gates(state, pod, open),
+        Command::SetTolerations { pod, tolerations, kept, spelling } => {
+            pod::set_tolerations(state, pod, tolerations, kept, spelling)
+        }
         Command::ApplyClaim { claim, labels, spec, annotations, finalizers } => {
             storage::apply_claim(state, claim, labels, annotations, finalizers, spec)
         }
@@ -210,6 +213,7 @@ fn target(command: &Command) -> Option<(ObjectKind, Key)> {
         | Command::DeletePod { pod, .. }
         | Command::EvictPod { pod, .. }
         | Command::SetGates { pod, .. }
+        | Command::SetTolerations { pod, .. }
         | Command::MarkPod { pod, .. } => (ObjectKind::Pod, pod.clone()),
         Command::ApplyBudget { budget, .. } | Command::DeleteBudget { budget } => {
             (ObjectKind::PodDisruptionBudget, budget.clone())

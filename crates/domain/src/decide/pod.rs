@@ -3,11 +3,12 @@
 use super::{Decision, not_found, removal};
 use crate::budget::budgets_of;
 use crate::command::Rejection;
+use crate::config::Blob;
 use crate::event::{Event, RemovalCause};
 use crate::id::{Key, Name, uid_text};
 use crate::images::PullPolicy;
 use crate::object::{Phase, Pod, PodClaim};
-use crate::spec::{BudgetBound, Container, Labels, NamedClaim, PodOptions, Template};
+use crate::spec::{BudgetBound, Container, KeptFields, Labels, NamedClaim, PodOptions, Template, Toleration};
 use crate::state::State;
 use mutants::{Mutant, is_on};
 use std::sync::Arc;
@@ -154,6 +155,32 @@ pub(super) fn set_gates(state: &State, key: &Key, open: &[Name]) -> Decision {
         return Ok(Vec::new());
     }
     Ok(vec![Event::PodGatesChanged { pod: key.clone(), uid: pod.meta.uid, open }])
+}
+
+pub(super) fn set_tolerations(
+    state: &State,
+    key: &Key,
+    tolerations: &[Toleration],
+    kept: &KeptFields,
+    spelling: &Blob,
+) -> Decision {
+    let pod = find(state, key, None)?;
+    let known = &pod.template;
+    // The pod would stay on a node whose taint it no longer tolerates.
+    if !known.tolerations.iter().all(|one| tolerations.contains(one)) {
+        let rule = "none may be removed".to_owned();
+        return Err(Rejection::Invalid { kind: "pod", name: key.name.to_string(), field: "spec.tolerations", rule });
+    }
+    if known.tolerations == tolerations && known.kept == *kept {
+        return Ok(Vec::new());
+    }
+    Ok(vec![Event::PodTolerationsChanged {
+        pod: key.clone(),
+        uid: pod.meta.uid,
+        tolerations: tolerations.to_vec(),
+        kept: kept.clone(),
+        spelling: spelling.clone(),
+    }])
 }
 
 /// Refuses new finalizers for an object that is being deleted, as Kubernetes does.

@@ -92,6 +92,7 @@ impl Touched {
         match event {
             Event::PodBound { pod, .. }
             | Event::PodMarked { pod, .. }
+            | Event::PodTolerationsChanged { pod, .. }
             // Its revision, which is one of its labels, may have changed.
             | Event::PodAdopted { pod, .. }
             | Event::PodDeletionRequested { pod, .. }

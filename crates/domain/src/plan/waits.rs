@@ -109,7 +109,9 @@ pub(crate) fn note_changes(state: &State, event: &Event, changes: &mut Vec<Await
             changes.extend((!state.index.zone_bound.is_empty()).then_some(Awaited::Zones));
             changes.push(Awaited::Pod(pod.clone()));
         }
-        Event::PodOrphaned { pod, .. } => changes.push(Awaited::Pod(pod.clone())),
+        Event::PodOrphaned { pod, .. } | Event::PodTolerationsChanged { pod, .. } => {
+            changes.push(Awaited::Pod(pod.clone()));
+        }
         Event::PodFinalizersChanged { pod, .. } => {
             let claims = state.pods.get(pod).into_iter().flat_map(|record| &record.claims);
             changes.extend(claims.map(|pod_claim| Awaited::Users(pod_claim.claim.clone())));

@@ -42,6 +42,7 @@ pub(super) fn note_relatives(state: &State, event: &Event, changes: &mut Vec<Awa
         Event::BarePodCreated { .. }
         | Event::OwnedPodCreated { .. }
         | Event::PodReported { .. }
+        | Event::PodTolerationsChanged { .. }
         | Event::PodGatesChanged { .. }
         | Event::PodBecameAvailable { .. }
         | Event::PodBecameUnavailable { .. }

@@ -1,6 +1,6 @@
 //! The taints that people give to nodes, and pods that name their node.
 
-use crate::story::objects::{bounds, workload};
+use crate::story::objects::{bounds, with_claim, workload};
 use crate::story::{Story, key, template};
 use domain::Command;
 use domain::spec::{Taint, Template, Toleration};
@@ -72,4 +72,42 @@ fn a_pod_that_names_an_unreachable_node_waits_for_it() {
     assert!(!place_on_n1(&mut story, "one", Vec::new()));
     story.heal("n1", &[]);
     assert_eq!(story.node_of("one"), "n1");
+}
+
+/// The command that lets a pod tolerate every taint.
+fn tolerate_all(pod: &str, seconds: Option<i64>) -> Command {
+    let kept = Template::default().kept_with_toleration_seconds([seconds].into_iter());
+    Command::SetTolerations {
+        pod: key(pod),
+        tolerations: vec![Toleration::default()],
+        kept,
+        spelling: Default::default(),
+    }
+}
+
+#[test]
+fn an_added_toleration_keeps_a_pod_on_its_node_and_replaces_none() {
+    let mut story = Story::deployed(workload(1, "a", None));
+    let pod = story.names().remove(0);
+    let node = story.node_of(&pod);
+    story.change(tolerate_all(&pod, None));
+    taint(&mut story, &node, &["NoExecute"]);
+    story.rest();
+    assert_eq!(story.names(), [pod]);
+}
+
+#[test]
+fn a_shorter_toleration_starts_a_pod_beside_a_held_one_only_if_that_has_no_claim() {
+    let spec = workload(1, "a", bounds(1, 0));
+    for (spec, expected) in [(spec.clone(), 2), (with_claim(spec), 1)] {
+        let mut story = Story::deployed(spec);
+        let pod = story.names().remove(0);
+        story.change(tolerate_all(&pod, None));
+        story.partition(&story.node_of(&pod));
+        assert_eq!(story.names().len(), 1);
+        story.change(tolerate_all(&pod, Some(0)));
+        story.pass(1);
+        assert_eq!(story.names().len(), expected);
+        assert!(story.pod(&pod).is_some_and(|pod| pod.hold.is_some()));
+    }
 }

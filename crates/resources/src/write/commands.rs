@@ -4,14 +4,15 @@ use super::refusal::{Causes, cause, cause_of};
 use super::typed::Converted;
 use super::{Part, Planning, facts, status};
 use crate::json::{elements, has_same_body, into_body, take, text, to_blob};
-use crate::{metadata, objects, posted};
-use api::convert::{Desired, finalizers_of, marks_of, owners_from_wire};
+use crate::{metadata, objects, posted, spelling};
+use api::convert::{Desired, finalizers_of, marks_of, owners_from_wire, tolerations_of};
+use api::v1;
 use domain::config::Blob;
 use domain::extra::{Details, Owner};
 use domain::id::Name;
 use domain::object::Pod;
 use domain::record::{Record, Value as Typed};
-use domain::spec::{Labels, SetSpec};
+use domain::spec::{Labels, SetSpec, Template};
 use domain::{Command, ObjectKind, StoredKind};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -48,7 +49,7 @@ impl Planning<'_> {
             (_, Some(Typed::Node(node))) => self.node_commands(node, object, marks, warnings)?,
             (ObjectKind::Namespace, _) => vec![self.namespace_command(object, marks)?],
             (ObjectKind::Stored(kind), _) => vec![self.stored_command(kind, object, marks)?],
-            (_, Some(value)) if self.keeps_spec(object) => {
+            (_, Some(value)) if self.kind == ObjectKind::Pod || self.keeps_spec(object) => {
                 vec![self.apply(Converted { value: value.clone(), drops_claim: false }, marks)]
             }
             _ => {
@@ -63,6 +64,7 @@ impl Planning<'_> {
         };
         if let Some(Typed::Pod(pod)) = self.stored_value() {
             commands.extend(self.gates_command(pod, object));
+            commands.extend(self.tolerations_command(pod, object)?);
         }
         commands.extend(self.metadata_commands(object, spelling)?);
         Ok(commands)
@@ -88,6 +90,35 @@ impl Planning<'_> {
             written.iter().find(|one| one["type"] == gate.as_str()).is_some_and(|one| one["status"] == "True")
         };
         Some(Command::SetGates { pod: self.key.clone(), open: gates.iter().filter(is_open).cloned().collect() })
+    }
+
+    /// The command for the only part of the spec of a pod that can change, if the write changes it.
+    fn tolerations_command(&self, pod: &Pod, object: &Value) -> Result<Option<Command>, Causes> {
+        let written = &object["spec"]["tolerations"];
+        if self.former().is_some_and(|former| former["spec"]["tolerations"] == *written) {
+            return Ok(None);
+        }
+        let to_wire = |one: &Value| {
+            let [key, operator, value, effect] =
+                ["key", "operator", "value", "effect"].map(|field| text(&one[field]).to_owned());
+            v1::Toleration { key, operator, value, effect }
+        };
+        let tolerations =
+            tolerations_of(&elements(written).iter().map(to_wire).collect::<Vec<_>>()).map_err(cause_of)?;
+        let seconds = elements(written).iter().map(|one| one["tolerationSeconds"].as_i64());
+        let kept = pod.template.kept_with_toleration_seconds(seconds);
+        if tolerations == pod.template.tolerations && kept == pod.template.kept {
+            return Ok(None);
+        }
+        let template = Template { tolerations, kept, ..Template::clone(&pod.template) };
+        let meant = objects::meant_template(&template)["spec"]["tolerations"].take();
+        let spelling = spelling::with_tolerations(&template.spelling, meant, written.clone());
+        Ok(Some(Command::SetTolerations {
+            pod: self.key.clone(),
+            tolerations: template.tolerations,
+            kept: template.kept,
+            spelling,
+        }))
     }
 
     fn namespace_command(&self, object: &Value, Marks { labels, annotations }: Marks) -> Result<Command, Causes> {

@@ -76,7 +76,7 @@ fn adoptions_and_releases(state: &State, key: &Key, set: &Workload, roster: &Ros
 /// The places that [strays](crate::strays) keep. With `Recreate`, one of another template keeps them all.
 fn places_of_strays(state: &State, key: &Key, set: &Workload) -> u32 {
     let recreates = state.deployment_of(key, set).is_some_and(|(_, deployment)| deployment.spec.recreates());
-    let places = |pod: &Pod| if recreates && !pod.template.means_same(&set.spec.template) { u32::MAX } else { 1 };
+    let places = |pod: &Pod| if recreates && !pod.is_made_of(&set.spec.template) { u32::MAX } else { 1 };
     state.strays_of_set(key, set).into_values().fold(0, |sum, pod| sum.saturating_add(places(pod)))
 }
 

@@ -29,7 +29,7 @@ fn matches(set: &Set, pod: &Pod) -> bool {
 }
 
 fn adoption(set: &Set, pod_key: &Key, pod: &Pod) -> Event {
-    let same = set.revisions.iter().rev().find(|r| r.template.means_same(&pod.template));
+    let same = set.revisions.iter().rev().find(|r| pod.is_made_of(&r.template));
     let revision = same.map_or_else(|| pod.revision.clone(), |r| r.name.clone());
     Event::PodAdopted { pod: pod_key.clone(), uid: pod.meta.uid, owner: set.meta.uid, revision }
 }

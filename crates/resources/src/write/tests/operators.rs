@@ -74,3 +74,22 @@ fn a_set_releases_and_adopts_its_pod_by_an_expression_and_never_makes_a_second_o
         assert_eq!((metadata["ownerReferences"].is_array(), &metadata["uid"]), (is_member, &uid));
     }
 }
+
+#[test]
+fn an_added_toleration_places_a_pod_and_comes_back_as_it_was_written() {
+    let mut cluster = Cluster::new();
+    let taint = domain::spec::Taint { key: "b".into(), value: "c".into(), effect: "NoExecute".into() };
+    cluster.submit(Command::TaintNode { node: "n1".into(), taints: vec![taint] });
+    let pod = pod_with("tolerations", json!([{"key": "a"}]));
+    cluster.check(&pod).unwrap();
+    assert!(cluster.get(&pod)["spec"]["nodeName"].is_null());
+    let patch = |tolerations: &Value| Content::Patch(PatchKind::Merge, json!({"spec": {"tolerations": tolerations}}));
+    for seconds in [5, 7] {
+        let tolerations =
+            json!([{"key": "b", "value": "c", "effect": "NoExecute", "tolerationSeconds": seconds}, {"key": "a"}]);
+        assert_eq!(cluster.write(&pod, patch(&tolerations)), Ok(true));
+        let spec = cluster.get(&pod)["spec"].take();
+        assert_eq!((&spec["tolerations"], text(&spec["nodeName"])), (&tolerations, "n1"));
+    }
+    assert!(cluster.write(&pod, patch(&json!([{"key": "a"}]))).unwrap_err().contains("spec.tolerations"));
+}
